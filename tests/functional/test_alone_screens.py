@@ -43,7 +43,7 @@ def test_where_all_have_done_their_part_none_is_sent_round_again(pair):
         node.daemon(dead_links=[0, 2])
     lines = screen(pair, "apply", "degraded", degraded=True, patience=0.2)
     assert lines[0].startswith("prod has NO QUORUM") and DEGRADED not in "\n".join(lines)
-    assert "No layout helps now: repair vrack and public." in " ".join(lines)
+    assert "No layout helps now: repair vrack or public." in " ".join(lines)
 
 
 def test_a_minion_id_that_the_pillar_does_not_know_stops_no_work_on_the_node(pair):
