@@ -27,6 +27,7 @@ class World(master.Master):
         self.quick, self.kept = [], None
         self.age, self.waits = 500.0, []
         self.older = set()  # nodes with the first release
+        self.calls = []  # (function, the minions that are waited for, the names of its arguments)
         self.while_staged, self.pongs, self.state = lambda: None, 40, "running"
         self.nodes = SimulatedCluster(Request(plain_pillar(nodes)), self.sim)
         super().__init__(
@@ -49,6 +50,7 @@ class World(master.Master):
         self.clock += seconds
 
     def publish(self, ids, fun, kwarg, wait, optional=(), heard=None, **_more):  # noqa: PLR0913
+        self.calls.append((fun, sorted({*ids} - {*optional}), sorted(kwarg)))
         facts = self.sim.observed()["nodes"]
         for name, row in facts.items():
             row |= {} if name in self.older else {"code": {}, "reached": self.nodes.reached.get(name)}

@@ -2,6 +2,7 @@
 
 import contextlib
 import importlib.util
+import itertools
 import json
 import re
 import types
@@ -49,6 +50,7 @@ FAULTS = {name: _harmed(name) for name in simulation.FAULTS} | {
     "the network alone": lambda world: None,
     "a node is not installed yet": _not_installed,
     "a node has not joined yet": _not_joined,
+    "a node has the first release": lambda world: world.older.add("pve2"),
     "a node refuses the files": lambda world: world.nodes.stage_says.update(pve1="disk full"),
     "a step fails": lambda world: world.nodes.fails.update({("pve2", 1): "corosync refused version 6"}),
     "names cannot be written": _returns("pve_node.names", "pve2", "disk full"),
@@ -126,13 +128,14 @@ def plain(value):
 
 
 def after(world):
-    """The journal, and the nodes as they are."""
+    """The journal, the nodes as they are, and what they were asked from the first change on."""
     journal = [data for tag, data in world.fired if "/run/" in tag]
     nodes = {
         name: (daemon.links, daemon.version, daemon.local, daemon.cluster, daemon.hosts, daemon.published)
         for name, daemon in world.sim.daemons.items()
     }
-    return {"journal": plain(journal), "nodes": nodes}
+    calls = itertools.dropwhile(lambda call: call[0] != "corosync.stage", world.calls)
+    return {"journal": plain(journal), "nodes": nodes, "calls": [*calls]}
 
 
 class Clock:

@@ -392,8 +392,6 @@ class ManagedCluster(base.CommonPorts):
 
     def _look(self) -> tuple[Cluster, list[Finding]]:
         wait = self.settings["gather_timeout"]
-        code = self.master.code
-        skip = self.skip
         call = {"timeout": api.facts_timeout(wait), "keep_pillar": True}
         begun = time.monotonic()
         late = dict[str, float]()
@@ -403,13 +401,23 @@ class ManagedCluster(base.CommonPorts):
                 late[name] = passed
 
         answers = self.ask(list(self.minions), "corosync.facts", call, wait, heard)
-        cluster, findings = situation.observe(self.minions, answers, self.accepted, code, skip)
+        cluster, findings = self.observe(answers)
         if late:
             look = commands.salt([self.minions[name] for name in sorted(late)], "status.loadavg")
             findings.append(found("node-slow", nodes=sorted(late), seconds=max(late.values()), command=look))
+        return cluster, findings
+
+    def observe(self, answers: dict[str, dict]) -> tuple[Cluster, list[Finding]]:
+        """Return what :meth:`gather` does, from ``{minion: return event}`` of ``corosync.facts``.
+
+        From now on a node with an earlier release gets only the arguments that it takes.
+        """
+        cluster, findings = situation.observe(
+            self.minions, answers, self.accepted, self.master.code, self.skip
+        )
         nodes = cluster.answered
         self.reported = {name: node.facts.keys() for name, node in nodes.items()}
-        findings += situation.check_pillar(self.minions, nodes, self.pillar, skip)
+        findings += situation.check_pillar(self.minions, nodes, self.pillar, self.skip)
         return cluster, findings + self.findings
 
     def ask(
