@@ -226,6 +226,8 @@ def ways_table(ways: Iterable[dict]) -> list[str]:
         shut = [f"{way['from']}->{way['to']}" for way in own if way["arrives"] is False]
         untested = [f"{way['from']}->{way['to']}" for way in own if way["arrives"] is None]
         directions = f"CLOSED {', '.join(shut)}" if shut else "open both ways"
+        if len(shut) == len(own):
+            directions = "CLOSED both ways"
         if untested:
             directions = f"not tested {', '.join(untested)}"
         latency = max((way["latency_us"] for way in own if way["latency_us"] is not None), default=None)

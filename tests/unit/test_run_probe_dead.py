@@ -2,6 +2,7 @@
 
 import pytest
 import simulation
+from pve_corosync import tables
 from pve_corosync.messages import phrase
 from pve_corosync.run import rehearsal
 from simulated_cluster import NODES, cluster
@@ -41,7 +42,9 @@ def test_dead_links_of_the_layout_are_tested_beside_corosync():
 
 def test_a_network_through_which_nothing_comes_is_named():
     report, told = probe(dead(arrives=False))
-    assert report["result"] == "failed" and phrase("from-to", source="pve1", to="pve2") in report["summary"]
+    assert report["result"] == "failed"
+    assert report["summary"] == phrase("probed/down", link="0 vrack on UDP 5412"), "no list of all directions"
+    assert "CLOSED both ways" in tables.ways_table(report["ways"])[2]
     assert "port-filtered" in told and "port-suspect" not in told
 
 

@@ -1,8 +1,11 @@
 """``corosync.probe`` as the rehearsal of a failover: what it finds is what the failover would meet."""
 
 import pytest
+from pve_corosync.judge import journal
 from pve_corosync.run import rehearsal
-from simulated_cluster import NODES, cluster
+from pve_corosync.run.request import Request
+from simulated_cluster import NODES, SimulatedCluster, cluster, pillar, run
+from simulation import Sim
 
 
 def probe(ports):
@@ -49,3 +52,35 @@ def test_what_status_knows_is_no_good_rehearsal_either():
     ports.sim.harm("pve2", "the key is another one")
     report, _wrong = probe(ports)
     assert report["result"] == "failed" and "authkey" in report["summary"]
+
+
+def test_a_layout_that_adds_no_link_is_rehearsed_too():
+    """Both networks have a link: a failover moves only the names, and replication with them."""
+    given = pillar()
+    given["layouts"]["nominal"]["links"] = given["layouts"]["degraded"]["links"]
+    ports = SimulatedCluster(Request(given, "degraded"), Sim({0: "public", 1: "vrack"}, NODES))
+    for daemon in ports.sim.daemons.values():
+        daemon.published = given["nodes"][f"pve{daemon.nodeid}"]["addresses"]["vrack"]
+    ports.no_ssh.add("pve2")
+    assert probe(ports)[1] == ["ssh-refused"]
+
+
+def test_a_layout_whose_plan_is_refused_does_not_pass():
+    """Without steps there are no files to check. Here the port of the vRack's present link is filtered."""
+    ports = SimulatedCluster(Request(pillar()), Sim({0: "public", 1: "vrack"}, NODES))
+    ports.sim.blocked = {5406}
+    report, wrong = probe(ports)
+    assert (report["result"], wrong) == ("failed", ["goal-cannot-carry"])
+
+
+@pytest.mark.parametrize("layout", ["degraded", "nominal"])
+def test_a_test_during_the_repair_is_no_rehearsal_of_the_next_failover(layout):
+    """The schedule goes on each night, and the old network is still down."""
+    failover = cluster()
+    run(failover)
+    for name, daemon in failover.sim.daemons.items():
+        daemon.published = failover.request.layout.primary_addresses[name]
+    ports = SimulatedCluster(Request(pillar(), layout), failover.sim)
+    assert probe(ports)[0]["result"] == "failed" and not ports.rehearsed
+    past = journal.past_run([row | {"jid": "1", "cluster": "prod"} for row in ports.notes], over=True)
+    assert journal.last_test([past], "degraded") is None

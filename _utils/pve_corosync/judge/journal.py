@@ -19,6 +19,8 @@ DEVICE = "quorum device"
 ON_MEMBERS = ("rebuild", "remove", "reboot")
 #: phases that tell whether the links of a layout connect, and how they end then.
 TESTS = {("probe", "done"): True, ("probe", "failed"): False, (LINKS, "reached"): True}
+#: the event of a test of the layout that is active: it says nothing of a later change to that layout.
+ACTIVE = "the layout is active"
 #: a run that continues another one begins within this: the watch tries again after 10 minutes at most.
 CONTINUED_S = 660
 #: after so long the same command means a new piece of work, in seconds.
@@ -90,7 +92,7 @@ def last_test(past: Iterable[dict], layout: str) -> dict[str, Any] | None:
     for run in past:
         for phase in reversed(run.get("phases") or ()):
             ok = TESTS.get((phase["phase"], phase.get("result")))
-            if run["layout"] == layout and ok is not None:
+            if run["layout"] == layout and ok is not None and not phase.get("active"):
                 about = {"summary": phase.get("summary") or "", "codes": phase.get("codes") or []}
                 return about | {"at": run["begun_at"], "ok": ok}
     return None
@@ -140,4 +142,5 @@ def _in_short(part: list[dict]) -> dict:
         "ended_at": end.get("time"),
         "codes": end.get("codes") or [],
         "summary": end.get("summary") or "",
+        "active": any(line["event"] == ACTIVE for line in part),
     }

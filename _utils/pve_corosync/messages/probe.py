@@ -31,6 +31,7 @@ probing | testing {links}
 probing/new | testing {count} new {count:link|links}: {links}
 probed | open both ways: {links}
 probed/shut | link {link}: nothing arrives from {ways}
+probed/down | link {link}: nothing arrives in either direction
 probed/untested | link {link}: not tested between all nodes
 from-to | {source} to {to}
 """  # noqa: E501

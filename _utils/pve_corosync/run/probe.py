@@ -285,10 +285,11 @@ def _summary(ways: dict[str, list[Way]]) -> str:
     """Return what is wrong with the links, or that all are open."""
     texts = []
     for key, rows in ways.items():
-        if shut := [
-            phrase("from-to", source=way.source, to=way.target) for way in rows if way.arrives is False
-        ]:
-            texts.append(phrase("probed/shut", link=key, ways=shut))
+        shut = [phrase("from-to", source=way.source, to=way.target) for way in rows if way.arrives is False]
+        if shut:
+            texts.append(
+                phrase("probed/down" if len(shut) == len(rows) else "probed/shut", link=key, ways=shut)
+            )
         elif any(way.arrives is None for way in rows):
             texts.append(phrase("probed/untested", link=key))
     return "; ".join(texts) or phrase("probed", links=list(ways))

@@ -4,12 +4,13 @@ from __future__ import annotations
 
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.findings import errors, found
-from pve_corosync.judge import phases, verdict
+from pve_corosync.judge import journal, phases, verdict
 from pve_corosync.messages import phrase
 from pve_corosync.plan.plan import Plan
 from pve_corosync.results import Result
 from pve_corosync.run.follow import Phase, phase
-from pve_corosync.run.probe import alive, dead, fresh, judge, measure
+from pve_corosync.run.probe import LinkTest, alive, dead, fresh, judge, measure
+from pve_corosync.run.request import Request
 
 
 @phase
@@ -20,23 +21,42 @@ def probe(run: Phase) -> Result:
     if run.refused(findings):
         return "refused"
     request = run.request
+    layout = request.layout
     plan = request.plan(observed)
     run.add_findings(*(item for item in plan.findings if item["code"] == "route-elsewhere"))
-    links = fresh(request.layout, observed, plan.steps, request.away)
-    links |= dead(request.layout, observed, request.away, links.values())
+    links = fresh(layout, observed, plan.steps, request.away)
+    links |= dead(layout, observed, request.away, links.values())
     run.report.links = {key: link.to_dict() for key, link in links.items()}
-    if not links:
+    active = _is_active(request, observed)
+    if active:
+        run.ports.note(journal.ACTIVE)
+    if active and not links:
         return run.ends("already", phrase("test-links/none"))
+
+    result = _test_ports(run, links, observed)
+    if result == "done":
+        result = _try_nodes(run, plan, observed)
+    if result == "done" and not active and run.add_problems(errors(plan.findings)):
+        result = run.ends("failed", errors(plan.findings, request.force)[0]["text"])
+    if not active and layout.name != request.loaded["layout"]:  # the nodes' metrics are about a failover
+        run.give_back(request.nodes, rehearsed={"layout": layout.name, "ok": result == "done"})
+    return result
+
+
+def _is_active(request: Request, observed: Cluster) -> bool:
+    """Tell whether the cluster has the layout's links, and its primary network."""
+    moved = phases.movers(observed.toward(request.layout, request.away))
+    return not moved and request.layout.name in observed.in_force(request.layouts())
+
+
+def _test_ports(run: Phase, links: dict[str, LinkTest], observed: Cluster) -> Result:
+    if not links:
+        return "done"
     tested = judge(links, observed, *measure(run, links, phrase("test-links", count=len(links))))
     wrong = run.add_problems([*tested["findings"], *alive(links, tested["ways"])])
     run.report.ways = tested["ways"]
     run.report.untested = tested["untested"]
-    result = run.ends("failed" if tested["untested"] or wrong else "done", tested["summary"])
-    if result == "done":
-        result = _try_nodes(run, plan, observed)
-    note = {"layout": request.layout.name, "ok": result == "done"}
-    run.give_back(request.nodes, rehearsed=note)  # for their metrics
-    return result
+    return run.ends("failed" if tested["untested"] or wrong else "done", tested["summary"])
 
 
 def _try_nodes(run: Phase, plan: Plan, observed: Cluster) -> Result:
