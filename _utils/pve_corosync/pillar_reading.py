@@ -25,6 +25,8 @@ ODD_MINION_ID = re.compile(r"(?!-)[^\s\x00-\x1f\x7f/\\,*?\[\]'\"`$;&|<>]+")
 LONG = 1000
 #: keys with a hint of their own where they are missing.
 WITH_HINT = ("cluster_name", "nodeid", "layout")
+#: what people write for a key, and what is not spelled like it.
+MEANT = {"ip": "addresses", "ips": "addresses", "ring0_addr": "addresses", "id": "nodeid"}
 
 
 def _cut(text: Any) -> Any:
@@ -88,6 +90,9 @@ class Reading:
         item["remedy"] = _cut(item["remedy"])
         self.findings.append(item)
 
+    def is_reported(self, *places: str) -> bool:
+        return any(item["data"]["place"] in places for item in self.findings)
+
     def is_there(self, value: Any, place: str, allowed: str, empty: Any = "") -> bool:
         """Report a value that is missing, or was masked by Salt on its way; tell whether there is one."""
         if value is None or value == empty:
@@ -117,7 +122,7 @@ class Reading:
         """Report every key that is not known, with the nearest one that is."""
         for key in given:
             if key not in known:
-                near = difflib.get_close_matches(str(key), known, n=1)
+                near = difflib.get_close_matches(MEANT.get(key, str(key)), known, n=1)
                 words = {"section": place, "near": near}
                 case = "near" if near else ""
                 self.add(code, f"{place}:{key}", key, ", ".join(known), case, words, key=str(key))
@@ -203,7 +208,7 @@ class Reading:
             here = f"corosync:nodes:{name}:addresses:{network}"
             if network in node["addresses"]:
                 families[name] = ip.family(node["addresses"][network])
-            elif all(item["data"]["place"] != here for item in self.findings):  # once, for the first use
+            elif not self.is_reported(here, f"corosync:nodes:{name}:addresses"):  # once, for the first use
                 data = {"node": name, "network": network}
                 words = {"user": place}
                 self.add("address-missing", here, "", "an IP address on every node", words=words, **data)

@@ -59,7 +59,9 @@ minion empty | nodes:pve2:minion | '' | pillar-type | salt-key
 minion with a quote | nodes:pve2:minion | "pve2'; reboot #" | pillar-type | letters, digits, - _ . @ + = :
 minion that is many | nodes:pve2:minion | 'pve*' | pillar-type | 'pve*'
 minion twice | nodes:pve2:minion | 'pve1' | minion-duplicate | corosync:nodes:pve1:minion
-no addresses | nodes:pve2:addresses | gone | address-missing, pillar-missing | network: IP
+no addresses | nodes:pve2:addresses | gone | pillar-missing | network: IP
+addresses a list | nodes:pve2:addresses | ['10.66.0.2'] | pillar-type | network: IP
+ip for addresses | nodes:pve2:ip | '10.66.0.2' | pillar-unknown-key | rename 'ip' to 'addresses'
 address missing | nodes:pve2:addresses:vrack | gone | address-missing | corosync:layouts:nominal:links:0:network
 address empty | nodes:pve2:addresses:vrack | None | address-missing | an IPv4 or IPv6 address
 address with prefix | nodes:pve2:addresses:vrack | '10.66.0.2/24' | address-bad | 10.66.0.2/24
