@@ -20,6 +20,7 @@ import simulation
 from pve_corosync import api, schema, show
 from pve_corosync.findings import finding
 from pve_corosync.judge import status
+from pve_corosync.messages import phrase
 from pve_corosync.ports import cluster_folder, salt_master
 from pve_corosync.ports import master as port_master
 from salt.exceptions import SaltClientError, SaltReqTimeoutError
@@ -132,6 +133,33 @@ def test_a_node_whose_corosync_puts_its_answers_off_is_asked_again(tmp_path, mon
     one.ask = lambda *_words: times.append(1) or answers[len(times) - 1]
     one.gather()
     assert len(times) == asked
+
+
+def test_a_late_answer_without_corosync_is_asked_for_again_and_slow_is_a_warning(tmp_path, monkeypatch):
+    """At a load of 50 the answer takes 20 s, and the node's tools may miss their 3 s."""
+    one, clock, warned = site(tmp_path), [0.0], []
+    answers = [answered(), answered(runtime=None)]
+    monkeypatch.setattr(port_master.time, "monotonic", lambda: clock[0])
+    monkeypatch.setattr(port_master.time, "sleep", lambda seconds: None)
+
+    def publish(ids, *_call, heard, silent, **_how):
+        silent(ids, True)
+        clock[0] += 20
+        heard("pve1", {})
+        return answers.pop()
+
+    one.master.publish, one.warn = publish, warned.append
+    cluster, findings = one.gather()
+    assert cluster.node("pve1").runs and "node-slow" in [item["code"] for item in findings]
+    assert warned[0].strip() == phrase("no-answer-yet/slow", nodes=["pve1"])
+
+
+@pytest.mark.parametrize(("kind", "code"), [("pillar-changed", "pillar-changed"), ("split", "attention")])
+def test_an_exit_code_other_than_0_comes_with_a_finding(kind, code):
+    verdict = {"kind": kind, "text": "prod is not well:", "command": "salt-run corosync.apply"}
+    report = {"retcode": 1, "findings": [finding("link-alone", "a tip")], "verdict": verdict}
+    item = salt_master.reported("status", lambda: report, {})["findings"][0]
+    assert (item["code"], item["text"], item["command"]) == (code, "prod is not well", verdict["command"])
 
 
 def holder(error):

@@ -1,5 +1,7 @@
 """run.failover: all phases as one run, and what an operator sees of them, on the model of a cluster."""
 
+import copy
+
 import pytest
 import simulation
 from pve_corosync import show, tables
@@ -190,6 +192,24 @@ def test_a_phase_that_takes_long_has_its_result_all_the_same(works):
     shown = [line[8:] for line in lines if line[:8].strip()][at : at + 3]
     result = phrase("certificates/already") if works else f"FAILED: {phrase('certificates/failed')}"
     assert shown[0] == "certificates: " and shown[2] == f"certificates: {result}", shown
+
+
+def test_slow_nodes_are_named_at_once_and_once_and_no_result_is_lost():
+    ports = cluster()
+    gather, slow = ports.gather, phrase("no-answer-yet/slow", nodes=["pve2"])
+    ports.gather = lambda: ports.warn(slow) or gather()
+    shown = [line[8:] for line in run(ports)[1]]
+    assert shown[:2] == ["links to degraded: ", slow] and shown.count(slow) == 1
+    assert shown[2].startswith("links to degraded: 5 steps")
+
+
+def test_no_phase_changes_the_request():
+    """Each one fits it to the cluster that it sees: here without a node that has no /etc/pve."""
+    ports = cluster(nodes=THREE)
+    ports.sim.daemons["pve3"].mounted = False
+    before = copy.deepcopy(vars(ports.request))
+    run(ports)
+    assert vars(ports.request) == before
 
 
 def test_a_test_run_shows_the_next_thing_and_writes_nothing():

@@ -24,13 +24,19 @@ PAUSE_S = 0.5
 
 
 def settled(look: Callable[[], tuple[Cluster, list]]) -> tuple[Cluster, list]:
-    """Return what a look brings, once every Corosync that runs has answered, or after a time."""
+    """Return what a look brings, once every Corosync that runs has answered, or after a time.
+
+    There is a second look also where the first one took all that time: on an overloaded node, a tool that
+    was too slow once may be in time now.
+    """
     end = time.monotonic() + CHANGE_S
-    while True:
-        cluster, findings = look()
-        if not any(map(_puts_off, cluster.answered.values())) or time.monotonic() >= end:
-            return cluster, findings
+    cluster, findings = look()
+    while any(map(_puts_off, cluster.answered.values())):
         time.sleep(PAUSE_S)
+        cluster, findings = look()
+        if time.monotonic() >= end:
+            break
+    return cluster, findings
 
 
 def _puts_off(node: Node) -> bool:
@@ -49,6 +55,7 @@ class CommonPorts:
     def __init__(self, progress: bool = False):
         self.progress = progress
         self.begun = time.monotonic()
+        self.warn: Callable[[str], None] = self.say
 
     def passed(self) -> float:
         return round(time.monotonic() - self.begun, 2)

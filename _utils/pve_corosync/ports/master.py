@@ -437,7 +437,10 @@ class ManagedCluster(base.CommonPorts):
 
         def silent(minions: list[str], slow: bool) -> None:
             nodes = [node_of[minion] for minion in minions]
-            self.say("  " + phrase("no-answer-yet/slow" if slow else "no-answer-yet", nodes=nodes))
+            if slow:
+                self.warn("  " + phrase("no-answer-yet/slow", nodes=nodes))
+            else:
+                self.say("  " + phrase("no-answer-yet", nodes=nodes))
 
         answers: dict[str, dict] = {}
         for some, taken in compat.calls(fun, kwarg, names, self.reported):
@@ -546,12 +549,12 @@ class ManagedCluster(base.CommonPorts):
         except Exception as exc:
             # the line is on disk; a master that was killed must not end the run in the middle
             if not self.unheard:
-                self.say(f"the master's bus cannot be reached ({exc!r}); the run goes on")
+                self.warn(f"the master's bus cannot be reached ({exc!r}); the run goes on")
             self.unheard = True
         if event == "ended":
             cluster_folder.drop_oldest(self.folder)
         if self.unheard and event == "ended":
-            self.say(f"the report may be lost; it is in the journal: {journal_command(self.jid)}")
+            self.warn(f"the report may be lost; it is in the journal: {journal_command(self.jid)}")
 
 
 def for_status(here: Master, name: str | None, skip: list[str] | None) -> ManagedCluster:

@@ -95,10 +95,7 @@ class Phases:
         except BaseException:
             self.screen.end()
             raise
-        if self.screen.open:
-            self.screen.end(progress.result_of_phase(report))
-        elif report["retcode"] or self.ports.slow:
-            self.screen.line(f"{title}: {progress.result_of_phase(report)}")
+        self.ports.end_phase(report)
         return not report["retcode"]
 
     def report(self) -> dict:

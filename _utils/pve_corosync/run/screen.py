@@ -60,7 +60,10 @@ class OnScreen:
     def __init__(self, ports: OnMaster, screen: Screen):
         self.ports = ports
         self.screen = screen
-        #: when the phase under way began, and whether it has noted its end.
+        ports.warn = self._warn_once
+        self.warned: set[str] = set()
+        #: the phase under way, when it began, and whether it has noted its end.
+        self.title = ""
         self.begun = 0.0
         self.ended = False
         #: what the nodes reported last.
@@ -76,9 +79,27 @@ class OnScreen:
 
     def begin_phase(self, title: str) -> None:
         """Begin to count the seconds of a phase, and its line."""
+        self.title = title
         self.begun = self.ports.passed()
         self.ended = self.slow = False
         self.screen.begin(title)
+
+    def end_phase(self, report: dict) -> None:
+        """Show what became of a phase, unless its line has the plan and all went as planned."""
+        if self.screen.open or self.slow or report["retcode"]:
+            self._show_result(progress.result_of_phase(report))
+
+    def _show_result(self, text: str) -> None:
+        if self.screen.open:
+            self.screen.end(text)
+        else:
+            self.screen.line(f"{self.title}: {text}")
+
+    def _warn_once(self, text: str) -> None:
+        if text not in self.warned:
+            self.warned.add(text)
+            self.slow = True
+            self.screen.line(text.strip())
 
     def passed(self) -> float:
         return round(self.ports.passed() - self.begun, 2)
@@ -95,7 +116,7 @@ class OnScreen:
         self.ports.note(event, tag, at=self.passed(), **data)
         if event == "planned":
             self.quorum_lost = not any(row["quorate"] for row in data["state"])
-            self.screen.end(progress.plan_in_short(data["steps"], self.quorum_lost))
+            self._show_result(progress.plan_in_short(data["steps"], self.quorum_lost))
         self.ended = event == "ended"
 
     def say(self, text: str) -> None:
