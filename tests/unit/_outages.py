@@ -57,8 +57,32 @@ def edit_all(sim, what, reload):
 # ---- an outage ---------------------------------------------------------------------------------------------
 
 
-class Outage:
-    """One cluster: ``sim``, its ``pillar``, and what is wrong in ``faults``."""
+class Site:
+    """A simulated cluster, ``sim``, and its ``pillar``; ``more`` is for ``simulation.Sim``."""
+
+    def __init__(self, nodes, links=None, **more):
+        self.nodes = list(nodes)
+        self.pillar = pillar(nodes)
+        self.sim = simulation.Sim(links or {0: "vrack"}, nodes, **more)
+
+    def status(self, observed=None):
+        """What ``corosync.status`` says."""
+        return status.judge("prod", self.pillar, as_cluster(observed or self.sim), [])
+
+    def verdict(self, observed=None):
+        return self.status(observed)["verdict"]
+
+    def status_on(self, name):
+        """The verdict of ``corosync.status`` on a node's own console."""
+        request = on_node.NodeRequest(self.pillar, name, name)
+        observed = SimulatedCluster(request, self.sim).gather()[0]
+        findings = status.compare(request.layouts(), request.layout.name, observed, request.skip)[1]
+        turn = share.turn_of_others(request, observed)
+        return turn or verdict.of_request(request, observed, findings, on_node=request.console)
+
+
+class Outage(Site):
+    """A random cluster; what is wrong with it is in ``faults``."""
 
     def __init__(self, number):
         self.number, self.faults = number, []
@@ -79,6 +103,10 @@ class Outage:
             self._differ()
         if rng.random() < 0.1:
             self._edit()
+        if rng.random() < 0.15:
+            self._port()
+        if rng.random() < 0.05:
+            self._rename()
 
     def _dead(self):
         rng, dead = self.rng, set()
@@ -119,17 +147,18 @@ class Outage:
         edit_all(self.sim, what, reload)
         self.faults.append(f"all files: {what}{', reloaded' if reload else ''}")
 
-    def status(self):
-        """What ``corosync.status`` says."""
-        return status.judge("prod", self.pillar, as_cluster(self.sim.observed()), [])
+    def _port(self):
+        """The failover's first link has a port of its own, which is the default of another link."""
+        port = self.rng.randint(5407, 5412)
+        self.pillar["layouts"]["degraded"]["links"][0]["port"] = port
+        self.faults.append(f"degraded: port {port}")
 
-    def status_on(self, name):
-        """The verdict of ``corosync.status`` on a node's own console."""
-        request = on_node.NodeRequest(self.pillar, name, name)
-        observed = SimulatedCluster(request, self.sim).gather()[0]
-        findings = status.compare(request.layouts(), request.layout.name, observed, request.skip)[1]
-        turn = share.turn_of_others(request, observed)
-        return turn or verdict.of_request(request, observed, findings, on_node=request.console)
+    def _rename(self):
+        """One daemon was started with another cluster's name."""
+        daemon = self.sim.daemons[self.rng.choice(self.nodes)]
+        daemon.text = _name(daemon.text)
+        daemon.cluster_name = simulation.name_of(daemon.text)
+        self.faults.append(f"{daemon.name}: runs with another cluster's name")
 
     def __str__(self):
         dead = ", ".join(sorted("-".join(row) if isinstance(row, tuple) else row for row in self.sim.dead))
@@ -168,6 +197,8 @@ def possible(outage, starts=False):
 def _able(sim, name, starts):
     daemon = sim.daemons[name]
     takes = name not in sim.silent and not daemon.full and daemon.key is not None
+    if daemon.runs and daemon.cluster_name != "prod":
+        return False
     # a stopped node whose file is of another cluster may belong to that
     startable = starts and daemon.unit != "active" and "cluster_name: prod\n" in daemon.local
     if startable and not any(other.runs and not other.full for other in sim.daemons.values()):

@@ -40,7 +40,8 @@ def fault(outage):
             return "two sides have quorum"
         if not set(had) <= set(majority(sim)):
             return "costs nodes their quorum"
-        if report is None or len(majority(sim)) > len(had):
+        nothing_done = report is None and " service." not in command
+        if nothing_done or len(majority(sim)) > len(had):
             break
     return _missed(outage, had, reload or start, told) or _promised(told, had, command, majority(sim))
 

@@ -64,6 +64,8 @@ class Game(Outage):
         self.events = [("boot", name) for name in sorted(self.sim.silent - self.sim.unknown)]
         self.events += [("repair", net) for net in ("vrack", "public") if rng.random() < 0.5]
         rng.shuffle(self.events)
+        if rng.random() < 0.15:
+            self._port()
         self.told, self.named = [], set()
 
     def _dead(self):
