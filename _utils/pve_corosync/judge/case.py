@@ -177,6 +177,11 @@ class Case:
         """Return the failover that there is to one of these layouts: see ``failover.search``."""
         return search(layouts, self.observed, first, skip=self.skip, force=list(force), fast=self.fast)
 
+    def search_to(self, layout: str, without: Iterable[str] = ()) -> Failover:
+        """Return the failover to this layout, with more nodes skipped."""
+        only = {layout: self.layouts[layout]}
+        return search(only, self.observed, layout, skip=[*self.skip, *without], fast=self.fast)
+
     def networks(self, layout: str) -> list[str]:
         return [link.network for link in self.layouts[layout].links.values()]
 

@@ -10,7 +10,7 @@ from pve_corosync.cluster.node import Presence
 from pve_corosync.findings import Finding, errors
 from pve_corosync.judge import rejoin, situation
 from pve_corosync.judge.case import Answer, Case, first_of, remedy
-from pve_corosync.judge.failover import Failover, Reason, search
+from pve_corosync.judge.failover import Failover, Reason
 from pve_corosync.messages import MESSAGES, phrase
 from pve_corosync.rules import votes
 
@@ -147,13 +147,11 @@ def _no_way(case: Case, kind: str, state: str, way: Failover) -> Answer:
         return kind, f"{state} {how}", command
     if not case.quorate and _startable(case):
         return _start(case, kind, state)
-    if blocking := _by_layout(case, way):
-        first, *others = blocking
-        command = case.act_on(blocking[first])
-        for layout in others:
-            case.also += [phrase("blocked/or", layout=layout, why=first_of(blocking[layout]))]
-            case.also += remedy(blocking[layout][0])
-        return kind, f"{state} {phrase('blocked', why=first_of(blocking[first]))}", command
+    if blocking := obstacles_by_layout(case, way):
+        first = blocking.pop(next(iter(blocking)))
+        command = case.act_on(first)
+        case.also += other_repairs(blocking)
+        return kind, f"{state} {phrase('blocked', why=first_of(first))}", command
     if case.stopped_on:
         if level := _level(case):
             have = [name for name, node in case.nodes.items() if node.quorate]
@@ -188,17 +186,16 @@ def _level(case: Case) -> str:
     if not quorate or rejoin.current_file(quorate, quorate)[0]:
         return ""
     others = [name for name in case.members if name not in quorate]
-    way = search({case.layout.name: case.layout}, case.observed, case.layout.name, skip=[*case.skip, *others])
+    way = case.search_to(case.layout.name, without=others)
     return commands.command("apply", way.layout, way.skip) if way.layout else ""
 
 
 def obstacles(case: Case, way: Failover) -> list[Finding]:
     """What a person can repair on a node that answers, or in the pillar, so that a layout helps."""
-    return next(iter(_by_layout(case, way).values()), [])
+    return next(iter(obstacles_by_layout(case, way).values()), [])
 
 
-def _by_layout(case: Case, way: Failover) -> dict[str, list[Finding]]:
-    """``{layout: its obstacles}``."""
+def obstacles_by_layout(case: Case, way: Failover) -> dict[str, list[Finding]]:
     blocking: dict[str, list[Finding]] = {}
     for name in sorted(way.reasons, key=lambda name: name != commands.FAILOVER):
         reasons = way.reasons[name]
@@ -206,6 +203,15 @@ def _by_layout(case: Case, way: Failover) -> dict[str, list[Finding]]:
         if items and items not in blocking.values():
             blocking[name] = case.in_detail(items)
     return blocking
+
+
+def other_repairs(blocking: dict[str, list[Finding]]) -> list[str]:
+    """Return the lines on what rules out each of these layouts."""
+    lines = []
+    for layout, findings in blocking.items():
+        lines.append(phrase("blocked/or", layout=layout, why=first_of(findings)))
+        lines += remedy(findings[0])
+    return lines
 
 
 def _cause(case: Case) -> str:

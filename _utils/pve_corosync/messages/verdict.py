@@ -119,6 +119,7 @@ changed/what | Not as in the pillar: {what}
 open | {cluster} has quorum, but its checklist fails: {why}. The same run again does what is open:
 away | {cluster} has quorum{place}, and {networks:and} {networks:is|are} up on every pair{time}. Go back to {layout}:
 away/unseen | {cluster} has quorum{place}. Nothing shows whether {networks:and} {networks:is|are} repaired. Test it: {probe}; if it passes, go back to {layout}:
+away/refused | {cluster} has quorum{place}, but a failback to {layout} would be refused: {why}.
 on-purpose | {cluster} is on {layout} {planned}. {networks:and}: up.
 on-purpose/unseen | {cluster} is on {layout} {planned}.
 on-purpose/besides | The failover is {planned}.

@@ -1,0 +1,106 @@
+"""Clusters that people reported, and what status says of them: each command on the screen is typed."""
+
+import simulation
+from _outages import Site, boot, majority, play
+from pve_corosync.messages import phrase
+
+THREE = ["pve1", "pve2", "pve3"]
+TWO = THREE[:2]
+BOTH = {0: "vrack", 1: "public"}
+FAILED_OVER = {0: "public", 1: "vrack"}
+
+
+def with_third_network(site):
+    """Give the pillar the layout ``spare`` on one more network."""
+    for number, name in enumerate(site.nodes, 1):
+        site.pillar["nodes"][name]["addresses"]["third"] = simulation.address("third", number)
+    site.pillar["layouts"]["spare"] = {"links": {0: {"network": "third"}}, "primary": "third"}
+    return site
+
+
+def mistype(site, name, network):
+    """Give a node an address in the pillar that it does not have."""
+    address = simulation.address(network, 99)
+    site.pillar["nodes"][name]["addresses"][network] = address
+    return address
+
+
+def test_a_node_that_was_off_during_a_failover_comes_back_by_the_command_named_then():
+    """corosync#828: with its older file, its Corosync joins and ends in the same moment."""
+    site = Site(THREE, dead={"vrack"})
+    site.sim.harm("pve3", "it is off")
+    night = site.verdict()
+    assert night["command"] == "salt-run corosync.failover skip=pve3"
+    assert night["also"] == [phrase("failover/later", nodes=["pve3"]), "  salt pve3 corosync.apply"]
+    play(site, night["command"])
+    files = [site.sim.daemons[name].local for name in TWO]
+
+    site.sim.dead.clear()
+    site.sim.silent.clear()
+    boot(site.sim, "pve3")
+    assert site.sim.partitions() == [TWO] and not site.sim.daemons["pve3"].runs
+    assert site.verdict()["command"] == "salt pve3 corosync.apply"
+    play(site, "salt pve3 corosync.apply")
+    assert majority(site.sim) == THREE
+    assert [site.sim.daemons[name].local for name in TWO] == files
+
+
+def test_no_failover_is_named_if_both_links_of_one_node_are_down():
+    """osm-fr/infrastructure#357: pve3 has lost one card, then the other network fails for all."""
+    for links in (BOTH, FAILED_OVER):
+        site = Site(THREE, links, dead={"public", ("vrack", "pve1", "pve3"), ("vrack", "pve2", "pve3")})
+        verdict = site.verdict()
+        assert majority(site.sim) == TWO
+        assert (verdict["kind"], verdict["command"], verdict["also"]) == ("cut-off", "", [])
+        assert verdict["text"].endswith(phrase("repair/one", networks=["public", "vrack"]))
+
+
+def test_the_cause_is_what_was_seen_if_no_link_is_down():
+    """Nobody knows why the nodes form no membership."""
+    site = Site(TWO)
+    seen = site.sim.observed()
+    for nodeid, facts in enumerate(seen["nodes"].values(), 1):
+        facts["quorum"] |= {"quorate": False, "members": [nodeid], "total": 1}
+    cause = phrase("votes", votes="1 of 2 votes")
+    assert site.verdict(seen)["text"].startswith(phrase("lost", cluster="prod", cause=cause))
+
+
+def test_each_layout_that_is_ruled_out_has_its_reason():
+    site = with_third_network(Site(TWO, dead={"vrack"}))
+    public = mistype(site, "pve2", "public")
+    third = mistype(site, "pve1", "third")
+    verdict = site.verdict()
+    assert public in verdict["text"] and "corosync:nodes:pve2:addresses:public" in verdict["also"][0]
+    assert third in verdict["also"][1] and "corosync:nodes:pve1:addresses:third" in verdict["also"][2]
+
+
+def test_with_quorum_too_the_reason_is_named_that_keeps_replication_on_a_dead_network():
+    site = with_third_network(Site(TWO, BOTH, dead={"vrack"}))
+    del site.pillar["layouts"]["degraded"]
+    site.pillar["layouts"]["nominal"]["links"][1] = {"network": "public"}
+    assert site.verdict()["command"] == "salt-run corosync.failover spare"
+    third = mistype(site, "pve2", "third")
+    verdict = site.verdict()
+    assert (verdict["kind"], verdict["command"]) == ("dead-link", "")
+    assert third in verdict["also"][0] and "corosync:nodes:pve2:addresses:third" in verdict["also"][1]
+
+
+def test_after_a_failover_the_next_failure_is_played_too():
+    site = Site(TWO, FAILED_OVER)
+    coming = site.verdict()["next"]
+    assert (coming["ok"], coming["network"], coming["layout"]) == (True, "public", "nominal")
+    site.sim.dead.add("vrack")
+    coming = site.verdict()["next"]
+    assert (coming["ok"], coming["network"], coming["lost"]) == (None, "public", TWO)
+
+
+def test_no_failback_is_named_that_would_be_refused():
+    """The failure of public is no reason to say so: there is another layout for that."""
+    site = with_third_network(Site(TWO, {0: "public"}))
+    del site.pillar["layouts"]["degraded"]["links"][1]
+    assert site.verdict()["command"] == "salt-run corosync.failback"
+    vrack = mistype(site, "pve2", "vrack")
+    assert play(site, "salt-run corosync.failback")["result"] == "refused"
+    verdict = site.verdict()
+    assert (verdict["kind"], verdict["ok"], verdict["command"]) == ("away", True, "")
+    assert vrack in verdict["text"] and "corosync:nodes:pve2:addresses:vrack" in verdict["also"][0]
