@@ -30,7 +30,7 @@ from pve_corosync.rules.nodes import not_member
 from pve_corosync.run.layout_run import NOTHING, LayoutRun, not_reached
 from pve_corosync.run.merge import Merge
 from pve_corosync.run.needs import OnNode
-from pve_corosync.run.request import bare
+from pve_corosync.run.request import without_files
 from pve_corosync.run.run import texts_by_node
 
 #: how long a started daemon may take until it can be asked.
@@ -75,7 +75,7 @@ class NodeRun(LayoutRun):
         self.hold = hold
         self.home = home
         self.wanted: str | None = None  #: the layout that the configuration asks for; default the pillar's
-        self.report.tell({"node": self.own, "steps": [], "diffs": {}, "path": "none"})
+        self.report.update({"node": self.own, "steps": [], "diffs": {}, "path": "none"})
         #: no layout is asked for: a node without quorum comes back to those that have it, and that is all.
         self.only_rejoins = not (request.named or hold or degraded)
         #: the verdict, if the work itself knows the next step: {} if a finding names it.
@@ -129,8 +129,7 @@ def apply(request: NodeRequest, ports: OnNode, **how: Any) -> dict:
     :param how: see :class:`NodeRun`.
     """
     run = NodeRun(request, ports, **how)
-
-    def work() -> Result:
+    with run.recorded():
         findings = run.look_and_hold()
         if run.here.runs and not (run.only_rejoins and run.lacks_file()):
             result = _to_layout(run, findings)
@@ -141,12 +140,11 @@ def apply(request: NodeRequest, ports: OnNode, **how: Any) -> dict:
         if run.before is not NOTHING:
             run.report.diffs = changed(run.before, run.observed)
         if result not in GOOD:
-            run.tell_state(run.observed)
+            run.report_state(run.observed)
         if result in ("already", "reached") and not run.test and not run.joined:
             _note_reached(run)
-        return result
-
-    report = run.carry_out(work)
+        run.result = result
+    report = run.final_report()
     if run.verdict is not None:
         report.pop("verdict", None)
     return report | ({"verdict": run.verdict} if run.verdict else {})
@@ -218,7 +216,7 @@ def _attempt(run: NodeRun, findings: list[Finding]) -> Result:
     earlier = run.acts
     plan = run.plan(findings)
     if not plan:
-        run.tell_released(run.observed)
+        run.report_disarmed_ha(run.observed)
         return run.ends("failed", phrase("own-part/alone")) if earlier else "refused"
     if not plan.steps:
         return _prove(run, already=True)
@@ -229,10 +227,10 @@ def _attempt(run: NodeRun, findings: list[Finding]) -> Result:
     parts = Merge(run, plan.findings)
     failed = _carry_out(run, plan, run.request.nodes, parts)
     older = [] if failed else [name for names in run.with_older_file(plan.steps[-1]) for name in names]
-    run.tell_quorum()
+    run.report_quorum_loss()
     result = "failed" if failed else _prove(run)
     run.add_findings(*parts.lost())
-    run.tell_older(older)
+    run.report_older_files(older)
     if failed:
         _explain(run, failed)
     return result
@@ -251,7 +249,7 @@ def _carry_out(run: NodeRun, plan: Plan, nodes: Sequence[str], parts: Merge) -> 
 def _would_change(run: NodeRun, plan: Plan) -> Result:
     """Report what a run would do."""
     planned = run.request.planned(plan, run.observed, diff=True)
-    run.report.tell(planned)
+    run.report.update(planned)
     if planned["retcode"]:
         return "refused"
     if plan.steps:
@@ -308,7 +306,7 @@ def _would_share(run: NodeRun, share: Share) -> Result:
     """Report a share of the degraded path that would be done."""
     left = [] if share.step else run.request.left(run.observed, share.cut)
     run.verdict = run.request.turn_of(left, run.observed)
-    run.report.steps = bare([share.step] if share.step else [])
+    run.report.steps = without_files([share.step] if share.step else [])
     run.report.diffs = share.diffs
     return run.ends("test" if share.step else "waiting", share.summary)
 
@@ -321,7 +319,7 @@ def _do_share(run: NodeRun, share: Share) -> list[Finding]:
     run.txn = f"{run.jid}-part{run.acts}"
     run.touched = True
     run.before = run.observed if run.before is NOTHING else run.before
-    run.report.steps = bare([share.step])
+    run.report.steps = without_files([share.step])
     return _carry_out(run, _only(run, share.step), share.step.nodes, Merge(run, share.findings))
 
 
@@ -387,7 +385,7 @@ def _start_corosync(run: NodeRun, findings: list[Finding]) -> Result:
         result = run.ends("reached", phrase("alone-joined", version=run.here.version))
     else:
         result = _to_layout(run, findings, started=True)
-    run.report.steps = [*bare([step]), *(run.report.steps or [])]
+    run.report.steps = [*without_files([step]), *(run.report.steps or [])]
     return result
 
 
@@ -446,7 +444,7 @@ def _would_start(run: NodeRun, findings: list[Finding], step: Step) -> Result:
     plan = run.request.plan(then, findings) if then else _only(run, step)
     problems = plan.findings if then else findings
     later = plan.steps if then else []
-    run.report.steps = bare([step, *later])
+    run.report.steps = without_files([step, *later])
     if later:
         run.report.diffs = planner.diffs(plan.file, run.observed, run.request.skip)
     else:

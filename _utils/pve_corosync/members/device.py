@@ -60,7 +60,7 @@ def device(run: Procedure, test: bool = False) -> Result:
     if run.refused(problems):
         return "refused"
     request = run.request = request.for_layout_in_force(in_force)
-    run.report.tell(request.head())
+    run.report.update(request.head())
     services = run.values(request.nodes, "corosync.device")
     if wanted:
         return _set_up(run, wanted, cluster, services, test)

@@ -145,15 +145,13 @@ def procedure(tells_released: bool = False) -> Callable[..., Callable[..., dict]
         def carry_out(request: Request, ports: OnMaster, *nodes: str, **how: Any) -> dict:
             run = Procedure(work.__name__, request, ports, ",".join(nodes))
             run.tells_released = tells_released
-
-            def up_to_a_failure() -> Result:
-                try:
-                    return work(run, *nodes, **how)
-                except Stopped as exc:
-                    return run.stopped(exc)
-
             about = {run.does: run.node} if nodes else {"phase": journal.DEVICE}
-            return run.record(up_to_a_failure, **about)
+            with run.recorded(**about):
+                try:
+                    run.result = work(run, *nodes, **how)
+                except Stopped as exc:
+                    run.result = run.stopped(exc)
+            return run.report.to_dict()
 
         return carry_out
 

@@ -50,7 +50,7 @@ def rebuild(run: Procedure, node: str, test: bool = False) -> Result:
     join = plan_join(request.layout, node, others, fresh, cluster)
     in_force = [name for name, row in request.layouts().items() if join.is_over(row)]
     request = run.request = request.for_layout_in_force(in_force)
-    run.report.tell(request.head() | {"links": join.links})
+    run.report.update(request.head() | {"links": join.links})
     links = [f"{number}: {address}" for number, address in join.links.items()]
     words = {"node": node, "member": join.member, "host": join.host, "links": links}
     if test:
@@ -186,10 +186,10 @@ def _verify(run: Procedure, node: str, result: Result) -> Result:
         VERIFY_S, lambda: _checklist(run, node), lambda seen: checklist.passed(seen[1])
     )
     run.add_findings(*accepted)
-    run.report.tell(run.request.head() | {"checklist": items})
+    run.report.update(run.request.head() | {"checklist": items})
     if checklist.passed(items):
         return run.ends("failed" if errors(accepted) else result, phrase("join/true", node=node))
-    run.tell_state(cluster)
+    run.report_state(cluster)
     look = phrase("next-look", command=run.request.command_again("verify"))
     run.report.next = [phrase("next-work", command=commands.command("rebuild", node)), look]
     return run.ends("failed", phrase("join/not-true", node=node))

@@ -92,7 +92,7 @@ def _name_what_is_left(
 
     :raises Stopped: a node does not have the cluster without it yet.
     """
-    run.tell_state(cluster)
+    run.report_state(cluster)
     if late := still_with_it(others, node, cluster):
         raise Stopped(phrase("take-out/open", node=node, nodes=late))
     run.add_findings(*old_keys(run, node, member, joined=False))

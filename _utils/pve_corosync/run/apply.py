@@ -15,7 +15,7 @@ from pve_corosync.cluster.node import Node
 from pve_corosync.findings import Finding, found
 from pve_corosync.judge import stay
 from pve_corosync.messages import phrase
-from pve_corosync.plan.plan import Step
+from pve_corosync.plan.plan import Plan, Step
 from pve_corosync.results import GOOD, Result
 from pve_corosync.run import probe
 from pve_corosync.run.ha_guard import HaGuard
@@ -51,28 +51,27 @@ def apply(
     """
     run = LayoutRun(request, ports, jid, str(about.get("by") or ""))
     rollback = Rollback(run, back, confirm)
-
-    def work() -> Result:
+    with run.recorded(**about):
         result = attempt(run, rollback, run.look(seen))
         if result == "failed" and run.network_died():
             result = _try_again(run, rollback)
         if result == "failed" and rollback.layout and (lost := rollback.lost()):
             roll_back(run, rollback.layout, lost)
-        return result
-
-    return run.carry_out(work, **about)
+        run.result = result
+    return run.final_report()
 
 
 def attempt(run: LayoutRun, rollback: Rollback, findings: list[Finding]) -> Result:
     """Plan from what was seen last, carry the plan out, and prove the layout; return the result."""
-    nodes = run.request.nodes
     plan = run.plan(findings)
     if not plan:
-        run.tell_released(run.observed)
+        run.report_disarmed_ha(run.observed)
         return "refused"
     if not plan.steps:
         _note_active(run, plan.from_version)
-        return _put_in_service(run) or run.verify(already=True)
+        if not _arm_inherited_ha(run):
+            return "failed"
+        return run.verify(already=True)
     if rollback.confirm and not rollback.layout:
         words = {"again": run.request.command_again("apply")}
         run.add_findings(found("back-not-ready", "none", severity="error", words=words), first=True)
@@ -81,35 +80,19 @@ def attempt(run: LayoutRun, rollback: Rollback, findings: list[Finding]) -> Resu
     if result := run.test_ports(plan):
         return result
 
-    run.touched = True
-    done = False
-    parts = Merge(run, plan.findings)
-    ha = HaGuard(run)
-    unheard = []
-    ha.inherit(run.observed)
-    try:
-        failed = (
-            parts.save(nodes)
-            or run.stage_plan(plan, nodes, rollback.for_nodes(plan))
-            or ha.before(plan.expected_loss_s, run.observed)
-            or run.carry_out_steps(plan)
-        )
-        done = not failed
-    finally:
-        try:
-            run.unarmed += ha.after()
-        finally:
-            unheard = _let_go(run, rollback, done)
-
-    older = [] if failed else _level_skipped(run, plan.steps[-1])
-    run.tell_quorum()
+    merge = Merge(run, plan.findings)
+    failed, without_rollback = _carry_out(run, plan, rollback, merge)
+    older = []
+    if not failed:
+        older = _update_skipped(run, plan.steps[-1])
+    run.report_quorum_loss()
     result = "failed" if failed else run.verify()
-    run.add_findings(*parts.lost(), *unheard)
-    run.tell_older(older)
-    if run.unarmed:
+    run.add_findings(*merge.lost(), *without_rollback)
+    run.report_older_files(older)
+    if run.still_disarmed:
         result = run.ends("failed", phrase("ha-left", summary=run.report.summary))
     if result == "failed":
-        _explain(run, failed + run.unarmed)
+        _explain(run, failed + run.still_disarmed)
     return result
 
 
@@ -131,7 +114,7 @@ def roll_back(run: LayoutRun, layout: str, lost: list[str]) -> None:
     kept = ("layout", "summary", "findings", "done", "steps", "path")
     run.report.back = {key: getattr(way.report, key) for key in kept} | {"result": result}
     run.observed = way.observed
-    run.unarmed = run.unarmed + way.unarmed
+    run.still_disarmed = run.still_disarmed + way.still_disarmed
     if way.staged:
         run.report.confirm = None  # the nodes have given up the rollback that waited for it
     if result in GOOD:
@@ -142,7 +125,7 @@ def roll_back(run: LayoutRun, layout: str, lost: list[str]) -> None:
         again = commands.command("apply", layout, **way.request.how())
         item = found("back-failed", words={"why": way.report.summary, "again": again}, **data)
     run.add_findings(item, first=True)
-    _tell_next(run)
+    _report_next(run)
 
 
 # -- between two attempts ------------------------------------------------------------------------------------
@@ -158,7 +141,7 @@ def _try_again(run: LayoutRun, rollback: Rollback) -> Result:
     result = attempt(run, rollback, run.look(own=frozenset({run.jid})))
     if result != "refused" or not run.touched:
         return result
-    _tell_next(run)  # steps of the first plan are done
+    _report_next(run)  # steps of the first plan are done
     return run.ends("failed", summary)
 
 
@@ -167,15 +150,16 @@ def _explain(run: LayoutRun, failed: list[Finding]) -> None:
     if failed:
         run.ports.say(phrase("asking-state"))
         run.observed = run.ports.gather()[0]
-        for last in run.rounds[-1:]:
+        if run.rounds:
+            last = run.rounds[-1]
             links = probe.unconnected(last.step, last.outcomes)
             failed = failed + probe.after(run, links, run.observed)
     run.add_findings(*failed, first=True)
-    _tell_next(run)
+    _report_next(run)
 
 
-def _tell_next(run: LayoutRun) -> None:
-    run.tell_state(run.observed)
+def _report_next(run: LayoutRun) -> None:
+    run.report_state(run.observed)
     how = run.request.how() | run.request.purpose
     run.report.next = commands.next_commands(run.request.layout.name, run.layouts_before, **how)
 
@@ -183,33 +167,70 @@ def _tell_next(run: LayoutRun) -> None:
 # -- around the steps ----------------------------------------------------------------------------------------
 
 
-def _put_in_service(run: LayoutRun) -> Result | None:
-    """Put the HA that a dead run has left released in service; return "failed" where that did not go."""
-    ha = HaGuard(run)
-    if not ha.inherit(run.observed):
-        return None
+def _carry_out(
+    run: LayoutRun, plan: Plan, rollback: Rollback, merge: Merge
+) -> tuple[list[Finding], list[Finding]]:
+    """Change the nodes. Whatever happens, HA is armed again, and then their locks are given back.
+
+    :returns: the findings of what failed, and those on nodes that do not roll back if nobody confirms.
+    """
     run.touched = True
-    run.unarmed = ha.after()
-    run.add_findings(*run.unarmed, first=True)
-    summary = phrase("ha-left", summary=phrase("layout-is-reached"))
-    return run.ends("failed", summary) if run.unarmed else None
+    ha = HaGuard(run)
+    ha.inherit(run.observed)
+    done = False
+    try:
+        failed = _change_nodes(run, plan, rollback, merge, ha)
+        done = not failed
+    finally:
+        try:
+            run.still_disarmed += ha.after()
+        finally:
+            without_rollback = _finish(run, rollback, done)
+    return failed, without_rollback
 
 
-def _let_go(run: LayoutRun, rollback: Rollback, done: bool) -> list[Finding]:
+def _change_nodes(run: LayoutRun, plan: Plan, rollback: Rollback, merge: Merge, ha: HaGuard) -> list[Finding]:
+    """Return the findings of the first thing that failed; nothing is done after it."""
+    nodes = run.request.nodes
+    if failed := merge.save(nodes):
+        return failed
+    if failed := run.stage_plan(plan, nodes, rollback.for_nodes(plan)):
+        return failed
+    if failed := ha.before(plan.expected_loss_s, run.observed):
+        return failed
+    return run.carry_out_steps(plan)
+
+
+def _finish(run: LayoutRun, rollback: Rollback, done: bool) -> list[Finding]:
     """Give the nodes' locks back, and have the nodes note what was reached, also half-way: highstate goes on
     with it.
 
     :param done: whether all steps were carried out; else no rollback is kept ready any more.
     :returns: findings on nodes that do not roll back if nobody confirms.
     """
-    kept = [row.step for row in run.rounds if row.phase != "files" and not row.failed]
-    told = {}
-    if kept:
-        told = _reached(run, kept[-1].version)
+    call: dict[str, Any] = {}
+    good = [row.step for row in run.rounds if row.phase != "files" and not row.failed]
+    if good:
+        call["reached"] = _reached(run, good[-1].version)
     run.report.confirm = None
-    waits = rollback.await_confirmation() if done else {}
-    answers = run.give_back(run.request.nodes, **told, **waits)
-    return rollback.unheard(answers) if waits else []
+    if done and rollback.confirm and rollback.layout:
+        rollback.ask_for_confirmation()
+        return rollback.not_ready(run.give_back(run.request.nodes, **call, confirm=rollback.confirm))
+    run.give_back(run.request.nodes, **call)
+    return []
+
+
+def _arm_inherited_ha(run: LayoutRun) -> bool:
+    """Arm HA if a dead run has left it disarmed; tell whether nothing of that is left."""
+    ha = HaGuard(run)
+    if not ha.inherit(run.observed):
+        return True
+    run.touched = True
+    run.still_disarmed = ha.after()
+    if run.still_disarmed:
+        run.add_findings(*run.still_disarmed, first=True)
+        run.report.summary = phrase("ha-left", summary=phrase("layout-is-reached"))
+    return not run.still_disarmed
 
 
 def _note_active(run: LayoutRun, version: int) -> None:
@@ -220,26 +241,29 @@ def _note_active(run: LayoutRun, version: int) -> None:
     changed = any(known.get(key) != value for key, value in request.purpose.items())
     changed = changed or stay.outdated(request.loaded, run.observed)
     if changed or stay.held(request.loaded, run.observed) != request.layout.name:
-        run.give_back(request.nodes, **_reached(run, version))
+        run.give_back(request.nodes, reached=_reached(run, version))
 
 
 def _reached(run: LayoutRun, version: int) -> dict:
-    """Return what the nodes are to note of this run, as an argument of ``corosync.finish``."""
-    name = run.request.layout.name
-    loaded = run.request.loaded
-    planned = run.request.purpose
-    return {"reached": stay.note(loaded, name, version, run.started_by, run.jid, run.noted, planned=planned)}
+    """Return what the nodes are to note of this run."""
+    request = run.request
+    name = request.layout.name
+    return stay.note(
+        request.loaded, name, version, run.started_by, run.jid, run.noted, planned=request.purpose
+    )
 
 
-def _level_skipped(run: LayoutRun, last: Step) -> list[str]:
+def _update_skipped(run: LayoutRun, last: Step) -> list[str]:
     """Bring the file of the last step to skipped nodes, and return those that keep an older one."""
     able, older = run.with_older_file(last, _late_nodes(run))
-    return older + (_write_file(run, last, able) if able else [])
+    if able:
+        older += _write_file(run, last, able)
+    return older
 
 
 def _late_nodes(run: LayoutRun) -> list[Node]:
     """Return nodes that were skipped for this run, and not waited for, as they are now."""
-    typed = set(run.request.skip) - set(run.request.with_all().skip) - set(run.observed.answered)
+    typed = set(run.request.skip) - set(run.request.loaded["skip"]) - set(run.observed.answered)
     if not typed:
         return []
     wait = run.settings["gather_timeout"]
@@ -253,7 +277,9 @@ def _write_file(run: LayoutRun, last: Step, nodes: list[str]) -> list[str]:
     begun = run.ports.passed()
     step = replace(last, act="restart", number=last.number + 1, nodes=nodes)
     try:
-        failed = run.stage([step], nodes)[1] or run.step(step, "", "files", nodes)[1]
+        failed = run.stage([step], nodes)[1]
+        if not failed:
+            failed = run.step(step, "", "files", nodes)[1]
     finally:
         run.give_back(nodes)
     by_node = texts_by_node(failed)

@@ -44,7 +44,9 @@ class Rollback:
     def lost(self) -> list[str]:
         """Return the nodes that had quorum before the run and have none now."""
         run = self.run
-        return outcomes.lost_quorum(run.quorate_before, run.observed) if self.wanted and run.touched else []
+        if not (self.wanted and run.touched):
+            return []
+        return outcomes.lost_quorum(run.quorate_before, run.observed)
 
     def for_nodes(self, plan: Plan) -> dict[str, Any] | None:
         """Return what the nodes are to keep ready, None without a layout to return to."""
@@ -59,19 +61,14 @@ class Rollback:
         pillar = run.request.pillar | {"skip": run.request.skip}
         return {"layout": self.layout, "pillar": pillar, "quiet": silence, "confirm": bool(self.confirm)}
 
-    def await_confirmation(self) -> dict[str, float]:
-        """Tell the operator how to confirm the run, if that is wanted, and return what the nodes are told."""
+    def ask_for_confirmation(self) -> None:
+        """Tell the operator how to confirm the run."""
         run = self.run
-        if not (self.confirm and self.layout):
-            return {}
-        request = run.request
-        home = {"seconds": self.confirm, "layout": self.layout}
-        keep = commands.command("confirm", skip=request.skip)
-        run.report.confirm = home | {"command": keep}
-        run.ports.say(phrase("to-confirm", command=keep, **home))
-        return {"confirm": self.confirm}
+        command = commands.command("confirm", skip=run.request.skip)
+        run.report.confirm = {"seconds": self.confirm, "layout": self.layout, "command": command}
+        run.ports.say(phrase("to-confirm", **run.report.confirm))
 
-    def unheard(self, answers: dict) -> list[Finding]:
+    def not_ready(self, answers: dict) -> list[Finding]:
         """Return findings on nodes that do not roll back if nobody confirms; one that does not answer rolls
         back as from a run that is lost."""
         request = self.run.request

@@ -75,7 +75,7 @@ class RunReport:
     guests: int | None = None
     nodes: dict[str, Any] | None = None
 
-    def tell(self, keys: Mapping[str, Any]) -> None:
+    def update(self, keys: Mapping[str, Any]) -> None:
         """Take over keys of a part of the report."""
         vars(self).update(keys)
 
