@@ -161,6 +161,32 @@ def test_what_becomes_of_the_guests_of_ha(own, maintenance, refuses):
     assert len(left) == (refuses == "reboot-ha"), "a power cut cannot be forced"
 
 
+@pytest.mark.parametrize("unread", ["what HA has on the node", "the resources of HA"])
+def test_no_force_reboots_the_guests_of_a_disarmed_ha_though_one_source_is_unread(unread):
+    world, facts = under_ha(disarmed="freeze")
+    if unread == "the resources of HA":
+        world["nodes"]["pve2"]["ha"]["resources"] = None
+    else:
+        world["nodes"]["pve2"]["ha"]["disarm"] = {"mode": "freeze"}
+        facts["ha"] = None
+    left = answer(world, facts).against(["reboot-guests", "reboot-unread"])
+    assert [item["code"] for item in left] == ["reboot-ha"]
+
+
+def test_ha_that_is_in_use_and_not_reported_is_not_known():
+    """It may be moving a guest to the node, or reset the other one of two."""
+    assert set(against(under_ha()[0], {"ha": None})) == {"reboot-unread"}
+    assert against(observed(3), {"ha": None}) == {}, "a cluster without HA"
+    found = against(changed(observed(2), "nodes.pve1.ha", None), nodes=2)
+    assert found["reboot-unread"]["data"]["members"] == ["pve1"]
+
+
+def test_what_a_later_release_reports_besides_is_left_out():
+    more = {"new": 1}
+    own = {"guests": {"101": WEB | more}, "jobs": {"101-0": JOB | more}, "ha": QUIET["ha"] | more}
+    assert set(against(observed(3), own)) == {"reboot-guests"}
+
+
 def test_a_guest_that_stopped_while_ha_is_disarmed_does_not_count():
     world, facts = under_ha(disarmed="freeze")
     facts["guests"] = {"101": WEB | {"runs": False}}
@@ -272,6 +298,7 @@ def test_what_a_node_does_not_report_of_its_next_boot_is_not_known():
         ({}, ["20261222"]),
         ({"tasks": ["UPID:pve2:1:vzdump:100:root@pam:"]}, []),
         ({"ha": {"policy": "migrate", "maintenance": False, "services": {"vm:101": "migrate"}}}, []),
+        ({"ha": QUIET["ha"] | {"unsettled": {"vm:101": "on pve1"}}}, []),  # it is about to come back
     ],
 )
 def test_other_work_goes_first(own, runs):

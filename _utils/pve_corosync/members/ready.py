@@ -7,9 +7,9 @@ reported stands against a reboot as well.
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass, field
-from typing import Any
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from dataclasses import dataclass, fields
+from typing import Any, TypeVar
 
 from pve_corosync import api, commands
 from pve_corosync.cluster import answers
@@ -43,7 +43,12 @@ FACTS = {
             "due": answers.COUNT,
         }
     },
-    "ha": {"policy!": answers.text, "maintenance!": answers.flag, "services!": {answers.text: answers.text}},
+    "ha": {
+        "policy! disarmed": answers.text,
+        "maintenance!": answers.flag,
+        "services! unsettled": {answers.text: answers.text},
+        "stuck": [answers.text],
+    },
     "tasks packages": [answers.text],
     "problems!": {answers.text: answers.text},
 }
@@ -55,6 +60,8 @@ IGNORE = "ignore"
 FEW = 4
 #: tasks that show a console: they end with it.
 CONSOLES = ("vncproxy", "vncshell", "spiceproxy", "spiceshell", "termproxy")
+
+Row = TypeVar("Row", "Guest", "Job", "HaOnNode")
 
 
 @dataclass(frozen=True)
@@ -79,41 +86,49 @@ class Job:
     target: str
     failed: bool
     age_s: float | None  #: since the last good run
-    due: int | None = None  #: how often it should have run since; None is not known
+    due: int | None  #: how often it should have run since; None is not known
+
+
+@dataclass(frozen=True)
+class HaOnNode:
+    """What ``ha_manager.at_reboot`` returns."""
+
+    policy: str  #: at a shutdown
+    maintenance: bool
+    services: Mapping[str, str]  #: ``{"vm:100": state}``
+    unsettled: Mapping[str, str] | None  #: those that HA still has to bring there
+    stuck: Sequence[str] | None  #: those that it can move to no other node
+    disarmed: str | None  #: the mode in which HA is disarmed
 
 
 @dataclass(frozen=True)
 class Own:
     """What a node reports of itself beside its facts; None is what it could not read."""
 
-    boot: str = ""
-    guests: tuple[Guest, ...] | None = None
-    jobs: tuple[Job, ...] | None = None
-    policy: str = ""  #: of HA at a shutdown
-    maintenance: bool = False
-    services: Mapping[str, str] | None = None  #: of HA on the node: ``{"vm:100": state}``
-    unsettled: Mapping[str, str] = field(default_factory=dict)  #: those that HA still has to bring there
-    stuck: Sequence[str] = ()  #: those that it can move to no other node
-    disarmed: str = ""  #: the mode in which HA is disarmed
-    tasks: list[str] | None = None  #: UPIDs
-    packages: list[str] | None = None  #: who installs some now
-    problems: Mapping[str, str] = field(default_factory=dict)
+    boot: str
+    guests: list[Guest] | None
+    jobs: list[Job] | None
+    ha: HaOnNode | None
+    tasks: list[str] | None  #: UPIDs
+    packages: list[str] | None  #: who installs some now
+    problems: Mapping[str, str]
 
     @classmethod
     def read(cls, row: dict[str, Any]) -> Own:
         """Take what ``corosync.ready_facts`` returned, once it has passed :data:`FACTS`."""
         guests = row.get("guests")
         jobs = row.get("jobs")
-        ha = row.get("ha")
-        return cls(
-            boot=row["boot"],
-            guests=None if guests is None else tuple(Guest(vmid, **guest) for vmid, guest in guests.items()),
-            jobs=None if jobs is None else tuple(Job(name, **job) for name, job in jobs.items()),
-            **(ha or {}),
-            tasks=row.get("tasks"),
-            packages=row.get("packages"),
-            problems=row["problems"],
-        )
+        if guests is not None:
+            guests = [_read(Guest, guest | {"vmid": vmid}) for vmid, guest in guests.items()]
+        if jobs is not None:
+            jobs = [_read(Job, job | {"name": name}) for name, job in jobs.items()]
+        ha = _read(HaOnNode, row["ha"]) if row.get("ha") else None
+        return cls(row["boot"], guests, jobs, ha, row.get("tasks"), row.get("packages"), row["problems"])
+
+
+def _read(kind: type[Row], row: dict[str, Any]) -> Row:
+    """A later release may report more."""
+    return kind(**{one.name: row.get(one.name) for one in fields(kind)})  # type: ignore[arg-type]
 
 
 @dataclass(frozen=True)
@@ -157,7 +172,7 @@ def judge(
     cluster: Cluster,
     name: str,
     own: Own | None,
-    runs: Iterable[str] = (),
+    runs: Sequence[str] = (),
     error: str = "",
     maintenance: bool = False,
     disarms: bool = True,
@@ -209,7 +224,7 @@ class _Case:
     maintenance: bool
     disarms: bool
 
-    def answer(self, runs: Iterable[str]) -> Answer:
+    def answer(self, runs: Sequence[str]) -> Answer:
         loss = without(self.cluster, self.node)
         checks = [*self._quorum(loss), self._ha(loss), *self._guests(), self._replication()]
         checks += [*self._comes_back(), self._links(), self._other_work(runs)]
@@ -284,8 +299,10 @@ class _Case:
             return Check("HA", phrase("ready-ha-disarmed", node=self.node.name))
         if fenced:
             return self._found("HA", "reboot-fence", nodes=fenced)
-        if silent := [name for name in loss.losers if name not in self.cluster.answered] if loss else []:
-            return self._found("HA", "reboot-unread", "watchdog", members=silent)
+        if loss and (
+            unread := [name for name in loss.losers if self.cluster.node(name).ha.get("armed") is None]
+        ):
+            return self._found("HA", "reboot-unread", "watchdog", members=unread)
         return Check("HA", phrase("ready-ha-armed" if armed else "ready-ha-idle", nodes=armed))
 
     # -- what runs on the node
@@ -298,15 +315,22 @@ class _Case:
         running = self._running()
         of_ha = self._of_ha()
         rest = [guest for guest in running if guest not in of_ha]
+        ha = self.own.ha
         if self.own.guests is None:
             yield self._unread("guests", "guests")
         elif not running:
-            kept = "ready-guests-maintenance" if self.own.maintenance else "ready-guests-none"
+            kept = "ready-guests-maintenance" if ha and ha.maintenance else "ready-guests-none"
             yield Check("guests", phrase(kept, node=self.node.name))
-        if of_ha and self.own.services is None:
+        if not ha and self.node.ha.get("configured") is not False:
             yield self._unread("guests of HA", "ha")
-        elif of_ha or (self.own.services and (self.own.guests is None or self.own.disarmed == IGNORE)):
-            yield self._guests_of_ha(_named(of_ha) or list(self.own.services or ()))
+        names = _named(of_ha)
+        disarmed = ha.disarmed if ha else (self.node.disarmed or {}).get("mode")
+        if ha and not names and (self.own.guests is None or disarmed == IGNORE):
+            names = list(ha.services)
+        if names and disarmed:  # it neither moves its guests nor stops them
+            yield self._found("guests", "reboot-ha", disarmed, guests=names)
+        elif names and ha:
+            yield self._guests_of_ha(ha, names)
         if rest:
             off = [guest.vmid for guest in rest if not guest.onboot]
             names = _named(rest)
@@ -316,18 +340,17 @@ class _Case:
 
     def _of_ha(self) -> list[Guest]:
         """Return the guests that run under HA."""
-        managed = self.node.ha.get("resources") or ()
+        managed = set(self.node.ha.get("resources") or ())
+        if self.own.ha:
+            managed.update(self.own.ha.services)
         return [guest for guest in self._running() if guest.service in managed]
 
-    def _guests_of_ha(self, names: list[str]) -> Check:
-        """HA moves its guests away, or else stops them; while it is disarmed, it does neither."""
-        own = self.own
-        if own.disarmed:
-            return self._found("guests", "reboot-ha", own.disarmed, guests=names)
-        if not (self.maintenance or own.maintenance or own.policy == MIGRATE):
+    def _guests_of_ha(self, ha: HaOnNode, names: list[str]) -> Check:
+        """HA, armed, moves its guests away, or else stops them."""
+        if not (self.maintenance or ha.maintenance or ha.policy == MIGRATE):
             return self._found("guests", "reboot-guests", "ha", guests=names)
-        if own.stuck:
-            return self._found("guests", "reboot-ha", "stuck", guests=list(own.stuck))
+        if ha.stuck:
+            return self._found("guests", "reboot-ha", "stuck", guests=list(ha.stuck))
         return Check("guests", phrase("ready-guests-migrate", guests=names))
 
     def _moves(self, guests: list[Guest]) -> list[str]:
@@ -391,13 +414,12 @@ class _Case:
         spare = all(view.connected[pair] for pair in view.pairs)
         return Check("links", phrase("ready-links-spare" if spare else "ready-links-down", networks=down))
 
-    def _other_work(self, runs: Iterable[str]) -> Check:
+    def _other_work(self, runs: Sequence[str]) -> Check:
         """Nothing is under way that the reboot would cut off."""
         subject = "other work"
         tasks = self.own.tasks
-        runs = [*runs, *([self.node.busy["txn"]] if self.node.busy else [])]
-        services = {} if self.maintenance else self.own.services or {}  # else the run waits for them
-        moving = [name for name, state in services.items() if state in MOVING]
+        if self.node.busy:
+            runs = [*runs, self.node.busy["txn"]]
         if runs:
             return self._found(subject, "reboot-busy", runs=list(dict.fromkeys(runs)))
         if tasks is None or self.own.packages is None:
@@ -406,8 +428,12 @@ class _Case:
             return self._found(subject, "reboot-busy", "packages", programs=self.own.packages)
         if tasks := [task for task in tasks if not any(f":{name}:" in task for name in CONSOLES)]:
             return self._found(subject, "reboot-busy", "tasks", tasks=tasks)
-        if moving:
-            return self._found(subject, "reboot-busy", "moving", services=moving)
+        ha = self.own.ha
+        if ha and not self.maintenance:  # else the run waits for them
+            moving = [name for name, state in ha.services.items() if state in MOVING]
+            moving += [name for name in ha.unsettled or () if name not in ha.services]
+            if moving:
+                return self._found(subject, "reboot-busy", "moving", services=moving)
         return Check(subject, phrase("ready-work"))
 
 
