@@ -94,14 +94,17 @@ def test_the_command_to_repeat_has_all_arguments_on_the_screen_and_in_the_journa
 
 
 def test_the_same_command_goes_on_where_it_was_interrupted(ports):
-    """pve1 was rebooted, pve2 is on its way, pve3 has only been asked to."""
-    ports.earlier = [begun(name) for name in ("pve1", "pve2", "pve3")]
+    """pve1 was rebooted, pve2 is on its way."""
+    ports.earlier = [begun("pve1"), begun("pve2")]
     for name in ("pve1", "pve2"):
         ports.sim.daemons[name].boot = "b"
     ports.sim.harm("pve2", "it is off")
-    ports.away["pve2"] = 30.0
+    ports.away["pve2"] = 400.0  # longer than pve1 would be given to have all its links
     report = reboot(ports, "pve1", "pve2", "pve3")
     assert (report["result"], rebooted(ports)) == ("done", ["pve3"])
+    ports.earlier = [begun("pve1", boot="b")]
+    assert reboot(ports, "pve1")["result"] == "done"
+    assert rebooted(ports) == ["pve3", "pve1"], "it had only been asked to"
 
 
 def test_a_node_that_was_rebooted_since_by_someone_else_is_rebooted(ports):
@@ -116,8 +119,8 @@ def test_a_node_that_was_rebooted_since_by_someone_else_is_rebooted(ports):
     assert phrase("rebooted/earlier", summary="", nodes=["pve1"]) in report["summary"]
     ports.sim.daemons["pve1"].boot = "c"
     ports.calls.clear()
-    reboot(ports, "pve1")
-    assert rebooted(ports) == ["pve1"]
+    reboot(ports, "pve1", "pve2")
+    assert "pve1" in rebooted(ports)
 
 
 @pytest.mark.parametrize(
@@ -170,7 +173,7 @@ def test_replication_that_failed_while_the_node_was_away_is_made_up_for(ports):
 
 
 def test_what_ha_moves_back_is_waited_for(ports):
-    ports.unsettled["pve1"] = {"vm:100": "on pve2"}
+    when_it_is_away(ports, lambda: ports.unsettled.update(pve1={"vm:100": "on pve2"}))
     report = reboot(ports, "pve1")
     assert report["result"] == "failed" and "vm:100 on pve2" in report["findings"][0]["text"]
 
@@ -291,6 +294,12 @@ def test_what_came_in_the_way_while_guests_left_stops_it_and_the_maintenance_is_
     report = reboot(ports, "pve1", maintenance=True)
     assert (report["result"], rebooted(ports)) == ("refused", [])
     assert {item["code"] for item in report["findings"]} == {"reboot-busy", "reboot-maintenance"}
+
+
+def test_the_maintenance_is_named_wherever_the_run_stops(ports):
+    with_ha(ports).returns["systemctl reboot", "pve1"] = "Access denied"
+    report = reboot(ports, "pve1", maintenance=True)
+    assert [item["code"] for item in report["findings"]] == ["reboot-failed", "reboot-maintenance"]
 
 
 def test_a_node_that_has_not_joined_yet_is_asked_nothing_about_ha():

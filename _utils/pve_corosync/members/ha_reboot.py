@@ -6,7 +6,8 @@ HA is disarmed it moves nothing, ignores the maintenance mode, and shuts down no
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+import contextlib
+from collections.abc import Iterable, Iterator
 
 from pve_corosync import commands
 from pve_corosync.cluster.loss import without
@@ -52,9 +53,7 @@ def release(run: Procedure, node: str, outage: float, guard: HaGuard) -> None:
     loss = without(cluster, cluster.node(node))
     if loss is not None and not loss.losers:
         return
-    if findings := guard.before(outage, cluster):
-        warn_of_maintenance(run, node)
-        stop_at(findings)
+    stop_at(guard.before(outage, cluster))
 
 
 def put_in_service(run: Procedure, node: str, guard: HaGuard, maintenance: bool) -> None:
@@ -86,13 +85,23 @@ def _wait_until_empty(run: Procedure, node: str) -> None:
     here = run.until(MOVE_S, left, lambda services: not services)
     run.note_act(run.add_row(text, [node], {node: here} if here else {}, begun))
     if here:
-        warn_of_maintenance(run, node)
         raise Stopped(phrase("reboot/not-empty", node=node, services=here))
 
 
-def warn_of_maintenance(run: Procedure, node: str) -> None:
-    """Report that HA keeps a node free still."""
-    if run.ask([node], "ha_manager.at_reboot")[0].get(node, {}).get("maintenance"):
+@contextlib.contextmanager
+def naming_maintenance(run: Procedure, node: str) -> Iterator[None]:
+    """Report at the end of a block, also if the work stops in it, that HA keeps a node free still."""
+    try:
+        yield
+    except Stopped:
+        _warn_of_maintenance(run, node)
+        raise
+    _warn_of_maintenance(run, node)
+
+
+def _warn_of_maintenance(run: Procedure, node: str) -> None:
+    good = run.ask([node], "ha_manager.at_reboot", {}, run.settings["gather_timeout"])[0]
+    if good.get(node, {}).get("maintenance"):
         command = f"salt {run.request.minions[node]} ha_manager.maintenance {node} enable=False"
         run.add_findings(found("reboot-maintenance", node=node, command=command))
 

@@ -54,14 +54,15 @@ class Before:
     boot: str
     wrong: dict[str, list[str]]  #: items of the exit checklist, and where each was not as it should be
     maintenance: bool = False  #: HA has moved its guests away for the reboot
+    finished: bool = False  #: an interrupted run has seen it back, and gone on to the next node
 
     @classmethod
-    def read(cls, noted: dict[str, Any]) -> Before:
+    def read(cls, noted: dict[str, Any], finished: bool) -> Before:
         """Take what the journal has; an earlier release notes the items alone."""
         wrong = noted.get("where")
         if wrong is None:
             wrong = dict.fromkeys(noted.get("wrong") or (), ANYWHERE)
-        return cls(noted["boot"], wrong, noted.get("maintenance", False))
+        return cls(noted["boot"], wrong, noted.get("maintenance", False), finished)
 
     def excuses(self, row: checklist.Item) -> bool:
         """Tell whether an item that fails was wrong before, in the same places."""
@@ -147,32 +148,50 @@ def reboot(
         return "refused"
     if test:
         return _show(run, may_reboot(request, run.ports, cluster, nodes, maintenance))
-    earlier = _rebooted_earlier(run, patience)
+    earlier = _rebooted_earlier(run, nodes, patience)
     maintenance = maintenance and any(node.ha.get("configured") for node in cluster.answered.values())
     guard = HaGuard(run)
     guard.inherit(cluster)
     still_wrong: list[str] = []
     for number, node in enumerate(nodes):
-        outage = Outage(run, node)
-        if before := earlier.get(node):
+        before = earlier.get(node)
+        if before:
             run.ports.say(phrase("reboot-earlier", node=node))
-        else:
-            answer = may_reboot(request, run.ports, run.cluster_now(), [node], maintenance)
-            if maintenance and not answer[node].against(request.force):
-                ha_reboot.empty(run, node)  # that may take an hour: what was true before is asked again
-                answer = may_reboot(request, run.ports, run.cluster_now(), [node], maintenance)
-            if answer[node].against(request.force):
-                ha_reboot.warn_of_maintenance(run, node)
-                return _show(run, answer, rebooted=nodes[:number])
-            before = _begin(run, node, patience, guard if maintenance else None)
-        _wait_for_boot(run, node, before, patience, outage)
-        _wait(run, node, phrase("reboot/member", node=node), MEMBER_S, _link_items, before, outage)
-        ha_reboot.put_in_service(run, node, guard, before.maintenance)
-        _wait(run, node, phrase("reboot/in-service", node=node), patience, _ha_item, before, outage)
-        ha_reboot.warn_of_maintenance(run, node)
-        _repeat_failed_replication(run, node)
-        text = phrase("reboot/checks", node=node)
-        still_wrong = _wait(run, node, text, VERIFY_S, _all_items, before, outage)
+        if before and before.finished:
+            continue
+        outage = Outage(run, node)
+        with ha_reboot.naming_maintenance(run, node):
+            if not before:
+                answer = _gate(run, node, maintenance)
+                if answer.against(request.force):
+                    return _show(run, {node: answer}, rebooted=nodes[:number])
+                before = _begin(run, node, patience, guard if maintenance else None)
+            still_wrong = _see_it_back(run, node, before, patience, outage, guard)
+    return run.ends("done", _summary(run, nodes, [*earlier], still_wrong))
+
+
+def _gate(run: Procedure, node: str, maintenance: bool) -> Answer:
+    """Return whether a node may be rebooted now; with ``maintenance``, after HA's guests have left it."""
+    answer = may_reboot(run.request, run.ports, run.cluster_now(), [node], maintenance)[node]
+    if not maintenance or answer.against(run.request.force):
+        return answer
+    ha_reboot.empty(run, node)  # that may take an hour: what was true before is asked again
+    return may_reboot(run.request, run.ports, run.cluster_now(), [node], maintenance)[node]
+
+
+def _see_it_back(
+    run: Procedure, node: str, before: Before, patience: float, outage: Outage, guard: HaGuard
+) -> list[str]:
+    """Wait until a node is a whole member again; return the items of the checklist that fail as before."""
+    _wait_for_boot(run, node, before, patience, outage)
+    _wait(run, node, "reboot/member", MEMBER_S, _link_items, before, outage)
+    ha_reboot.put_in_service(run, node, guard, before.maintenance)
+    _wait(run, node, "reboot/in-service", patience, _ha_item, before, outage)
+    _repeat_failed_replication(run, node)
+    return _wait(run, node, "reboot/checks", VERIFY_S, _all_items, before, outage)
+
+
+def _summary(run: Procedure, nodes: Sequence[str], earlier: list[str], still_wrong: list[str]) -> str:
     now = [node for node in nodes if node not in earlier]
     arm = ha_reboot.arm_command(run)
     if arm:
@@ -185,10 +204,10 @@ def reboot(
         key = "rebooted/none"
     summary = phrase(key, nodes=now, items=still_wrong)
     if earlier:
-        summary = phrase("rebooted/earlier", summary=summary, nodes=[*earlier])
+        summary = phrase("rebooted/earlier", summary=summary, nodes=earlier)
     if arm:
         summary = phrase("rebooted/disarmed", summary=summary, command=arm)
-    return run.ends("done", summary)
+    return summary
 
 
 def _of_the_master(run: Procedure, nodes: Sequence[str]) -> list[Finding]:
@@ -198,22 +217,24 @@ def _of_the_master(run: Procedure, nodes: Sequence[str]) -> list[Finding]:
     return [found("reboot-master", node=node) for node in own]
 
 
-def _rebooted_earlier(run: Procedure, patience: float) -> dict[str, Before]:
+def _rebooted_earlier(run: Procedure, nodes: Sequence[str], patience: float) -> dict[str, Before]:
     """Return the nodes that are in the boot which the same command caused before it was interrupted; one that
     does not answer may be on its way there."""
     begun: dict[str, dict] = {}
     reached: dict[str, str] = {}
+    finished: Sequence[str] = ()
     for row in run.ports.left_open(run.does, run.node):
         if row["event"] == "reboot begins":
             begun[row["node"]] = row
             reached.pop(row["node"], None)
+            finished = nodes[: nodes.index(row["node"])]
         elif row["event"] == "rebooted":
             reached[row["node"]] = row["boot"]
     now = run.ask(list(begun), *WHICH_BOOT, BACK_S)[0] if begun else {}
 
     def is_in_that_boot(row: dict) -> bool:
         node = row["node"]
-        answer = now.get(row["node"])
+        answer = now.get(node)
         if answer is None:
             return node not in reached
         if node in reached or answer["boot"] == row["boot"]:
@@ -221,7 +242,7 @@ def _rebooted_earlier(run: Procedure, patience: float) -> dict[str, Before]:
         began = answer.get("since")  # an earlier release does not report it
         return began is None or row["time"] - CLOCKS_S < began < row["time"] + patience
 
-    return {node: Before.read(row) for node, row in begun.items() if is_in_that_boot(row)}
+    return {node: Before.read(row, node in finished) for node, row in begun.items() if is_in_that_boot(row)}
 
 
 def _show(run: Procedure, answers: dict[str, Answer], rebooted: Sequence[str] = ()) -> Result:
@@ -355,14 +376,17 @@ def _repeat_failed_replication(run: Procedure, node: str) -> None:
 def _wait(
     run: Procedure,
     node: str,
-    text: str,
+    key: str,
     seconds: float,
     look: Callable[[Procedure, str], list[checklist.Item]],
     before: Before,
     outage: Outage,
 ) -> list[str]:
     """Look at items of the checklist until none fails that was true before the reboot, as one line of the
-    report; return those that fail as before."""
+    report; return those that fail as before.
+
+    :param key: of the phrase for that line.
+    """
 
     def failing() -> list[checklist.Item]:
         run.give_way()
@@ -375,6 +399,7 @@ def _wait(
         rows = [row for row in rows if not before.excuses(row)]
         return [phrase("item-is", item=row["item"], seen=row["seen"]) for row in rows]
 
+    text = phrase(key, node=node)
     begun = run.ports.passed()
     last = run.until(seconds, failing, lambda rows: not new(rows))
     left = "; ".join(new(last))
