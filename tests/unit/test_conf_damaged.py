@@ -32,7 +32,7 @@ def screen(text):
     seen["nodes"]["pve1"]["local"] = facts.described(text, "local file", [])
     kept = {"state": State(), "heard": {}, "minions": {}, "now": 0}
     report = status.judge("prod", _rules_world.pillar(), as_cluster(seen), [])
-    report = shown.with_watch(report, _rules_world.pillar(), kept)
+    report = shown.with_watch(report, _rules_world.pillar(), kept, as_cluster(seen))
     return show.render({"do": "status"} | report)
 
 

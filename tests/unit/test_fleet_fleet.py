@@ -95,6 +95,22 @@ def test_a_pillar_that_one_node_kept_on_its_disk_is_the_same():
     assert row["also"] == []
 
 
+def watched(world, **layouts):
+    """The fleet of one cluster whose watch fails over to ``degraded``; ``layouts``: the network of each."""
+    answers = cluster("a", world)
+    for answer in answers.values():
+        given = answer["return"]["pillar"]
+        given["watch"] = {"failover": "degraded"}
+        for node in given["nodes"].values():
+            node["addresses"]["third"] = simulation.address("third", node["nodeid"])
+        for name, network in layouts.items():
+            given["layouts"][name] = {"links": {0: {"network": network}}, "primary": network}
+    clusters, _moved = fleet.sort(owners("a"), answers)
+    heard = dict.fromkeys(NODES, NOW)
+    kept = {"state": State.read({}), "heard": heard, "minions": {n: n for n in NODES}, "now": NOW}
+    return fleet.report([fleet.judge("a", clusters["a"], set(owners("a")), (), kept)], {}, NOW)
+
+
 @pytest.mark.parametrize(
     ("fault", "watch"), [(None, "armed"), ("no address on the second network", "blocked")]
 )
@@ -102,17 +118,24 @@ def test_armed_means_that_a_failover_would_work(fault, watch):
     world = sim()
     if fault:
         world.harm("pve2", fault)
-    answers = cluster("a", world)
-    for answer in answers.values():
-        answer["return"]["pillar"]["watch"] = {"failover": "degraded"}
-    clusters, _moved = fleet.sort(owners("a"), answers)
-    heard = dict.fromkeys(NODES, NOW)
-    kept = {"state": State.read({}), "heard": heard, "minions": {n: n for n in NODES}, "now": NOW}
-    report = fleet.report([fleet.judge("a", clusters["a"], set(owners("a")), (), kept)], {}, NOW)
+    report = watched(world)
     (row,) = report["clusters"]
     assert (row["watch"]["state"], row["watch"]["armed"], report["retcode"]) == (watch, not fault, 0)
     text = "\n".join(show.render({"do": "fleet"} | report))
     assert ("NO FAILOVER" in text) == ("pve2 has no address" in " ".join(text.split())) == bool(fault)
+
+
+def test_armed_is_about_the_layout_of_the_watch():
+    """It takes no other one, and its own may be on the network that fails."""
+
+    def state(world, **layouts):
+        return watched(world, **layouts)["clusters"][0]["watch"]["state"]
+
+    world = sim()
+    assert state(world, another="third") == "armed"
+    assert state(world, degraded="vrack") == "blocked"
+    world.harm("pve2", "no address on the second network")
+    assert state(world, another="third") == "blocked"
 
 
 @pytest.mark.parametrize("silent", [{"pve2"}, set()])

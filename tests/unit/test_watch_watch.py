@@ -539,7 +539,8 @@ def kept(*ages, **state):
 
 def status_of(known, world=None, policy=POLICY):
     given = pillar() | {"watch": policy}
-    report = shown.with_watch(status.judge("prod", given, as_cluster(world or observed()), []), given, known)
+    cluster = as_cluster(world or observed())
+    report = shown.with_watch(status.judge("prod", given, cluster, []), given, known, cluster)
     found = {item["code"]: item for item in report["findings"]}
     return report, found.get("watch-unheard")
 

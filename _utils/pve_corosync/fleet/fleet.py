@@ -68,7 +68,7 @@ def judge(
     with commands.for_cluster(name):
         report = status.judge(name, group["pillar"], cluster, findings, past=past)
         if kept:
-            report = shown.with_watch(report, group["pillar"], kept)
+            report = shown.with_watch(report, group["pillar"], kept, cluster)
     verdict = report["verdict"]
     state = report["state"]
     in_force = report["in_force"]

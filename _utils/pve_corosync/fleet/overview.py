@@ -32,12 +32,11 @@ def status(managed: master.ManagedCluster) -> dict:
     kept = memory.known(managed.master, managed.name, managed.minions)
     findings += managed.master.served()
     report = status_of.judge(managed.name, managed.pillar, observed, findings, **about)
-    if report["retcode"] or not report["in_force"]:
-        return shown.with_watch(report, managed.pillar, kept)
-    request = Request(managed.pillar, report["in_force"][0], skip=managed.skip).fitted(observed)
-    observed = checks.with_exit_facts(request, managed, observed)
-    report = status_of.judge(managed.name, managed.pillar, observed, findings, **about)
-    return shown.with_watch(report, managed.pillar, kept)
+    if report["in_force"] and not report["retcode"]:
+        request = Request(managed.pillar, report["in_force"][0], skip=managed.skip).fitted(observed)
+        observed = checks.with_exit_facts(request, managed, observed)
+        report = status_of.judge(managed.name, managed.pillar, observed, findings, **about)
+    return shown.with_watch(report, managed.pillar, kept, observed)
 
 
 def fleet(here: master.Master) -> dict:

@@ -6,13 +6,17 @@ import shlex
 import time
 from typing import Any
 
+from pve_corosync import schema
+from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.findings import Finding, found, ordered
-from pve_corosync.judge import status
+from pve_corosync.judge import status, verdict
 from pve_corosync.messages import phrase
 from pve_corosync.watch.state import State
 
 
-def with_watch(report: dict[str, Any], pillar: object, kept: dict[str, Any]) -> dict[str, Any]:
+def with_watch(
+    report: dict[str, Any], pillar: object, kept: dict[str, Any], cluster: Cluster
+) -> dict[str, Any]:
     """Return the status of a cluster with what its watch does.
 
     :param report: of ``judge.status.judge``. :param pillar: the value of its pillar key ``corosync``.
@@ -25,12 +29,22 @@ def with_watch(report: dict[str, Any], pillar: object, kept: dict[str, Any]) -> 
     heard = {node: at for node, at in kept["heard"].items() if node in answered}
     unheard = check_heard(policy, heard, kept["minions"], now)
     report |= {"watch": shown(policy, kept["state"], now, unheard)}
-    coming = report["verdict"].get("next") or {}
-    if report["watch"]["state"] == "armed" and coming.get("ok") is False and not coming["skip"]:
+    if loaded and report["watch"]["state"] == "armed" and _blocked(report, loaded, cluster):
         report["watch"] |= {"state": "blocked", "armed": False, "text": phrase("watch/blocked")}
     if unheard and report["verdict"]["ok"]:
         report["findings"] = ordered([*report["findings"], unheard])
     return report
+
+
+def _blocked(report: dict[str, Any], loaded: dict[str, Any], cluster: Cluster) -> bool:
+    """Tell whether the next outage would find no failover among the layouts that the watch takes."""
+    coming = report["verdict"].get("next")
+    own = {loaded["watch"]["failover"], loaded["layout"], *report["in_force"]}
+    if coming and coming["layout"] and coming["layout"] not in own:
+        layouts = {name: schema.resolve(loaded, name) for name in sorted(own)}
+        how = {"skip": loaded["skip"], "fast": loaded["fast_ping"]}
+        coming = verdict.verdict(cluster, layouts, loaded["layout"], **how).get("next")
+    return bool(coming and not coming["ok"] and not coming["skip"])
 
 
 def shown(policy: dict | None, state: State, now: float, unheard: Finding | None = None) -> dict:
