@@ -83,37 +83,13 @@ def test_a_network_on_the_same_card_is_the_last_choice():
     assert failover(cards)[0]["primary"] == "eno3"
 
 
-def test_nodes_of_different_makes_find_their_second_network():
-    """Each calls its card differently: the subnet is the same, or the default route leaves there."""
+def test_nodes_without_a_common_subnet_meet_by_their_default_routes():
     names = {"pve1": "enp8s0", "pve2": "eno1"}
-    first = {name: [f"{VRACK[name]}/24"] for name in names}
-    cards = {name: {"eno2": first[name], card: [f"10.9.0.{card[-1]}/24"]} for name, card in names.items()}
-    layout, _head = failover(cards)
-    assert layout["primary"] == "lan"
-    cards = {name: {"eno2": first[name], card: [f"{PUBLIC[name]}/24"]} for name, card in names.items()}
-    assert failover(cards)[0] is None
-    layout, _head = failover(cards, gateway=names)
-    assert layout["primary"] == "public"
-
-
-def test_if_all_networks_share_their_cards_that_is_told():
     cards = {
-        name: {"bond0.7": [f"{VRACK[name]}/24"], "bond0.8": [f"10.9.0.{n}/24"]}
-        for n, name in enumerate(("pve1", "pve2"), 1)
+        name: {"eno2": [f"{VRACK[name]}/24"], card: [f"{PUBLIC[name]}/24"]} for name, card in names.items()
     }
-    layout, head = failover(cards)
-    about = {"layout": "degraded", "first": "bond0.7", "second": "bond0.8", "cards": ["bond0"]}
-    assert layout["primary"] == "bond0.8" and phrase("adopted-failover/together", **about) in head
-
-
-def test_a_link_that_is_down_is_told():
-    both = {0: {"addresses": two(VRACK), "options": {}}, 1: {"addresses": two(PUBLIC), "options": {}}}
-    seen = observed(text=conf(links=both))
-    for row in seen["nodes"].values():
-        for peer in row["links"].values():
-            peer[1]["connected"] = False
-    _pillar, head = adopted(seen)
-    assert phrase("note-down", link=1, network="eno1") in head and phrase("first-plan/empty") in head
+    assert failover(cards)[0] is None
+    assert failover(cards, gateway=names)[0]["primary"] == "public"
 
 
 def test_a_cluster_with_two_links_changes_their_order():

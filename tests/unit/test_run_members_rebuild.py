@@ -276,6 +276,15 @@ def test_of_two_fresh_nodes_one_joins_and_the_other_one_is_named(kind):
     assert rebuild(ports)["result"] == "rebuilt" and ports.whole()
 
 
+def test_a_node_that_would_not_come_back_from_a_reboot_is_not_rebuilt_yet():
+    ports = Joining("quorum")
+    units = {"corosync": "enabled", "pve-cluster": "enabled", "networking": "disabled"}
+    ports.sim.daemons[ports.node].next_boot = {"units": units}
+    report = rebuild(ports)
+    assert report["result"] == "failed"
+    assert [row["item"] for row in report["checklist"] if not row["ok"]] == ["next start"]
+
+
 def test_a_join_with_another_id_is_not_gone_on_with():
     ports = Joining("quorum")
     ports.complains = "the cluster file gives pve2 the id 9, wanted 4"

@@ -1,0 +1,136 @@
+"""Clusters that people have reported, with made-up names and addresses: from the day to the outage."""
+
+import types
+
+import _cases
+import _outages
+import _rules_world
+import pytest
+import simulation
+from clusters import as_cluster, plan_to
+from pve_corosync import schema
+from pve_corosync.findings import errors
+from pve_corosync.fleet import adopt
+from pve_corosync.judge import status
+from pve_corosync.members import reboot
+from pve_corosync.messages import phrase
+from pve_corosync.run.request import Request
+from simulated_cluster import SimulatedCluster, pillar
+
+THREE = ["pve1", "pve2", "pve3"]
+
+
+def verdict(given, seen):
+    return status.judge("prod", given, as_cluster(seen), [])["verdict"]
+
+
+# ---- a file that was edited by hand, and a reboot ----------------------------------------------------------
+
+
+@pytest.fixture
+def site():
+    """Three nodes on the vRack, as ``_outages.play`` takes them."""
+    return types.SimpleNamespace(nodes=THREE, pillar=pillar(THREE), sim=simulation.Sim({0: "vrack"}, THREE))
+
+
+def against_reboot(site, node):
+    request = Request(site.pillar)
+    ports = SimulatedCluster(request, site.sim)
+    return {item["code"] for item in reboot.ask(request, ports, ports.gather()[0], [node])["findings"]}
+
+
+def type_what_status_names(site):
+    _outages.play(site, verdict(site.pillar, site.sim)["command"])
+
+
+@pytest.mark.parametrize("rebooted", [False, True])
+def test_one_node_with_another_cipher_in_its_file(site, rebooted):
+    """corosync#666: ``crypto_cipher: none`` wins over ``secauth: on``, and the others drop its packets."""
+    daemon = site.sim.daemons["pve3"]
+    daemon.local = daemon.local.replace("  secauth", "  crypto_cipher: none\n  crypto_hash: none\n  secauth")
+    assert verdict(site.pillar, site.sim)["kind"] == "next-start"
+    assert against_reboot(site, "pve3") == {"reboot-start"}
+    if rebooted:
+        _outages.boot(site.sim, "pve3")
+        daemon.crypt = "none"
+        assert verdict(site.pillar, site.sim)["command"] == "salt pve3 corosync.apply"
+    type_what_status_names(site)
+    assert site.sim.partitions() == [THREE]
+    assert against_reboot(site, "pve3") == set()
+
+
+@pytest.mark.parametrize("wanted", ["nominal", "moved"])
+@pytest.mark.parametrize("rebooted", [0, 1, 2])
+def test_new_addresses_that_the_daemons_refused_to_reload(site, wanted, rebooted):
+    """The owner goes on, and reboots the nodes one by one."""
+    site.pillar["layouts"]["moved"] = {"links": {0: {"network": "public"}}, "primary": "public"}
+    site.pillar["layout"] = wanted
+    for daemon in site.sim.daemons.values():
+        daemon.local = daemon.cluster = simulation.conf({0: "public"}, THREE, 6)
+    site.sim.change(THREE)
+    assert verdict(site.pillar, site.sim)["kind"] == "next-start"
+    for name in THREE[:rebooted]:
+        assert "reboot-start" in against_reboot(site, name)
+        _outages.boot(site.sim, name)
+    type_what_status_names(site)
+    assert site.sim.partitions() == [THREE]
+    assert all(daemon.runs_its_file() for daemon in site.sim.daemons.values())
+
+
+# ---- a cluster is adopted, and then a network fails --------------------------------------------------------
+
+
+def adopted(seen):
+    given, head = adopt.adopt({name: facts | {"node": name} for name, facts in seen["nodes"].items()}, "*")
+    return given, " ".join(line.removeprefix("# ") for line in head)
+
+
+def assert_fails_over(given, seen, network):
+    """Link 0 is cut."""
+    assert given["layouts"]["degraded"]["primary"] == network
+    assert verdict(given, _cases.cut(seen))["command"] == "salt-run corosync.failover"
+    plan = plan_to(schema.resolve(schema.load(given), "degraded"), seen)
+    assert plan.steps and not errors(plan.findings)
+
+
+def test_nodes_of_different_makes_call_the_second_card_differently():
+    cards = {}
+    for number, card in enumerate(("enp8s0", "enp7s0", "eno2"), 1):
+        cards[f"pve{number}"] = {"vmbr0": f"10.66.0.{number}/24", card: f"10.9.0.{number}/24"}
+    seen = _cases.world(simulation.conf({0: "vrack"}, THREE, 5), cards)
+    assert_fails_over(adopted(seen)[0], seen, "lan")
+
+
+def test_seven_nodes_with_all_their_vlans_on_one_bond(monkeypatch):
+    """The VLAN on another bond does not reach the witness."""
+    cards = {}
+    for number in range(1, 8):
+        name = f"pve{number}"
+        cards[name] = {"vmbr0.114": f"10.66.0.{number}/26", "vmbr0.115": f"10.50.2.{number}/25"}
+        if number < 7:
+            cards[name]["vmbr1.118"] = f"10.50.3.{number}/25"
+        monkeypatch.setitem(_rules_world.VRACK, name, f"10.66.0.{number}")
+        monkeypatch.setitem(_rules_world.PUBLIC, name, f"198.51.100.{number}")
+    seen = _cases.world(simulation.conf({0: "vrack"}, list(cards), 5), cards)
+    for name, facts in seen["nodes"].items():
+        facts["cards"] = {card: ["nic0", "nic2"] if "vmbr0" in card else ["nic1"] for card in cards[name]}
+    given, head = adopted(seen)
+    about = {"layout": "degraded", "first": "vmbr0.114", "second": "vmbr0.115", "cards": ["nic0", "nic2"]}
+    assert phrase("adopted-failover/together", **about) in head
+    assert_fails_over(given, seen, "vmbr0.115")
+
+
+def test_a_cable_that_is_plugged_in_for_migrations_only():
+    cards = {f"pve{n}": {"vmbr0": f"10.66.0.{n}/24", "enp2s0": f"192.0.2.{n}/24"} for n in (1, 2)}
+    seen = _cases.cut(_cases.world(simulation.conf({0: "vrack", 1: "third"}, list(cards), 5), cards), 1)
+    for facts in seen["nodes"].values():
+        facts["next_boot"]["interfaces"] = {"vmbr0": ["dynamic"], "enp2s0": ["dynamic"]}
+    given, head = adopted(seen)
+    assert phrase("note-down", link=1, network="enp2s0") in head
+    assert phrase("first-plan/empty") in head
+    assert verdict(given, seen)["kind"] == "dead-link"
+    given["layouts"]["nominal"]["links"][1]["optional"] = True
+    assert verdict(given, seen)["ok"]
+    outage = verdict(given, _cases.cut(seen))
+    assert (outage["kind"], outage["command"]) == ("no-quorum", "")
+    assert "enp2s0" in outage["text"], "plugging it in would help"
