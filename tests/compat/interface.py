@@ -53,6 +53,7 @@ def today():
         "settings of the master": api.SETTINGS,
         "metrics": [metrics.PREFIX + name for name in metrics.HELP],
         "events": re.findall(r"`((?:corosync|salt/beacon)/[\w/]+)`", page),
+        "pillar of states": re.findall(r'__pillar__\.get\("(corosync_\w+)"', source("_states")),
         "events of a run": re.findall(r"^\| `([^`]+)` \|", of_a_run, re.M),
     } | {"pillar " + re.sub(":(NAME|NUMBER)", "", place): keys for place, keys in pillar_keys.TABLE.items()}
     names = {part: sorted(set(found)) for part, found in names.items()}
@@ -65,6 +66,17 @@ def today():
         "sls": sls(),
         "states": states(),
     }
+
+
+def source(*folders):
+    """All Python files below some folders as one text."""
+    return "".join(path.read_text() for folder in folders for path in (REPO / folder).rglob("*.py"))
+
+
+def tags():
+    """The tags of events in the code, as patterns."""
+    found = re.findall(r'"(corosync/[\w/{}.]+)"', source("_utils", *KINDS))
+    return {re.sub(r"\{.*?\}", "[^/]+", tag) for tag in found}
 
 
 def defaults():
@@ -113,7 +125,10 @@ def functions():
 def arguments(function):
     """The arguments with their defaults, without their types: those are for mypy."""
     rows = inspect.signature(function).parameters.values()
-    return [str(row.replace(annotation=inspect.Parameter.empty)) for row in rows]
+    return [
+        ("by name: " if row.kind is row.KEYWORD_ONLY else "") + str(row.replace(annotation=row.empty))
+        for row in rows
+    ]
 
 
 @functools.cache

@@ -141,7 +141,9 @@ def modelled(folder, patch, runners, names):
         for runner in runners:
             runner.__context__, runner.__opts__ = {}, world.opts
         runner = next(runner for runner in runners if hasattr(runner, function))
-        got.report(name, getattr(runner, function)(**given))
+        report = getattr(runner, function)(**given)
+        assert runner.__context__["retcode"] == report["retcode"], f"{name}: an orchestration goes by that"
+        got.report(name, report)
         got.events(world.fired, names)
     _members(got)
     _broken_rules(got)

@@ -46,3 +46,12 @@ def test_of_nodes_that_are_a_model():
 @pytest.mark.slow
 def test_of_simulated_nodes_on_the_way_of_a_failover():
     assert gone(interface.got(played=True), of_nodes=True) == {}
+
+
+@pytest.mark.parametrize("function", ["status", "plan", "apply"])
+def test_a_node_has_the_exit_code_of_its_report(pair, function):
+    """``salt`` and ``salt-call --retcode-passthrough`` end with it."""
+    pair.call(f"corosync.{function}")
+    assert not pair.context.get("retcode")
+    pair.quorum(False, dead=[0])
+    assert pair.call(f"corosync.{function}")["retcode"] == pair.context["retcode"] == 1

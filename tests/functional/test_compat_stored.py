@@ -154,6 +154,15 @@ def test_what_196f9fa_left_on_a_node_is_seen_and_ended(pair):
     assert pair.call("corosync.facts")["back"] is None and pair.call("corosync.finish", run) is True
 
 
+def test_backups_of_the_first_release_come_first(pair):
+    """Their names have no number."""
+    name = "var/lib/pve-corosync/backups/corosync.conf.local"
+    old = [str(pair.one.file(f"{name}.{year}0101T000000000000Z.0badcafe", "x")) for year in (2025, 2099)]
+    pair.call("corosync.stage", "run1", [])
+    copies = pair.call("corosync.backups")["corosync.conf.local"]
+    assert [row["path"] for row in copies[:2]] == old and copies[2]["version"] == 5
+
+
 def test_a_look_that_an_earlier_release_remembered_is_not_made_again(pair):
     lay(pair.one, "4a41133")
     shutil.rmtree(pair.one.root / "run/pve-corosync")  # the run is over

@@ -182,14 +182,6 @@ def test_a_node_judges_the_same_facts_as_its_master_does(pair, scene):
     assert own == {item["code"] for item in judged["findings"] if item["severity"] != "info"}
 
 
-def test_status_that_has_errors_sets_the_exit_code(pair):
-    pair.call("corosync.status")
-    assert "retcode" not in pair.context
-    pair.quorum(False, dead=[0])
-    told = pair.call("corosync.status")
-    assert (told["result"], told["retcode"], pair.context["retcode"]) == ("errors", 1, 1)
-
-
 def test_status_without_a_pillar_shows_this_node_and_asks_nobody(pair):
     pair.pillar = None
     told = pair.call("corosync.status")

@@ -115,6 +115,11 @@ def test_every_name_is_still_there(part):
     assert set(PROMISED[part]) <= set(TODAY[part])
 
 
+@pytest.mark.parametrize("tag", [tag for tag in PROMISED["names"]["events"] if tag.startswith("corosync/")])
+def test_every_tag_is_still_sent(tag):
+    assert any(re.fullmatch(pattern, tag) for pattern in interface.tags())
+
+
 @pytest.mark.parametrize(
     "kind, given, taken",
     [(api.SomeNames, "", []), (api.SomeNames, False, []), (api.Flag, 1, True), (api.Flag, 0, False)],
