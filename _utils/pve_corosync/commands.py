@@ -15,6 +15,8 @@ from pve_corosync import moments
 
 #: the layout that ``corosync.failover`` goes to if it is given none.
 FAILOVER = "degraded"
+#: brings one node back to those with quorum. Without the argument, one that is back moves them all.
+REJOIN = "corosync.apply rejoin=True"
 #: the functions of the runner that are of one cluster, and take its name.
 OF_ONE = (
     "apply confirm device failback failover move_primary plan probe ready reboot rebuild reload_services"

@@ -261,7 +261,7 @@ def play(outage, command, consoles=None):
         if name in outage.sim.unknown or outage.sim.daemons[name].off:
             continue
         ports = SimulatedCluster(on_node.NodeRequest(pillar_, name, name, layout), outage.sim)
-        report = run(ports, degraded="degraded=True" in words)
+        report = run(ports, degraded="degraded=True" in words, rejoin="rejoin=True" in words)
     return report
 
 

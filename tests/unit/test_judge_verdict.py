@@ -137,7 +137,7 @@ def test_a_node_that_missed_a_change_takes_the_file_of_the_others():
     """Its links are alive, and nobody has them any more. The others change nothing for it."""
     told = judge(None, THREE, observed=returned({0: "public", 1: "vrack"}))
     assert told["text"] == phrase("behind", cluster="prod", lost=["pve3"], have=TWO)
-    assert (told["kind"], told["command"]) == ("cut-off", "salt pve3 corosync.apply")
+    assert (told["kind"], told["command"]) == ("cut-off", "salt pve3 corosync.apply rejoin=True")
 
 
 def test_the_files_of_those_with_quorum_come_first():
@@ -558,8 +558,8 @@ def test_a_quorum_device_that_gives_no_vote():
 @pytest.mark.parametrize(
     "unit, call",
     [
-        ("inactive", "corosync.apply"),  # which brings the newest file
-        ("failed", "corosync.apply"),
+        ("inactive", "corosync.apply rejoin=True"),  # which brings the newest file
+        ("failed", "corosync.apply rejoin=True"),
         ("active", "service.restart corosync"),  # what hangs cannot be asked, and is never started there
     ],
 )

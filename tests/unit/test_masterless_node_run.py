@@ -4,6 +4,7 @@ import itertools
 from dataclasses import replace
 
 import pytest
+from _outages import boot
 from clusters import as_cluster
 from pve_corosync.masterless import node_run, on_node, share, start
 from pve_corosync.messages import phrase
@@ -199,3 +200,31 @@ def test_a_node_that_is_off_keeps_no_other_from_its_start():
     asked = on_node.NodeRequest(pillar(nodes), "pve2", "pve2")
     assert run(SimulatedCluster(asked, sim))["result"] == "waiting"
     assert sim.partitions() == [["pve1", "pve2"]] and sim.daemons["pve1"].version == 5
+
+
+@pytest.mark.parametrize("typed", [1, 2], ids=["it came back by itself", "typed twice"])
+def test_the_command_for_one_node_moves_no_cluster_that_has_it_already(typed):
+    """The vRack is repaired, so the pillar's layout could be reached."""
+    sim = late({0: "public"}) if typed == 2 else Sim({0: "public", 1: "vrack"}, NODES, version=9)
+    before = sim.daemons["pve1"].local
+    asked = on_node.NodeRequest(pillar(NODES), "pve3", "pve3")
+    for _ in range(typed):
+        report = run(SimulatedCluster(asked, sim), rejoin=True)
+    assert (report["result"], report["retcode"], report["layout"]) == ("already", 0, "degraded"), report
+    assert {daemon.local for daemon in sim.daemons.values()} == {before}
+
+
+@pytest.mark.parametrize("how", [{"degraded": True}, {"rejoin": True}], ids=str)
+def test_a_node_that_boots_after_another_has_done_its_share_gets_in(how):
+    """A power cut: the share was done on the first node, against the advice. Its file is newer now."""
+    sim = Sim({0: "vrack"}, NODES)
+    for name in ("pve2", "pve3"):
+        sim.harm(name, "it is off")
+    assert run(SimulatedCluster(request("pve1"), sim), degraded=True)["result"] == "waiting"
+    boot(sim, "pve2")
+    sim.silent.discard("pve2")
+    sim.settle()
+    assert not sim.daemons["pve2"].runs
+    asked = on_node.NodeRequest(pillar(NODES), "pve2", "pve2", "degraded" if "degraded" in how else None)
+    run(SimulatedCluster(asked, sim), **how)
+    assert sim.partitions() == [["pve1", "pve2"]] and sim.quorate(["pve1", "pve2"])

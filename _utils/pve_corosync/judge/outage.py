@@ -79,7 +79,7 @@ def _way(case: Case, kind: str, state: str, there: Iterable[str] = ()) -> Answer
         text = phrase("failover/without", way=text, price=price)
     later = [node for node in way.price if node not in case.nodes]
     if later and case.on_node:
-        again = case.on_node.command("corosync.apply", later)
+        again = case.on_node.command(commands.REJOIN, later)
         case.also += [phrase("failover/later-there", nodes=later), f"  {again}"]
     elif later:
         case.also += [phrase("failover/later", nodes=later), f"  {case.on(later, 'corosync.apply')}"]
@@ -120,7 +120,7 @@ def _start(case: Case, kind: str, state: str) -> Answer:
     return (
         kind,
         f"{state} {phrase('blocked/start', nodes=case.stopped_on)}",
-        case.on(case.stopped_on, "corosync.apply"),
+        case.on(case.stopped_on, commands.REJOIN),
     )
 
 

@@ -49,7 +49,8 @@ class NodeRun(LayoutRun):
     :param degraded: without quorum, or where nodes are cut off: do this node's share of the degraded path.
     :param test: only tell what would be done.
     :param patience: seconds to wait for the others after this node's share.
-    :param hold: take the layout that highstate holds. :param home: see :meth:`Request.hold`.
+    :param hold: take the layout that highstate holds. :param home: see :meth:`NodeRequest.held`.
+    :param rejoin: change no other node, also if this one has quorum.
     """
 
     request: NodeRequest
@@ -64,6 +65,7 @@ class NodeRun(LayoutRun):
         patience: float = 0.0,
         hold: bool = False,
         home: bool = False,
+        rejoin: bool = False,
     ):
         super().__init__(request, ports)
         self.own = request.own
@@ -74,13 +76,14 @@ class NodeRun(LayoutRun):
         self.patience = patience
         self.hold = hold
         self.home = home
+        self.rejoin = rejoin
         self.wanted: str | None = None  #: the layout that the configuration asks for; default the pillar's
         self.report.update({"node": self.own, "steps": [], "diffs": {}, "path": "none"})
         #: no layout is asked for: a node without quorum comes back to those that have it, and that is all.
         self.only_rejoins = not (request.named or hold or degraded)
         #: the verdict, if the work itself knows the next step: {} if a finding names it.
         self.verdict: dict | None = None
-        #: whether it came back to those with quorum, and did nothing else.
+        #: whether it is with those that have quorum, and did nothing else.
         self.joined = False
 
     @property
@@ -131,7 +134,9 @@ def apply(request: NodeRequest, ports: OnNode, **how: Any) -> dict:
     run = NodeRun(request, ports, **how)
     with run.recorded():
         findings = run.look_and_hold()
-        if run.here.runs and not (run.only_rejoins and run.lacks_file()):
+        if run.rejoin and run.here.quorate:
+            result = _is_back(run, "already", "alone-member")
+        elif run.here.runs and not (run.only_rejoins and run.lacks_file()):
             result = _to_layout(run, findings)
         else:
             result = _start_corosync(run, findings)
@@ -373,20 +378,25 @@ def _start_corosync(run: NodeRun, findings: list[Finding]) -> Result:
         findings = run.look_and_hold()
     if why or not step:
         run.verdict = {}
-        item, run.report.next = start.advice(run.request, run.observed, why)
+        item, run.report.next = start.advice(run.request, run.observed, why, run.only_rejoins)
         return run.ends("refused", phrase("alone-stopped"), *findings, item)
     if failed:
         result = run.ends("failed", step.text, *failed)
     elif run.only_rejoins and run.here.quorate:
-        active = run.observed.in_force(run.request.layouts())
-        run.joined = True
         run.report.joined = [run.own]
-        run.report.layout = active[0] if active else ""
-        result = run.ends("reached", phrase("alone-joined", version=run.here.version))
+        result = _is_back(run, "reached", "alone-joined")
     else:
         result = _to_layout(run, findings, started=True)
     run.report.steps = [*without_files([step]), *(run.report.steps or [])]
     return result
+
+
+def _is_back(run: NodeRun, result: Result, summary: str) -> Result:
+    """End with this node among those that have quorum, on whichever layout they run."""
+    active = run.observed.in_force(run.request.layouts())
+    run.joined = True
+    run.report.layout = active[0] if active else ""
+    return run.ends(result, phrase(summary, version=run.here.version))
 
 
 def _start_with_file(run: NodeRun, step: Step) -> tuple[Step, list[Finding], list[str]]:

@@ -72,12 +72,19 @@ def expected(request: NodeRequest, observed: Cluster, step: Step) -> Cluster | N
     )
 
 
-def advice(request: NodeRequest, observed: Cluster, why: list[str]) -> tuple[Finding, list[str]]:
-    """Return the finding on a start that is not safe, and the commands that get out of it."""
+def advice(
+    request: NodeRequest, observed: Cluster, why: list[str], only_rejoins: bool
+) -> tuple[Finding, list[str]]:
+    """Return the finding on a start that is not safe, and the commands that get out of it.
+
+    :param only_rejoins: no layout was asked for, so none is named.
+    """
     own = request.own
     silent = [name for name in request.peers if name not in observed.answered]
-    again = request.command_again
-    ways = [phrase("next-by-ssh", nodes=silent, command=again("apply"))] if silent else []
+    ways = []
+    if silent:
+        again = request.console.command(commands.REJOIN) if only_rejoins else request.command_again("apply")
+        ways.append(phrase("next-by-ssh", nodes=silent, command=again))
     if any(node.runs for node in observed.answered.values()):
         ways.append(phrase("next-on-master", command=commands.command("status")))
     words = {"version": observed.highest + 1}

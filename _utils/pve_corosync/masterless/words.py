@@ -55,6 +55,7 @@ joined | {nodes} joined
 
 # how it ends
 alone-joined | Corosync runs here with version {version}, the file of the other nodes, and has quorum
+alone-member | Corosync runs here with version {version} and has quorum; nothing was changed
 alone-started | Corosync was started, but there is no quorum yet
 alone-not-quorate | no quorum; nothing was changed
 alone-already | reached already, version {version}

@@ -55,7 +55,7 @@ partition-remains | {who} stay disconnected; the plan only adds links
 cluster-file-behind | /etc/pve/corosync.conf is outdated on {nodes:and}, and cannot be written without quorum
     -> plan again when the nodes are connected
 cluster-file-behind/stopped |
-    -> on {stopped:and}: salt-call --local corosync.apply; /etc/pve is then updated by the other nodes
+    -> on {stopped:and}: salt-call --local corosync.apply rejoin=True; /etc/pve is then updated by the other nodes
 cluster-file-behind/unmounted | /etc/pve is mounted on no node, so its corosync.conf stays outdated
     -> on one node: systemctl start pve-cluster; then plan again
 
