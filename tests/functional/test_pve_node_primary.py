@@ -71,6 +71,16 @@ def test_replication_follows_from_its_network_and_comes_back(pair, refreshed):
     assert config.read_text() == pinned
 
 
+@pytest.mark.slow
+def test_a_datacenter_cfg_that_cannot_be_written_does_not_hide_what_was_changed(pair, refreshed):
+    pair.pillar["layout"] = "nominal"
+    pair.one.file("etc/pve/datacenter.cfg", "replication: secure,network=10.66.0.0/24\n")
+    pair.one.file("etc/pve/priv/lock/file-datacenter_cfg", "")
+    ret = pair.state("pve_node.primary", "names", layout="degraded")
+    assert ret["result"] is False and "file-datacenter_cfg" in ret["comment"], ret
+    assert set(ret["changes"]) == {"hosts", "members"}
+
+
 def test_services_that_an_earlier_run_left_are_refreshed(pair, refreshed, monkeypatch):
     pair.state("pve_node.primary", "names")
     seen = refreshed()
