@@ -12,6 +12,9 @@ where the new one lies by then. So does a downgrade, to a release whose files ca
 
 ``saltutil.sync_all`` copies ``_modules`` first and ``_utils`` among the last, seconds or minutes later. Files
 that do not fit the core yet say so.
+
+The core as one ``.zip`` would not end that. Salt syncs such a file, but as late, and overwrites it in place
+(salt/utils/extmods.py). It does not put it on ``sys.path``, and a checkout or GitFS would need it built.
 """
 
 from __future__ import annotations
