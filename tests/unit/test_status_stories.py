@@ -55,6 +55,18 @@ def test_no_failover_is_named_if_both_links_of_one_node_are_down():
         assert verdict["text"].endswith(phrase("repair/one", networks=["public", "vrack"]))
 
 
+def test_no_start_is_named_that_the_node_would_refuse():
+    """pve4 cannot ask pve3 for its file, and the master can. Nobody has quorum to lose."""
+    nodes = [*THREE, "pve4"]
+    dead = {("vrack", "pve3", other) for other in nodes} | {("public", "pve3", "pve4")}
+    dead |= {("public", "pve1", other) for other in nodes}
+    site = Site(nodes, FAILED_OVER, dead=dead)
+    site.sim.harm("pve4", "corosync has failed")
+    assert play(site, "salt pve4 corosync.apply")["result"] == "refused"
+    play(site, site.verdict()["command"])
+    assert majority(site.sim) == ["pve1", "pve2", "pve4"]
+
+
 def test_the_cause_is_what_was_seen_if_no_link_is_down():
     """Nobody knows why the nodes form no membership."""
     site = Site(TWO)

@@ -68,8 +68,11 @@ def _way(case: Case, kind: str, state: str, there: Iterable[str] = ()) -> Answer
     live = way.strategy == "live"
     if not live and case.hung:
         return _no_way(case, kind, state, way)
-    if not live and (case.silent or case.view.running) and _startable(case):
-        return _start(case, kind, state)  # a restart of all would leave the silent ones behind
+    # A restart of all would leave the silent ones behind, and is not needed beside daemons that run. But a
+    # node starts by itself only if it reaches all of those, which a network that is down may prevent.
+    start_alone = case.silent or (case.view.running and not case.dead)
+    if not live and start_alone and _startable(case):
+        return _start(case, kind, state)
     how = case.to_layout(way.layout, skip=way.skip, start=not live)
     networks = case.networks(way.layout)
     networks = [network for network in networks if network not in case.dead] or networks
