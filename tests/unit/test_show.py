@@ -83,12 +83,12 @@ def test_steps_table_is_short():
 
 def test_checklist():
     items = [
-        {"item": "quorum", "ok": True, "seen": "so on 2 nodes", "expected": ""},
+        {"item": "quorum", "ok": True, "seen": "ok on 2 nodes", "expected": ""},
         {"item": "versions", "ok": False, "seen": "5, 6", "expected": "one"},
     ]
     assert tables.checklist_table(items) == [
         "FAIL  versions  5, 6; expected: one",
-        "ok    quorum    so on 2 nodes",
+        "ok    quorum    ok on 2 nodes",
     ]
     folded = ["FAIL  versions  5, 6; expected: one", "ok    quorum"]
     assert tables.checklist_table(items, only_bad=True) == folded
@@ -161,7 +161,7 @@ def test_a_failed_run_fits_a_screen_and_says_how_to_go_on():
 
 def test_a_rebuild_ends_with_its_proof_or_names_what_is_open():
     """The node is back, and a replication job of others is not well: the item is named, brief or not."""
-    good = {"item": "quorum", "ok": True, "seen": "so on 3 nodes", "expected": ""}
+    good = {"item": "quorum", "ok": True, "seen": "ok on 3 nodes", "expected": ""}
     bad = {"item": "replication", "ok": False, "seen": "pve1: job 100-0 failed", "expected": "all ran well"}
     report = {"do": "rebuild", "cluster": "prod", "layout": "nominal", "summary": "pve3 is a member"}
     report |= {"done": [{"number": 1, "text": "names", "ok": True, "nodes": {"pve3": "ok"}, "seconds": 1.0}]}

@@ -79,16 +79,20 @@ def shaped(form: Any, value: Any, place: str = "") -> Any:
         return [shaped(form[0], item, f"{place}[{at}]") for at, item in enumerate(value)]
     if not isinstance(value, dict):
         raise BadAnswer(place, value, "a mapping")
-    result: dict[Any, Any] = {}
     key = next(iter(form))
-    if callable(key):
-        result = {
-            key(name, place): shaped(form[key], item, f"{place}.{name}") for name, item in value.items()
-        }
-        if len(result) != len(value):
-            raise BadAnswer(place, sorted(map(str, value)), "each key once")
-        return result
-    forms = {name: inner for names, inner in form.items() for name in names.split()}
+    if not callable(key):
+        return _with_fixed_keys(form, value, place)
+    result = {key(name, place): shaped(form[key], item, f"{place}.{name}") for name, item in value.items()}
+    if len(result) != len(value):
+        raise BadAnswer(place, sorted(map(str, value)), "each key once")
+    return result
+
+
+def _with_fixed_keys(form: dict[str, Any], value: dict, place: str) -> dict:
+    forms = {}
+    for names, inner in form.items():
+        forms.update(dict.fromkeys(names.split(), inner))
+    result = {}
     for name, item in value.items():
         here = f"{place}.{name}".lstrip(".")
         if f"{name}!" in forms:

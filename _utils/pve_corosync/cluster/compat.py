@@ -74,7 +74,9 @@ def put_keys_back(nodes: Iterable[dict[str, Any]]) -> None:
 
     :param nodes: their facts, which are changed.
     """
-    rows = [row for node in nodes for kind in FILES if (row := node.get(kind)) and row["text"]]
+    rows = []
+    for node in nodes:
+        rows += [node[kind] for kind in FILES if node.get(kind) and node[kind]["text"]]
     open_ones = [row["text"] for row in rows if not conf.is_hidden(row["text"])]
     for row in rows:
         row["text"] = conf.restore(row["text"], open_ones)
@@ -105,8 +107,8 @@ def _state(partitions: list[list[str]], back: bool) -> list[dict[str, Any]]:
     """Return the state of nodes before the first step, by who saw whom: where the quorum came back, every
     part that is not a majority had begun without it. Of the others nothing is known."""
     count = sum(map(len, partitions))
-    return [
-        {"node": node} | ({"quorate": False, "writable": False} if back and 2 * len(part) <= count else {})
-        for part in partitions
-        for node in part
-    ]
+    state = []
+    for part in partitions:
+        known = {"quorate": False, "writable": False} if back and 2 * len(part) <= count else {}
+        state += [{"node": node, **known} for node in part]
+    return state

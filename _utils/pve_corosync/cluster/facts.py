@@ -352,5 +352,7 @@ def own_name(running: dict | None, known: dict, addresses: dict | None, host: st
                 return name
     if host in known:
         return host
-    own = {row.split("/")[0] for rows in (addresses or {}).values() for row in rows}
+    own: set[str] = set()
+    for rows in (addresses or {}).values():
+        own |= {row.split("/")[0] for row in rows}
     return next((name for name, rows in known.items() if own.intersection(rows)), host)

@@ -53,7 +53,9 @@ def listed(cluster: Cluster, name: str) -> bool:
     Who is left alone may have been cut down to that, to have a quorum in an emergency.
     """
     lists = {node for node, other in cluster.nodes.items() if name in other.nodelist}
-    lists |= {node for text in cluster.parsed if name in text.names for node, _ in text.places}
+    for text in cluster.parsed:
+        if name in text.names:
+            lists |= {node for node, _ in text.places}
     return bool(lists - {name}) or (bool(lists) and len(cluster.nodelist) == 1)
 
 
@@ -62,9 +64,11 @@ def renamed(cluster: Cluster, layout: Layout) -> dict[str, str]:
     names = {}
     rows = cluster.nodelist
     for name in layout.nodes:
+        if name in rows:
+            continue
         own = {a[name] for a in layout.networks.values() if a.get(name)}
         answers = cluster.nodes[name].called if name in cluster.nodes else ""
-        for other, row in rows.items() if name not in rows else ():
+        for other, row in rows.items():
             here = own & set(map(canonical, row["addresses"].values()))
             if other not in layout.nodes and (here or answers == other):
                 names[name] = other
@@ -119,6 +123,12 @@ def _address(cluster: Cluster, name: str, network: dict[str, str]) -> str:
 # ---- links -------------------------------------------------------------------------------------------------
 
 
+def network_of(layout: Layout, addresses: dict[str, str]) -> str:
+    """Return the name of the network with these addresses, or the addresses if the pillar names none."""
+    names = [name for name, known in layout.networks.items() if addresses.items() <= known.items()]
+    return min(names, default="/".join(addresses.values()))
+
+
 def waiting(cluster: Cluster, layout: Layout) -> list[str]:
     """Return the nodes of a layout that are skipped and cut off, and may come back with these links.
 
@@ -171,7 +181,7 @@ def _kept(cluster: Cluster, layout: Layout) -> Layout:
         everywhere = all(node.running.get(number) == addresses for node in running)
         if everywhere and set(addresses) == set(layout.nodes) and _is_down(cluster, running, number):
             options = cluster.view.interfaces.get(number, {})
-            links[number] = Link(_network(layout, addresses), addresses, options)
+            links[number] = Link(network_of(layout, addresses), addresses, options)
     if not links:
         return layout
     there = [link.addresses for link in links.values()]
@@ -192,9 +202,3 @@ def _is_down(cluster: Cluster, running: list[Node], number: int) -> bool:
         return not any(links.get(number) for links in running[0].links.values())
     pairs = itertools.combinations([node.name for node in running], 2)
     return any(cluster.between(*pair).get(number) is False for pair in pairs)
-
-
-def _network(layout: Layout, addresses: dict[str, str]) -> str:
-    """Return the name of the network with these addresses, or the addresses."""
-    names = (name for name, known in layout.networks.items() if addresses.items() <= known.items())
-    return next(names, "/".join(addresses.values()))

@@ -28,22 +28,22 @@ class Loss:
         return self.others if self.votes < self.needed else ()
 
 
-def without(cluster: Cluster, node: Node) -> Loss | None:
-    """Return what the others lose without a node; None if no one reported it.
+def without(cluster: Cluster, *nodes: Node) -> Loss | None:
+    """Return what the others lose without some nodes; None if no one reported it.
 
     :param cluster: seen from the layout in force.
     """
-    nodeid = node.nodeid or cluster.layout.nodes[node.name].nodeid
-    reports = [one for one in cluster.answered.values() if one.quorate and nodeid in one.members]
+    gone = {node.nodeid or cluster.layout.nodes[node.name].nodeid for node in nodes}
+    reports = [one for one in cluster.answered.values() if one.quorate and gone & one.members]
     if not reports:
-        return None if node.runs and not node.tells_quorum else Loss()
+        return None if any(node.runs and not node.tells_quorum for node in nodes) else Loss()
     names: dict[int, str] = {}
     others: set[int] = set()
     rows = []
     for one in reports:
         names |= {row["nodeid"]: name for name, row in one.nodelist.items()}
-        others |= one.members - {DEVICE, nodeid}
-        own = (one.quorum.get("votes") or {}).get(nodeid, 1)
+        others |= one.members - {DEVICE, *gone}
+        own = sum((one.quorum.get("votes") or {}).get(nodeid, 1) for nodeid in gone & one.members)
         rows.append(((one.quorum.get("total") or 0) - own, one.quorum.get("quorum") or 1))
     votes, needed = min(rows, key=lambda row: row[0] - row[1])
     return Loss(tuple(sorted(names.get(member, str(member)) for member in others)), votes, needed)

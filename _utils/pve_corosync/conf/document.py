@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import difflib
 import re
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from itertools import takewhile
 from typing import Any
 
@@ -40,6 +40,11 @@ def diff(old: bytes | str, new: bytes | str, name: str = PATH) -> str:
 def pve_number(block: Section) -> str | None:
     """Return the link number that PVE gives an interface block (PVE/Corosync.pm parse_conf), or None."""
     return block.value("linknumber", block.value("ringnumber"))
+
+
+def items_of(sections: Iterable[Section]) -> Iterator[Entry]:
+    for section in sections:
+        yield from section.items
 
 
 def _link_of(block: Section) -> int:
@@ -125,7 +130,7 @@ class Document:
 
     @staticmethod
     def _merged(sections: Iterable[Section]) -> dict[str, str]:
-        return {item.key: item.value for section in sections for item in section.items}
+        return {item.key: item.value for item in items_of(sections)}
 
     def _nodes(self) -> list[tuple[str, list[Section], dict[str, str]]]:
         """Return (name, sections, merged keys) of each node in file order.
@@ -245,7 +250,7 @@ class Document:
     def remove_link(self, link: int) -> None:
         """Remove a link: its addresses and its interface blocks; one that is not there is no error."""
         key = f"ring{link}_addr"
-        rows = [item for _, node in self.tree.node_sections for item in node.items if item.key == key]
+        rows = [item for item in items_of(node for _, node in self.tree.node_sections) if item.key == key]
         names = self._names(name for name, (_, keys) in self.node_blocks().items() if key in keys)
         self._edit(names + _removal(*self.interface_blocks().get(link, []), *rows))
 
@@ -267,7 +272,8 @@ class Document:
             self._read("".join(lines))
 
     def _replace(self, item: Entry, value: str | int) -> Edit:
-        line, (start, end) = self.tree.lines[item.first], item.span
+        line = self.tree.lines[item.first]
+        start, end = item.span
         if item.value != str(value):
             glue = "" if item.value or line[start - 1 : start] in (" ", "\t") else " "
             line = f"{line[:start]}{glue}{value}{line[end:]}"
@@ -276,7 +282,7 @@ class Document:
     def _put(self, sections: list[Section], key: str, value: str | int) -> Edit:
         """The edit that sets a key in the last block that has it, else adds it to the last block."""
         line = _line(key, value)
-        items = [item for section in sections for item in section.items if item.key == key]
+        items = [item for item in items_of(sections) if item.key == key]
         return self._replace(items[-1], value) if items else self._insert(sections[-1], key, [line])
 
     def _names(self, names: Iterable[str]) -> list[Edit]:

@@ -11,7 +11,7 @@ import re
 from collections import defaultdict
 from collections.abc import Iterator
 
-from pve_corosync.conf.document import RING, Document, pve_number
+from pve_corosync.conf.document import RING, Document, items_of, pve_number
 from pve_corosync.conf.grammar import MAX_LINK, U64, Entry, Problem, Section, Tree, content_of, problem
 from pve_corosync.conf.grammar import tree as tree_of
 
@@ -200,7 +200,7 @@ def _links(document: Document) -> Iterator[Problem]:
     """Addresses and interface blocks, as corosync sees them when it starts."""
     nodes = document.node_blocks()
     for name, (sections, _) in nodes.items():
-        for item in (item for section in sections for item in section.items):
+        for item in items_of(sections):
             ring = RING.match(item.key)
             if re.match(r"(ring|link)\d+_addr\Z", item.key) and (not ring or int(ring[1]) > MAX_LINK):
                 yield problem(item.number, f"'{item.key}': links are ring0_addr to ring{MAX_LINK}_addr")

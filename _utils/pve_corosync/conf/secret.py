@@ -40,7 +40,9 @@ def restore(text: str, files: Iterable[str]) -> str:
     :param files: asked one by one, as long as a key is missing.
     """
     missing = set(_STAND_IN.findall(text))
-    for file in files if missing else ():
+    if not missing:
+        return text
+    for file in files:
         keys: dict[str, str] = {}
         _each(file, lambda value: keys.setdefault(_stand_in(value), value))
         for stand_in in missing & keys.keys():

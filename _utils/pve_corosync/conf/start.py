@@ -41,7 +41,9 @@ def obstacles(text: str, encrypts: bool = False) -> tuple[Obstacle, ...]:
     document = parse(text)
     totem, quorum, device = map(document.values, ("totem", "quorum", "quorum.device"))
     votes = [row["votes"] for row in document.rows()]
-    found = [Obstacle("totem.secauth", "encryption")] if encrypts and "none" in crypto(totem, True) else []
+    found = []
+    if encrypts and "none" in crypto(totem, True):
+        found.append(Obstacle("totem.secauth", "encryption"))
     found += _votequorum(quorum, votes, device)
     if not re.fullmatch(r"max|min|\s*[+-]?\d*", priority := document.get("system.priority") or ""):
         found.append(Obstacle("system.priority", "priority", {"value": priority}))

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import itertools
 import shlex
 import time
 from collections.abc import Iterable
@@ -91,7 +90,8 @@ class Case:
         #: nodes on which corosync does not run, and on which it cannot be asked.
         self.stopped_on = [node for node in stopped if self.nodes[node].state != "active"]
         self.hung = [node for node in stopped if node not in self.stopped_on]
-        self.quorate = any(node.quorate for node in self.nodes.values())
+        self.with_quorum = observed.with_quorum
+        self.quorate = bool(self.with_quorum)
         self.dead = self.view.dead(filter(self.view.cluster.may_run, self.silent))
         #: nodes without quorum that only lack the file of those that have it.
         self.rejoining = rejoin.able(self.view.cluster, self.view)
@@ -128,7 +128,7 @@ class Case:
         return [self.between(network, pairs) for network, pairs in self.dead.items()]
 
     def between(self, network: str, pairs: list[tuple[str, str]]) -> str:
-        nodes = sorted({*itertools.chain(*pairs)})
+        nodes = sorted(set[str]().union(*pairs))
         shared = set(pairs[0]).intersection(*pairs)
         if len(pairs) == len(nodes) * (len(nodes) - 1) // 2:
             return phrase("down", network=network, nodes=nodes)
@@ -150,12 +150,11 @@ class Case:
 
     def up_for(self, networks: list[str]) -> str:
         """For how long at least, "" where not every node has a beacon that could tell."""
-        times = [
-            self.nodes[node].alive_for.get(peer, {}).get(number)
-            for network, pair, number in self.view.networks()
-            for node, peer in (pair, pair[::-1])
-            if network in networks
-        ]
+        times = []
+        for network, (one, two), number in self.view.networks():
+            if network in networks:
+                times.append(self.nodes[one].alive_for.get(two, {}).get(number))
+                times.append(self.nodes[two].alive_for.get(one, {}).get(number))
         known = [time for time in times if time is not None]
         return phrase("away/time", time=lasting(min(known))) if known and len(known) == len(times) else ""
 
@@ -211,6 +210,12 @@ class Case:
             named = {"layout": layout} if layout not in (self.wanted, commands.FAILOVER) else {}
             self.failovers[how] = named | ({"skip": list(given)} if given else {})
         return how
+
+    def apply(self) -> str:
+        """The command that brings the files up to the pillar, and leaves the cluster on its layout."""
+        if self.on_node:
+            return self.on_node.command(commands.call("apply", self.other))
+        return commands.command("apply", self.other)
 
     def sync(self) -> str:
         """The command that gives nodes this project's code."""

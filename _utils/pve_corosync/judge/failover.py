@@ -129,7 +129,9 @@ def _with_most(cluster: Cluster, free: set[str], lost: set[str], how: dict[str, 
         reasons = tuple(Reason(item["code"], item["data"], item) for item in refused)
         first = first or reasons
         left = free - {*cluster.skip}
-        more = {node: reason for reason in reasons for node in named(reason) if node in left}
+        more = {}
+        for reason in reasons:
+            more.update({node: reason for node in named(reason) if node in left})
         if not more:
             break
         price |= more
@@ -156,7 +158,7 @@ def named(reason: Reason) -> list[str]:
     if reason.code == "skip-between":
         return list(data["with"])
     if groups := data.get("groups"):
-        return [node for group in groups if group is not max(groups, key=len) for node in group]
+        return sorted(set().union(*groups).difference(max(groups, key=len)))
     if pairs := data.get("pairs"):
         return [collections.Counter(itertools.chain.from_iterable(pairs)).most_common(1)[0][0]]
     if places := data.get("places"):
@@ -168,8 +170,8 @@ def _useless(plan: Plan, view: Topology, lost: set[str]) -> Reason | None:
     """Return why a plan that nothing refuses brings quorum to none of those without, None if it does."""
     if not plan.steps:
         return Reason(ACTIVE)
-    have = [name for name, node in view.members.items() if node.quorate]
+    have = {name for name, node in view.members.items() if node.quorate}
     # who does not see all of those with quorum cannot be a member beside them
-    apart = {name for pair in view.apart(view.goal) if {*have} & {*pair} for name in pair}
+    apart = set[str]().union(*(pair for pair in view.apart(view.goal) if have.intersection(pair)))
     groups = view.quorate_groups(view.goal)
     return None if any(not lost or (lost - apart) & {*group} for group in groups) else Reason(TOO_FEW)

@@ -51,6 +51,9 @@ def past_run(lines: list[dict], over: bool) -> dict:
     elif bad and last is not rows[0] and result == "refused":
         result = "failed"  # the phases before it were carried out, so the run is half done
     does, node = _work(first)
+    codes = []
+    for row in rows:
+        codes += row["codes"]
     return {
         "does": does,
         "node": node,
@@ -64,7 +67,7 @@ def past_run(lines: list[dict], over: bool) -> dict:
         "begun": time.strftime("%Y-%m-%d %H:%M:%S", time.localtime(first["time"])),
         "begun_at": first["time"],
         "ended_at": rows[-1]["ended_at"],
-        "codes": list(dict.fromkeys(code for row in rows for code in row["codes"])),
+        "codes": list(dict.fromkeys(codes)),
         "summary": last["summary"],
         "phases": rows,
     }

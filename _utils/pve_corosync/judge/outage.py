@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from pve_corosync import commands
+from pve_corosync.cluster import loss
 from pve_corosync.cluster.cluster import components
 from pve_corosync.cluster.node import Presence
 from pve_corosync.findings import Finding, errors
@@ -55,7 +56,7 @@ def cut_off(case: Case) -> Answer:
     lost = case.lost()
     if not lost:
         return None
-    have = [name for name, node in case.nodes.items() if node.quorate]
+    have = case.with_quorum
     there = case.observed.as_seen_by(*have).in_force(case.layouts)
     return _way(case, "cut-off", case.says("cut-off", lost=lost, have=have, cause=_cause(case)), there)
 
@@ -63,10 +64,8 @@ def cut_off(case: Case) -> Answer:
 def _way(case: Case, kind: str, state: str, there: Iterable[str] = ()) -> Answer:
     """The failover; ``there`` are layouts that quorate nodes have, so that these stay where they are."""
     way = case.search(case.layouts, situation.reference_layout(list(there), case.wanted))
-    if not way.layout:
-        return _no_way(case, kind, state, way)
     live = way.strategy == "live"
-    if not live and case.hung:
+    if not way.layout or (not live and case.hung):
         return _no_way(case, kind, state, way)
     # A restart of all would leave the silent ones behind, and is not needed beside daemons that run. But a
     # node starts by itself only if it reaches all of those, which a network that is down may prevent.
@@ -105,26 +104,14 @@ def restart_hung(case: Case) -> tuple[str, str]:
     older = [name for name in case.hung if (case.nodes[name].copies["local"].version or 0) < newest]
     if older:
         return phrase("hung/stop", nodes=older), case.on(older, "service.stop corosync")
-    key = "hung/needed" if _needed(case, case.hung) else "hung/restart"
+    lost = loss.without(case.view.cluster, *(case.nodes[name] for name in case.hung))
+    key = "hung/needed" if lost and lost.losers else "hung/restart"
     return phrase(key, nodes=case.hung), case.on(case.hung, "service.restart corosync")
 
 
-def _needed(case: Case, names: list[str]) -> bool:
-    """Tell whether others have quorum only with the votes of these nodes."""
-    for node in case.nodes.values():
-        members = [name for name in names if case.layout.nodes[name].nodeid in node.members]
-        left = node.quorum.get("total", 0) - sum(case.view.votes[name] for name in members)
-        if node.quorate and members and left < node.quorum.get("quorum", 0):
-            return True
-    return False
-
-
 def _start(case: Case, kind: str, state: str) -> Answer:
-    return (
-        kind,
-        f"{state} {phrase('blocked/start', nodes=case.stopped_on)}",
-        case.on(case.stopped_on, commands.REJOIN),
-    )
+    text = phrase("blocked/start", nodes=case.stopped_on)
+    return kind, f"{state} {text}", case.on(case.stopped_on, commands.REJOIN)
 
 
 def _startable(case: Case) -> bool:
@@ -157,8 +144,7 @@ def _no_way(case: Case, kind: str, state: str, way: Failover) -> Answer:
         return kind, f"{state} {phrase('blocked', why=first_of(first))}", command
     if case.stopped_on:
         if level := _level(case):
-            have = [name for name, node in case.nodes.items() if node.quorate]
-            return kind, f"{state} {phrase('blocked/differ', nodes=have)}", level
+            return kind, f"{state} {phrase('blocked/differ', nodes=case.with_quorum)}", level
         if not case.quorate or _startable(case):
             return _start(case, kind, state)
     if case.without_code:
@@ -176,7 +162,8 @@ def _no_way(case: Case, kind: str, state: str, way: Failover) -> Answer:
 
 def _repair(case: Case) -> str:
     """Which networks have to be repaired: one is enough if it connects all nodes."""
-    apart = {pair for pairs in case.dead.values() for pair in pairs if not case.view.connected[pair]}
+    apart = {pair for pair, links in case.view.connected.items() if not links}
+    apart &= set().union(*case.dead.values())
     enough = [network for network, pairs in case.dead.items() if apart <= {*pairs}]
     key = "repair/one" if len(enough) > 1 else "repair"
     return phrase(key, networks=enough or list(case.dead))
@@ -185,7 +172,7 @@ def _repair(case: Case) -> str:
 def _level(case: Case) -> str:
     """The command that makes the files of those with quorum equal, if they are not: then the others can take
     that file."""
-    quorate = {name: node for name, node in case.nodes.items() if node.quorate}
+    quorate = {name: case.nodes[name] for name in case.with_quorum}
     if not quorate or rejoin.current_file(quorate, quorate)[0]:
         return ""
     others = [name for name in case.members if name not in quorate]

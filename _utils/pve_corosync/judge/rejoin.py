@@ -9,8 +9,7 @@ from __future__ import annotations
 from collections.abc import Collection
 
 from pve_corosync import conf
-from pve_corosync.cluster import copies
-from pve_corosync.cluster.cluster import Cluster, in_order
+from pve_corosync.cluster.cluster import Cluster, in_order, texts_of
 from pve_corosync.cluster.copies import Text
 from pve_corosync.cluster.node import Node
 from pve_corosync.cluster.topology import Topology, address_sets
@@ -29,7 +28,7 @@ def is_stopped(node: Node) -> bool:
 
 def local_files(nodes: dict[str, Node]) -> list[Text]:
     """Return the distinct local files of nodes, and on which of them each is."""
-    return copies.collect((name, "local", node.text("local")) for name, node in sorted(nodes.items()))
+    return texts_of(dict(sorted(nodes.items())), "local")
 
 
 def file_to_start(
@@ -89,7 +88,7 @@ def current_file(having: dict[str, Node], every: dict[str, Node]) -> tuple[Text 
         return None, [phrase("no-start-unread", nodes=sorted(having or every))]
     top = max(files, key=lambda file: file.version)
     if any(file is not top for file in files if having or file.version == top.version):
-        names = sorted(name for file in files for name, _ in file.places)
+        names = sorted(name for name, node in (having or every).items() if node.conf.version)
         return None, [phrase("no-start-differ", nodes=names)]
     behind = [name for name, node in having.items() if node.version != top.version]
     if behind:

@@ -48,7 +48,6 @@ def judge(
     failed = [item for item in errors(findings) if item["code"] == "pillar-render"]
     if failed:  # what is missing is likely to be in the part that could not be compiled
         broken = [item for item in broken if item["code"] != "pillar-missing"]
-    skip = list(dict.fromkeys([*skip, *(loaded["skip"] if loaded else ())]))
     nodes = {name: node.without_texts() for name, node in observed.answered.items()}
     rows: dict = {
         "cluster": name,
@@ -59,6 +58,7 @@ def judge(
     }
     findings = ordered([*findings, *broken])
     if loaded:
+        skip = list(dict.fromkeys([*skip, *loaded["skip"]]))
         layouts = {key: schema.resolve(loaded, key) for key in loaded["layouts"]}
         wanted = rows["wanted"] = loaded["layout"]
         rows["in_force"], wrong = compare(layouts, wanted, observed, skip)
@@ -96,7 +96,7 @@ def ending(
     return {"verdict": judged, "findings": ordered(findings), "result": result, "retcode": code}
 
 
-# ---- ready before the night: advice for the day, on a cluster that nothing is wrong with -------------------
+# ---- recommendations on a healthy cluster ------------------------------------------------------------------
 
 #: keys of ``quorum`` with which one of two nodes keeps quorum without an arbiter.
 ALONE = {"two_node", "auto_tie_breaker"}
@@ -121,15 +121,12 @@ def advice(layouts: dict[str, Layout], cluster: Cluster, coming: dict[str, Any])
 
     :param coming: of ``next_outage.report``.
     """
-    others = [cluster.toward(layout) for name, layout in layouts.items() if name != cluster.layout.name]
-    return [
-        *_packages(cluster),
-        *_arbiter(cluster),
-        *_second_link(cluster),
-        *_bad_links(cluster),
-        *_rehearsal(coming),
-        *(item for other in others for item in in_clear(other)),
-    ]
+    findings = [*_packages(cluster), *_arbiter(cluster), *_second_link(cluster), *_bad_links(cluster)]
+    findings += _rehearsal(coming)
+    for name, layout in layouts.items():
+        if name != cluster.layout.name:
+            findings += in_clear(cluster.toward(layout))
+    return findings
 
 
 def _packages(cluster: Cluster) -> Iterator[Finding]:
@@ -147,7 +144,7 @@ def _packages(cluster: Cluster) -> Iterator[Finding]:
 
 def _older(version: str, mended: str) -> bool:
     """Tell whether a version of Proxmox's package is older; one of another vendor never is."""
-    have, least = ([int(n) for row in _VERSION.findall(text) for n in row] for text in (version, mended))
+    have, least = ([tuple(map(int, row)) for row in _VERSION.findall(text)] for text in (version, mended))
     return bool(have) and have < least
 
 
@@ -176,7 +173,7 @@ def _second_link(cluster: Cluster) -> Iterator[Finding]:
             continue
         both = {number: link, other: Link(network, addresses)}
         goal = cluster.toward(replace(layout, links=both), cluster.skip)
-        if any(item["severity"] != "info" for rule in links.RULES for item in rule(goal)):
+        if any(item["severity"] != "info" for item in every.found_by(links.RULES, goal)):
             continue  # one card for both, or an address that is not there
         yield found("link-alone", layout=layout.name, network=network, link=other)
         return
@@ -185,12 +182,11 @@ def _second_link(cluster: Cluster) -> Iterator[Finding]:
 def _bad_links(cluster: Cluster) -> Iterator[Finding]:
     """No link that is up is slow or unstable; the worst pair of each is named."""
     for number, link in sorted(cluster.links.items()):
-        rows = {
-            (name, peer): rows[number]
-            for name, node in cluster.members.items()
-            for peer, rows in node.measured.items()
-            if rows.get(number, {}).get("connected")
-        }
+        rows = {}
+        for name, node in cluster.members.items():
+            for peer, measured in node.measured.items():
+                if measured.get(number, {}).get("connected"):
+                    rows[name, peer] = measured[number]
         slow = {pair: row["latency_us"] / 1000 for pair, row in rows.items() if row.get("latency_us")}
         downs = {pair: row["down_count"] for pair, row in rows.items() if row.get("down_count")}
         data: dict[str, Any] = {"link": number, "network": link.network}

@@ -46,7 +46,9 @@ ROOMS = [importlib.import_module(f"{__name__}.{room.name}") for room in pkgutil.
 ROOMS += [importlib.import_module(f"pve_corosync.{room}") for room in EXTRAS]
 _MESSAGE = re.compile(r"^(\S+) \|(?: (.+))?(?:\n    -> (.*))?$", re.MULTILINE)
 #: ``{"code" or "code/case": (text, remedy)}``
-MESSAGES = {key: (text, remedy) for room in ROOMS for key, text, remedy in _MESSAGE.findall(room.TEXT)}
+MESSAGES: dict[str, tuple[str, str]] = {}
+for _room in ROOMS:
+    MESSAGES |= {key: (text, remedy) for key, text, remedy in _MESSAGE.findall(_room.TEXT)}
 
 
 def message(code: str, case: str, values: dict[str, Any]) -> tuple[str, str]:

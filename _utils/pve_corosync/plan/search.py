@@ -76,12 +76,13 @@ def search(
     """
     ways = [(True, True), (False, True), (False, False)] if heal else [(False, False)]
     # With no number free, an old link may have to go before the goal's are all there.
-    wishes = [(*way, extra_last) for extra_last in (True, False) for way in ways]
+    wishes = itertools.product([keep, ()] if keep else [()], (True, False), ways)
     problem = _Problem(current, goal, connected, carries, avoid)
-    for kept, wish in itertools.product([keep, ()] if keep else [()], wishes):
+    for kept, extra_last, (only_adds, heals) in wishes:
         problem.keep = frozenset(kept)
         choices = itertools.combinations(problem.temporary, min(len(problem.temporary), len(problem.free)))
-        possible = [way for temporary in choices if (way := problem.shortest(temporary, *wish))]
+        shortest = (problem.shortest(temporary, only_adds, heals, extra_last) for temporary in choices)
+        possible = [way for way in shortest if way]
         if possible:
             return problem.numbered(min(possible, key=lambda way: (len(way[-1]), way))[-1])
     return None
@@ -106,13 +107,14 @@ class _Problem:
         self.free = free_numbers(self.there | self.goal, avoid)
         self.seen = {n: sorted(link for link in self.there if link[0] == n) for n in taken}
         # Where nodes disagree about a number, it has to be cleared on all of them, whatever else is there.
-        self.contended = {link for links in self.seen.values() if len(links) > 1 for link in links}
+        self.contended = {link for link in self.there if len(self.seen[link[0]]) > 1}
         self.networks = _networks(self.goal)
         # A temporary link over a network that the goal's own link can carry at once helps nobody.
         settled = {link[1].addresses for link in self.goal if self._at_once(link, now.values())}
         sets = sorted(self.networks - settled)
         self.temporary: list[Link] = [(-1 - at, Signature(addresses)) for at, addresses in enumerate(sets)]
-        links = [link for n in taken for link in [*self.seen[n], self.goal_of.get(n)] if link]
+        # by number; of one number, the goal's link last
+        links = sorted([*sorted(self.there), *self.goal], key=lambda link: link[0])
         self.place = {link: at for at, link in enumerate(dict.fromkeys([*links, *self.temporary]))}
         self.clashes = [
             {one, two}
@@ -211,7 +213,9 @@ class _Problem:
 
     def numbered(self, path: tuple[State, ...]) -> list[Links]:
         """Link maps with real numbers for the temporary links: the free ones, in the order of their use."""
-        used = [n for state in path for n in sorted((n for n, _ in state if n < 0), reverse=True)]
+        used = []
+        for state in path:
+            used += sorted((n for n, _ in state if n < 0), reverse=True)
         real = dict(zip(dict.fromkeys(used), self.free))
         return [{real.get(n, n): sig for n, sig in sorted(state, reverse=True)} for state in path]
 
@@ -323,12 +327,11 @@ def _toward(
 def _keeps_off(view: Topology, group: list[str], path: list[Links], aligned: dict[str, Links]) -> bool:
     """Whether a group that takes these steps meets nobody else before the last one."""
     others = [n for n in view.running if n not in group]
-    return not any(
-        _meet(view, in_order(one, other), maps)
-        for maps in [aligned, *(aligned | dict.fromkeys(group, links) for links in path[:-1])]
-        for one in group
-        for other in others
-    )
+    pairs = [in_order(*pair) for pair in itertools.product(group, others)]
+    for maps in [aligned, *(aligned | dict.fromkeys(group, links) for links in path[:-1])]:
+        if any(_meet(view, pair, maps) for pair in pairs):
+            return False
+    return True
 
 
 def _meet(view: Topology, pair: Pair, maps: dict[str, Links]) -> set[int]:

@@ -90,11 +90,10 @@ class Builder:
             self.doc = conf.parse(text)
             self.version = self.doc.version
         step = self._step("publish", self.maps[self.view.running[0]])  # all have the same by now
-        # it arrives where /etc/pve is mounted and quorate
-        some = len(step.writers) < len(self.view.members)
-        nodes = sorted(step.writers) if some else []
+        if len(step.writers) < len(self.view.members):  # it arrives where /etc/pve is mounted and quorate
+            step = replace(step, nodes=sorted(step.writers))
         wait = Wait(quorate=True, writable=True)
-        self._add(step, text=phrase("step/publish"), wait=wait, cost=phrase("cost/publish"), nodes=nodes)
+        self._add(step, text=phrase("step/publish"), wait=wait, cost=phrase("cost/publish"))
 
     def restart(self, mode: str, cost: str) -> None:
         """Add the step that puts the goal's file everywhere and restarts the daemons."""

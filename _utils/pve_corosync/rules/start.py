@@ -7,7 +7,6 @@ that starts leaves again when it meets a higher config_version (corosync 3.1.7 `
 
 from __future__ import annotations
 
-import itertools
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from typing import Any
@@ -50,23 +49,23 @@ def _because(reason: str, key: str = "", /, **values: Any) -> StartReason:
     return StartReason(reason, why, key, remedy, known=reason != UNREAD)
 
 
-def next_start(context: Cluster) -> Iterator[Finding]:
+def next_start(cluster: Cluster) -> Iterator[Finding]:
     """Each daemon would start with its local file and meet those that it sees now; the run keeps it so."""
-    encrypts = any(node.encrypts for node in context.members.values())
-    runs = any(node.runs for node in context.members.values())
+    encrypts = any(node.encrypts for node in cluster.members.values())
+    runs = any(node.runs for node in cluster.members.values())
     goal: list[StartReason] = []
     known: list[StartReason] = []
-    if context.base and context.wanted_file:
-        goal = of_file(context.wanted_file.text, encrypts)
-        # what the daemons run with is no reason to refuse the change that brings quorum back
-        known = of_file(context.base.text, encrypts) if runs else []
+    if cluster.base and cluster.wanted_file:
+        goal = of_file(cluster.wanted_file.text, encrypts)
+        if runs:  # what the daemons run with is no reason to refuse the change that brings quorum back
+            known = of_file(cluster.base.text, encrypts)
     at: dict[StartReason, list[str]] = {}
-    for name, reasons in not_back(context).items():
+    for name, reasons in not_back(cluster).items():
         for reason in reasons:
-            if reason.known and not reason.reported and context.members[name].runs:
+            if reason.known and not reason.reported and cluster.members[name].runs:
                 at.setdefault(reason, []).append(name)
-    words = {"layout": context.layout.name, "in_file": in_file(context)}
-    restart = "error" if context.strategy == "restart" else None
+    words = {"layout": cluster.layout.name, "in_file": in_file(cluster)}
+    restart = "error" if cluster.strategy == "restart" else None
     for reason, names in at.items():
         data: dict[str, Any] = {"nodes": names, "reason": reason.reason, "why": reason.why}
         if reason in goal:  # the run does not change it
@@ -76,7 +75,7 @@ def next_start(context: Cluster) -> Iterator[Finding]:
         else:
             yield found("next-start", words=words, **data)
     for reason in [one for one in goal if one not in at and one not in known]:
-        data = {"nodes": [*context.members], "reason": reason.reason, "why": reason.why, "key": reason.key}
+        data = {"nodes": [*cluster.members], "reason": reason.reason, "why": reason.why, "key": reason.key}
         yield found("next-start", "new", severity="error", words=words, **data)
 
 
@@ -85,43 +84,42 @@ def of_file(text: str, encrypts: bool = False) -> list[StartReason]:
     return [_because(one.reason, one.path, **one.values) for one in start.obstacles(text, encrypts)]
 
 
-def not_back(context: Cluster) -> dict[str, list[StartReason]]:
+def not_back(cluster: Cluster) -> dict[str, list[StartReason]]:
     """Return ``{node: reasons}`` why nodes would not come back into their cluster as they are, if they were
     rebooted now; also what nobody reported."""
-    members = {name: node for name, node in context.members.items() if not node.fresh}
+    members = {name: node for name, node in cluster.members.items() if not node.fresh}
     reasons: dict[str, list[StartReason]] = {}
     for name, node in members.items():
         reasons[name] = [*_after_boot(node)]
         if not node.conf:
             continue
         reasons[name] += of_file(node.text("local") or "", node.encrypts)
-        if start.crypto(node.conf.totem, node.encrypts) != start.crypto(context.view.totem, node.encrypts):
+        if start.crypto(node.conf.totem, node.encrypts) != start.crypto(cluster.view.totem, node.encrypts):
             reasons[name].append(_because("crypto"))
     if not all(node.runs and node.runs_its_file() for node in members.values()):
-        view = Topology(context)
+        view = Topology(cluster)
         for name, node in members.items():
             if trouble := _trouble(view, node):
                 reasons[name].append(trouble)
-    for name, reason in _of_other_rules(context):
+    for name, reason in _of_other_rules(cluster):
         if name in members:
             reasons[name].append(reason)
     return {name: rows for name, rows in reasons.items() if rows}
 
 
-def _of_other_rules(context: Cluster) -> Iterator[tuple[str, StartReason]]:
+def _of_other_rules(cluster: Cluster) -> Iterator[tuple[str, StartReason]]:
     """Yield ``(node, reason)``: the key is missing or another one, or the own name leads to no address."""
-    for item in (*totem.keys(context), *nodes.names(context)):
-        data = item["data"]
+    for item in (*totem.keys(cluster), *nodes.names(cluster)):
         reason = StartReason(item["code"], item["text"], remedy=item["remedy"], reported=True)
-        if item["code"] == "authkey-missing":
-            yield data["node"], reason
-        elif item["code"] in NAMELESS and item["severity"] == "warning":  # as the node itself sees it
-            yield data["node"], reason
+        own_name = item["code"] in NAMELESS and item["severity"] == "warning"  # as the node itself sees it
+        if own_name or item["code"] == "authkey-missing":
+            yield item["data"]["node"], reason
         elif item["code"] == "authkey-differs" and item["severity"] == "error":
             # which one the daemons have in memory is not known; likely the one that those with quorum share
-            keys = {node.key for node in context.nodes.values() if node.quorate}
-            for name in itertools.chain(*data["groups"]):
-                yield name, replace(reason, known=len(keys) != 1 or context.nodes[name].key not in keys)
+            keys = {node.key for node in cluster.nodes.values() if node.quorate}
+            for name, node in cluster.nodes.items():
+                if node.authkey:
+                    yield name, replace(reason, known=len(keys) != 1 or node.key not in keys)
 
 
 def _after_boot(node: Node) -> Iterator[StartReason]:
@@ -187,7 +185,9 @@ def _trouble(view: Topology, node: Node) -> StartReason | None:
         met = view.meets_over(node.name, node.conf)
         if not all(met.values()):
             return _because("no-link")
-        lost = {n for peer in met for n in view.connected[in_order(node.name, peer)] - met[peer]}
+        lost: set[int] = set()
+        for peer, links in met.items():
+            lost |= view.connected[in_order(node.name, peer)] - links
         if lost:
             return _because("fewer-links", links=sorted(lost))
     if node.runs_its_file():
