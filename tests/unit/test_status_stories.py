@@ -8,6 +8,7 @@ THREE = ["pve1", "pve2", "pve3"]
 TWO = THREE[:2]
 BOTH = {0: "vrack", 1: "public"}
 FAILED_OVER = {0: "public", 1: "vrack"}
+REJOIN = "salt pve3 corosync.apply rejoin=True"
 
 
 def with_third_network(site):
@@ -31,7 +32,7 @@ def test_a_node_that_was_off_during_a_failover_comes_back_by_the_command_named_t
     site.sim.harm("pve3", "it is off")
     night = site.verdict()
     assert night["command"] == "salt-run corosync.failover skip=pve3"
-    assert night["also"] == [phrase("failover/later", nodes=["pve3"]), "  salt pve3 corosync.apply"]
+    assert night["also"] == [phrase("failover/later", nodes=["pve3"]), f"  {REJOIN}"]
     play(site, night["command"])
     files = [site.sim.daemons[name].local for name in TWO]
 
@@ -39,8 +40,8 @@ def test_a_node_that_was_off_during_a_failover_comes_back_by_the_command_named_t
     site.sim.silent.clear()
     boot(site.sim, "pve3")
     assert site.sim.partitions() == [TWO] and not site.sim.daemons["pve3"].runs
-    assert site.verdict()["command"] == "salt pve3 corosync.apply"
-    play(site, "salt pve3 corosync.apply")
+    assert site.verdict()["command"] == REJOIN
+    play(site, REJOIN)
     assert majority(site.sim) == THREE
     assert [site.sim.daemons[name].local for name in TWO] == files
 
@@ -62,7 +63,7 @@ def test_no_start_is_named_that_the_node_would_refuse():
     dead |= {("public", "pve1", other) for other in nodes}
     site = Site(nodes, FAILED_OVER, dead=dead)
     site.sim.harm("pve4", "corosync has failed")
-    assert play(site, "salt pve4 corosync.apply")["result"] == "refused"
+    assert play(site, "salt pve4 corosync.apply rejoin=True")["result"] == "refused"
     play(site, site.verdict()["command"])
     assert majority(site.sim) == ["pve1", "pve2", "pve4"]
 
