@@ -17,8 +17,6 @@ class OutputError(ValueError):
 
     def __init__(self, tool: str, line: str, why: str = "does not fit") -> None:
         super().__init__(f"{tool}: {why}: {line.strip()!r}")
-        self.tool = tool
-        self.line = line
 
 
 def matched(tool: str, pattern: re.Pattern[str], rows: Iterable[str]) -> Iterator[re.Match[str]]:
@@ -98,6 +96,10 @@ def _groups(values: dict[str, Any], pattern: str) -> dict[int, dict[str, Any]]:
     return groups
 
 
+def _ring_addresses(keys: dict[str, Any]) -> dict[int, str]:
+    return {int(key[4:-5]): keys[key] for key in sorted(keys) if re.match(r"ring\d+_addr\Z", key)}
+
+
 def runtime(values: dict) -> dict:
     """Return what the running daemon has, from :func:`cmap` of the main map.
 
@@ -113,8 +115,7 @@ def runtime(values: dict) -> dict:
     for place in sorted(by_place):
         keys = by_place[place]
         name = keys.get("name") or keys.get("ring0_addr") or f"#{place}"
-        addresses = {int(key[4:-5]): keys[key] for key in sorted(keys) if re.match(r"ring\d+_addr\Z", key)}
-        nodes[str(name)] = {"nodeid": keys.get("nodeid"), "addresses": addresses}
+        nodes[str(name)] = {"nodeid": keys.get("nodeid"), "addresses": _ring_addresses(keys)}
     interfaces = _groups(values, r"totem\.interface\.(\d+)\.(.+)\Z")
     for link, keys in _groups(values, r"runtime\.config\.totem\.interface\.(\d+)\.(.+)\Z").items():
         interfaces.setdefault(link, {}).update(keys)
@@ -163,9 +164,9 @@ def configuration(values: dict) -> str | None:
         return None
     nodes = _groups(values, r"nodelist\.node\.(\d+)\.(.+)\Z")
     blocks = _groups(values, r"totem\.interface\.(\d+)\.(.+)\Z")
-    links = sorted(
-        {int(key[4]) for keys in nodes.values() for key in keys if re.match(r"ring\d_addr\Z", key)}
-    )
+    links: set[int] = set()
+    for keys in nodes.values():
+        links |= _ring_addresses(keys).keys()
     tree: dict[str, Any] = {}
     for path, value in values.items():
         *sections, key = path.split(".")
@@ -179,7 +180,7 @@ def configuration(values: dict) -> str | None:
     tree["nodelist"] = {"node": [nodes[place] for place in sorted(nodes)]}
     # the daemon adds bindnetaddr itself
     own = {link: {k: v for k, v in blocks.get(link, {}).items() if k != "bindnetaddr"} for link in links}
-    tree.setdefault("totem", {})["interface"] = [own[link] | {"linknumber": link} for link in links]
+    tree.setdefault("totem", {})["interface"] = [own[link] | {"linknumber": link} for link in sorted(links)]
     return "\n".join(_written(tree)) + "\n"
 
 
@@ -351,21 +352,24 @@ def check_result(rc: int | None, stdout: str, stderr: str) -> dict:
     return {"ok": False, "errors": errors, "warnings": warnings}
 
 
+def ip_rows(text: str) -> list[dict]:
+    """Return the rows that ``ip -j`` prints; it leaves empty ones where it filters."""
+    return [row for row in json.loads(text.strip() or "[]") if row]
+
+
 def ip_addresses(text: str) -> dict:
     """Return what ``ip -j addr`` prints as ``{interface: ["10.66.0.1/24"]}``, in canonical form, IPv6 too.
 
     :raises OutputError: not the JSON that iproute2 prints.
     """
     try:
-        rows = json.loads(text) if text.strip() else []
         return {
             row["ifname"]: [
                 str(ipaddress.ip_interface(f"{entry['local']}/{entry['prefixlen']}"))
                 for entry in row.get("addr_info", [])
                 if entry.get("local")
             ]
-            for row in rows
-            if row
+            for row in ip_rows(text)
         }
     except (ValueError, KeyError, TypeError, AttributeError) as err:
         raise OutputError("ip -j addr", text[:80], f"not understood ({err})") from None
@@ -383,7 +387,7 @@ def ip_cards(text: str) -> dict:
     :raises OutputError: not the JSON that iproute2 prints.
     """
     try:
-        rows = [row for row in (json.loads(text) if text.strip() else []) if row]
+        rows = ip_rows(text)
         below = {row["ifname"]: {row["link"]} if row.get("link") else set() for row in rows}
         guests = {row["ifname"] for row in rows if _GUESTS.match(row["ifname"])}
         switched = [row["ifname"] for row in rows if row.get("master") == OVS and row["ifname"] not in guests]
@@ -407,5 +411,7 @@ def _cards(name: str, below: dict[str, set[str]], above: tuple[str, ...] = ()) -
     """Return what an interface ends on; two that name each other lead nowhere."""
     if not below.get(name):
         return {name}
-    further = below[name] - {*above, name}
-    return {card for one in further for card in _cards(one, below, (*above, name))}
+    cards = set()
+    for lower in below[name] - {*above, name}:
+        cards |= _cards(lower, below, (*above, name))
+    return cards

@@ -67,7 +67,9 @@ def where_data_goes(settings: dict, interfaces: dict) -> tuple[dict, list[Findin
 
     :param interfaces: ``{interface: [address/prefix]}`` of the interfaces that are up.
     """
-    own = {ipaddress.ip_interface(text).ip for texts in interfaces.values() for text in texts}
+    own = set()
+    for texts in interfaces.values():
+        own |= {ipaddress.ip_interface(text).ip for text in texts}
     networks = {}
     problems = []
     for network, users in data_networks(settings).items():

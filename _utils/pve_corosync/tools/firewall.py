@@ -67,14 +67,16 @@ class _Section:
 def _sections(data: bytes) -> list[_Section]:
     """Return what precedes the first header, as a section without kind and header, and all sections."""
     text = data.decode("latin-1")
-    text += "" if text.endswith("\n") or not text else "\n"
+    if text and not text.endswith("\n"):
+        text += "\n"
     sections = [_Section("", "", [])]
     for line in text.split("\n")[:-1]:  # not splitlines: it cuts at bytes that are a part of UTF-8 letters
         header = _HEADER.match(line)
         before = sections[-1].lines
         if header:
             noted = before[-1:] == [_SECTION_NOTE]
-            del before[len(before) - noted :]
+            if noted:
+                before.pop()
             ours = noted or bool(_MARKED.search(line))
             sections.append(_Section(header[1].lower(), (header[2] or "").lower(), [f"{line}\n"], ours))
         else:
@@ -102,7 +104,16 @@ def _theirs(data: bytes) -> list[_Section]:
 
 
 def _bytes(sections: list[_Section]) -> bytes:
-    return "".join(line for section in sections for line in section.lines).encode("latin-1")
+    return "".join("".join(section.lines) for section in sections).encode("latin-1")
+
+
+def _lines(sections: list[_Section], kind: str, name: str | None = None) -> list[str]:
+    """Return the lines of all sections of a kind, or of those with this name."""
+    lines = []
+    for section in sections:
+        if section.kind == kind and name in (None, section.name):
+            lines += section.lines
+    return lines
 
 
 def _put(sections: list[_Section], header: str, ours: Iterable[str]) -> None:
@@ -149,13 +160,7 @@ def cluster_fw(
             "no address of any node: every network in use is needed, or the nodes lock each other out"
         )
     admins = {network(item): "management" for item in management}
-    have = [
-        entry
-        for section in sections
-        if (section.kind, section.name) == ("ipset", "management")
-        for line in section.lines
-        if (entry := _listed(line))
-    ]
+    have = [entry for line in _lines(sections, "ipset", "management") if (entry := _listed(line))]
     _put(sections, "RULES", (f"{rule} {MARK}" for rule in rules(ports, close_ssh, bool(admins))))
     missing = {item: why for item, why in {**nodes, **admins}.items() if not _covered(item, have)}
     for name, rows in (("management", missing), (SET, nodes), (SSH_SET, admins if close_ssh else {})):
@@ -194,13 +199,13 @@ def _meaning(data: bytes) -> dict[tuple[str, str], tuple[bool, list]]:
     return sections
 
 
-def _rule(words: list[str]) -> tuple[str, ...]:
+def _rule(words: list[str]) -> tuple:
     """Return the words of a rule: type and action, its options in a fixed order, its comment."""
     rule, mark, comment = " ".join(words).partition("#")
     words = rule.split()
     first = next((at for at, word in enumerate(words) if word.startswith("-")), len(words))
     options = sorted(zip(words[first::2], words[first + 1 :: 2]))
-    return (*words[:first], *(part for pair in options for part in pair), mark + comment.strip())
+    return (*words[:first], *options, mark + comment.strip())
 
 
 def options(data: bytes) -> dict[str, Any]:
@@ -212,13 +217,13 @@ def options(data: bytes) -> dict[str, Any]:
     above 1 is the time at which it was enabled for a minute (PVE/Firewall.pm parse_clusterfw_option).
     """
     values = _options(data)
-    rows = [(section.kind, line) for section in _sections(data) for line in section.lines]
-    aliases = [alias[1] for kind, line in rows if kind == "aliases" and (alias := _ALIAS.match(line))]
-    theirs = [line for kind, line in rows if kind == "rules" and not _MARKED.search(line)]
+    sections = _sections(data)
+    aliases = [alias[1] for line in _lines(sections, "aliases") if (alias := _ALIAS.match(line))]
+    theirs = [line for line in _lines(sections, "rules") if not _MARKED.search(line)]
     return {
         "enabled": link_options.whole(values.get("enable")) == 1,
         "policy_in": values.get("policy_in", "DROP").upper(),
-        "ours": any(_MARKED.search(line) for _, line in rows),
+        "ours": any(_MARKED.search(line) for line in data.decode("latin-1").split("\n")),
         "local_network": aliases[-1] if aliases else None,
         "ssh": [line.strip() for line in theirs if _ACCEPTS_SSH.match(line)],
     }
@@ -226,7 +231,7 @@ def options(data: bytes) -> dict[str, Any]:
 
 def _options(data: bytes) -> dict[str, str]:
     """Return what the lines of ``[OPTIONS]`` set."""
-    lines = [line for section in _sections(data) if section.kind == "options" for line in section.lines]
+    lines = _lines(_sections(data), "options")
     return {option[1].lower(): option[2] for line in lines if (option := _OPTION.match(line))}
 
 
@@ -249,13 +254,13 @@ def rules(ports: Iterable[int] = (), close_ssh: bool = False, admins: bool = Fal
     """
     low, high = PORTS
     udp = ",".join([f"{low}:{high}", *map(str, more_ports(ports))])
-    return [
-        f"IN ACCEPT -source +{SET} -p udp -dport {udp} -log nolog",
-        f"IN ACCEPT -source +{SET} -p tcp -dport {SSH} -log nolog",
-        *[f"IN ACCEPT -source +{SSH_SET} -p tcp -dport {SSH} -log nolog"] * (close_ssh and admins),
-        f"IN DROP -p udp -dport {udp} -log nolog",
-        *[f"IN DROP -p tcp -dport {SSH} -log nolog"] * close_ssh,
-    ]
+    lines = [f"IN ACCEPT -source +{SET} -p udp -dport {udp}", f"IN ACCEPT -source +{SET} -p tcp -dport {SSH}"]
+    if close_ssh and admins:
+        lines.append(f"IN ACCEPT -source +{SSH_SET} -p tcp -dport {SSH}")
+    lines.append(f"IN DROP -p udp -dport {udp}")
+    if close_ssh:
+        lines.append(f"IN DROP -p tcp -dport {SSH}")
+    return [f"{line} -log nolog" for line in lines]
 
 
 def more_ports(ports: Iterable[int]) -> list[int]:
@@ -357,9 +362,11 @@ def nft_wanted(
         alone.
     :raises FirewallError: a bad address; no peer.
     """
+    if ssh != "peers":
+        management = ()
     table = {
         "peers": _networks(peers),
-        "management": _networks(management) if ssh == "peers" else [],
+        "management": _networks(management),
         "ssh": ssh,
         "ports": _merged([list(PORTS), *[[port, port] for port in more_ports(ports)]]),
     }
@@ -472,8 +479,8 @@ def _merged(ranges: Iterable[list[int]]) -> list[list[int]]:
 def _port(rule: dict) -> Any:
     """Return the port that a rule drops, None if it is another one."""
     parts = rule.get("expr", [])
-    matches = (
-        [part["match"] for part in parts if "match" in part] if any("drop" in part for part in parts) else []
-    )
+    if not any("drop" in part for part in parts):
+        return None
+    matches = [part["match"] for part in parts if "match" in part]
     ports = (match["right"] for match in matches if match["left"].get("payload", {}).get("field") == "dport")
     return next(ports, None)

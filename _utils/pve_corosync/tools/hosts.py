@@ -39,7 +39,9 @@ class _Line:
 
     def keys(self) -> list[str]:
         """The names in lower case: the resolver does not look at case."""
-        return [name.lower() for _, name in self.names] if self.parsed else []
+        if not self.parsed:
+            return []
+        return [name.lower() for _, name in self.names]
 
     def loopback(self) -> bool:
         """Whether pmxcfs would skip the address."""
@@ -107,13 +109,11 @@ def move(data: bytes | str, addresses: dict[str, str]) -> bytes:
 
 def _forms(lines: list[_Line], key: str) -> set[str]:
     """Return the name and its full forms that move with it, in lower case."""
-    return {key} | {
-        other
-        for line in lines
-        if key in line.keys() or line.loopback()
-        for other in line.keys()
-        if other.startswith(key + ".")
-    }
+    forms = {key}
+    for line in lines:
+        if key in line.keys() or line.loopback():
+            forms.update(other for other in line.keys() if other.startswith(key + "."))
+    return forms
 
 
 def _anchor(lines: list[_Line], key: str, forms: set[str], address: str) -> tuple[_Line | None, bool]:
@@ -152,7 +152,8 @@ def _move(lines: list[_Line], name: str, address: str) -> list[_Line]:
             continue
         moved += line.drop(forms)
         if not line.names and line.tail.strip():
-            line.lead, line.address, line.tail = "", "", line.tail.lstrip(_BLANK)
+            line.lead = line.address = ""
+            line.tail = line.tail.lstrip(_BLANK)
         elif not line.names:
             result.pop()
     if anchor is None:
@@ -161,10 +162,9 @@ def _move(lines: list[_Line], name: str, address: str) -> list[_Line]:
     elif not right and set(anchor.keys()) - forms:
         gap = anchor.names[0][0]
         own = anchor.drop(forms)
-        result.insert(
-            next(at for at, line in enumerate(result) if line is anchor) + 1,
-            anchor := _Line(f"{address}{gap}{' '.join(own)}"),
-        )
+        place = result.index(anchor) + 1
+        anchor = _Line(f"{address}{gap}{' '.join(own)}")
+        result.insert(place, anchor)
     elif not right:
         anchor.address = address
     _add(anchor, name, moved)

@@ -2,9 +2,8 @@
 
 from __future__ import annotations
 
-import json
-
 from pve_corosync.addresses import canonical, parse
+from pve_corosync.tools.corosync import ip_rows
 
 #: methods by which an interface gets its address from elsewhere.
 ELSEWHERE = ("dhcp", "auto", "ppp", "tunnel", "wvdial")
@@ -32,7 +31,7 @@ def of_services(text: str) -> dict[str, list[str]]:
 
     :param text: of ``ip -d -j addr``, which was understood before.
     """
-    kinds = {row["ifname"]: (row.get("linkinfo") or {}).get("info_kind") for row in json.loads(text) if row}
+    kinds = {row["ifname"]: (row.get("linkinfo") or {}).get("info_kind") for row in ip_rows(text)}
     return {name: [DYNAMIC] for name, kind in kinds.items() if kind in OF_SERVICES}
 
 

@@ -5,10 +5,10 @@ and what units do (``systemctl show``).
 from __future__ import annotations
 
 import ipaddress
-import json
 from collections.abc import Iterable
 
 from pve_corosync.addresses import canonical
+from pve_corosync.tools.corosync import ip_rows
 
 #: the state of a connection in ``/proc/net/tcp`` (include/net/tcp_states.h).
 ESTABLISHED = "01"
@@ -49,8 +49,7 @@ def route_command(link: dict) -> list[str]:
 def route_device(text: str) -> str | None:
     """Return the interface of a route, None where the kernel has none or the output is not understood."""
     try:
-        rows = json.loads(text) if text.strip() else []
-        device = rows[0].get("dev") if rows else None
+        device = ip_rows(text)[0].get("dev")
     except (ValueError, KeyError, IndexError, TypeError, AttributeError):
         return None
     return device if isinstance(device, str) else None
@@ -88,12 +87,12 @@ def elsewhere(routes: list[dict], interfaces: dict) -> list[dict]:
     :param routes: rows of :func:`dead_links` with ``dev`` besides. :param interfaces: ``{address: (interface,
         address/prefix)}`` of the node.
     """
-    astray = []
+    misrouted = []
     for route in routes:
         card, row = interfaces.get(canonical(route["from"])) or ("", "/32")
         if route.get("dev") and route["dev"] != card and not row.endswith(("/32", "/128")):
-            astray.append(route | {"card": card})
-    return astray
+            misrouted.append(route | {"card": card})
+    return misrouted
 
 
 def command(units: Iterable[str]) -> list[str]:
