@@ -139,13 +139,13 @@ class Gone(Exception):
     """The daemon is not there, or left while it was asked."""
 
 
-class Later(Exception):
+class TryAgain(Exception):
     """The daemon answers no question now, as while a membership forms."""
 
 
 def _ok(code: int) -> None:
     if code == TRY_AGAIN:
-        raise Later(code)
+        raise TryAgain(code)
     if code != CS_OK:
         raise Gone(code)
 
@@ -210,8 +210,9 @@ class Holder:
         """Give descriptors and shared memory back, unless another process made them: they are that one's."""
         handles = self.handles
         self.handles = []
-        for finalize, handle in handles if self.pid == os.getpid() else ():
-            finalize(handle)
+        if self.pid == os.getpid():
+            for finalize, handle in handles:
+                finalize(handle)
 
     def look(self, counts: bool = False) -> dict[str, Any]:
         """Return what :func:`look` returns, however long the daemon takes."""
@@ -227,7 +228,7 @@ class Holder:
                 self.drop()
                 if not kept:
                     break
-            except Later:
+            except TryAgain:
                 self.busy = self.busy or time.monotonic()
                 passed = round(time.monotonic() - self.busy, 1)
                 return {"state": "hung" if passed >= HUNG_S else "busy", "for": passed}
@@ -297,7 +298,10 @@ class Holder:
         link."""
         silent = {}
         intervals = {}
-        for number in sorted({n for rows in links.values() for n, up in rows.items() if not up}):
+        down: set[str] = set()
+        for rows in links.values():
+            down.update(number for number, up in rows.items() if not up)
+        for number in sorted(down):
             key = f"runtime.config.totem.interface.{number}.knet_ping_"
             timeout, interval = (_get(icmap, key + name) for name in ("timeout", "interval"))
             if isinstance(timeout, int) and isinstance(interval, int):

@@ -83,8 +83,7 @@ def facts(address: Line | None = None) -> dict:
     names = {peer: f"nodes/{peer}/ssh_known_hosts" for peer in sorted({*nodes, node})}
     pem = f"nodes/{node}/pve-ssl.pem"
     files = __salt__["pmxcfs.files"](pem, *names.values())
-    data = node_files.read(node_files.path(HOST_KEY))
-    own = ssh.public_key(data.decode("latin-1")) if data else None
+    own = ssh.public_key(node_files.read_text(node_files.path(HOST_KEY)))
     certificate, damaged, faults = _certificate(f"/etc/pve/{pem}", files[pem], node, address)
     known = {
         peer: ssh.check_host_keys(peer, files[name], own if peer == node else None)
@@ -92,7 +91,9 @@ def facts(address: Line | None = None) -> dict:
     }
     wrong = {peer: entry["why"] for peer, entry in known.items() if not entry["ok"]}
     problems = [f"certificate: {text}" for text in faults]
-    to_update = problems + ([wrong[node]] if node in wrong else [])  # another node's file is that node's part
+    to_update = list(problems)
+    if node in wrong:  # another node's file is that node's part
+        to_update.append(wrong[node])
     if own is None:
         problems.append(f"host key: {HOST_KEY} does not exist or is no key")
     return {

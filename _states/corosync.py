@@ -220,4 +220,4 @@ def _changes(report: dict) -> dict:
         done = report.get("done") or ()
         steps = [row["text"] for row in done if row["ok"]]
         steps += [f"{row['text']} (failed)" for row in done if diffs and not row["ok"]]
-    return ({"steps": steps} if steps else {}) | ({"diff": diffs} if diffs else {})
+    return {key: value for key, value in (("steps", steps), ("diff", diffs)) if value}

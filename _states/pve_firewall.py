@@ -69,7 +69,7 @@ def managed(
     """
     confirm = __pillar__.get("corosync_confirm") if confirm is None else confirm
     how = {"management": management, "ssh": ssh, "test": __opts__["test"]}
-    done = __salt__["pve_firewall.apply"](networks, **how, **({"confirm": confirm} if confirm else {}))
+    done = __salt__["pve_firewall.apply"](networks, **how, confirm=confirm or None)
     notes = "".join(f"; {note}" for note in done["notes"])
     if not done["changed"]:
         return {"comment": f"{done['backend']} lets the peers in already{notes}"}

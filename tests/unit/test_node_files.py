@@ -30,18 +30,23 @@ def test_replace_notices_that_somebody_else_wrote(tmp_path, monkeypatch):
         files.replace(str(path), b"ours")
 
 
-def test_backups_keep_the_newest_and_no_bytes_twice_in_a_row(tmp_path, monkeypatch):
+@pytest.fixture
+def folder(tmp_path, monkeypatch):
+    """That of the backups."""
+    monkeypatch.setattr(files, "root", lambda: str(tmp_path))
+    return files.path(files.BACKUPS)
+
+
+def test_backups_keep_the_newest_and_no_bytes_twice_in_a_row(folder, monkeypatch):
     monkeypatch.setattr(files, "BACKUPS_KEPT", 3)
-    folder = str(tmp_path / "state/backups")
-    paths = [files.keep_backup(folder, "conf", b"%d" % number) for number in range(5)]
-    assert files.keep_backup(folder, "conf", b"4") == paths[-1]
-    other = files.keep_backup(folder, "conf.other", b"x")
-    kept = files.list_backups(folder, "conf")
-    assert [files.read(os.path.join(folder, entry)) for entry in kept] == [b"2", b"3", b"4"]
+    assert files.backups("conf") == []
+    paths = [files.back_up("conf", b"%d" % number) for number in range(5)]
+    assert files.back_up("conf", b"4") == paths[-1]
+    other = files.back_up("conf.other", b"x")
+    assert [files.read(path) for path in files.backups("conf")] == [b"2", b"3", b"4"]
     assert os.path.exists(other), "another file's copies are not counted"
     assert stat.S_IMODE(os.stat(folder).st_mode) == 0o700
     assert stat.S_IMODE(os.stat(paths[-1]).st_mode) == 0o600
-    assert files.list_backups(str(tmp_path / "none"), "conf") == []
 
 
 def test_json_records(tmp_path):
@@ -76,25 +81,16 @@ def test_read_tells_missing_from_unreadable(tmp_path):
         files.read(str(tmp_path))
 
 
-def test_copies_are_ordered_by_a_number_when_the_clock_goes_back(tmp_path, monkeypatch):
-    folder = str(tmp_path)
+def test_copies_are_ordered_by_a_number_when_the_clock_goes_back(folder, monkeypatch):
     monkeypatch.setattr(files.time, "time", lambda: 2_000_000_000.5)
     for number in range(20):
-        files.keep_backup(folder, "conf", b"%d" % number)
+        files.back_up("conf", b"%d" % number)
     monkeypatch.setattr(files.time, "time", lambda: 1_700_000_000.5)
-    path = files.keep_backup(folder, "conf", b"made just now")
+    path = files.back_up("conf", b"made just now")
     assert os.path.exists(path), "what was just written is never deleted"
-    kept = files.list_backups(folder, "conf")
-    assert len(kept) == 20 and os.path.join(folder, kept[-1]) == path
-    assert files.keep_backup(folder, "conf", b"made just now") == path
-
-
-def test_copies_of_older_versions_come_first(tmp_path):
-    for stamp in ("20300101T000000000000Z", "20250101T000000000000Z"):
-        (tmp_path / f"conf.{stamp}.0badcafe").write_text("x")
-    files.keep_backup(str(tmp_path), "conf", b"new")
-    kept = files.list_backups(str(tmp_path), "conf")
-    assert [entry.split(".")[1][:4] for entry in kept[:2]] == ["2025", "2030"] and len(kept) == 3
+    kept = files.backups("conf")
+    assert len(kept) == 20 and kept[-1] == path
+    assert files.back_up("conf", b"made just now") == path
 
 
 def test_what_was_written_is_the_newest_whatever_the_clock_says(tmp_path):

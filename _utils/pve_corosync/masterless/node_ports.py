@@ -46,6 +46,7 @@ class Sight:
     def __init__(self, request: on_node.NodeRequest, facts: Callable[[], dict]):
         self.request = request
         self.own_facts = facts
+        self._known: dict | None = None
         self.peers = peers.Peers(request.peers, request.layout.networks)
 
     def gather(self, own: dict | None = None) -> tuple[Cluster, list]:
@@ -53,10 +54,12 @@ class Sight:
 
         :param own: this node's facts, if they are known already.
         """
-        known = [own] if own else []
-        return base.settled(lambda: self._look(known.pop() if known else self.own_facts()))
+        self._known = own
+        return base.settled(self._look)
 
-    def _look(self, own: dict) -> tuple[Cluster, list]:
+    def _look(self) -> tuple[Cluster, list]:
+        own = self._known or self.own_facts()
+        self._known = None  # a second look asks again
         minions = {name: self.request.minions[name] for name in self.request.nodes}
         answers = {minions[name]: {"return": facts} for name, facts in self.peers.facts(own).items()}
         answers[minions[self.request.own]] = {"return": own}
@@ -132,7 +135,7 @@ class NodePorts(base.CommonPorts):
     def locked(self, layout: str) -> Iterator[None]:
         """Hold this node's lock, since all its processes are one holder to pmxcfs, and the cluster's.
 
-        :raises run.alone.LockHeld: someone else works on the links.
+        :raises node_run.LockHeld: someone else works on the links.
         """
         holder = {"node": self.request.own, "run": self.jid, "what": f"layout {layout}"}
         try:
@@ -142,12 +145,11 @@ class NodePorts(base.CommonPorts):
                 etc_pve_client.Lock(holder, self.wait, self.say) as self.lock,
             ):
                 yield
-        except (runs.Busy, etc_pve_client.Held) as exc:
-            held = found("lock-held")
-            if isinstance(exc, etc_pve_client.Held):
-                words = {"why": exc, "seconds": exc.waited}
-                held = found("lock-held", "cluster", words=words, holder=exc.holder)
-            raise node_run.LockHeld(held) from None
+        except runs.Busy:
+            raise node_run.LockHeld(found("lock-held")) from None
+        except etc_pve_client.Held as exc:
+            words = {"why": exc, "seconds": exc.waited}
+            raise node_run.LockHeld(found("lock-held", "cluster", words=words, holder=exc.holder)) from None
         finally:
             self.lock = None
 
@@ -161,7 +163,7 @@ class NodePorts(base.CommonPorts):
         result = children.run(["systemctl", "start", "corosync.service"], timeout=START_TIMEOUT)
         if result.rc:
             return f"systemctl start corosync: {result.complaint}{syslog.why(begun)}"
-        later.follow()
+        later.start_qdevice()
         return ""
 
     def ask(

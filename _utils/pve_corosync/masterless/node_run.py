@@ -152,7 +152,9 @@ def apply(request: NodeRequest, ports: OnNode, **how: Any) -> dict:
     report = run.final_report()
     if run.verdict is not None:
         report.pop("verdict", None)
-    return report | ({"verdict": run.verdict} if run.verdict else {})
+    if run.verdict:
+        report["verdict"] = run.verdict
+    return report
 
 
 def _to_layout(run: NodeRun, findings: list[Finding], started: bool = False) -> Result:
@@ -231,7 +233,10 @@ def _attempt(run: NodeRun, findings: list[Finding]) -> Result:
     run.touched = True
     parts = Merge(run, plan.findings)
     failed = _carry_out(run, plan, run.request.nodes, parts)
-    older = [] if failed else [name for names in run.with_older_file(plan.steps[-1]) for name in names]
+    older: list[str] = []
+    if not failed:
+        for names in run.with_older_file(plan.steps[-1]):
+            older += names
     run.report_quorum_loss()
     result = "failed" if failed else _prove(run)
     run.add_findings(*parts.lost())
@@ -246,7 +251,11 @@ def _carry_out(run: NodeRun, plan: Plan, nodes: Sequence[str], parts: Merge) -> 
     findings of what failed."""
     earlier = run.acts
     try:
-        return parts.save([run.own]) or run.stage_plan(plan, nodes) or run.carry_out_steps(plan, earlier)
+        if failed := parts.save([run.own]):
+            return failed
+        if failed := run.stage_plan(plan, nodes):
+            return failed
+        return run.carry_out_steps(plan, earlier)
     finally:
         run.give_back(nodes)
 
@@ -309,11 +318,13 @@ def _share_of_quorate(run: NodeRun, plan: Plan) -> Share | None:
 
 def _would_share(run: NodeRun, share: Share) -> Result:
     """Report a share of the degraded path that would be done."""
-    left = [] if share.step else run.request.left(run.observed, share.cut)
-    run.verdict = run.request.turn_of(left, run.observed)
-    run.report.steps = without_files([share.step] if share.step else [])
     run.report.diffs = share.diffs
-    return run.ends("test" if share.step else "waiting", share.summary)
+    if share.step:
+        run.report.steps = without_files([share.step])
+        return run.ends("test", share.summary)
+    run.verdict = run.request.turn_of(run.request.left(run.observed, share.cut), run.observed)
+    run.report.steps = []
+    return run.ends("waiting", share.summary)
 
 
 def _do_share(run: NodeRun, share: Share) -> list[Finding]:
@@ -412,7 +423,9 @@ def _start_with_file(run: NodeRun, step: Step) -> tuple[Step, list[Finding], lis
         run.txn = f"{run.jid}-start{turn}"
         run.touched = True
         try:
-            failed = run.stage_plan(_only(run, step), own) or run.step(step, "", "files", own)[1]
+            failed = run.stage_plan(_only(run, step), own)
+            if not failed:
+                failed = run.step(step, "", "files", own)[1]
             if ran and not failed:
                 failed = run.step(step, "", "restart", own)[1]
         finally:
@@ -440,27 +453,30 @@ def _start_daemon(run: NodeRun, step: Step) -> list[Finding]:
     begun = run.ports.passed()
     error = run.ports.start()
     missing = [error] if error else run.wait_for(version=step.version, deadline=START_S)
-    words = {"text": step.text, "missing": missing}
-    failed = [found("step-failed", "start", node=run.own, words=words)] if missing else []
-    run.add_row(step.text, [run.own], texts_by_node(failed), begun)
-    if not failed:
-        run.wait_for(quorate=True, writable=True, deadline=run.patience)
-    return failed
+    if missing:
+        failed = [found("step-failed", "start", node=run.own, words={"text": step.text, "missing": missing})]
+        run.add_row(step.text, [run.own], texts_by_node(failed), begun)
+        return failed
+    run.add_row(step.text, [run.own], {}, begun)
+    run.wait_for(quorate=True, writable=True, deadline=run.patience)
+    return []
 
 
 def _would_start(run: NodeRun, findings: list[Finding], step: Step) -> Result:
     """Report a start that would be done, and what would follow it."""
     then = None if run.only_rejoins else start.expected(run.request, run.observed, step)
-    plan = run.request.plan(then, findings) if then else _only(run, step)
-    problems = plan.findings if then else findings
-    later = plan.steps if then else []
+    later: list[Step] = []
+    if then:
+        plan = run.request.plan(then, findings)
+        findings = plan.findings
+        later = plan.steps
     run.report.steps = without_files([step, *later])
     if later:
         run.report.diffs = planner.diffs(plan.file, run.observed, run.request.skip)
     else:
         own = Cluster({run.own: run.here.with_facts(cluster_file=None)})
         run.report.diffs = planner.diffs(step.conf, own)
-    return run.ends("test", ", ".join(row.text for row in [step, *later]), *problems)
+    return run.ends("test", ", ".join(row.text for row in [step, *later]), *findings)
 
 
 def _only(run: NodeRun, step: Step) -> Plan:
@@ -507,14 +523,12 @@ def own_rows(
     own = node.name
 
     def other(seen: dict[str, Any]) -> list[str]:
-        rows = sorted(wanted.items())
-        return [
-            phrase(
-                "name-is" if seen.get(node) else "name-is/missing", node=node, seen=seen.get(node), wanted=a
-            )
-            for node, a in rows
-            if seen.get(node) != a
-        ]
+        wrong = []
+        for name, address in sorted(wanted.items()):
+            if seen.get(name) != address:
+                key = "name-is" if seen.get(name) else "name-is/missing"
+                wrong.append(phrase(key, node=name, seen=seen.get(name), wanted=address))
+        return wrong
 
     names = {n: row[0] for n, row in node.names.items() if row}
     network = request.layout.primary
@@ -533,5 +547,6 @@ def own_rows(
         for item, wrong, expected in items
     ]
     bad = [row["item"] for row in rows if not row["ok"]]
-    words = {"layout": request.layout.name}
-    return rows, [found("alone-to-follow", items=bad, words=words)] if bad else []
+    if not bad:
+        return rows, []
+    return rows, [found("alone-to-follow", items=bad, words={"layout": request.layout.name})]

@@ -48,11 +48,11 @@ class NodeRequest(request_of_master.Request):
         super().__init__(pillar, layout, skip=skip, force=force)
         self.named = layout
         nodes = self.layout.nodes
-        mine = [host] if host in nodes else [name for name, row in nodes.items() if row.minion == minion]
-        if not mine:
+        by_minion = [name for name, row in nodes.items() if row.minion == minion]
+        if host not in nodes and not by_minion:
             words = {"nodes": sorted(nodes)}
             raise api.RunError(found("alone-stranger", host=host, minion=minion, words=words))
-        self.own = mine[0]
+        self.own = host if host in nodes else by_minion[0]
         #: what is wrong in the pillar, and stops no work on this node.
         self.findings = self._known_as(str(minion))
         self.console = Console(self.own, tuple(self.minions.items()) if over_ssh else ())

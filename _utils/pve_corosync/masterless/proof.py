@@ -43,14 +43,16 @@ def proof(facts: dict, layout: Layout, own: str, noted: object = None) -> list[s
         return [phrase("unproved-name" if node.called else "unproved-name/none", name=node.called, own=own)]
     if not node.runs or not node.tells_quorum:
         return [phrase("unproved-stopped")]
-    reasons = [*node.problems, *([phrase("unproved-busy")] if node.busy else [])]
+    reasons = list(node.problems)
+    if node.busy:
+        reasons.append(phrase("unproved-busy"))
     seen = noted == note(facts)
     reasons += [*_links(node, layout), *_members(node, layout, seen)]
     if not seen and not (node.reached and node.reached.version == node.version):
         reasons.append(phrase("unproved-run", version=node.version))
-    key = node.key
     known = noted.get("authkey") if isinstance(noted, dict) else None
-    reasons += [] if key and key == known else [phrase("unproved-key")]
+    if not node.key or node.key != known:
+        reasons.append(phrase("unproved-key"))
     if reasons:
         return reasons
     # what the rules and the exit checklist of a look at all nodes say of this one

@@ -120,7 +120,9 @@ def _has(step: Step, observed: Cluster, request: NodeRequest) -> bool:
     """Tell whether all these nodes run the links of a step already, from one and the same file."""
     view = Topology(observed.toward(request.layout))
     nodes = view.cluster.answered
-    texts = {node.copies[kind].raw for node in nodes.values() for kind in copies.FILES}
+    texts = set()
+    for node in nodes.values():
+        texts |= {node.copies[kind].raw for kind in copies.FILES}
     try:
         one, want = (signatures(conf.parse(text)) for text in (next(iter(texts)) or "", step.conf))
     except conf.ConfError:

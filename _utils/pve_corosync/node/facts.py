@@ -137,7 +137,9 @@ def _name_of(lookup: Callable, number: int) -> str:
 
 def _routes(running: dict | None, links: dict) -> list[dict]:
     """Return where the kernel sends what goes over dead links: the cause may be a rule of another network."""
-    dead = system.dead_links(running, links) if running else []
+    if not running:
+        return []
+    dead = system.dead_links(running, links)
     asked = children.run_all(dict(enumerate(map(system.route_command, dead))), timeout=1.0)
     return [link | {"dev": system.route_device(asked[number].out)} for number, link in enumerate(dead)]
 

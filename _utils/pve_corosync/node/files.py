@@ -31,6 +31,9 @@ STATE_DIR = "/var/lib/pve-corosync"
 RUN_DIR = "/run/pve-corosync"
 LOCAL_CONF = "/etc/corosync/corosync.conf"
 BACKUPS = f"{STATE_DIR}/backups"
+#: the names of the backups of the local file and of the cluster file.
+LOCAL_COPIES = "corosync.conf.local"
+CLUSTER_COPIES = "corosync.conf.cluster"
 #: the directories that a run writes to on a node.
 WRITTEN = (os.path.dirname(LOCAL_CONF), RUN_DIR, STATE_DIR)
 
@@ -66,7 +69,6 @@ def path(name: str) -> str:
 
 
 def sha256(data: bytes) -> str:
-    """Return the hex digest of bytes."""
     return hashlib.sha256(data).hexdigest()
 
 
@@ -82,9 +84,14 @@ def read(path: str, most: int = -1) -> bytes | None:
         return None
 
 
+def read_text(path: str) -> str:
+    """Return a file with one character per byte, "" if it does not exist."""
+    return (read(path) or b"").decode("latin-1")
+
+
 def boot_id() -> str:
     """Return which boot of this machine it is; the kernel makes a new id at each."""
-    return (read(path("/proc/sys/kernel/random/boot_id")) or b"").decode("latin-1").strip()
+    return read_text(path("/proc/sys/kernel/random/boot_id")).strip()
 
 
 def booted() -> float:
@@ -217,7 +224,7 @@ def ensure_folder(path: str, mode: int = 0o700) -> None:
         os.mkdir(path, mode)
 
 
-def keep_backup(folder: str, name: str, data: bytes) -> str:
+def back_up(name: str, data: bytes) -> str:
     """Keep the bytes that are about to be replaced, and return the path of the copy.
 
     The newest :data:`BACKUPS_KEPT` copies stay. Bytes equal to the newest copy are not kept twice.
@@ -225,37 +232,33 @@ def keep_backup(folder: str, name: str, data: bytes) -> str:
     :param name: what the file is, e.g. ``corosync.conf.local``; the copy is ``<name>.<UTC time>.<number>.<8
         digits of the digest>``. The number counts up: copies are ordered by it, as a clock can go back.
     """
-    ensure_folder(folder)
+    ensure_folder(path(BACKUPS))
     digest = sha256(data)[:8]
-    copies = list_backups(folder, name)
+    copies = backups(name)
     if copies and copies[-1].endswith(f".{digest}"):
-        return os.path.join(folder, copies[-1])
+        return copies[-1]
     now = time.time()
     stamp = time.strftime("%Y%m%dT%H%M%S", time.gmtime(now)) + f"{int(now % 1 * 1e6):06d}Z"
     number = _place(copies[-1])[0] + 1 if copies else 1
-    path = os.path.join(folder, f"{name}.{stamp}.{number:06d}.{digest}")
-    replace(path, data, mode=0o600)
-    for old in list_backups(folder, name)[:-BACKUPS_KEPT]:
-        remove(os.path.join(folder, old))
-    return path
-
-
-def back_up(name: str, data: bytes) -> str:
-    """Keep the bytes of a file of this node, as :func:`keep_backup` does, where its backups lie."""
-    return keep_backup(path(BACKUPS), name, data)
+    copy = path(f"{BACKUPS}/{name}.{stamp}.{number:06d}.{digest}")
+    replace(copy, data, mode=0o600)
+    for old in backups(name)[:-BACKUPS_KEPT]:
+        remove(old)
+    return copy
 
 
 #: the end of a copy's name: its time, its number, its digest; copies of older versions have no number.
 _COPY = re.compile(r"\.(\d{8}T\d{12}Z)(?:\.(\d{6,}))?\.[0-9a-f]{8}\Z")
 
 
-def list_backups(folder: str, name: str) -> list[str]:
-    """Return the file names of the copies of ``name``, oldest first."""
+def backups(name: str) -> list[str]:
+    """Return the paths of the copies of ``name``, oldest first."""
     try:
-        entries = os.listdir(folder)
+        entries = list(os.scandir(path(BACKUPS)))
     except FileNotFoundError:
         return []
-    return sorted((entry for entry in entries if _COPY.sub("", entry) == name != entry), key=_place)
+    copies = [entry.path for entry in entries if _COPY.sub("", entry.name) == name != entry.name]
+    return sorted(copies, key=_place)
 
 
 def _place(entry: str) -> tuple[int, str]:

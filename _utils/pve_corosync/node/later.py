@@ -6,8 +6,6 @@ outlive a reboot, and neither does what is kept for the call: after one, what is
 
 from __future__ import annotations
 
-import contextlib
-import os
 import time
 from dataclasses import dataclass
 
@@ -37,9 +35,8 @@ class Later:
     def place(self) -> str:
         """Return the file that has what is kept: the old one if it was written since the last boot."""
         booted = time.time() - time.clock_gettime(time.CLOCK_BOOTTIME)
-        with contextlib.suppress(OSError):
-            if self.old_record and os.stat(files.path(self.old_record)).st_mtime >= booted:
-                return self.old_record
+        if self.old_record and files.changed(files.path(self.old_record)) >= booted:
+            return self.old_record
         return self.record
 
     def kept(self) -> dict | None:
@@ -71,7 +68,9 @@ class Later:
         """
         kept = self.kept()
         if kept is not None:
-            units = [f"{self.unit}.timer", f"{self.unit}.service"][: 1 + at_work]
+            units = [f"{self.unit}.timer"]
+            if at_work:
+                units.append(f"{self.unit}.service")
             children.run(["systemctl", "stop", *units], timeout=TIMEOUT)
             self.forget()
         return kept
@@ -97,8 +96,8 @@ def cancel_back(txn: str | None = None) -> dict | None:
     return BACK.cancel(at_work=True)
 
 
-def follow() -> None:
-    """Start the service where it is enabled, after corosync was started; nobody waits for it.
+def start_qdevice() -> None:
+    """After a start of corosync, start the quorum device's service if it is enabled, without waiting.
 
     systemd restarts it together with corosync, but stopping corosync stops it too, and starting corosync
     leaves it stopped (measured: corosync 3.1.7): the next cut would give its vote to the other half. What the

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import fcntl
 import os
+import pathlib
 import struct
 
 from pve_corosync.node import files
@@ -38,11 +39,11 @@ def _holder(path: str) -> int:
 
 def _inhibitors() -> dict[int, str]:
     """Return ``{process: program}`` of the locks that block a shutdown; others only delay it."""
-    folder = files.path(INHIBITORS)
     found: dict[int, str] = {}
-    names = os.listdir(folder) if os.path.isdir(folder) else []
-    for name in sorted(filter(str.isdigit, names)):  # beside each lies a FIFO, which would block a reader
-        lines = (files.read(f"{folder}/{name}") or b"").decode("utf-8", "replace").splitlines()
+    for path in sorted(pathlib.Path(files.path(INHIBITORS)).glob("*")):
+        if not path.name.isdigit():  # beside each lies a FIFO, which would block a reader
+            continue
+        lines = (files.read(str(path)) or b"").decode("utf-8", "replace").splitlines()
         lock = dict(line.split("=", 1) for line in lines if "=" in line)
         blocks = lock.get("MODE") == "block" and "shutdown" in lock.get("WHAT", "").split(":")
         if blocks and os.path.exists(f"/proc/{lock.get('PID')}"):  # else logind has not noticed its end

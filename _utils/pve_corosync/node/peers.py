@@ -154,8 +154,10 @@ class Peers:
 
     def _facts(self, name: str, own: dict) -> dict | None:
         reasons = []
-        known = [self.addresses[name]] if name in self.addresses else []
-        for address in dict.fromkeys(known + _candidates(name, Node("", own), self.networks)):
+        candidates = _candidates(name, Node("", own), self.networks)
+        if name in self.addresses:
+            candidates.insert(0, self.addresses[name])
+        for address in dict.fromkeys(candidates):
             result = self._ask(name, address, ["sh", "-s"], ASK_TIMEOUT, node_facts.SCRIPT.encode())
             try:
                 facts = node_facts.parse(result.out, self.minions[name])

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import logging
 import os
-import stat
 import time
 from typing import Any
 
@@ -158,7 +157,9 @@ def interfaces(up: bool = False) -> dict[str, list[str]]:
 
     :param up: only of interfaces that are up.
     """
-    command = ["ip", "-j", "address", "show", *["up"] * up]
+    command = ["ip", "-j", "address", "show"]
+    if up:
+        command.append("up")
     return corosync.ip_addresses(children.output(command, 5.0))
 
 
@@ -213,7 +214,7 @@ def _check_own_name(name: str, wanted: str) -> list[str]:
 
 def _write_hosts(path: str, data: bytes) -> None:
     was = os.stat(path) if os.path.exists(path) else None
-    files.replace(path, data, mode=stat.S_IMODE(was.st_mode) if was else 0o644)
+    files.replace(path, data, mode=None)
     if was:
         os.chown(path, was.st_uid, was.st_gid)
 

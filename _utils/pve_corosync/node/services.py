@@ -47,7 +47,6 @@ def reload() -> dict:
     failed = [name for name, entry in touched.items() if entry["why"] or not entry["active"]]
     if FIREWALL in touched and FIREWALL not in failed:
         # the start of pve-cluster that it has looked at; systemd counts it from boot
-        files.ensure_folder(files.path(files.STATE_DIR))
         files.write_json(
             files.path(STAMP), {"boot": files.boot_id(), "pve_cluster": was["pve-cluster"]["since"]}
         )

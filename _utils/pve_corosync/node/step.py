@@ -37,21 +37,22 @@ def carry_out(txn: str, step: dict, writer: str, phase: str) -> dict:
         # a repeated call waits for the first one, and then finds its outcome
         if stored := runs.outcome(txn, int(step["number"]), phase):
             return stored
-        known = _require_stage(txn, step["conf"])
-        return Work(txn, step, writer, phase, budget, known).carry_out()
+        data = runs.checked_conf(step["conf"])
+        known = _require_stage(txn, data)
+        return Work(txn, step, data, writer, phase, budget, known).carry_out()
 
 
-def _require_stage(txn: str, conf: str) -> set[str]:
+def _require_stage(txn: str, data: bytes) -> set[str]:
     """Refuse a step of a run that is not staged here, renew the lock, and check a configuration that was not
     checked; return the digests of all that this run writes."""
-    digest = files.sha256(runs.checked_conf(conf))
+    digest = files.sha256(data)
     with runs.locked("run", 10.0):
         runs.refuse_other(txn)
         run = runs.holder()
         if not run:
             raise files.Failed(f"run {txn} is not staged on this node: call corosync.stage first")
         if digest not in run["checked"]:
-            check = daemon.check(runs.checked_conf(conf))
+            check = daemon.check(data)
             if not check["ok"]:
                 raise files.Failed(f"corosync -t refuses the configuration of this step: {check['text']}")
             run["checked"].append(digest)
@@ -62,9 +63,11 @@ def _require_stage(txn: str, conf: str) -> set[str]:
 class Work:
     """One step while it is carried out: its clock, and the outcome as it fills."""
 
-    def __init__(self, txn: str, step: dict, writer: str, phase: str, budget: float, known: set[str]):
+    def __init__(
+        self, txn: str, step: dict, data: bytes, writer: str, phase: str, budget: float, known: set[str]
+    ):
         self.step = step
-        self.data = runs.checked_conf(step["conf"])
+        self.data = data
         self.version = int(step["version"])
         seen = set(step.get("starts_from") or ())
         #: digests of what the plan saw and of what this run writes; none if the step does not say
@@ -96,8 +99,14 @@ class Work:
         """Act and wait; whatever goes wrong on the way becomes the outcome's error. The outcome is kept, and
         told too where the disk does not take it, as the step is done."""
         result = self.outcome
+        acts = {
+            "local": self.local,
+            "cluster": self.cluster,
+            "publish": self.publish,
+            "restart": self.restart,
+        }
         try:
-            getattr(self, self.step["act"])()  # one of the four below
+            acts[self.step["act"]]()
         except (OSError, files.Failed, OutputError) as exc:
             if code := getattr(exc, "code", None):
                 result["code"] = code
@@ -133,10 +142,8 @@ class Work:
     def cluster(self) -> None:
         """The writer replaces the cluster file; every node waits until its own daemon runs the version."""
         before = files.read(self.path)
-        if before not in (None, self.data):
-            self.outcome["backups"].append(
-                files.back_up("corosync.conf.local", before)
-            )  # pmxcfs is about to replace it
+        if before is not None and before != self.data:
+            self.back_up(before)  # pmxcfs is about to replace it
         if self.is_writer:
             self.write_cluster()
         overdue = None
@@ -199,7 +206,7 @@ class Work:
             late = f"did not end within {limit:.0f} s, and goes on: see journalctl -u corosync"
             why = late if result.late else result.complaint + syslog.why(self.outcome["started"])
             raise files.Failed(f"systemctl restart corosync: {why}")
-        later.follow()
+        later.start_qdevice()
         self.end = max(self.end, time.monotonic() + 1.0)
         while True:
             self.wait(limit=2.0)
@@ -214,6 +221,9 @@ class Work:
 
     # -- files
 
+    def back_up(self, data: bytes) -> None:
+        self.outcome["backups"].append(files.back_up(files.LOCAL_COPIES, data))
+
     def write_local(self) -> bytes | None:
         """Replace the local file, with a backup, and return the bytes it had; refuse to go back in versions,
         and to overwrite what someone else has written since the plan was made."""
@@ -222,14 +232,14 @@ class Work:
             runs.refuse_edited(self.path, before, self.may_replace)
             has = None if before is None else runs.version_of(before.decode("latin-1"))
             # a daemon that starts with the same version meets its peers; a reload could not be read back
-            least = self.version + (self.step["act"] == "restart" and bool(self.may_replace))
-            if has is not None and has >= least:
+            same_will_do = self.step["act"] == "restart" and self.may_replace
+            if has is not None and (has > self.version or (has == self.version and not same_will_do)):
                 raise files.Failed(
                     f"{self.path} has version {has}, with other bytes than version {self.version} of this"
                     " step: plan again with a version above every copy"
                 )
             if before is not None:
-                self.outcome["backups"].append(files.back_up("corosync.conf.local", before))
+                self.back_up(before)
             files.ensure_folder(os.path.dirname(self.path), 0o755)
             files.replace(self.path, self.data, None)
         self.note_time("write")
@@ -246,7 +256,6 @@ class Work:
         self.note_time("write")
         if written["backup"]:
             self.outcome["backups"].append(written["backup"])
-        self.outcome["notes"] += written["notes"]
         if not written["changed"]:
             self.outcome["notes"].append("the cluster file had these bytes already")
 

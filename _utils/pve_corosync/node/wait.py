@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Iterator
 
 from pve_corosync.node import daemon, etc_pve_client, files
 from pve_corosync.tools import corosync, pve
@@ -49,7 +49,14 @@ def wait(
         raise files.BadArgument(f"connected: {{link: [names]}}, gone: a list of links: {exc}") from None
     begun = time.monotonic()
     end = begun + min(deadline, MAX_DEADLINE)
-    since: dict[str, float | None] = {}
+    asked = {
+        "version": version is not None,
+        "connected": any(connected.values()),
+        "gone": gone,
+        "quorate": quorate,
+        "writable": writable,
+    }
+    since: dict[str, float | None] = {part: None for part in asked if asked[part]}
     without_quorum = 0.0
     lost = None
     reached = version is None
@@ -64,30 +71,30 @@ def wait(
                 lost = passed
             if seen["quorate"] is not None:
                 lost = None if seen["quorate"] else passed
-            missing = _missing(seen, version, connected, gone, quorate)
-            if writable:
-                missing |= {"writable": [why] if why else []}
-            for part, texts in missing.items():
-                since[part] = None if texts else since.get(part) or passed
-            if writable and not any(missing.values()):
+            missing = list(_missing(seen, version, connected, gone, quorate))
+            if why:
+                missing.append(("writable", why))
+            for part in since:
+                since[part] = None if part in dict(missing) else since[part] or passed
+            if writable and not missing:
                 # asked for last: a write that is under way while quorum is lost makes the outage longer
-                limit = max(LOOK_TIMEOUT, end - time.monotonic())
-                why = etc_pve_client.why_no_write(limit)
+                why = etc_pve_client.why_no_write(max(LOOK_TIMEOUT, end - time.monotonic()))
                 seen["writable"] = not why
-                missing["writable"] = [why] if why else []
-                since["writable"] = (
-                    None if why else (since["writable"] or 0) + time.monotonic() - begun - passed
-                )
-            if last or not any(missing.values()):
+                if why:
+                    missing.append(("writable", why))
+                    since["writable"] = None
+                else:
+                    since["writable"] = (since["writable"] or 0) + time.monotonic() - begun - passed
+            if last or not missing:
                 break
         pause = next(pause for limit, pause in PAUSES if time.monotonic() - begun < limit)
         time.sleep(min(pause, max(0.0, end - time.monotonic())))
     if seen["writable"] is None:
         seen["writable"] = etc_pve_client.look(EVIDENCE_TIMEOUT)["writable"]
     return {
-        "ok": not any(missing.values()),
+        "ok": not missing,
         "seen": seen,
-        "missing": [text for texts in missing.values() for text in texts],
+        "missing": [text for _part, text in missing],
         "seconds": {part: round(seconds, 4) for part, seconds in since.items() if seconds is not None},
         "without_quorum_s": round(without_quorum, 4),
     }
@@ -96,7 +103,10 @@ def wait(
 def _seen(with_pve: bool) -> tuple[dict, str]:
     """Look at the daemon once; return what is seen, and why ``/etc/pve`` cannot be written. Only who waits
     for that asks it: its answer may take all of the time."""
-    answers = daemon.ask("cmap", "stats", "quorum", *["mount"] * with_pve, timeout=LOOK_TIMEOUT)
+    questions = ["cmap", "stats", "quorum"]
+    if with_pve:
+        questions.append("mount")
+    answers = daemon.ask(*questions, timeout=LOOK_TIMEOUT)
     running = daemon.runtime(answers)
     quorum = daemon.parsed(corosync.quorum, answers["quorum"]) or {}
     state = etc_pve_client.looked(answers["mount"]) if with_pve else {"writable": None}
@@ -115,25 +125,18 @@ def _seen(with_pve: bool) -> tuple[dict, str]:
 
 def _missing(
     seen: dict, version: int | None, connected: dict, gone: list[int], quorate: bool
-) -> dict[str, list[str]]:
-    """Return what is not there yet as texts, for each part that is asked for."""
-    texts = {}
-    if version is not None:
+) -> Iterator[tuple[str, str]]:
+    """Yield what is asked for and not there yet, as ``(part, text)``."""
+    if version is not None and seen["version"] != version:
         has = "not running" if seen["version"] is None else f"at version {seen['version']}"
-        texts["version"] = [] if seen["version"] == version else [f"runtime {has}, version {version} wanted"]
-    if any(connected.values()):
-        why = {False: "not connected", None: "not configured in the running daemon"}
-        states = {
-            (link, peer): seen["connected"].get(link, {}).get(peer)
-            for link in sorted(connected)
-            for peer in connected[link]
-        }
-        texts["connected"] = [
-            f"link {link} to {peer} {why[up]}" for (link, peer), up in states.items() if not up
-        ]
-    if gone:
-        still = [link for link in gone if link in seen["connected"]]
-        texts["gone"] = [f"link {link} is still configured in the running daemon" for link in still]
-    if quorate:
-        texts["quorate"] = [] if seen["quorate"] else ["not quorate"]
-    return texts
+        yield "version", f"runtime {has}, version {version} wanted"
+    why = {False: "not connected", None: "not configured in the running daemon"}
+    for link, peers in sorted(connected.items()):
+        for peer in peers:
+            if not (up := seen["connected"].get(link, {}).get(peer)):
+                yield "connected", f"link {link} to {peer} {why[up]}"
+    for link in gone:
+        if link in seen["connected"]:
+            yield "gone", f"link {link} is still configured in the running daemon"
+    if quorate and not seen["quorate"]:
+        yield "quorate", "not quorate"
