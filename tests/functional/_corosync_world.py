@@ -8,6 +8,7 @@ import sys
 import threading
 
 from _pve_world import World, put
+from pve_corosync.conf import parse
 
 from lab.patience import patient
 
@@ -99,6 +100,15 @@ class Node(World):
             state.update(changes)
             put(self.state_file, repr(state))
         return state
+
+    def reload(self, text):
+        """Let the daemon run a file, and return its version."""
+        doc = parse(text)
+        nodes = {
+            str(row["nodeid"]): [name, {str(n): a for n, a in row["addresses"].items()}]
+            for name, row in doc.nodes().items()
+        }
+        return self.daemon(version=doc.version, nodes=nodes)["version"]
 
     @property
     def backups(self):

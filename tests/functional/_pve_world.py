@@ -8,12 +8,33 @@ import pathlib
 import stat
 import textwrap
 import threading
+import time
 
 import salt.config
 import salt.loader
 from pve_corosync.node import etc_pve
 
+from lab.patience import patient
+
 REPO = pathlib.Path(__file__).resolve().parents[2]
+REFUSING = """
+def refusing(real):
+    def call(path, *more, **named):
+        if "/etc/pve" in str(path) and os.path.exists({flag!r}):
+            raise OSError({number}, os.strerror({number}), path)
+        return real(path, *more, **named)
+    return call
+for name in ("mkdir", "rmdir", "unlink", "rename", "utime"):
+    setattr(os, name, refusing(getattr(os, name)))
+"""
+
+
+def until(true, seconds=20):
+    """Wait for something, and tell whether it came."""
+    end = time.monotonic() + patient(seconds)
+    while not true() and time.monotonic() < end:
+        time.sleep(0.05)
+    return true()
 
 
 def put(path, text, mode=0o644):
@@ -80,27 +101,22 @@ class World:
                 'case "$*" in *etc/pve/local) cat "$WORLD/local-mode" ;; *) exec /usr/bin/stat "$@" ;; esac',
             )
 
+    def before_the_program(self, monkeypatch, code):
+        """Have the program that touches ``/etc/pve`` execute some code first."""
+        *python, program = etc_pve.command()
+        wrapper = self.bin.parent / f"before-{os.path.basename(program)}"
+        wrapper.write_text(
+            f"import os, runpy, time\n{code}\nrunpy.run_path({program!r}, run_name='__main__')\n"
+        )
+        monkeypatch.setattr(etc_pve, "command", lambda: [*python, str(wrapper)])
+
     def refuse_writes(self, monkeypatch, number=errno.EBUSY):
         """
         Make every write below ``/etc/pve`` fail while the file ``$WORLD/refusing`` exists, which is returned:
         pmxcfs answers so, with the mode bits unchanged, while it joins its group again (EBUSY).
         """
         flag = self.bin.parent / "refusing"
-        wrapper = self.bin.parent / "etc_pve_refusing.py"
-        wrapper.write_text(
-            "import os, runpy, sys\n"
-            "def refusing(real):\n"
-            "    def call(path, *more, **named):\n"
-            f"        if '/etc/pve' in str(path) and os.path.exists({str(flag)!r}):\n"
-            f"            raise OSError({int(number)}, os.strerror({int(number)}), path)\n"
-            "        return real(path, *more, **named)\n"
-            "    return call\n"
-            "for name in ('mkdir', 'rmdir', 'unlink', 'rename', 'utime'):\n"
-            "    setattr(os, name, refusing(getattr(os, name)))\n"
-            f"runpy.run_path({etc_pve.command()[-1]!r}, run_name='__main__')\n"
-        )
-        command = [*etc_pve.command()[:-1], str(wrapper)]
-        monkeypatch.setattr(etc_pve, "command", lambda: command)
+        self.before_the_program(monkeypatch, REFUSING.format(flag=str(flag), number=int(number)))
         flag.write_text("")
         return flag
 

@@ -10,6 +10,7 @@ import salt.config
 import salt.loader
 from _corosync_world import PUBLIC, VRACK, Node, conf
 from _pve_world import REPO, put
+from pve_corosync.conf import parse
 
 from lab.patience import patient
 
@@ -78,8 +79,7 @@ class Pair:
         node.file("etc/pve/nodes/pve2/ssh_known_hosts", "pve2 ssh-rsa AAAA\n")
         for copy in (node.local, node.cluster):
             copy.write_text(conf(5, extra=INTERFACES))
-        for member in (node.file("etc/pve/.members", members()),):
-            assert member.exists()
+        node.file("etc/pve/.members", members())
         (node.root / "etc/corosync/authkey").chmod(0o400)
         node.mount()
         return node
@@ -149,6 +149,23 @@ class Pair:
         """
         return {path.read_text() for node in self.both for path in (node.local, node.cluster)}
 
+    def links(self):
+        """``{link: addresses}`` of the one text that all copies have."""
+        (text,) = self.texts()
+        return {number: link["addresses"] for number, link in parse(text).links().items()}
+
+    def move(self, text):
+        """Let both nodes have this file, and run it."""
+        for node in self.both:
+            put(node.local, text)
+            put(node.cluster, text)
+            node.reload(text)
+
+    def follow(self):
+        """Let pve2 do its share: it takes the local file of pve1."""
+        put(self.two.local, self.one.local.read_text())
+        self.two.reload(self.one.local.read_text())
+
     def pmxcfs(self):
         """
         Bring each new cluster file of pve1 to all copies and daemons, as pmxcfs does, until the block ends.
@@ -182,22 +199,7 @@ class _Distributor:
             for path in (self.pair.two.cluster, self.pair.one.local, self.pair.two.local):
                 put(path, text)
             for node in self.pair.both:
-                version, nodes = parsed(text)
-                self.versions.append(version)
-                node.daemon(version=version, nodes=nodes)
-
-
-def parsed(text):
-    """
-    Return version and nodes of a configuration as the fake daemon keeps them.
-    """
-    from pve_corosync import conf as corosync_conf
-
-    doc = corosync_conf.parse(text)
-    return doc.version, {
-        str(row["nodeid"]): [name, {str(n): a for n, a in row["addresses"].items()}]
-        for name, row in doc.nodes().items()
-    }
+                self.versions.append(node.reload(text))
 
 
 def members(pve1="10.66.0.1", pve2="10.66.0.2"):

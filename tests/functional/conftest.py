@@ -1,6 +1,14 @@
 import pytest
+from _corosync_world import Node
 from _two_nodes import Pair
 from pve_corosync.ports import base
+
+
+@pytest.fixture
+def node(tmp_path, monkeypatch):
+    """One node of recorded tools, pve1."""
+    monkeypatch.setattr("socket.gethostname", lambda: "pve1.example")
+    return Node(tmp_path, monkeypatch)
 
 
 @pytest.fixture

@@ -2,7 +2,6 @@
 
 import pytest
 import salt.pillar
-from _two_nodes import parsed
 from pve_corosync import show, tables
 
 DEGRADED = "salt-call --local corosync.apply degraded degraded=True"
@@ -36,9 +35,7 @@ def test_a_node_that_has_done_its_part_names_the_next_one_first(pair, deaf):
 def test_where_all_have_done_their_part_none_is_sent_round_again(pair):
     pair.quorum(False, dead=[0, 2])
     screen(pair, "apply", "degraded", degraded=True, patience=0.2)
-    pair.two.local.write_text(pair.one.local.read_text())
-    version, nodes = parsed(pair.one.local.read_text())
-    pair.two.daemon(version=version, nodes=nodes)
+    pair.follow()
     for node in pair.both:
         node.daemon(dead_links=[0, 2])
     lines = screen(pair, "apply", "degraded", degraded=True, patience=0.2)

@@ -8,8 +8,8 @@ from dataclasses import replace
 
 import pytest
 from _corosync_world import PUBLIC, VRACK, conf
-from _pve_world import put
-from _two_nodes import INTERFACES, parsed
+from _pve_world import put, until
+from _two_nodes import INTERFACES
 from pve_corosync import conf as corosync_conf
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.node import Node
@@ -17,8 +17,6 @@ from pve_corosync.judge import checklist
 from pve_corosync.masterless import node_ports, on_node, share
 from pve_corosync.node import etc_pve_lock
 from salt.exceptions import CommandExecutionError, SaltInvocationError
-
-from lab.patience import patient
 
 pytestmark = pytest.mark.slow
 
@@ -105,9 +103,9 @@ def test_a_step_that_failed_and_did_write_is_among_the_changes(pair, monkeypatch
     plan = on_node.NodeRequest.plan
 
     def short(self, observed, findings):
-        made, found = plan(self, observed, findings)
+        made = plan(self, observed, findings)
         made.steps = [replace(step, deadline_s=3) for step in made.steps]
-        return made, found
+        return made
 
     monkeypatch.setattr(on_node.NodeRequest, "plan", short)
     planned = pair.call("corosync.plan", "degraded")
@@ -165,11 +163,7 @@ def test_who_waited_and_finds_it_done_reports_no_change(pair):
     )
 
     def other():
-        version, nodes = parsed(text)
-        for node in pair.both:
-            node.local.write_text(text)
-            node.cluster.write_text(text)
-            node.daemon(version=version, nodes=nodes)
+        pair.move(text)
         os.rmdir(pair.one.pve / LOCK)
 
     timer = threading.Timer(1.0, other)
@@ -315,9 +309,7 @@ def test_the_one_of_two_nodes_that_is_stopped_starts_without_quorum_of_the_other
 
 
 def back(pair):
-    end = time.monotonic() + patient(20)
-    while not pair.one.daemon()["running"] and time.monotonic() < end:
-        time.sleep(0.1)
+    until(lambda: pair.one.daemon()["running"])
     pair.two.daemon(quorate=True)
 
 
@@ -431,32 +423,21 @@ def test_a_higher_file_that_drops_a_running_link_is_not_taken_but_passed_in_vers
 
 def test_when_quorum_comes_back_the_run_goes_on_to_the_layout(pair):
     pair.quorum(False, dead=[0])
-    timer = threading.Timer(0.5, pair.quorum, (True,))
 
-    def peer():  # the other node does its part, too
-        text = pair.one.local.read_text()
-        version, nodes = parsed(text)
-        put(pair.two.local, text)
-        pair.two.daemon(version=version, nodes=nodes)
-        timer.start()
+    def peer():
+        until(lambda: "ring2_addr" in pair.one.local.read_text())
+        pair.follow()
+        time.sleep(0.5)
+        pair.quorum(True)
 
-    def both():
-        end = time.monotonic() + patient(20)
-        while "ring2_addr" not in pair.one.local.read_text() and time.monotonic() < end:
-            time.sleep(0.1)
-        peer()
-
-    helper = threading.Thread(target=both, daemon=True)
+    helper = threading.Thread(target=peer, daemon=True)
     helper.start()
     with pair.pmxcfs():
         told = pair.call("corosync.apply", "degraded", degraded=True, patience=20)
     helper.join()
-    timer.join()
     assert (told["result"], told["retcode"]) == ("reached", 0), told["summary"]
     assert [row["number"] for row in told["done"]] == list(range(1, len(told["done"]) + 1))
-    assert len(pair.texts()) == 1
-    links = corosync_conf.parse(pair.texts().pop()).links()
-    assert {n: link["addresses"] for n, link in links.items()} == {0: PUBLIC, 1: VRACK}
+    assert pair.links() == {0: PUBLIC, 1: VRACK}
 
 
 # ---- the key

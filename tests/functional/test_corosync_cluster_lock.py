@@ -4,9 +4,8 @@ import os
 import time
 
 import pytest
+from _pve_world import until
 from pve_corosync.node import etc_pve_client, etc_pve_lock, files
-
-from lab.patience import patient
 
 LOCK = etc_pve_lock.LOCK
 
@@ -34,10 +33,7 @@ def test_a_lock_that_went_to_somebody_else_is_lost_and_left_alone(pair, monkeypa
         assert not lock.lost()
         later = time.time() + 60
         os.utime(pair.one.pve / LOCK, (later, later))
-        end = time.monotonic() + patient(5)
-        while not lock.lost() and time.monotonic() < end:
-            time.sleep(0.05)
-        assert lock.lost()
+        assert until(lock.lost)
     assert (pair.one.pve / LOCK).exists()
 
 

@@ -6,19 +6,13 @@ import os
 import time
 
 import pytest
-from _corosync_world import PUBLIC, VRACK, Node, conf, step
+from _corosync_world import PUBLIC, VRACK, conf, step
 from pve_corosync import api
 from pve_corosync import conf as corosync_conf
 from pve_corosync.tools import system
 from salt.exceptions import SaltInvocationError
 
 from lab.patience import patient
-
-
-@pytest.fixture
-def node(tmp_path, monkeypatch):
-    monkeypatch.setattr("socket.gethostname", lambda: "pve1.example")
-    return Node(tmp_path, monkeypatch)
 
 
 def test_facts_of_a_healthy_node(node):

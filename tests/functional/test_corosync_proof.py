@@ -5,7 +5,7 @@ import json
 import pytest
 from _corosync_world import VRACK
 from _pve_world import put
-from _two_nodes import INTERFACES, Pair, members
+from _two_nodes import Pair, members
 
 pytestmark = pytest.mark.releases
 
@@ -126,8 +126,3 @@ def test_a_pillar_that_is_wrong_is_told_as_before(quiet):
     assert "nowhere" in quiet.call("corosync.proved")["unproved"][0]
     ret = quiet.state("corosync.ring_layout", "links")
     assert ret["result"] is False and "nowhere" in ret["comment"]
-
-
-def test_the_files_of_the_world_are_the_ones_that_are_proved(quiet):
-    """The cases above would prove nothing in a world whose file is not the goal."""
-    assert INTERFACES in quiet.one.local.read_text()

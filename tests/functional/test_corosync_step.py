@@ -5,9 +5,8 @@ import threading
 import time
 
 import pytest
-from _corosync_world import PUBLIC, VRACK, Node, conf, step
+from _corosync_world import PUBLIC, VRACK, conf, step
 from pve_corosync import api
-from pve_corosync.node import etc_pve
 from pve_corosync.node.step import LATE_S
 from salt.exceptions import CommandExecutionError, SaltInvocationError
 
@@ -16,12 +15,6 @@ from lab.patience import patient
 pytestmark = pytest.mark.slow
 
 BOTH = conf(6, {0: VRACK, 2: PUBLIC})
-
-
-@pytest.fixture
-def node(tmp_path, monkeypatch):
-    monkeypatch.setattr("socket.gethostname", lambda: "pve1.example")
-    return Node(tmp_path, monkeypatch)
 
 
 @pytest.fixture
@@ -534,12 +527,7 @@ def test_what_the_run_itself_wrote_is_no_hand_edit(staged):
 
 def test_a_pmxcfs_that_stands_still_for_some_seconds_does_not_fail_a_step(staged, monkeypatch):
     """Reads had 3 s, whatever time the step had."""
-    slow = staged.bin.parent / "slow.py"
-    slow.write_text(
-        f"import runpy, time\ntime.sleep(4)\nrunpy.run_path({etc_pve.command()[-1]!r}, run_name='__main__')\n"
-    )
-    command = [*etc_pve.command()[:-1], str(slow)]
-    monkeypatch.setattr(etc_pve, "command", lambda: command)
+    staged.before_the_program(monkeypatch, "time.sleep(4)")
     timer = threading.Timer(5, monkeypatch.undo)  # after its first request it answers as ever
     told = []
     thread = threading.Thread(

@@ -7,19 +7,13 @@ import threading
 import time
 
 import pytest
-from _corosync_world import PUBLIC, VRACK, Node, conf, step
+from _corosync_world import PUBLIC, VRACK, conf, step
 from pve_corosync.node import files, runs
 from salt.exceptions import CommandExecutionError, SaltInvocationError
 
 FOLDERS = ("etc/corosync", "run/pve-corosync", "var/lib/pve-corosync")
 BOTH = conf(6, {0: VRACK, 2: PUBLIC})
 STEP = step(1, "local", BOTH, 6, [0, 2])
-
-
-@pytest.fixture
-def node(tmp_path, monkeypatch):
-    monkeypatch.setattr("socket.gethostname", lambda: "pve1.example")
-    return Node(tmp_path, monkeypatch)
 
 
 def test_etc_pve_is_looked_at_once_where_nobody_waits_for_it(node):

@@ -3,18 +3,12 @@ import threading
 import time
 
 import pytest
-from _corosync_world import Node, conf
+from _corosync_world import conf
 from salt.exceptions import CommandExecutionError, SaltInvocationError
 
 from lab.patience import patient
 
 pytestmark = pytest.mark.slow
-
-
-@pytest.fixture
-def node(tmp_path, monkeypatch):
-    monkeypatch.setattr("socket.gethostname", lambda: "pve1.example")
-    return Node(tmp_path, monkeypatch)
 
 
 def untouched(node):

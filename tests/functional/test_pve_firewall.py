@@ -66,6 +66,12 @@ def apply(node, **kwargs):
     return node.salt["pve_firewall.apply"](NETWORKS, **{"management": MANAGEMENT, **kwargs})
 
 
+def turn_on(node, text=CLUSTER_FW):
+    """Turn on the firewall of Proxmox VE, and return its file."""
+    (node.path_units / "pve-firewall").write_text("active")
+    return node.file("etc/pve/firewall/cluster.fw", text)
+
+
 def test_nftables_is_loaded_kept_and_read_back(node):
     done = apply(node)
     wanted = firewall.nft_wanted(PEERS, MANAGEMENT)
@@ -140,8 +146,7 @@ def test_a_cluster_fw_that_cannot_be_read_changes_nothing(node, fault):
 
 
 def test_cluster_fw_is_used_where_pve_firewall_runs(node):
-    node.file("etc/pve/firewall/cluster.fw", CLUSTER_FW)
-    (node.path_units / "pve-firewall").write_text("active")
+    turn_on(node)
     done = apply(node)
     text = (node.pve / "firewall/cluster.fw").read_text()
     assert (
@@ -167,8 +172,7 @@ def test_cluster_fw_is_used_where_pve_firewall_runs(node):
 
 def test_cluster_fw_is_not_changed_where_a_way_back_is_asked_for(node):
     """It has none: who asks for one may be locked out by what is written."""
-    node.file("etc/pve/firewall/cluster.fw", CLUSTER_FW)
-    (node.path_units / "pve-firewall").write_text("active")
+    turn_on(node)
     with pytest.raises(CommandExecutionError, match="does not go back by itself: nothing was changed"):
         apply(node, confirm=120)
     assert (node.pve / "firewall/cluster.fw").read_text() == CLUSTER_FW
@@ -187,8 +191,7 @@ def written_anew(text):
 
 
 def test_a_cluster_fw_that_pve_wrote_anew_in_its_own_order_is_no_change(node):
-    path = node.file("etc/pve/firewall/cluster.fw", CLUSTER_FW)
-    (node.path_units / "pve-firewall").write_text("active")
+    path = turn_on(node)
     apply(node)
     fresh = written_anew(path.read_text())
     assert fresh != path.read_text()
@@ -203,8 +206,7 @@ def test_a_cluster_fw_that_pve_wrote_anew_in_its_own_order_is_no_change(node):
 
 def test_of_two_nodes_that_write_the_same_cluster_fw_one_reports_the_change(node, monkeypatch):
     """Both have read the old file; the other one is faster."""
-    path = node.file("etc/pve/firewall/cluster.fw", CLUSTER_FW)
-    (node.path_units / "pve-firewall").write_text("active")
+    path = turn_on(node)
     assert apply(node)["changed"]
     theirs, real, written = path.read_text(), etc_pve_client.ask, []
 
@@ -245,8 +247,7 @@ def test_turning_pve_firewall_on_takes_the_table_out(node):
 
 def test_a_node_that_pves_firewall_leaves_alone_has_a_table_of_its_own(node):
     """enable: 0 in its host.fw: PVE makes no rule there, whatever cluster.fw says."""
-    node.file("etc/pve/firewall/cluster.fw", CLUSTER_FW)
-    (node.path_units / "pve-firewall").write_text("active")
+    turn_on(node)
     host = node.file("etc/pve/nodes/pve1/host.fw", "[OPTIONS]\n\nlog_level_in: info\nenable: 0\n\n[RULES]\n")
     done = apply(node)
     assert (done["backend"], done["findings"]) == ("nftables", []) and done["seen"] == firewall.nft_wanted(
@@ -259,8 +260,7 @@ def test_a_node_that_pves_firewall_leaves_alone_has_a_table_of_its_own(node):
 
 
 def test_what_cannot_be_edited_safely_stays(node):
-    node.file("etc/pve/firewall/cluster.fw", "oops\n" + CLUSTER_FW)
-    (node.path_units / "pve-firewall").write_text("active")
+    turn_on(node, "oops\n" + CLUSTER_FW)
     with pytest.raises(SaltInvocationError, match="before the first"):
         apply(node)
     with pytest.raises(SaltInvocationError, match="networks"):
@@ -346,8 +346,7 @@ def test_the_port_of_a_link_of_the_pillar_is_open(node):
     give_pillar(node, {"management": []}, port=6000)
     run_sls(node)
     assert node.salt["pve_firewall.state"]()["nft"]["ports"] == [[5405, 5412], [6000, 6000]]
-    node.file("etc/pve/firewall/cluster.fw", CLUSTER_FW)
-    (node.path_units / "pve-firewall").write_text("active")
+    turn_on(node)
     run_sls(node)
     assert "-dport 5405:5412,6000 " in (node.pve / "firewall/cluster.fw").read_text()
 

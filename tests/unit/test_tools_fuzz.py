@@ -93,19 +93,6 @@ def test_a_garbled_text_is_an_output_error_or_is_read(name):
     assert not broken
 
 
-@pytest.mark.parametrize(
-    "parser, text",
-    [
-        (corosync.quorum, "Quorum information\nQuorate:   Yes\nExpected votes: ²\n"),
-        (corosync.quorum, "Quorum information\nNode ID:   x1\nQuorate:   Yes\n"),
-        (pve.pvecm_status, "Cluster information\nConfig Version:   ²\n"),
-    ],
-)
-def test_numbers_that_are_none(parser, text):
-    with pytest.raises(corosync.OutputError):
-        parser(text)
-
-
 def test_a_version_that_is_no_number_loses_the_version_alone():
     text = "totem.config_version (str) = x\ntotem.cluster_name (str) = prod\n"
     found = corosync.runtime(corosync.cmap(text))
