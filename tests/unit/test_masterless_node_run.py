@@ -228,3 +228,13 @@ def test_a_node_that_boots_after_another_has_done_its_share_gets_in(how):
     asked = on_node.NodeRequest(pillar(NODES), "pve2", "pve2", "degraded" if "degraded" in how else None)
     run(SimulatedCluster(asked, sim), **how)
     assert sim.partitions() == [["pve1", "pve2"]] and sim.quorate(["pve1", "pve2"])
+
+
+def test_the_node_that_brings_quorum_back_names_the_command_for_one_that_is_off():
+    sim = Sim({0: "vrack"}, NODES, dead={"vrack"})
+    sim.harm("pve3", "it is off")
+    for name in ("pve1", "pve2"):
+        report = run(SimulatedCluster(request(name), sim), degraded=True)
+    assert report["summary"] == phrase("own-part/quorum") and sim.quorate(["pve1", "pve2"])
+    (item,) = [item for item in report["findings"] if item["code"] == "file-older"]
+    assert item["data"]["nodes"] == ["pve3"] and item["remedy"].endswith("corosync.apply rejoin=True")

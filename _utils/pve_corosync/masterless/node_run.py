@@ -224,12 +224,12 @@ def _attempt(run: NodeRun, findings: list[Finding]) -> Result:
     plan = run.plan(findings)
     if not plan:
         run.report_disarmed_ha(run.observed)
-        return run.ends("failed", phrase("own-part/alone")) if earlier else "refused"
+        return _rest_refused(run) if earlier else "refused"
     if not plan.steps:
         return _prove(run, already=True)
     run.announce(plan)
     if ended := run.test_ports(plan):
-        return run.ends("failed", phrase("own-part/alone")) if earlier and ended == "refused" else ended
+        return _rest_refused(run) if earlier and ended == "refused" else ended
     run.touched = True
     parts = Merge(run, plan.findings)
     failed = _carry_out(run, plan, run.request.nodes, parts)
@@ -244,6 +244,15 @@ def _attempt(run: NodeRun, findings: list[Finding]) -> Result:
     if failed:
         _explain(run, failed)
     return result
+
+
+def _rest_refused(run: NodeRun) -> Result:
+    """End a run that has changed this node, and cannot go on to the layout."""
+    if run.degraded:  # its share has raised the version
+        silent = [name for name in run.request.peers if name not in run.observed.answered]
+        nodes = run.request.layout.nodes
+        run.report_older_files([name for name in silent if nodes[name].nodeid not in run.here.members])
+    return run.ends("failed", phrase("own-part/quorum" if run.here.quorate else "own-part/alone"))
 
 
 def _carry_out(run: NodeRun, plan: Plan, nodes: Sequence[str], parts: Merge) -> list[Finding]:

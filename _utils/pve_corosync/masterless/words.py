@@ -42,6 +42,7 @@ no-start-changes | the other nodes' file changed each time
 own-part | this node: {text}, version {version}
 own-part/done | this node is done already
 own-part/alone | this node is done, the rest is refused
+own-part/quorum | this node is done and has quorum, the rest is refused
 quorate-part | the nodes with quorum: {text}, version {version}
 quorate-part/done | the nodes with quorum are done already
 part-failed | {summary}: failed
