@@ -29,12 +29,12 @@ def confirm(cluster: str, minions: dict[str, str], skip: list[str], ports: OnMas
         for name, text in sorted(bad.items())
     ]
     kept = sorted({row["layout"] for row in good.values()} - {None})
-    key = "confirmed/not" if bad else "confirmed" if kept else "confirmed/none"
+    key = "confirmed" if kept else "confirmed/none"
     return {
         "cluster": cluster,
         "nodes": {name: row["layout"] for name, row in good.items()},
         "findings": findings,
-        "summary": phrase(key, layouts=kept),
+        "summary": phrase("confirmed/not" if bad else key, layouts=kept),
         "result": "failed" if bad else "done",
         "retcode": api.FAILED if bad else api.OK,
     }

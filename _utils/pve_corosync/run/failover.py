@@ -11,7 +11,7 @@ from collections.abc import Callable
 from typing import Any
 
 from pve_corosync import api, progress
-from pve_corosync.findings import ordered
+from pve_corosync.findings import Finding, ordered
 from pve_corosync.judge import phases, situation, verdict
 from pve_corosync.run import checks, follow
 from pve_corosync.run.apply import apply
@@ -61,8 +61,7 @@ def preview(request: Request, ports: OnMaster) -> dict:
     report = checks.plan(request, ports, diff=True)
     rows = [_in_short("apply", report)]
     if report["retcode"] or report["steps"]:
-        result = "refused" if report["retcode"] else "test"
-        return report | {"do": "apply", "result": result, "phases": rows}
+        return checks.as_test(report) | {"do": "apply", "phases": rows}
     with ports.lock():
         report = follow.move_primary(request, ports, test=True)
     rows.append(_in_short("move_primary", report))
@@ -103,25 +102,32 @@ class Phases:
         self.screen.write("\n")  # the report follows
         ports = self.ports
         rows = list(self.reports.values())
-        failed, bad = next(((do, row) for do, row in self.reports.items() if row["retcode"]), ("", {}))
-        findings = {(item["code"], item["text"]): item for row in rows for item in row["findings"]}
-        report = {key: value for key, value in (bad or rows[-1]).items() if key in KEPT}
-        if bad:
+        findings: list[Finding] = []
+        for row in rows:
+            findings += row["findings"]
+        # of two that say the same, the later phase has the newer data
+        findings = ordered({(item["code"], item["text"]): item for item in findings}.values())
+        failed = next((do for do, row in self.reports.items() if row["retcode"]), "")
+        last_word = self.reports[failed] if failed else rows[-1]
+        report = {key: value for key, value in last_word.items() if key in KEPT}
+        if failed:
             report |= {"failed": phases.PHASES[failed], "again": self.command}
         else:
             request = self.request.fitted(ports.observed)
-            report["verdict"] = verdict.of_request(request, ports.observed, findings.values())
+            report["verdict"] = verdict.of_request(request, ports.observed, findings)
+        seconds = {"total": self.screen.passed()}
+        if ports.quorum_back:
+            seconds["quorum"] = ports.quorum_back
         return report | {
             "jid": ports.jid,
             "phases": [_in_short(do, row) for do, row in self.reports.items()],
-            "result": "failed" if bad and bad is not rows[0] else rows[0]["result"],
-            "retcode": api.FAILED if bad else api.OK,
-            "findings": ordered(list(findings.values())),
+            "result": rows[0]["result"] if failed in ("", "apply") else "failed",
+            "retcode": api.FAILED if failed else api.OK,
+            "findings": findings,
             "state": situation.state_now(ports.observed),
             "matrix": situation.matrix(ports.observed),
             "networks": situation.networks(ports.observed.toward(self.request.layout)),
-            "seconds": {"total": self.screen.passed()}
-            | ({"quorum": ports.quorum_back} if ports.quorum_back else {}),
+            "seconds": seconds,
         }
 
 

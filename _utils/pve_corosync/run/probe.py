@@ -109,7 +109,8 @@ def dead(
     used |= {link_options.port(number, link.options) for number, link in layout.links.items()}
     for node in cluster.answered.values():
         used |= {link_options.port(number, block) for number, block in node.interfaces.items()}
-        used |= {link_options.DEFAULT_PORT + number for rows in node.links.values() for number in rows}
+        for rows in node.links.values():
+            used |= {link_options.DEFAULT_PORT + number for number in rows}
     highest = link_options.DEFAULT_PORT + link_options.MAX_LINK
     free = [port for port in range(highest, link_options.DEFAULT_PORT - 1, -1) if port not in used]
     links = {}
@@ -142,7 +143,7 @@ def of_layout(layout: Layout, skip: Sequence[str] = (), steps: Sequence[Step] = 
     nodes = [name for name in layout.nodes if name not in skip]
     wanted = {(number, link.network) for number, link in layout.links.items()}
     for step in steps:
-        wanted |= {(number, network) for number, network in step.links.items()}
+        wanted.update(step.links.items())
     links = {}
     for number, network in sorted(wanted):
         addresses = layout.networks.get(network, {})
@@ -170,8 +171,11 @@ def judge(links: dict[str, LinkTest], cluster: Cluster, results: dict, heard: di
     """
     apart = _apart(results, heard or {})
     findings = [found("probe-silent", "apart", nodes=pair) for pair in apart]
-    ways = [way for key, link in links.items() for way in _ways(key, link, results.get(key) or {}, apart)]
-    by_link = {key: [way for way in ways if way.key == key] for key in links}
+    ways: list[Way] = []
+    by_link = {}
+    for key, link in links.items():
+        by_link[key] = [*_ways(key, link, results.get(key) or {}, apart)]
+        ways += by_link[key]
     untested = []
     for key, link in links.items():
         own = by_link[key]
@@ -222,7 +226,7 @@ def _shut(link: LinkTest, ways: list[Way], every: list[Way], cluster: Cluster) -
     dead = list(dict.fromkeys(way.pair for way in shut if way.pair not in passed))
     if dead:
         severity = min(shut[way] for way in shut if way.pair in dead)  # an error counts
-        nodes = sorted({node for pair in dead for node in pair})
+        nodes = [node for node in sorted(link.addresses) if any(node in pair for pair in dead)]
         pairs = ["-".join(pair) for pair in dead]
         yield _on(link, "port-filtered", "down", nodes, severity, network=link.network, pairs=pairs)
     for way, severity in shut.items():
@@ -248,10 +252,15 @@ def _apart(results: dict, heard: dict) -> list[list[str]]:
     test together."""
     spans: dict[str, tuple[float, float]] = {}
     together: list[set[str]] = []
-    for node, row in ((node, row) for rows in results.values() for node, row in rows.items() if row):
-        if node in heard and row.get("seconds"):
-            spans[node] = (heard[node] - row["seconds"], heard[node])
-        together += [{node, peer} for peer, way in row.get("peers", {}).items() if way["in"] or way["out"]]
+    for rows in results.values():
+        for node, row in rows.items():
+            if not row:
+                continue
+            if node in heard and row.get("seconds"):
+                spans[node] = (heard[node] - row["seconds"], heard[node])
+            together += [
+                {node, peer} for peer, way in row.get("peers", {}).items() if way["in"] or way["out"]
+            ]
     return [
         [one, two]
         for one, two in combinations(sorted(spans), 2)
@@ -279,6 +288,13 @@ def _down(cluster: Cluster, link: LinkTest, one: str, two: str) -> bool:
         not connected and _runs(cluster, link, number, (one, two))
         for number, connected in cluster.between(one, two).items()
     )
+
+
+def _all_connected(cluster: Cluster) -> bool:
+    for node in cluster.answered.values():
+        if not all(all(links.values()) for links in node.links.values()):
+            return False
+    return True
 
 
 def _summary(ways: dict[str, list[Way]]) -> str:
@@ -329,22 +345,21 @@ def before(run: Run, plan: Plan, observed: Cluster) -> tuple[list[Finding], Clus
     just died looks like a filter, until Corosync notices.
     """
     request = run.request
-    later = None
-    in_time = plan.path == "planned" or outcomes.lasting_quorum(observed, plan.partitions)
-    links = fresh(request.layout, observed, plan.steps, request.away) if in_time else {}
+    if plan.path != "planned" and not outcomes.lasting_quorum(observed, plan.partitions):
+        return [], None
+    links = fresh(request.layout, observed, plan.steps, request.away)
     if not links:
         return [], None
     run.ports.say(phrase("probing/new", count=len(links), links=links))
     tested = measure(run, links)
     verdict = judge(links, observed, *tested)
+    later = None
+
+    def noticed(cluster: Cluster) -> bool:
+        """While a running link is down, it is open what becomes of the membership."""
+        return _all_connected(cluster) or request.plan(cluster).path == "degraded"
+
     if errors(verdict["findings"], request.force):
-
-        def noticed(observed: Cluster) -> bool:
-            """While a running link is down, it is open what becomes of the membership."""
-            links = [rows for node in observed.answered.values() for rows in node.links.values()]
-            connected = all(up for rows in links for up in rows.values())
-            return connected or request.plan(observed).path == "degraded"
-
         later = run.until(NOTICE_S, lambda: run.ports.gather()[0], noticed)
         verdict = judge(links, later, *tested)
     summary = verdict["summary"]
@@ -359,14 +374,17 @@ def unconnected(step: Step, by_node: dict) -> set[int]:
 
     :param by_node: ``{node: outcome, or an error's text}`` of the step.
     """
-    seen = {
-        name: {int(number): peers for number, peers in row["seen"]["connected"].items()}
-        for name, row in by_node.items()
-        if isinstance(row, dict) and (row.get("seen") or {}).get("connected") is not None
-    }
-    wanted = step.wait.connected.items()
-    ways = [(number, *way) for number, pairs in wanted for pair in pairs for way in permutations(pair, 2)]
-    return {n for n, name, peer in ways if name in seen and not seen[name].get(n, {}).get(peer)}
+    numbers = set()
+    for name, outcome in by_node.items():
+        seen = (outcome.get("seen") or {}).get("connected") if isinstance(outcome, dict) else None
+        if seen is None:
+            continue
+        connected = {int(number): peers for number, peers in seen.items()}
+        for number, pairs in step.wait.connected.items():
+            peers = [two if one == name else one for one, two in pairs if name in (one, two)]
+            if not all(connected.get(number, {}).get(peer) for peer in peers):
+                numbers.add(number)
+    return numbers
 
 
 def after(run: Run, numbers: set[int], observed: Cluster) -> list[Finding]:
@@ -383,12 +401,11 @@ def after(run: Run, numbers: set[int], observed: Cluster) -> list[Finding]:
         findings += judge(links, observed, *measure(run, links))["findings"]
     numbers = numbers - {link.link for link in links.values()}
     nodes = observed.answered
-    for key, link in of_layout(layout, skip).items():
-        number = link.link
-        port = link.port
-        addresses = link.addresses
-        for one, two in permutations(sorted(addresses), 2) if number in numbers else ():
-            if one in nodes and nodes[one].seen(two, number) is False:
-                words = {"network": link.network, "rule": rule_to_add(one, addresses[two], port)}
-                findings.append(found("port-suspect", link=number, port=port, nodes=[two, one], words=words))
+    for link in of_layout(layout, skip).values():
+        if link.link not in numbers:
+            continue
+        for one, two in permutations(sorted(link.addresses), 2):
+            if one in nodes and nodes[one].seen(two, link.link) is False:
+                rule = rule_to_add(one, link.addresses[two], link.port)
+                findings.append(_on(link, "port-suspect", "", [two, one], network=link.network, rule=rule))
     return findings

@@ -44,7 +44,7 @@ class StepCall:
     def carry_out(self) -> dict:
         """Return ``{node: outcome, or an error's text}`` of the nodes that answered."""
         ports = self.ports
-        settings = self.ports.settings
+        settings = ports.settings
         number = self.step.number
         call = {"txn": self.txn, "step": self.step.to_dict(), "writer": self.writer, "phase": self.phase}
         question = {"txn": self.txn, "number": number, "phase": self.phase, "wait": LOOK_S}
