@@ -49,7 +49,7 @@ def plan_in_short(steps: Sequence[dict], lost: bool) -> str:
 
     :param lost: whether the cluster has no quorum now.
     """
-    text = f"{len(steps)} step{'s' * (len(steps) != 1)}"
+    text = "1 step" if len(steps) == 1 else f"{len(steps)} steps"
     back = next((step["number"] for step in steps if step["wait"]["quorate"]), None)
     return f"{text}; quorum returns after step {back}" if lost and back else text
 

@@ -61,6 +61,8 @@ def words(line: str) -> list[str]:
 
 def command_lines(command: str, title: str = "  ") -> list[str]:
     """Return the lines of a command behind its title; one that is too long goes on after a backslash."""
+    if not command:
+        return []
     lines = [title[:-1]]
     for part in words(command):
         if len(lines[-1]) + len(part) + 3 > room() and lines[-1] != title[:-1]:
@@ -99,7 +101,9 @@ def table(head: Sequence[str], rows: Iterable[Iterable[Any]], whole: Sequence[in
 
 def word(value: Any, yes: str = "yes", no: str = "NO", unknown: str = "?") -> str:
     """Return yes, no or unknown of a value as a word of a table."""
-    return unknown if value is None else yes if value else no
+    if value is None:
+        return unknown
+    return yes if value else no
 
 
 def seconds(value: float | None) -> str:
@@ -114,7 +118,11 @@ def state_table(state: Sequence[dict], networks: dict[str, dict[str, str]] | Non
     :param state: what ``judge.situation.state_now`` returns.
     :param networks: what ``judge.situation.networks`` returns; each is a column.
     """
-    versions = {row[copy] for row in state for copy in ("runtime", "local", "cluster_file")} - {None}
+    if not state:
+        return []
+    versions = set()
+    for row in state:
+        versions |= {row["runtime"], row["local"], row["cluster_file"]} - {None}
     reloads = {row["reload"] for row in state} - {None, 1}
     unknown = dict.fromkeys(next(iter((networks or {}).values()), {}), "?")
     rows = []
@@ -139,7 +147,7 @@ def state_table(state: Sequence[dict], networks: dict[str, dict[str, str]] | Non
             answer = "AN ERROR" if row.get("error") else "NO ANSWER"
             cells = dict.fromkeys(cells, "?") | {"node": row["node"], "corosync": answer}
         rows.append(cells)
-    return table([*rows[0]], (cells.values() for cells in rows)) if rows else []
+    return table([*rows[0]], (cells.values() for cells in rows))
 
 
 def matrix_table(matrix: dict | None) -> list[str]:
@@ -149,9 +157,14 @@ def matrix_table(matrix: dict | None) -> list[str]:
 
     :param matrix: what ``judge.situation.matrix`` returns.
     """
-    if not matrix or not any(matrix.values()):
-        return ["no node reports its links"] if matrix else []
-    peers = sorted(set(matrix) | {peer for row in matrix.values() for peer in row or ()})
+    if not matrix:
+        return []
+    if not any(matrix.values()):
+        return ["no node reports its links"]
+    names = set(matrix)
+    for seen in filter(None, matrix.values()):
+        names.update(seen)
+    peers = sorted(names)
     rows = [
         [name, *("." if name == peer else _links(row, peer) for peer in peers)]
         for name, row in matrix.items()
@@ -181,8 +194,9 @@ def _down_pairs(matrix: dict[str, Any]) -> list[str]:
         down = f"; DOWN: {', '.join(bad)}" if bad else ""
         text = f"link {number}: {len(rows) - len(bad)} of {len(rows)} ways connected{down}"
         lines += wrapped(text, "    ")
-    silent = [name for name, row in matrix.items() if row is None]
-    return lines + (wrapped(f"no report from {', '.join(silent)}", "    ") if silent else [])
+    if silent := [name for name, row in matrix.items() if row is None]:
+        lines += wrapped(f"no report from {', '.join(silent)}", "    ")
+    return lines
 
 
 def steps_table(steps: Sequence[dict]) -> list[str]:
@@ -198,8 +212,13 @@ def steps_table(steps: Sequence[dict]) -> list[str]:
 def waits(wait: dict) -> str:
     """Return what a step waits for, short; the version always."""
     links = sorted(int(link) for link, pairs in wait.get("connected", {}).items() if pairs)
-    parts = [f"link {', '.join(map(str, links))} up"] if links else []
-    parts += [text for key, text in (("quorate", "quorum"), ("writable", "/etc/pve")) if wait.get(key)]
+    parts = []
+    if links:
+        parts.append(f"link {', '.join(map(str, links))} up")
+    if wait.get("quorate"):
+        parts.append("quorum")
+    if wait.get("writable"):
+        parts.append("/etc/pve")
     return "; ".join(parts) or "version"
 
 
@@ -246,7 +265,7 @@ def checklist_table(items: Sequence[dict], only_bad: bool = False) -> list[str]:
         return ["the exit checklist could not be run"]
     if only_bad and not bad:
         return [f"exit checklist: all {len(items)} items ok"]
-    unasked = [item for item in bad if item.get("unasked")] if only_bad else []
+    unasked = [item for item in bad if only_bad and item.get("unasked")]
     shown = [item for item in bad if item not in unasked] if only_bad else bad + good
     size = max((len(item["item"]) for item in shown), default=0)
     lines = []

@@ -62,8 +62,10 @@ def screen(report: Report, width: int = WIDTH) -> list[str]:
             blocks = [interrupted(report.summary, report.again)]
         else:
             blocks = [block for block in show(report) if block]
-    lines = [line for block in blocks for line in ("", *block)]
-    return [clean(line) for line in lines[1:]]  # the last wall: whatever came past a door
+    lines = []
+    for block in blocks:
+        lines += ["", *block]
+    return [clean(line) for line in lines[1:]]  # whatever a node's text still has in it
 
 
 def coloured(lines: list[str], colours: dict[str, str]) -> list[str]:

@@ -1,4 +1,4 @@
-"""Screens about one cluster: its status, a plan, a run, a reboot. Pure."""
+"""Screens about one cluster: its status, its watch, a plan, a run. Pure."""
 
 from __future__ import annotations
 
@@ -52,8 +52,9 @@ def status(report: Report) -> list[Block]:
 
 def _next_outage(verdict: Verdict) -> Block:
     """Say what the next failure would do, if the first line is not about that, or about something worse."""
-    text = verdict.next.get("text") if verdict.kind in ("healthy", "away") else ""
-    return wrapped(text, "    ") if text else []
+    if verdict.kind not in ("healthy", "away"):
+        return []
+    return wrapped(verdict.next.get("text", ""), "    ")
 
 
 def _cluster_tables(report: Report) -> list[Block]:
@@ -65,7 +66,7 @@ def _cluster_tables(report: Report) -> list[Block]:
 
 def watch(report: Report) -> list[Block]:
     """Show what the watch does."""
-    return [parts.head(report) + (_watch_more(report.watch) if report.watch else []), parts.findings(report)]
+    return [parts.head(report) + _watch_more(report.watch or WatchRow()), parts.findings(report)]
 
 
 def _watch_more(watch: WatchRow) -> Block:
@@ -99,19 +100,16 @@ def apply(report: Report) -> list[Block]:
     """Show a run to a layout."""
     if report.result in ("refused", "test"):
         return plan(report)
-    # what other nodes are to do now is all that is open: the layout cannot be reached before
-    waiting = bool(report.verdict and report.verdict.kind == "waiting")
-    return [
-        parts.verdict_of(report),
-        parts.head(report),
-        done_table(report.done),
-        parts.ha(report) if report.expected_loss_s else [],
-        [] if waiting else parts.checklist(report),
-        parts.findings(report, ("error",) if waiting else ("error", "warning")),
-        *parts.state_now(report),
-        parts.next_steps(report),
-        _confirm(report),  # it comes last, as it is what has to be typed now
-    ]
+    blocks = [parts.verdict_of(report), parts.head(report), done_table(report.done)]
+    if report.expected_loss_s:
+        blocks.append(parts.ha(report))
+    if report.verdict and report.verdict.kind == "waiting":
+        # what other nodes are to do now is all that is open: the layout cannot be reached before
+        blocks.append(parts.findings(report, ("error",)))
+    else:
+        blocks += [parts.checklist(report), parts.findings(report, ("error", "warning"))]
+    # the confirmation comes last, as it is what has to be typed now
+    return [*blocks, *parts.state_now(report), parts.next_steps(report), _confirm(report)]
 
 
 def _confirm(report: Report) -> Block:
@@ -124,29 +122,30 @@ def _confirm(report: Report) -> Block:
 def failover(report: Report) -> list[Block]:
     """Show where the cluster is after all phases, with the proof; or what failed, and how to go on."""
     text = f"{report.cluster}, {report.failed}: {report.summary}"
-    return [
+    blocks = [
         parts.verdict_of(report, report.again) or parts.still_open(text, report, report.again),
         _next_outage(report.verdict or Verdict("")),
-        done_table(report.done) if report.failed else [],
-        parts.checklist(report) if report.failed else [],
-        parts.findings(report, ("error",) if report.failed else ("error", "warning")),
-        *_cluster_tables(report),
     ]
+    if report.failed:
+        blocks += [done_table(report.done), parts.checklist(report), parts.findings(report, ("error",))]
+    else:
+        blocks.append(parts.findings(report, ("error", "warning")))
+    return blocks + _cluster_tables(report)
 
 
 def work(report: Report) -> list[Block]:
     """Show all other work on one cluster, and what was refused before there was anything to show: a report
     has what there is to say."""
-    return [
-        parts.verdict_of(report),
-        parts.head(report),
-        done_table(report.done) if report.result in ("failed", "interrupted") and not report.ways else [],
-        ways_table(report.ways),
-        *(parts.diffs(report) if report.result == "test" else []),
-        parts.ha(report),
-        parts.checklist(report),
-        parts.findings(report, ("error", "warning") if "phase" in report.keys else SEVERITIES),
-        *parts.state_now(report),
-        ["still open: " + ", ".join(report.open)] if report.open else [],
-        parts.next_steps(report),
-    ]
+    blocks = [parts.verdict_of(report), parts.head(report)]
+    if report.ways:
+        blocks.append(ways_table(report.ways))
+    elif report.result in ("failed", "interrupted"):
+        blocks.append(done_table(report.done))
+    if report.result == "test":
+        blocks += parts.diffs(report)
+    severities = ("error", "warning") if "phase" in report.keys else SEVERITIES
+    blocks += [parts.ha(report), parts.checklist(report), parts.findings(report, severities)]
+    blocks += parts.state_now(report)
+    if report.open:
+        blocks.append(["still open: " + ", ".join(report.open)])
+    return [*blocks, parts.next_steps(report)]

@@ -20,7 +20,7 @@ IN_VERDICT = ("no-quorum", "cluster-split", "redundancy-lost", "quorate-halves",
 def verdict_lines(verdict: Verdict) -> Block:
     """Return the lines of a verdict: the sentence, the command on lines of its own, what there is besides."""
     title = f"on {', '.join(verdict.on)}: " if verdict.on else "  "
-    command = command_lines(verdict.command, title) if verdict.command else []
+    command = command_lines(verdict.command, title)
     text = wrapped(verdict.text)
     lines = command + text if verdict.kind == "waiting" else text + command
     for more in verdict.also:
@@ -35,24 +35,37 @@ def verdict_of(report: Report, again: str = "") -> Block:
     """
     if not (verdict := report.verdict):
         return []
-    goes_on = again and verdict.kind == "read-only" and again != verdict.command
-    return verdict_lines(verdict) + (["Then go on:", *command_lines(again)] if goes_on else [])
+    lines = verdict_lines(verdict)
+    if again and verdict.kind == "read-only" and again != verdict.command:
+        lines += ["Then go on:", *command_lines(again)]
+    return lines
 
 
 def head(report: Report) -> Block:
     """Return what the report is about, and its summary."""
     who = report.cluster or f"corosync.{report.do}"
-    who += f", layout {report.layout}" if report.layout else ""
+    if report.layout:
+        who += f", layout {report.layout}"
     who += given_up(report.skip, report.force)
     phase = f"{report.phase}: " if "phase" in report.keys else ""
     return wrapped(f"{who}: {phase}{report.summary}")
 
 
+def _said_above(report: Report) -> set[str]:
+    """Return the codes of findings that the first lines have said."""
+    codes = {"attention"}
+    if report.verdict:
+        codes.update(IN_VERDICT)
+        if report.verdict.kind == "dead-link":
+            codes.add("link-dead")
+    if report.watch and report.watch.state == "silent":
+        codes.add("watch-unheard")
+    return codes
+
+
 def findings(report: Report, severities: Sequence[str] = SEVERITIES) -> Block:
     """Return what is wrong, and below it what to do."""
-    above = {"attention"} | ({*IN_VERDICT} if report.verdict else set())  # the first line has said it
-    above |= {"link-dead"} if report.verdict and report.verdict.kind == "dead-link" else set()
-    above |= {"watch-unheard"} if report.watch and report.watch.state == "silent" else set()
+    above = _said_above(report)
     # before any cluster was asked, the first line has all that is wrong
     told = "" if report.cluster or len(report.findings) > 1 else report.summary
     lines = []
@@ -80,21 +93,24 @@ def next_steps(report: Report) -> Block:
     """Return how to go on."""
     lines = []
     for text in report.next:
-        what, colon, rest = text.partition(":")
+        what, _colon, rest = text.partition(":")
         title = f"{what}:{' ' * (len(rest) - len(rest.lstrip()))}"
-        lines += command_lines(rest.strip(), title) if colon else wrapped(text)
+        lines += command_lines(rest.strip(), title) if rest else wrapped(text)
     return lines
 
 
 def checklist(report: Report) -> Block:
     """Return the exit checklist, if there was one."""
-    return checklist_table(report.checklist, not report.full) if "checklist" in report.keys else []
+    if "checklist" not in report.keys:
+        return []
+    return checklist_table(report.checklist, not report.full)
 
 
 def ha(report: Report) -> Block:
     """Return what becomes of HA."""
-    text = report.ha.get("text")
-    return wrapped(f"HA: {text}", "    ") if text else []
+    if not report.ha.get("text"):
+        return []
+    return wrapped(f"HA: {report.ha['text']}", "    ")
 
 
 def state_now(report: Report) -> list[Block]:

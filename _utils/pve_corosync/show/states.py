@@ -42,7 +42,8 @@ def comment(row: dict[str, Any]) -> str:
             command = item.get("command")
             lines += wrapped(item["text"])
             lines += command_lines(command, "-> ") if command else wrapped(f"-> {item['remedy']}")
-        lines += [] if report.result == "test" else parts.next_steps(report)
+        if report.result != "test":
+            lines += parts.next_steps(report)
         return "\n".join(map(clean, lines))
 
 
@@ -57,14 +58,11 @@ def away(row: dict[str, Any] | None) -> Block:
     by = "the watch" if row["by"] == "watch" else row["by"]
     until = f"until {moments.zoned(row['until'], row.get('offset'))}" if row["until"] else ""
     more = "; ".join(filter(None, [row["why"], until, f"run {row['run']}"]))
-    text = f"{row['cluster']} stays on {row['layout']}: {by} moved it there on {_moment(row['since'])}"
+    since = time.strftime("%Y-%m-%d at %H:%M", time.localtime(row["since"]))
+    text = f"{row['cluster']} stays on {row['layout']}: {by} moved it there on {since}"
     text += f" ({more}). To fail back to {row['wanted']}:"
     with within(IN_STATE):
         return [*wrapped(text), *command_lines(row["command"])]
-
-
-def _moment(at: float) -> str:
-    return time.strftime("%Y-%m-%d at %H:%M", time.localtime(at))
 
 
 def for_state(text: str) -> str:
@@ -86,7 +84,9 @@ def brief(row: dict[str, Any]) -> dict[str, Any]:
     """Return the text of a report with its most important keys, for the output of an orchestration."""
     report = Report.read(row)
     kept: dict[str, Any] = {key: row[key] for key in KEPT if key in row}
-    steps = report.done or (report.steps if report.result == "test" else ())
+    steps = report.done
+    if not steps and report.result == "test":
+        steps = report.steps
     kept["steps"] = [step["text"] for step in steps if step.get("ok", True)]
     if diffs := parts.changes(report):
         kept["diffs"] = diffs
@@ -156,4 +156,6 @@ def ending(report: Report) -> list[str]:
         return wrapped(f"{name}: {text}.")
     left = [item["remedy"] for item in report.findings if item["severity"] == "warning" and item["remedy"]]
     lines = wrapped(f"{name} is on {report.layout}, all {len(report.checklist)} checks passed")
-    return lines + (wrapped(f"Open: {left[0]}") if left else [])
+    if left:
+        lines += wrapped(f"Open: {left[0]}")
+    return lines
