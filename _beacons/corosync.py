@@ -66,8 +66,7 @@ def validate(config: Any) -> tuple[bool, str]:
     if not isinstance(config, list):
         return False, "beacons: corosync: must be a list, for example: - interval: 1"
     problems = [f"{row!r} is not a 'key: value' pair" for row in config if not isinstance(row, dict)]
-    seen = {key: value for row in config if isinstance(row, dict) for key, value in row.items()}
-    for key, value in seen.items():
+    for key, value in _options(config).items():
         if key in OWN or key == "interval":  # Salt compares it unseen, and an error there stops every beacon
             number = not isinstance(value, bool) and isinstance(value, (int, float))
             if not number or not 1 <= value <= 86400:
@@ -83,7 +82,7 @@ def beacon(config: list[dict]) -> list[dict]:
     """
     Look once and return the events: none or one.
     """
-    options = OWN | {key: value for row in config for key, value in row.items()}
+    options = OWN | _options(config)
     look = __salt__[LOOK](counts=True)
     now = time.monotonic()
     if look["state"] == "busy":
@@ -100,13 +99,23 @@ def beacon(config: list[dict]) -> list[dict]:
     return [{"tag": kind, "changes": changes, "wrong": _SEEN["wrong"], "look": look, "time": time.time()}]
 
 
+def _options(config: list) -> dict:
+    options: dict = {}
+    for row in config:
+        if isinstance(row, dict):
+            options |= row
+    return options
+
+
 def _news(look: dict, now: float, options: dict) -> tuple[str | None, list[str]]:
     """Return the kind of the event and what changed; None for no event. What was seen is kept for the next
     look."""
     before = _SEEN.get("look")
     said = _SEEN.get("said", now)
     had = _SEEN.get("wrong")
-    changes = _changes(before, look) if before else []
+    changes = []
+    if before:
+        changes = _changes(before, look)
     wrong = _wrong(look, now)
     _SEEN.update(look=look, wrong=wrong)
     if before is None:
@@ -215,14 +224,19 @@ def _changes(before: dict, look: dict) -> list[str]:
 
 
 def _links(look: dict) -> dict[tuple[str, str], bool]:
-    return {(node, link): up for node, links in look["links"].items() for link, up in links.items()}
+    connected: dict[tuple[str, str], bool] = {}
+    for node, links in look["links"].items():
+        connected |= {(node, link): up for link, up in links.items()}
+    return connected
 
 
 def _wrong(look: dict, now: float) -> list[str]:
     """Return what is not as it should be, one text each."""
     if look["state"] != "running":
         return [f"corosync is {look['state']}"]
-    texts = [] if look["quorate"] else ["no quorum"]
+    texts = []
+    if not look["quorate"]:
+        texts.append("no quorum")
     texts += [f"{name} is not a member" for name in look["nodes"] if name not in look["members"]]
     texts += [f"link {link} to {node} is dead" for (node, link), up in sorted(_links(look).items()) if not up]
     if look["local"] == look["version"]:

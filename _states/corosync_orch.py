@@ -65,8 +65,6 @@ Orchestration = Annotated[str, one_of(*PILLAR)]
 NO_KEYS = {"test", "confirm", "back"}
 #: how alike a key and one of these are that are taken for the same, of 1: "skpi" and "skip".
 NEAR = 0.75
-#: these count also if they are empty, and are refused then.
-PLANNED = ("until", "why")
 #: functions that can tell what they would do; the checklist only asks.
 DRY = "apply failover failback move_primary restart rebuild remove device reboot many".split()
 ASKS = ("verify", "probe")
@@ -145,7 +143,7 @@ def _of_pillar(orchestration: str) -> dict:
     given = {}
     for key in PILLAR[orchestration]:
         value = __pillar__.get(key)
-        if value or (key in PLANNED and value is not None):
+        if value or (key in commands.PLANNED and value is not None):  # an empty one is refused
             given[key] = value
     return given
 
@@ -155,13 +153,13 @@ def _report(function: str, orchestration: str, arguments: dict) -> dict:
     given = _given()
     test = bool(__opts__["test"])
     # a key of the operator's own is for states of his own; one that is nearly ours is a typing error
-    others = sorted(set(given) - set(PILLAR[orchestration]))
     ours = PILLAR[orchestration]
+    others = sorted(set(given) - set(ours))
     near = [key for key in others if difflib.get_close_matches(str(key).lower(), ours, 1, NEAR)]
     unknown = sorted({*near, *NO_KEYS.intersection(others)})
     if unknown:
         keys = ", ".join(map(repr, unknown))
-        allowed = ", ".join(PILLAR[orchestration])
+        allowed = ", ".join(ours)
         text = f"orch.{orchestration} knows no pillar key {keys}; allowed: {allowed}. Nothing was done"
         return {"retcode": 1, "result": "refused", "report": states.for_state(text)}
     run = _run(orchestration, given, test)
@@ -202,9 +200,7 @@ def _say_last(last: dict) -> None:
 
 
 def _called(function: str, call: dict) -> dict:
-    """
-    Return the short report of a function of the runner; of one that broke, what it said, in one line.
-    """
+    """Return the short report of a function of the runner; of one that broke, what it said, in one line."""
     runners = salt.loader.runner(_master(), context={})
     name = f"corosync.{function}"
     try:
@@ -242,9 +238,7 @@ def _run(orchestration: str, given: dict, test: bool) -> dict:
 
 
 def _given() -> dict:
-    """
-    Return what the operator put into the pillar of this orchestration: what the master's own pillar lacks.
-    """
+    """Return what the operator put into this orchestration's pillar: what the master's own pillar lacks."""
     if "corosync_run.given" not in __context__:
         # with the pillar that is compiled already in it, the options would give the operator's keys again
         opts = {key: value for key, value in __opts__.items() if key != "pillar"}

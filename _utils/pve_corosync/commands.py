@@ -17,6 +17,8 @@ from pve_corosync import moments
 FAILOVER = "degraded"
 #: brings one node back to those with quorum. Without the argument, one that is back moves them all.
 REJOIN = "corosync.apply rejoin=True"
+#: the arguments of a planned failover.
+PLANNED = ("until", "why")
 #: the functions of the runner that are of one cluster, and take its name.
 OF_ONE = (
     "apply confirm device failback failover move_primary plan probe ready reboot rebuild reload_services"
@@ -119,13 +121,20 @@ def call(
 
     :param subject: a layout, or a node.
     """
-    words = [f"corosync.{function}", *([typed(subject)] if subject else [])]
-    words += [f"{name}={','.join(given)}" for name, given in (("skip", skip), ("force", force)) if given]
+    words = [f"corosync.{function}"]
+    if subject:
+        words.append(typed(subject))
+    if skip:
+        words.append(f"skip={','.join(skip)}")
+    if force:
+        words.append(f"force={','.join(force)}")
     if strategy != "live":
-        words += [f"strategy={strategy}"]
+        words.append(f"strategy={strategy}")
     if until:
-        words += [f"until={moments.typed(until)}"]
-    return " ".join(words + ([f"why={typed(why)}"] if why else []))
+        words.append(f"until={moments.typed(until)}")
+    if why:
+        words.append(f"why={typed(why)}")
+    return " ".join(words)
 
 
 def command(function: str, subject: str = "", *args: Any, **how: Any) -> str:
@@ -140,11 +149,15 @@ def to_layout(layout: str, wanted: str, start: bool = False, **how: Any) -> str:
     :param start: ``corosync.restart``, which starts corosync on nodes on which it is stopped.
     :param how: as for :func:`call`; ``until`` and ``why`` are those of a planned failover.
     """
-    function = "restart" if start else "failback" if layout == wanted != FAILOVER else "failover"
-    none = {"strategy"} if start else set()
-    none |= {"until", "why"} if function != "failover" else set()
-    how = {key: value for key, value in how.items() if key not in none}
-    return command(function, layout if start or layout not in (wanted, FAILOVER) else "", **how)
+    if start:
+        return command("restart", layout, **_without(how, "strategy", *PLANNED))
+    if layout == wanted != FAILOVER:
+        return command("failback", **_without(how, *PLANNED))
+    return command("failover", "" if layout == FAILOVER else layout, **how)
+
+
+def _without(how: dict[str, Any], *names: str) -> dict[str, Any]:
+    return {key: value for key, value in how.items() if key not in names}
 
 
 def next_commands(layout: str, in_force_before: Iterable[str], **how: Any) -> list[str]:
@@ -153,9 +166,9 @@ def next_commands(layout: str, in_force_before: Iterable[str], **how: Any) -> li
     :param how: as for :func:`call`.
     """
     lines = [f"go on:   {go_on(command('apply', layout, **how))}", f"look:    {command('status')}"]
-    how = {key: value for key, value in how.items() if key not in ("until", "why")}
-    back = [name for name in in_force_before if name != layout]
-    return lines + ([f"go back: {command('apply', back[0], **how)}"] if back else [])
+    if back := [name for name in in_force_before if name != layout]:
+        lines.append(f"go back: {command('apply', back[0], **_without(how, *PLANNED))}")
+    return lines
 
 
 # ---- for nodes ---------------------------------------------------------------------------------------------

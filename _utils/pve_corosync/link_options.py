@@ -100,15 +100,11 @@ def check(options: dict, place: str) -> list[Finding]:
     :param options: pillar names to values; names that do not exist must have been sorted out before.
     :param place: their place, e.g. ``corosync:layouts:nominal:links:0``.
     """
-    findings: list[Finding] = []
-
+    findings = []
     for name, value in options.items():
         if not in_range(name, value):
-            here = f"{place}:{name}"
-            may = allowed(name)
-            findings.append(
-                found("option-range", place=here, value=value, allowed=may, words={"given": value})
-            )
+            data: dict[str, Any] = {"place": f"{place}:{name}", "value": value, "allowed": allowed(name)}
+            findings.append(found("option-range", words={"given": value}, **data))
     interval, timeout = (whole(options.get(name)) for name in FAST_PING)
     pair = [name for name in FAST_PING if name in options]
     if len(pair) == 1:
@@ -116,12 +112,11 @@ def check(options: dict, place: str) -> list[Finding]:
         words = {"option": pair[0], "given": options[pair[0]]}
         findings.append(found("option-pair", words=words, place=place, missing=missing))
     elif interval is not None and timeout is not None and timeout < interval:
-        data: dict[str, Any] = {"ping_interval": interval, "ping_timeout": timeout}
+        data = {"ping_interval": interval, "ping_timeout": timeout}
         words = {"least": 2 * interval}
         findings.append(found("option-timeout-short", place=place, words=words, **data))
     if options.get("transport") == "sctp":
-        here = f"{place}:transport"
-        findings.append(found("option-deprecated", place=here))
+        findings.append(found("option-deprecated", place=f"{place}:transport"))
     if 0 < (whole(options.get("port")) or 0) < TESTED_FROM:
         data = {"place": f"{place}:port", "value": options["port"]}
         findings.append(

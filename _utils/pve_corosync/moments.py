@@ -33,9 +33,11 @@ def read(value: Any, now: float | None = None) -> float:
     elif clock := _CLOCK.fullmatch(text):
         today = datetime.fromtimestamp(now)
         days = [clock[1]] if clock[1] else [f"{today + timedelta(days):%Y-%m-%d}" for days in (0, 1)]
-        local = [datetime.strptime(f"{day} {clock[2]}", "%Y-%m-%d %H:%M") for day in days]
-        # when summer time ends, an hour comes twice
-        times = [moment.replace(fold=fold).timestamp() for moment in local for fold in (0, 1)]
+        times = []
+        for day in days:
+            moment = datetime.strptime(f"{day} {clock[2]}", "%Y-%m-%d %H:%M")
+            # when summer time ends, an hour comes twice
+            times += [moment.timestamp(), moment.replace(fold=1).timestamp()]
     else:
         raise ValueError(value)
     coming = [at for at in times if now < at <= now + 366 * UNITS["d"]]

@@ -6,7 +6,8 @@ import difflib
 import ipaddress
 import re
 import shlex
-from typing import Any
+from collections.abc import Callable
+from typing import Any, ClassVar
 
 from pve_corosync import addresses as ip
 from pve_corosync import link_options, timers
@@ -39,6 +40,15 @@ def _totem_apart(row: dict) -> dict:
     given = {key: row.pop(key, None) for key in ("token", "token_coefficient")}
     row["totem"] = {key: str(value) for key, value in given.items() if value is not None}
     return row
+
+
+def networks_of(cluster: dict) -> dict[str, dict[str, str]]:
+    """Return every network of the cluster: ``{network: {node: IP}}``."""
+    networks: dict[str, dict[str, str]] = {}
+    for node, row in cluster["nodes"].items():
+        for network, address in row["addresses"].items():
+            networks.setdefault(network, {})[node] = address
+    return networks
 
 
 class Reading:
@@ -136,7 +146,7 @@ class Reading:
         self.known_keys(given, place, keys, "option-unknown" if section == LINK else "pillar-unknown-key")
         for name, key in keys.items():
             if name in given or key.default == "needed":
-                good[name] = getattr(self, f"_{key.kind}")(given.get(name), f"{place}:{name}", key)
+                good[name] = self.KINDS[key.kind](self, given.get(name), f"{place}:{name}", key)
             elif key.kind in ("number", "choice"):
                 good[name] = key.value
         return good
@@ -195,7 +205,7 @@ class Reading:
         nodes = self.cluster["nodes"]
         if not nodes:
             return ""  # they are missing or wrong, and reported
-        known = sorted({name for node in nodes.values() for name in node["addresses"]})
+        known = sorted(networks_of(self.cluster))
         if not self.is_there(value, place, ", ".join(known) or "none, no node has an address"):
             return ""
         if any(item["data"]["place"].endswith(f":addresses:{value}") for item in errors(self.findings)):
@@ -467,3 +477,27 @@ class Reading:
                     words = {"node": name}
                     self.add("device-value", f"{place}:{what}", good[what], allowed, "on-node", words)
         return good
+
+    #: who reads each kind of ``pillar_keys``: ``(reading, value, place, key)``.
+    KINDS: ClassVar[dict[str, Callable[..., Any]]] = {
+        "number": _number,
+        "choice": _choice,
+        "flag": _flag,
+        "option": _option,
+        "layout": _layout,
+        "node": _node,
+        "network": _network,
+        "address": _address,
+        "cluster_name": _cluster_name,
+        "nodes": _nodes,
+        "minion": _minion,
+        "addresses": _addresses,
+        "layouts": _layouts,
+        "links": _links,
+        "skip": _skip,
+        "fast_ping": _fast_ping,
+        "firewall": _firewall,
+        "management": _management,
+        "watch": _watch,
+        "device": _device,
+    }

@@ -11,7 +11,7 @@ from typing import Any
 from pve_corosync.findings import Finding, errors, found, ordered
 from pve_corosync.layout import Layout, Link, Member
 from pve_corosync.messages import phrase
-from pve_corosync.pillar_reading import Reading
+from pve_corosync.pillar_reading import Reading, networks_of
 
 #: so many problems are told; no pillar is nested deeper.
 FEW = 20
@@ -88,15 +88,6 @@ def load(pillar: Any) -> dict:
     return cluster
 
 
-def networks_of(cluster: dict) -> dict[str, dict[str, str]]:
-    """Return every network of the cluster: ``{network: {node: IP}}``."""
-    networks: dict[str, dict[str, str]] = {}
-    for node, row in cluster["nodes"].items():
-        for network, address in row["addresses"].items():
-            networks.setdefault(network, {})[node] = address
-    return networks
-
-
 def resolve(cluster: dict, name: str | None = None) -> Layout:
     """Return one layout with the addresses of all nodes.
 
@@ -109,9 +100,12 @@ def resolve(cluster: dict, name: str | None = None) -> Layout:
         raise LayoutError([found("layout-unknown", value=str(name), allowed=sorted(cluster["layouts"]))])
     layout = cluster["layouts"][name]
     networks = networks_of(cluster)
-    ways = [cluster["totem"], *(row["totem"] for row in cluster["layouts"].values())]
-    managed = list(dict.fromkeys(key for way in ways for key in way))
-    totem = cluster["totem"] | layout["totem"]
+    unset = dict.fromkeys(cluster["totem"])
+    for other in cluster["layouts"].values():
+        unset |= dict.fromkeys(other["totem"])
+    left: list[str] = []
+    for network in _left(cluster, layout):
+        left += networks[network].values()
     return Layout(
         name=name,
         cluster_name=cluster["cluster_name"],
@@ -124,9 +118,9 @@ def resolve(cluster: dict, name: str | None = None) -> Layout:
         },
         networks=networks,
         primary=layout["primary"],
-        totem={key: totem.get(key) for key in managed},
+        totem=unset | cluster["totem"] | layout["totem"],
         device=cluster["device"],
-        left=[address for network in _left(cluster, layout) for address in networks[network].values()],
+        left=left,
     )
 
 
