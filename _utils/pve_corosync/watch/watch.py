@@ -1,7 +1,7 @@
 """What the watch does about a cluster now: a pure decision from what it sees, policy, kept state, the time.
 
 Nothing that an event says comes in here, only what the nodes answered when they were asked. Every answer has
-a code (``findings``). The state (``watch_state``) is kept on disk between two checks, so that a restart of
+a code (``findings``). The state (``watch.state``) is kept on disk between two checks, so that a restart of
 the master changes nothing. Times are seconds of the epoch.
 
 A second check before acting is free up to some 6 s after the loss: Corosync carries a waiting reload out only
@@ -195,8 +195,10 @@ class Situation:
 
         Their quorum goes some seconds later, and only then are the others left out (``watched.without``).
         """
-        seconds = [end for link in self.seen.links for end in link.dead_for]
-        return any(end is not None and end < LOST_S for end in seconds)
+        for link in self.seen.links:
+            if any(seconds is not None and seconds < LOST_S for seconds in link.dead_for):
+                return True
+        return False
 
     def trouble(self) -> tuple[str | None, list[WatchedLink]]:
         """Return the kind of trouble, and the links that are down.
@@ -289,8 +291,8 @@ class Situation:
         return Suspicion(kind, first, marks, self.now, since, due=max(since + hold, first + second))
 
     def _fail_over(self, cause: str) -> Decided:
-        goal = self.state.goal
         state = self.state
+        goal = state.goal
         failover = str(self.failover)
         if goal and goal.layout == failover:
             return self._go_on(goal, cause)
@@ -351,17 +353,20 @@ class Situation:
         """Decide to fail back once the networks of home have been healthy for long enough."""
         pairs = itertools.combinations(sorted(self.seen.nodes), 2)
         links = {(link.pair, link.number): link for link in self.seen.links}
-        places = [(pair, number) for pair in pairs for number in sorted(networks)]
-        down = {
-            networks[place[1]] for place in places if place not in links or not all(links[place].connected)
-        }
+        down = set()
+        marks = []
+        for pair, number in itertools.product(pairs, sorted(networks)):
+            link = links.get((pair, number))
+            if link and all(link.connected):
+                marks.append([*pair, number, link.downs])
+            else:
+                down.add(networks[number])
         if down:
             case = self.keep(healthy=None, told=None)
             return case._no("watch-healing", "dead", networks=sorted(down), layout=self.layout)
         names = sorted({*networks.values()})
         kept = self.state.healthy
         told = self.state.told
-        marks = [[*pair, number, links[pair, number].downs] for pair, number in places]
         if not kept or kept["marks"] != marks or kept["since"] > self.now:
             kept = {"since": self.now, "marks": marks}
             told = None

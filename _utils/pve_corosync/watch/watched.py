@@ -184,7 +184,9 @@ def without(cluster: Cluster, layout: Layout, skip: list[str], values: Iterable[
     if busy or any(node.quorate for node in cluster.answered.values()):
         return []
     way = search({layout.name: layout}, cluster, layout.name, skip=skip)
-    return [*way.price] if way.strategy == "live" else []
+    if way.strategy != "live":
+        return []
+    return [*way.price]
 
 
 def observe(layouts: dict[str, Layout], preferred: list[str], nodes: list[str], cluster: Cluster) -> Watched:
@@ -202,11 +204,9 @@ def observe(layouts: dict[str, Layout], preferred: list[str], nodes: list[str], 
 
 def _networks(layout: Layout, nodes: Iterable[Node]) -> dict[str, str | None]:
     """Return ``{link: network}`` of the running links; None for addresses that the pillar does not know."""
-    known = {
-        ip.canonical(address): network
-        for network, rows in layout.networks.items()
-        for address in rows.values()
-    }
+    known: dict[str, str] = {}
+    for network, addresses in layout.networks.items():
+        known |= dict.fromkeys(map(ip.canonical, addresses.values()), network)
     networks: dict[str, set] = {}
     for node in nodes:
         for number, rows in node.running.items():
