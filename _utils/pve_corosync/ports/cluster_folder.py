@@ -57,7 +57,7 @@ def locked(folder: str, jid: str, gives_way: bool = False) -> Iterator[Callable[
             raise api.RunError(situation.under_way(file.read()), api.FAILED)
         file.truncate(0)
         held = {"jid": jid, "pid": os.getpid(), "start": time.time()}
-        json.dump(held | ({"gives_way": True} if gives_way else {}), file)
+        json.dump(held | {"gives_way": gives_way}, file)
         file.flush()
         yield lambda: gives_way and files.is_locked(wanted)
 
@@ -90,8 +90,10 @@ def _taken_from_who_gives_way(file: IO, wanted: str) -> bool:
 
 def journals(folder: str) -> list[str]:
     """Return the journals of a cluster, the newest first."""
-    names = os.listdir(folder) if os.path.isdir(folder) else []
-    return [os.path.join(folder, name) for name in sorted(names, reverse=True) if name.endswith(".jsonl")]
+    if not os.path.isdir(folder):
+        return []
+    names = sorted(os.listdir(folder), reverse=True)
+    return [os.path.join(folder, name) for name in names if name.endswith(".jsonl")]
 
 
 def read_journal(path: str) -> list[dict]:

@@ -118,12 +118,12 @@ def fleet(master: Master, glob: str, again: Iterable[str] = ()) -> dict[str, str
     for minion in again:
         lookup.known.pop(minion, None)
     lookup.claims(lookup.unknown())
-    for name, minions in lookup._by_nodes().items():
+    for name, minions in lookup.by_nodes().items():
         lookup.known |= dict.fromkeys(minions, name)
     lookup.keep()
     owners = {minion: name for minion, name in sorted(lookup.known.items()) if name is not None}
     if not owners:
-        raise api.RunError(lookup._unrendered(lookup.broken) or found("cluster-none", words={"glob": glob}))
+        raise api.RunError(lookup.unrendered(lookup.broken) or found("cluster-none", words={"glob": glob}))
     return owners
 
 
@@ -173,18 +173,18 @@ class _Lookup:
             if wanted is None or wanted not in claims:
                 claims = self.claims(self.keys)
         if self.for_state and (not claims or wanted and wanted not in claims):
-            claims |= self._by_nodes()
+            claims |= self.by_nodes()
         if not claims and self.broken:
-            raise api.RunError(self._unrendered(self.broken))
+            raise api.RunError(self.unrendered(self.broken))
         if item := self._not_one(sorted(claims), wanted):
             # the wanted one may be that of a pillar that could not be compiled
             lost = [minion for minion in self.broken if self.pillars[minion][0] is None]
-            raise api.RunError([item, *self._unrendered(lost)])
+            raise api.RunError([item, *self.unrendered(lost)])
         name = wanted or next(iter(claims))
         own = self._undisputed(name, claims[name], bool(proven))
         members = api.members(own).values()
         concerned = [minion for minion in self.broken if minion in members or self.pillars[minion][0] == name]
-        self.findings += self._unrendered(concerned, _severity(own))
+        self.findings += self.unrendered(concerned, _severity(own))
         return name, own
 
     def _not_one(self, known: list[str], wanted: str | None) -> Finding | None:
@@ -225,9 +225,10 @@ class _Lookup:
             errors = pillar.get("_errors")
             if errors:
                 own = self._last_good(minion, own)
-            name = str(own.get("cluster_name")) if isinstance(own, dict) else None if own is None else "?"
-            if errors:
                 self.broken[minion] = str(errors[0])
+            name = None
+            if own is not None:
+                name = str(own.get("cluster_name")) if isinstance(own, dict) else "?"
             if name is not None or not errors:
                 self.known[minion] = name
             self.pillars[minion] = name, own
@@ -249,7 +250,7 @@ class _Lookup:
         self.used[minion] = row["since"]
         return row["pillar"]
 
-    def _by_nodes(self) -> Claims:
+    def by_nodes(self) -> Claims:
         """Return the clusters of minions without a good pillar, by what their nodes run or by the index."""
         clusters: dict[str, dict] = {}
         for minion in [minion for minion in self.broken if self.pillars[minion][0] is None]:
@@ -272,28 +273,31 @@ class _Lookup:
         for minion in minions:
             claims.setdefault(self._nodes(minion), []).append(minion)
         if len(claims) > 1 or not proven:
-            named = {member for nodes in claims for _node, member in nodes} & set(self.keys)
-            for minion in sorted(named - set(minions)):
+            named: set[str] = set()
+            for nodes in claims:
+                named.update(dict(nodes).values())
+            for minion in sorted(named.intersection(self.keys) - set(minions)):
                 if self._pillar(minion)[0] == name:
                     claims.setdefault(self._nodes(minion), []).append(minion)
-        # a minion that has the pillar and is no node of it, has no voice
-        voices = {
+        # a minion that has the pillar and is no node of it is ignored
+        votes = {
             nodes: [minion for minion in have if minion in dict(nodes).values()]
             for nodes, have in claims.items()
         }
-        first, *others = sorted(claims, key=lambda nodes: -len(voices[nodes]))
+        first, *others = sorted(claims, key=lambda nodes: -len(votes[nodes]))
         if others:
-            if len(voices[first]) == len(voices[others[0]]):
+            if len(votes[first]) == len(votes[others[0]]):
                 raise api.RunError(_disputed(name, claims, ""))
-            self.findings.append(_disputed(name, claims, voices[first][0]))
-            for minion in [minion for nodes in others for minion in claims[nodes]]:
+            self.findings.append(_disputed(name, claims, votes[first][0]))
+        for nodes in others:
+            for minion in claims[nodes]:
                 self.known.pop(minion, None)  # so that every look sees the dispute
-        return self._pillar((voices[first] or claims[first])[0])[1]
+        return self._pillar((votes[first] or claims[first])[0])[1]
 
     def _nodes(self, minion: str) -> Nodes:
         return tuple(sorted(api.members(self._pillar(minion)[1]).items()))
 
-    def _unrendered(self, minions: Iterable[str], severity: str = "error") -> list[Finding]:
+    def unrendered(self, minions: Iterable[str], severity: str = "error") -> list[Finding]:
         """Return the findings on broken pillars; minions with the same error are one finding."""
         same: dict[str, list[str]] = {}
         for minion in sorted(minions):
@@ -340,15 +344,16 @@ def _severity(own: dict) -> str:
 
 def _disputed(name: str, claims: dict[Nodes, list[str]], taken: str) -> Finding:
     """Return the finding on pillars that claim one cluster and name other nodes."""
-    claimed = [
-        phrase("claim", minions=have, nodes=[node for node, _minion in nodes] or ["none"])
-        for nodes, have in sorted(claims.items(), key=lambda item: item[1])
-    ]
+    claimed = []
+    minions = []
+    for nodes, have in sorted(claims.items(), key=lambda item: item[1]):
+        claimed.append(phrase("claim", minions=have, nodes=[*dict(nodes)] or ["none"]))
+        minions += have
     return found(
         "cluster-claimed",
         "" if taken else "undecided",
         severity="warning" if taken else "error",
         words={"claims": claimed, "taken": taken},
         cluster=name,
-        minions=sorted(minion for have in claims.values() for minion in have),
+        minions=sorted(minions),
     )

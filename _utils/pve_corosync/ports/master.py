@@ -148,50 +148,43 @@ class Master:
             call = Call(self, fun, kwarg)
             if not call.publish(ids):
                 return {}
-            # a master that is overloaded takes its time to publish
-            latest = end = time.monotonic() + wait
-            patience = max(SLOW_S, float(self.opts.get("timeout") or 0))
-            slowest = end + max(0.0, patience - wait) if fun not in POLLED else end
-            alive = Alive(self.call, call, min(ALIVE_S, wait / 2) if slowest > end else ALIVE_S, silent)
-            last_look = False
+            # the wait begins now: a master that is overloaded takes its time to publish
+            patience = 0.0 if fun in POLLED else max(SLOW_S, float(self.opts.get("timeout") or 0))
+            deadline = Deadline(wait, patience)
+            alive = Alive(call, min(ALIVE_S, wait / 2) if patience > wait else ALIVE_S, silent)
             pending = set(ids)
             got = {}
             while missing := pending - set(optional):
-                if (connecting := self.connecting()) and time.monotonic() >= call.repeat_at:
+                connecting = self.connecting()
+                if connecting and time.monotonic() >= call.repeat_at:
                     call.publish(missing)
-                # who only asks waits for them; what a call to do something has done is asked for otherwise
-                if (left := max(connecting if fun in READS else 0, end - time.monotonic())) <= 0:
-                    if time.monotonic() < slowest and alive.slow(missing):
-                        end = min(slowest, time.monotonic() + MOST_S)
+                left = deadline.left()
+                if fun in READS:  # what a call to do something has done is asked for otherwise
+                    left = max(left, connecting)
+                if left <= 0:
+                    if deadline.is_patient() and alive.slow(missing):
+                        deadline.extend()
                         continue
-                    if last_look:
+                    if deadline.last_look:
                         break
-                    left = LAST_LOOK_S
-                    last_look = True
-                    end = time.monotonic() + left
-                # one subscription for both: the bus drops what it is not asked for
-                event = bus.get_event(
-                    wait=max(LEAST_S, min(left, alive.left() or MOST_S, MOST_S)),
-                    tag="salt/job/",
-                    match_type="startswith",
-                    full=True,
-                )
-                tag, data = (event["tag"], event["data"]) if event else ("", {})
+                    left = deadline.begin_last_look()
+                tag, data = _next_event(bus, min(left, alive.left() or MOST_S))
                 if call.answered_by(tag) and data.get("id") in pending:
                     pending.discard(data["id"])
                     got[data["id"]] = data
                     if grace:
-                        end = min(latest, time.monotonic() + grace)
-                        last_look = False
+                        deadline.shorten(grace)
                     if heard:
                         heard(data["id"], data)
                 alive.hear(tag, data)
-                gone = {} if last_look or connecting else alive.ask(pending - set(optional))
+                gone = {}
+                if not (deadline.last_look or connecting):
+                    gone = alive.ask(pending - set(optional))
                 if wait > LONG_S and self.gives_way():
                     gone = dict.fromkeys(pending, GIVES_WAY)
                 got |= _given_up(gone)
                 pending -= gone.keys()
-            if slowest > latest:
+            if patience > wait:
                 got |= _given_up(alive.give_up(missing))
         return got
 
@@ -229,10 +222,49 @@ class Master:
         return {minion: answer for minion, (answer, wrong) in answers.items() if not wrong}
 
 
+def _next_event(bus: Any, wait: float) -> tuple[str, dict]:
+    """Return tag and data of the next event of any job, both empty if none comes in time.
+
+    One subscription serves a call and the questions about it: the bus drops what it is not asked for.
+    """
+    wait = max(LEAST_S, min(wait, MOST_S))
+    event = bus.get_event(wait=wait, tag="salt/job/", match_type="startswith", full=True)
+    return (event["tag"], event["data"]) if event else ("", {})
+
+
 def _given_up(why: dict[str, str]) -> dict[str, dict]:
     """Return events in place of the answers of minions, with the reasons."""
     event = {"success": False, "retcode": 1, "gone": True}
     return {minion: event | {"id": minion, "return": text} for minion, text in why.items()}
+
+
+class Deadline:
+    """Until when answers are waited for; ``wait`` and ``patience`` for slow minions count from now."""
+
+    def __init__(self, wait: float, patience: float):
+        now = time.monotonic()
+        self.end = self.latest = now + wait
+        self.slowest = now + max(wait, patience)
+        self.last_look = False
+
+    def left(self) -> float:
+        return self.end - time.monotonic()
+
+    def is_patient(self) -> bool:
+        return time.monotonic() < self.slowest
+
+    def extend(self) -> None:
+        self.end = min(self.slowest, time.monotonic() + MOST_S)
+
+    def shorten(self, grace: float) -> None:
+        self.end = min(self.latest, time.monotonic() + grace)
+        self.last_look = False
+
+    def begin_last_look(self) -> float:
+        """Give the time to read what has come, and return it in seconds."""
+        self.last_look = True
+        self.end = time.monotonic() + LAST_LOOK_S
+        return LAST_LOOK_S
 
 
 class Call:
@@ -271,18 +303,14 @@ class Alive:
 
     ``saltutil.find_job`` returns the call as long as it runs, and ``{}`` when it does not.
 
-    :param publish: ``(minions, function, arguments)`` publishes a question and returns its job id.
     :param first: seconds until the first question. :param silent: see :meth:`Master.publish`.
     """
 
-    def __init__(
-        self, publish: Callable, call: Call, first: float, silent: Callable[[list[str], bool], None] | None
-    ):
-        self.publish = publish
+    def __init__(self, call: Call, first: float, silent: Callable[[list[str], bool], None] | None):
         self.call = call
         self.silent = silent
         self.due = time.monotonic() + first
-        self.question = None
+        self.question: str | None = None
         self.unheard: set[str] = set()  #: who was asked last, and has not answered that
         self.there: set[str] = set()  #: who has answered the last question, or the one before
         self.said = False  #: whether slow minions were told
@@ -333,7 +361,7 @@ class Alive:
             if self.silent and not self.said:
                 self.silent(left, False)
             self.there -= self.unheard
-            self.question = self.publish(left, "saltutil.find_job", [self.call.jids[-1]])
+            self.question = self.call.master.call(left, "saltutil.find_job", [self.call.jids[-1]])
             self.unheard = set(left)
             self.due = time.monotonic() + ALIVE_S
         return gone
@@ -371,16 +399,11 @@ class ManagedCluster(base.CommonPorts):
         self.minions = api.members(self.pillar)
         self.reported: dict[str, Collection[str]] = {}  #: ``{node: keys of its facts}``
         if unknown := [name for name in self.skip if name not in self.minions]:
-            allowed = sorted(self.minions)
-            raise api.RunError(
-                [
-                    found("skip-unknown", "argument", words={"allowed": allowed, "given": name})
-                    for name in unknown
-                ]
-            )
+            words = [{"allowed": sorted(self.minions), "given": name} for name in unknown]
+            raise api.RunError([found("skip-unknown", "argument", words=row) for row in words])
         self.accepted = master.accepted(list(self.minions.values()), "list")
         self.boot = files.boot_id()  #: of this machine
-        self.unheard = False  #: whether the master's bus is gone
+        self.bus_gone = False
         super().__init__()  # the run begins now
 
     # -- the nodes
@@ -463,9 +486,8 @@ class ManagedCluster(base.CommonPorts):
         return self.master.publish([minion], function, kwarg, wait).get(minion)
 
     def see(self) -> tuple[Cluster, list[Finding]]:
-        """Return what :meth:`gather` does, without the locks of runs that are dead, for who holds no lock:
-        none is dead for sure while someone holds it."""
-        over = self.over if cluster_folder.idle(self.folder) else ()
+        """Return what :meth:`gather` does, without the locks of runs that are dead, for who holds no lock."""
+        over = self.dead_runs()
         cluster, findings = self.gather()
         cluster, _held, dead = situation.dead_runs(cluster, over)
         return cluster, findings + dead
@@ -490,16 +512,23 @@ class ManagedCluster(base.CommonPorts):
     def gives_way(self) -> bool:
         return self.master.gives_way()
 
+    def dead_runs(self) -> frozenset[str]:
+        """Return :attr:`over` for who holds no lock: none is dead for sure while someone holds it."""
+        if not cluster_folder.idle(self.folder):
+            return frozenset()
+        return self.over
+
     @property
     def over(self) -> frozenset[str]:
         """The names that runs with a journal here have on the nodes, this one's not among them.
 
         For who holds the lock, or knows that nobody does: then none of them is alive any more.
         """
-        jids = {
-            os.path.basename(path).removesuffix(".jsonl") for path in cluster_folder.journals(self.folder)
-        }
-        return frozenset(name for jid in jids - {self.jid} for name in (jid, f"{jid}{AGAIN}"))
+        names = set()
+        for path in self._earlier_journals():
+            jid = os.path.basename(path).removesuffix(".jsonl")
+            names |= {jid, f"{jid}{AGAIN}"}
+        return frozenset(names)
 
     # -- its journal and its progress
 
@@ -507,11 +536,13 @@ class ManagedCluster(base.CommonPorts):
     def journal(self) -> str:
         return os.path.join(self.folder, f"{self.jid}.jsonl")
 
+    def _earlier_journals(self) -> list[str]:
+        return [path for path in cluster_folder.journals(self.folder) if path != self.journal]
+
     def came_from(self) -> list[str]:
         """Return the layouts that the last run of this master began with, if it ended half-way: where none is
         in force, that is where the cluster came from."""
-        for path in cluster_folder.journals(self.folder):
-            rows = cluster_folder.read_journal(path) if path != self.journal else []
+        for rows in map(cluster_folder.read_journal, self._earlier_journals()):
             planned = [row["origin"] for row in rows if row["event"] == "planned" and "origin" in row]
             if planned:
                 return [] if rows[-1].get("result") in GOOD else planned[0]
@@ -520,14 +551,15 @@ class ManagedCluster(base.CommonPorts):
     def at_work(self) -> list[str]:
         """Return the run that holds the lock of this cluster, if it is another one."""
         jid = cluster_folder.holder(self.folder)
-        return [jid] if jid not in (None, self.jid) else []
+        if jid is None or jid == self.jid:
+            return []
+        return [jid]
 
     def left_open(self, does: str, node: str) -> list[dict]:
         """Return what the runs of one work noted since it was last done, those of the last hours."""
         since = time.time() - LEFT_OPEN_S
         noted: list[dict] = []
-        for path in cluster_folder.journals(self.folder):
-            rows = cluster_folder.read_journal(path) if path != self.journal else []
+        for rows in map(cluster_folder.read_journal, self._earlier_journals()):
             if rows and rows[-1]["time"] < since:
                 break
             if rows and rows[0].get(does) == node:
@@ -548,13 +580,13 @@ class ManagedCluster(base.CommonPorts):
             self.master.fire(row, f"corosync/{self.name}/run/{self.jid}/{tag}")
         except Exception as exc:
             # the line is on disk; a master that was killed must not end the run in the middle
-            if not self.unheard:
+            if not self.bus_gone:
                 self.warn(f"the master's bus cannot be reached ({exc!r}); the run goes on")
-            self.unheard = True
+            self.bus_gone = True
         if event == "ended":
             cluster_folder.drop_oldest(self.folder)
-        if self.unheard and event == "ended":
-            self.warn(f"the report may be lost; it is in the journal: {journal_command(self.jid)}")
+            if self.bus_gone:
+                self.warn(f"the report may be lost; it is in the journal: {journal_command(self.jid)}")
 
 
 def for_status(here: Master, name: str | None, skip: list[str] | None) -> ManagedCluster:
