@@ -398,9 +398,13 @@ class ManagedCluster(base.CommonPorts):
         self.folder = os.path.join(master.state_dir(), lookup.folder_name(self.name))
         self.minions = api.members(self.pillar)
         self.reported: dict[str, Collection[str]] = {}  #: ``{node: keys of its facts}``
-        if unknown := [name for name in self.skip if name not in self.minions]:
-            words = [{"allowed": sorted(self.minions), "given": name} for name in unknown]
-            raise api.RunError([found("skip-unknown", "argument", words=row) for row in words])
+        unknown = []
+        for name in self.skip:
+            if name not in self.minions:
+                words = {"allowed": sorted(self.minions), "given": name}
+                unknown.append(found("skip-unknown", "argument", words=words))
+        if unknown:
+            raise api.RunError(unknown)
         self.accepted = master.accepted(list(self.minions.values()), "list")
         self.boot = files.boot_id()  #: of this machine
         self.bus_gone = False

@@ -65,8 +65,9 @@ class Rollback:
         """Tell the operator how to confirm the run."""
         run = self.run
         command = commands.command("confirm", skip=run.request.skip)
-        run.report.confirm = {"seconds": self.confirm, "layout": self.layout, "command": command}
-        run.ports.say(phrase("to-confirm", **run.report.confirm))
+        about = {"seconds": self.confirm, "layout": self.layout, "command": command}
+        run.report.confirm = about
+        run.ports.say(phrase("to-confirm", **about))
 
     def not_ready(self, answers: dict) -> list[Finding]:
         """Return findings on nodes that do not roll back if nobody confirms; one that does not answer rolls
