@@ -4,8 +4,10 @@ Nothing here asks the planner or the search: :func:`possible` looks at the daemo
 themselves. An outage has a number, which is its seed.
 """
 
+import collections
 import contextlib
 import itertools
+import os
 import random
 import shlex
 
@@ -82,10 +84,10 @@ class Site:
 
 
 class Outage(Site):
-    """A random cluster; what is wrong with it is in ``faults``."""
+    """A random cluster; what is wrong with it is in ``faults``, what status said of it in ``told``."""
 
     def __init__(self, number):
-        self.number, self.faults = number, []
+        self.number, self.faults, self.told = number, [], []
         rng = self.rng = random.Random(number)
         count = rng.choice((2, 2, 3, 3, 3, 3, 4, 5))
         self.nodes = [f"pve{n}" for n in range(1, count + 1)]
@@ -164,6 +166,25 @@ class Outage(Site):
         dead = ", ".join(sorted("-".join(row) if isinstance(row, tuple) else row for row in self.sim.dead))
         links = {n: self.sim.nets[a["pve1"]] for n, a in self.sim.daemons["pve1"].links.items()}
         return f"{self.number}: {len(self.nodes)} nodes on {links}; dead: {dead}; {'; '.join(self.faults)}"
+
+
+def seeds(part, parts, share):
+    """The seeds of one pytest item; an oracle takes one in ``share`` of ``PLAN_CASES``."""
+    first = int(os.environ.get("PLAN_FIRST", 0))
+    return range(first + part, first + max(1, int(os.environ.get("PLAN_CASES", 1000)) // share), parts)
+
+
+def wrong_answers(outages, fault):
+    """What ``fault`` finds wrong, with the seeds, and the first outage of each kind in words."""
+    numbers, first = collections.defaultdict(list), {}
+    for outage in outages:
+        about = str(outage)
+        if wrong := fault(outage):
+            numbers[wrong].append(outage.number)
+            first.setdefault(wrong, "\n    ".join([about, *outage.told]))
+    return "\n".join(
+        f"{len(rows)} x {wrong}: {rows[:12]}\n  {first[wrong]}" for wrong, rows in numbers.items()
+    )
 
 
 # ---- what could be done ------------------------------------------------------------------------------------

@@ -3,8 +3,6 @@
 import copy
 import importlib
 
-from _rules_world import rewrite
-
 #: name of the case -> the case, filled by :func:`breaks` in the modules of :func:`every_case`
 CASES = {}
 
@@ -49,7 +47,3 @@ def local_mode(row):
     """Its pmxcfs was started without corosync.conf, or with -l."""
     row["cluster_file"] = None
     row["pmxcfs"]["members"] |= {"cluster": None, "nodelist": {}}
-
-
-def all_files(world, text, version=None):
-    rewrite(world, text, version=version)

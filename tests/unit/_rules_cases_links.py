@@ -1,7 +1,7 @@
 """Faults of the links of the goal, each broken once."""
 
-from _rules_cases import all_files, breaks, edit, two
-from _rules_world import PUBLIC, VRACK, conf, observed
+from _rules_cases import breaks, edit, two
+from _rules_world import PUBLIC, VRACK, conf, observed, rewrite
 
 
 @breaks("error address-duplicate", name="degraded", data={"links": [0, 1], "nodes": ["pve1", "pve2"]})
@@ -17,7 +17,7 @@ def families(goal, world):
 
 @breaks("error ip-version", data={"link": 0, "family": "ipv4", "ip_version": "ipv6"})
 def ip_version(goal, world):
-    all_files(world, edit(conf(), "ip_version: ipv4-6", "ip_version: ipv6"))
+    rewrite(world, edit(conf(), "ip_version: ipv4-6", "ip_version: ipv6"))
 
 
 @breaks("warning option-timeout-short")
@@ -150,7 +150,7 @@ def swapped_addresses(goal, world):
 )
 def address_of_two_nodes(goal, world):
     """Both have it, and both entries name it: nobody can tell whose it is."""
-    all_files(world, edit(conf(), "ring0_addr: 10.66.0.2", "ring0_addr: 10.66.0.1"))
+    rewrite(world, edit(conf(), "ring0_addr: 10.66.0.2", "ring0_addr: 10.66.0.1"))
     goal["links"][0]["addresses"] = {"pve1": VRACK["pve1"], "pve2": VRACK["pve2"]}
     world["nodes"]["pve2"]["addresses"]["eno2"].append(VRACK["pve1"] + "/24")
 
@@ -164,7 +164,7 @@ def address_of_two_nodes(goal, world):
     data={"link": 0, "node": "pve1", "other": "pve2", "value": "10.66.0.1"},
 )
 def address_in_use_and_no_interface_known(goal, world):
-    all_files(world, edit(conf(), "ring0_addr: 10.66.0.2", "ring0_addr: 10.66.0.1"))
+    rewrite(world, edit(conf(), "ring0_addr: 10.66.0.2", "ring0_addr: 10.66.0.1"))
     for row in world["nodes"].values():
         row["addresses"], row["problems"] = None, ["ip -j addr: not understood"]
 

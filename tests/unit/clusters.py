@@ -8,6 +8,7 @@ from pve_corosync.cluster.node import Node
 from pve_corosync.layout import Layout, Link, Member
 from pve_corosync.plan import planner
 from pve_corosync.rules import every
+from pve_corosync.run.request import Request
 
 
 def as_cluster(observed, layout=None, **how):
@@ -30,6 +31,11 @@ def as_layout(data):
     nodes = {name: Member(**row) for name, row in data["nodes"].items()}
     links = {int(number): Link(**link) for number, link in data["links"].items()}
     return Layout(**data | {"nodes": nodes, "links": links})
+
+
+def layouts_of(pillar):
+    """All layouts of a pillar, resolved."""
+    return Request(pillar).layouts()
 
 
 def with_link(layout, number, **changes):

@@ -2,8 +2,7 @@
 
 import pytest
 import simulation
-from clusters import as_cluster, plan_to
-from pve_corosync import schema
+from clusters import as_cluster, layouts_of, plan_to
 from pve_corosync.cluster import goal
 from simulated_cluster import pillar
 from simulation import Sim
@@ -12,8 +11,7 @@ THREE = ["pve1", "pve2", "pve3"]
 
 
 def layouts(nodes=THREE):
-    loaded = schema.load(pillar(nodes))
-    return {name: schema.resolve(loaded, name) for name in loaded["layouts"]}
+    return layouts_of(pillar(nodes))
 
 
 def fitted(sim, nodes=THREE, name="degraded", skip=()):

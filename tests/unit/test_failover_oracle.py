@@ -5,16 +5,10 @@ search take part in that. Then each command that status names is played. An outa
 seed: ``PLAN_CASES=100000`` looks at more of them, ``PLAN_FIRST=4711 PLAN_CASES=3`` at one.
 """
 
-import collections
-import os
-
 import pytest
-from _outages import Outage, majority, play, possible
-from simulated_cluster import TwoSides, pillar
-from simulation import Sim
+from _outages import Outage, Site, majority, play, possible, seeds, wrong_answers
+from simulated_cluster import TwoSides
 
-FIRST = int(os.environ.get("PLAN_FIRST", 0))
-CASES = max(1, int(os.environ.get("PLAN_CASES", 1000)) // 3)
 PARTS = 4  # pytest items, for two processors
 #: commands in a row: a network that no link uses is only known to be down once a link was added there.
 MOST = 4
@@ -26,9 +20,9 @@ def fault(outage):
     reload, start = possible(outage), possible(outage, starts=True)
     told = []
     while len(told) < MOST:
-        verdict = outage.status()["verdict"]
+        verdict = outage.verdict()
         command = verdict["command"]
-        outage.faults.append(f"{verdict['text']} $ {command}")
+        outage.told.append(f"{verdict['text']} $ {command}")
         if not command or command in told:
             break
         if reload and not had and not told and "corosync.restart" in command:
@@ -62,32 +56,16 @@ def _promised(told, had, command, now):
     return "promises what is impossible" if again and not had and not now else ""
 
 
-def run(numbers):
-    """The numbers of outages by what is wrong, and the first of each in words."""
-    faults, first = collections.defaultdict(list), {}
-    for number in numbers:
-        outage = Outage(number)
-        about = str(outage)
-        if wrong := fault(outage):
-            faults[wrong].append(number)
-            first.setdefault(wrong, "\n  ".join([about, *outage.faults[-MOST:]]))
-    return faults, first
-
-
 @pytest.mark.slow
 @pytest.mark.parametrize("part", range(PARTS))
 def test_the_command_that_status_names_brings_the_quorum_back(part):
-    faults, first = run(range(FIRST + part, FIRST + CASES, PARTS))
-    rows = [f"{len(numbers)} x {wrong}: {numbers[:9]}\n  {first[wrong]}" for wrong, numbers in faults.items()]
-    assert not rows, "\n".join(rows)
+    wrong = wrong_answers(map(Outage, seeds(part, PARTS, share=3)), fault)
+    assert not wrong, wrong
 
 
 def test_the_oracle_sees_what_a_failover_can_do():
     """A majority over the public network, and none without it, or with too few nodes that can take part."""
-    outage = Outage(0)
-    outage.nodes = ["pve1", "pve2", "pve3"]
-    outage.pillar = pillar(outage.nodes)
-    outage.sim = Sim({0: "vrack"}, outage.nodes, dead={"vrack"})
+    outage = Site(["pve1", "pve2", "pve3"], dead={"vrack"})
     assert majority(outage.sim) == [] and possible(outage) == outage.nodes
     outage.sim.daemons["pve2"].full = True
     assert possible(outage) == ["pve1", "pve3"]
@@ -101,4 +79,4 @@ def test_a_node_is_not_started_that_would_take_the_place_of_another():
     """pve1 and pve4 share no network that works: only one of them can be a member beside the others."""
     outage = Outage(6100)
     assert [outage.sim.daemons["pve1"].runs, len(majority(outage.sim))] == [False, 3]
-    assert "corosync.apply" not in outage.status()["verdict"]["command"]
+    assert "corosync.apply" not in outage.verdict()["command"]

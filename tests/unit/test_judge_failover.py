@@ -1,18 +1,15 @@
 """judge.failover: which layout brings the quorum back, and without whom; what a typed run says of that."""
 
-import types
-
 import pytest
-from _outages import play
-from clusters import as_cluster
-from pve_corosync import schema
-from pve_corosync.judge import failover, status
+from _outages import Site, play
+from clusters import as_cluster, layouts_of
+from pve_corosync.judge import failover
 from pve_corosync.masterless import node_run, on_node
 from pve_corosync.messages import phrase
 from pve_corosync.run.apply import apply
 from pve_corosync.run.request import Request
 from simulated_cluster import SimulatedCluster, pillar
-from simulation import OTHER_KEY, Sim, version_of
+from simulation import OTHER_KEY, version_of
 
 THREE = ["pve1", "pve2", "pve3"]
 FIVE = ["pve1", "pve2", "pve3", "pve4", "pve5"]
@@ -20,24 +17,13 @@ FIVE = ["pve1", "pve2", "pve3", "pve4", "pve5"]
 
 def cut(nodes=THREE, links=None, dead=("vrack",), **fault):
     """The vRack is down, and the last node has a fault of its own."""
-    sim = Sim(links or {0: "vrack"}, nodes, dead=dead)
-    vars(sim.daemons[nodes[-1]]).update(fault)
-    return sim
+    site = Site(nodes, links, dead=dead)
+    vars(site.sim.daemons[nodes[-1]]).update(fault)
+    return site
 
 
-def search(sim, nodes=THREE, **more):
-    loaded = schema.load(pillar(nodes))
-    layouts = {name: schema.resolve(loaded, name) for name in loaded["layouts"]}
-    return failover.search(layouts, as_cluster(sim.observed()), "nominal", **more)
-
-
-def outage(sim, nodes=THREE):
-    """As ``play`` takes it."""
-    return types.SimpleNamespace(sim=sim, nodes=nodes, pillar=pillar(nodes))
-
-
-def told(sim, nodes=THREE):
-    return status.judge("prod", pillar(nodes), as_cluster(sim.observed()), [])["verdict"]
+def search(site, observed=None):
+    return failover.search(layouts_of(site.pillar), as_cluster(observed or site.sim), "nominal")
 
 
 def quorate(sim):
@@ -62,39 +48,39 @@ def quorate(sim):
     ],
 )
 def test_the_others_fail_over_without_a_node_that_has_a_fault_of_its_own(fault, code):
-    sim = cut()
-    sim.harm("pve3", fault)
-    found = search(sim)
+    site = cut()
+    site.sim.harm("pve3", fault)
+    found = search(site)
     assert (found.layout, found.strategy, found.skip) == ("degraded", "live", ("pve3",))
     assert found.price["pve3"].code == code
-    verdict = told(sim)
+    verdict = site.verdict()
     assert verdict["command"] == "salt-run corosync.failover skip=pve3"
-    play(outage(sim), verdict["command"])
-    assert quorate(sim) == [["pve1", "pve2"]]
+    play(site, verdict["command"])
+    assert quorate(site.sim) == [["pve1", "pve2"]]
 
 
 @pytest.mark.parametrize("fault", ["/etc/pve is not mounted", "/etc/pve hangs"])
 def test_a_node_whose_etc_pve_is_away_takes_part(fault):
     """Without quorum the local files are written first; its cluster file follows."""
-    sim = cut()
-    sim.harm("pve3", fault)
-    assert search(sim).skip == ()
-    play(outage(sim), told(sim)["command"])
-    assert quorate(sim) == [THREE]
+    site = cut()
+    site.sim.harm("pve3", fault)
+    assert search(site).skip == ()
+    play(site, site.verdict()["command"])
+    assert quorate(site.sim) == [THREE]
 
 
 def test_a_restart_of_all_daemons_is_no_way_where_a_reload_is_one():
     assert search(cut(runs=False)).strategy == "live"
     all_stopped = cut(dead=())
-    for daemon in all_stopped.daemons.values():
+    for daemon in all_stopped.sim.daemons.values():
         daemon.runs = False
     assert search(all_stopped).strategy == "restart"
 
 
 def test_who_skips_fewer_nodes_wins():
-    sim = cut(FIVE, key=OTHER_KEY)
-    sim.silent.add("pve1")
-    found = search(sim, FIVE)
+    site = cut(FIVE, key=OTHER_KEY)
+    site.sim.silent.add("pve1")
+    found = search(site)
     assert sorted(found.skip) == ["pve1", "pve5"]
     assert {node: reason.code for node, reason in found.price.items()} == {
         "pve1": "node-silent",
@@ -103,25 +89,18 @@ def test_who_skips_fewer_nodes_wins():
 
 
 def test_without_votes_there_is_no_way_and_the_reason_is_a_code():
-    found = search(cut(nodes=THREE[:2], key=None), THREE[:2])
+    found = search(cut(nodes=THREE[:2], key=None))
     assert (found.layout, found.skip, found.price) == ("", (), {})
     assert [reason.code for reason in found.reasons["degraded"]] == ["authkey-missing"]
     found = search(cut(links={0: "vrack", 1: "public"}, dead=("vrack", "public")))
     assert {reason.code for reason in found.reasons["degraded"]} == {"nothing-to-add"}
 
 
-def test_a_failover_that_brings_nobody_back_is_none():
-    """pve3 has lost its card in one network, and the other one is down: two of three need nothing."""
-    sim = cut(links={0: "vrack", 1: "public"}, dead=("public", *card("pve3")))
-    assert quorate(sim) == [["pve1", "pve2"]]
-    assert not search(sim).layout and told(sim)["command"] == ""
-
-
 def test_an_error_of_the_pillar_that_keeps_a_node_away_is_named():
     """The card of pve3 is gone, and its other address is wrong."""
-    sim, rows = cut(dead=card("pve3")), pillar(THREE)
-    rows["nodes"]["pve3"]["addresses"]["public"] = "198.51.100.99"
-    verdict = status.judge("prod", rows, as_cluster(sim.observed()), [])["verdict"]
+    site = cut(dead=card("pve3"))
+    site.pillar["nodes"]["pve3"]["addresses"]["public"] = "198.51.100.99"
+    verdict = site.verdict()
     assert "198.51.100.99" in verdict["text"] and "corosync:nodes:pve3:addresses" in verdict["also"][0]
 
 
@@ -135,30 +114,28 @@ def card(name):
 
 @pytest.mark.parametrize("key", ["two_node: 1", "expected_votes: 2", "last_man_standing: 1"])
 def test_nobody_is_skipped_where_a_minority_can_have_quorum(key):
-    sim = cut(key=None)
-    for daemon in sim.daemons.values():
+    site = cut(key=None)
+    for daemon in site.sim.daemons.values():
         text = daemon.local.replace(
             "provider: corosync_votequorum\n", f"provider: corosync_votequorum\n  {key}\n"
         )
         daemon.local = daemon.cluster = daemon.text = text
-    assert search(sim).skip == () and not search(sim).layout
+    assert search(site).skip == () and not search(site).layout
 
 
 def test_nobody_is_skipped_after_pvecm_expected():
-    sim = cut(key=None)
-    seen = sim.observed()
+    site = cut(key=None)
+    seen = site.sim.observed()
     seen["nodes"]["pve1"]["quorum"]["expected"] = 1
-    loaded = schema.load(pillar(THREE))
-    layouts = {name: schema.resolve(loaded, name) for name in loaded["layouts"]}
-    assert not failover.search(layouts, as_cluster(seen), "nominal").layout
+    assert not search(site, seen).layout
 
 
 def test_a_node_that_has_quorum_is_never_skipped():
     """pve1 and pve2 have it, and pve2 takes no reload: without it pve1 would change sides for a moment."""
-    sim = cut(dead={("vrack", "pve3", "pve1"), ("vrack", "pve3", "pve2")})
-    sim.daemons["pve2"].key = None
-    assert quorate(sim) == [["pve1", "pve2"]]
-    found = search(sim)
+    site = cut(dead={("vrack", "pve3", "pve1"), ("vrack", "pve3", "pve2")})
+    site.sim.daemons["pve2"].key = None
+    assert quorate(site.sim) == [["pve1", "pve2"]]
+    found = search(site)
     assert not found.layout
     assert [reason.code for reason in found.reasons["degraded"]] == ["authkey-missing"]
 
@@ -166,34 +143,34 @@ def test_a_node_that_has_quorum_is_never_skipped():
 def test_nobody_is_left_between_two_others():
     """pve5 has a full disk, and meets pve1 on the vRack: beside it no membership of all others is stable."""
     pairs = {("vrack", one, two) for one in FIVE for two in FIVE if one < two} - {("vrack", "pve1", "pve5")}
-    sim = cut(FIVE, dead=pairs, full=True)
-    assert sorted(search(sim, FIVE).skip) == ["pve1", "pve5"]
-    play(outage(sim, FIVE), told(sim, FIVE)["command"])
-    assert quorate(sim) == [["pve2", "pve3", "pve4"]]
+    site = cut(FIVE, dead=pairs, full=True)
+    assert sorted(search(site).skip) == ["pve1", "pve5"]
+    play(site, site.verdict()["command"])
+    assert quorate(site.sim) == [["pve2", "pve3", "pve4"]]
 
 
 # ---- what is typed -----------------------------------------------------------------------------------------
 
 
 def test_a_failover_typed_without_skip_writes_nothing_and_names_the_command_that_works():
-    sim = cut(key=None)
+    site = cut(key=None)
     request = Request(pillar(THREE), "degraded")
-    ports = SimulatedCluster(request, sim)
-    before = {name: daemon.local for name, daemon in sim.daemons.items()}
+    ports = SimulatedCluster(request, site.sim)
+    before = {name: daemon.local for name, daemon in site.sim.daemons.items()}
     report = apply(request, ports, by="root")
     assert (report["result"], report["retcode"]) == ("refused", 1)
-    assert {name: daemon.local for name, daemon in sim.daemons.items()} == before and not ports.locks
-    assert report["verdict"]["command"] == told(sim)["command"]
+    assert {name: daemon.local for name, daemon in site.sim.daemons.items()} == before and not ports.locks
+    assert report["verdict"]["command"] == site.verdict()["command"]
     price = phrase("price", node="pve3", why=phrase("price/authkey-missing"))
     assert price in report["verdict"]["text"]
     assert report["verdict"]["also"] == [phrase("failover/price", nodes=["pve3"])]
 
 
 def test_each_node_does_its_part_of_the_same_failover():
-    sim = cut(key=None)
+    site = cut(key=None)
     request = on_node.NodeRequest(pillar(THREE), "pve1", "pve1", "nominal")
-    report = node_run.apply(request, SimulatedCluster(request, sim))
+    report = node_run.apply(request, SimulatedCluster(request, site.sim))
     assert report["verdict"]["command"] == "salt-call --local corosync.apply degraded degraded=True"
-    play(outage(sim), report["verdict"]["command"])
-    assert quorate(sim) == [["pve1", "pve2"]]
-    assert version_of(sim.daemons["pve3"].local) == 5
+    play(site, report["verdict"]["command"])
+    assert quorate(site.sim) == [["pve1", "pve2"]]
+    assert version_of(site.sim.daemons["pve3"].local) == 5

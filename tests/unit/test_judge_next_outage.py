@@ -5,15 +5,11 @@ do. Then that network dies, the command that status names in the outage is playe
 ``PLAN_CASES=100000`` looks at more clusters, ``PLAN_FIRST=4711 PLAN_CASES=3`` at one.
 """
 
-import collections
 import copy
-import os
 
 import pytest
-from _outages import Outage, majority, play, possible
+from _outages import Outage, majority, play, possible, seeds, wrong_answers
 
-FIRST = int(os.environ.get("PLAN_FIRST", 0))
-CASES = max(1, int(os.environ.get("PLAN_CASES", 1000)) // 10)
 PARTS = 4  # pytest items, for two processors
 
 
@@ -21,6 +17,7 @@ def by_day(number):
     """A random cluster whose networks are up."""
     day = Outage(number)
     day.sim.dead = set()
+    day.promised = None
     return day
 
 
@@ -32,14 +29,19 @@ def cut(day, network):
     return night
 
 
-def fault(day, said):
+def fault(day):
     """What is wrong with what status says, "" if nothing is."""
+    said = day.verdict().get("next")
+    if not said or day.sim.unknown:  # of a node that the pillar lacks nothing is known
+        return ""
+    day.told.append(str(said))
+    day.promised = said["ok"]
     night, known = cut(day, said["network"]), set(day.nodes) - day.sim.silent
     had, left = known & set(majority(day.sim)), set(majority(night.sim))
     lost = had - left
     if set(said["lost"]) != lost:
         return "other nodes lose quorum"
-    command = night.status()["verdict"]["command"]
+    command = night.verdict()["command"]
     if said["ok"] is False:
         command = "salt-run corosync.failover"  # without a price
     if command:
@@ -56,18 +58,7 @@ def fault(day, said):
 
 @pytest.mark.parametrize("part", range(PARTS))
 def test_what_status_says_by_day_is_true_when_the_network_dies(part):
-    faults, first, seen = collections.defaultdict(list), {}, collections.Counter()
-    for number in range(FIRST + part, FIRST + CASES, PARTS):
-        day = by_day(number)
-        verdict = day.status()["verdict"]
-        said = verdict.get("next")
-        unknown = day.sim.unknown  # of a node that the pillar lacks nothing is known
-        if not said or not said["text"] or unknown:
-            continue
-        seen[said["ok"]] += 1
-        if wrong := fault(day, said):
-            faults[wrong].append(number)
-            first.setdefault(wrong, f"{day}\n  {verdict['kind']}: {said}")
-    rows = [f"{len(numbers)} x {wrong}: {numbers[:9]}\n  {first[wrong]}" for wrong, numbers in faults.items()]
-    assert not rows, "\n".join([str(seen), *rows])
-    assert seen[True] and seen[False] or CASES < 100
+    days = [by_day(number) for number in seeds(part, PARTS, share=10)]
+    wrong = wrong_answers(days, fault)
+    assert not wrong, wrong
+    assert {True, False} <= {day.promised for day in days} or len(days) < 25

@@ -7,8 +7,8 @@ from dataclasses import replace
 import pytest
 import simulated_cluster
 import simulation
-from clusters import as_cluster, plan_to
-from pve_corosync import commands, moments, schema, show
+from clusters import as_cluster, layouts_of, plan_to
+from pve_corosync import commands, moments, show
 from pve_corosync.cluster.node import UNDER_WAY
 from pve_corosync.commands import Console
 from pve_corosync.findings import errors, finding
@@ -27,8 +27,7 @@ LACKS = "'corosync.facts' is not available."
 def all_layouts(nodes, more=None):
     given = pillar(nodes)
     given["layouts"] |= more or {}
-    loaded = schema.load(given)
-    return {name: schema.resolve(loaded, name) for name in loaded["layouts"]}
+    return layouts_of(given)
 
 
 def judge(sim, nodes=TWO, more_layouts=None, observed=None, **more):
@@ -106,8 +105,7 @@ def test_the_way_is_the_orchestration_that_the_layout_maps_to():
     for number, row in enumerate(rows["nodes"].values(), 1):
         row["addresses"]["third"] = simulation.address("third", number)
     rows["layouts"] = {"nominal": rows["layouts"]["nominal"]} | only
-    loaded = schema.load(rows)
-    known = {name: schema.resolve(loaded, name) for name in loaded["layouts"]}
+    known = layouts_of(rows)
     told = verdict.verdict(as_cluster(sim(dead={"vrack"}).observed()), known, "nominal")
     assert told["command"] == "salt-run corosync.failover spare"
 
@@ -186,7 +184,7 @@ def test_who_a_node_is_comes_before_what_it_does():
     rows = pillar(THREE)
     assert judge(off("pve1", "pve2"), THREE, findings=[item])["kind"] == "no-quorum"
     rows["nodes"]["pve2"]["nodeid"] = 4
-    known = {name: schema.resolve(schema.load(rows), name) for name in rows["layouts"]}
+    known = layouts_of(rows)
     observed = sim(nodes=THREE, dead={"vrack"}).observed()
     findings = every.check(as_cluster(observed, known["nominal"]))
     told = verdict.verdict(as_cluster(observed), known, "nominal", findings=findings)

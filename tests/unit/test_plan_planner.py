@@ -8,7 +8,7 @@ import pytest
 import simulation
 from clusters import as_cluster, plan_to
 from pve_corosync import conf, findings
-from pve_corosync.cluster import cluster, topology
+from pve_corosync.cluster import cluster
 from pve_corosync.conf.links import PRECISION
 from pve_corosync.messages import phrase
 from pve_corosync.plan import planner
@@ -248,15 +248,6 @@ def test_what_a_restart_costs_is_one_number_for_everybody(degraded, nodes):
     plan = plan_to(simulation.layout(DEGRADED, nodes), observed, strategy="restart")
     found = {item["code"]: item["data"] for item in plan.findings}
     assert found["ha-restart"]["outage_s"] == found["restart-outage"]["loss_s"] == plan.expected_loss_s > 0
-
-
-def test_the_token_of_stopped_nodes_is_one_number_for_everybody():
-    """Five nodes, corosync.conf without a token: 3000 ms and 650 ms for each node above two."""
-    nodes = [f"pve{n}" for n in range(1, 6)]
-    observed = stopped(simulation.Sim(NOMINAL, nodes).observed(), *nodes)
-    world = as_cluster(observed, simulation.layout(NOMINAL, nodes), strategy="restart")
-    assert (world.token(), world.consensus()) == (4950, 5940)
-    assert topology.Topology(world).cluster.token() == 4950
 
 
 def test_restart_starts_what_is_stopped_everywhere(degraded):

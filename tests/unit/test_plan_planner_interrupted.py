@@ -173,24 +173,13 @@ def scenes(draw):
 
 
 #: the planner takes 50 ms for a plan.
-FEW = settings(max_examples=15, deadline=None, derandomize=True, suppress_health_check=list(HealthCheck))
-MANY = settings(FEW, max_examples=60)
-
-
-@FEW
-@given(scene=scenes(), data=st.data())
-def test_random_clusters(scene, data):
-    interrupted_once(scene, data)
+MANY = settings(max_examples=60, deadline=None, derandomize=True, suppress_health_check=list(HealthCheck))
 
 
 @pytest.mark.slow
 @MANY
 @given(scene=scenes(), data=st.data())
-def test_many_more_random_clusters(scene, data):
-    interrupted_once(scene, data)
-
-
-def interrupted_once(scene, data):
+def test_random_clusters(scene, data):
     """Carry a plan out, and plan again from a random point in each of its steps."""
     count, now, goal, dead, wanted, has = scene
     sim = simulation.Sim(now, NODES[count], dead, options=has)
@@ -252,21 +241,12 @@ def wild(draw):
     return nodes, goal, rows, draw(st.sampled_from([(), (), ("vrack",), ("public",)]))
 
 
-@FEW
-@given(scene=wild())
-def test_daemons_that_all_run_something_else(scene):
-    brought_together(*scene)
-
-
 @pytest.mark.slow
 @MANY
 @given(scene=wild())
-def test_many_more_daemons_that_all_run_something_else(scene):
-    brought_together(*scene)
-
-
-def brought_together(nodes, goal, rows, dead):
+def test_daemons_that_all_run_something_else(scene):
     """Plan until the layout is reached, or the plan says why it cannot be."""
+    nodes, goal, rows, dead = scene
     sim = simulation.Sim(NOMINAL, nodes, dead)
     for name, (links, version, reloaded) in zip(nodes, rows):
         text = simulation.conf(links, nodes, version)

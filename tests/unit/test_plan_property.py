@@ -190,7 +190,7 @@ class Case:
             judge = Judge(self, plan, sim)
             for place, step in enumerate(plan.steps):
                 if place == stop:
-                    judge.half(step, *self.part(step, sim))
+                    judge.carry(step, *self.part(step, sim))
                     break
                 judge.whole(step)
                 if sim.missing(step):
@@ -370,10 +370,6 @@ class Judge:
             read = {now[n] for n in now if pair in waited.get(n, ()) or pair[::-1] in waited.get(n, ())}
             # what was known stays known while it is up
             self.known[pair] = read | (self.known[pair] & set(now.values()))
-
-    def half(self, step, files, reloads):
-        """A part of a step."""
-        self.carry(step, files, reloads)
 
     def carry(self, step, files, reloads):
         sim = self.sim

@@ -3,6 +3,7 @@
 import itertools
 
 import pytest
+import replay
 from pve_corosync.conf.links import Addresses, Signature
 from pve_corosync.plan import search
 
@@ -186,12 +187,7 @@ def shortest(start, goal, alive, numbers, nets):
 
 def maps(nets, numbers, ring0):
     """All link maps without a network twice."""
-    result = []
-    for choice in itertools.product(["", *nets], repeat=len(numbers)):
-        used = [net for net in choice if net]
-        if used and len(set(used)) == len(used) and (choice[0] or not ring0):
-            result.append(" ".join(f"{n}{net}" for n, net in zip(numbers, choice) if net))
-    return result
+    return [" ".join(f"{n}{net}" for n, net in row.items()) for row in replay.maps(numbers, nets, ring0)]
 
 
 @pytest.mark.parametrize("dead", ["", "v", "p"])

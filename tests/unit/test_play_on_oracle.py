@@ -6,17 +6,13 @@ twin in which nothing is typed. A game has a number, which is its seed: ``PLAN_C
 them, ``PLAN_FIRST=4711 PLAN_CASES=3`` some.
 """
 
-import collections
-import os
 import random
 
 import pytest
 import simulation
-from _outages import Outage, boot, majority, play, possible
+from _outages import Outage, Site, boot, majority, play, possible, seeds, wrong_answers
 from simulated_cluster import TwoSides, pillar
 
-FIRST = int(os.environ.get("PLAN_FIRST", 0))
-CASES = max(1, int(os.environ.get("PLAN_CASES", 1000)) // 15)
 PARTS = 2  # pytest items, for two processors
 #: commands in a row, until something else happens.
 MOST = 6
@@ -160,31 +156,15 @@ class Game(Outage):
         return "a node that could be a member is none at the end" if left > 0 else ""
 
 
-def games(numbers):
-    """What is wrong, with the numbers of the games, and the first one in words."""
-    faults, first = collections.defaultdict(list), {}
-    for number in numbers:
-        game = Game(number)
-        about = str(game)
-        if wrong := game.play():
-            faults[wrong].append(number)
-            first.setdefault(wrong, "\n    ".join([about, *game.told]))
-    return "\n".join(
-        f"{len(rows)} x {wrong}: {rows[:12]}\n  {first[wrong]}" for wrong, rows in faults.items()
-    )
-
-
 @pytest.mark.parametrize("part", range(PARTS))
 def test_no_command_on_the_screen_makes_a_cluster_worse(part):
-    wrong = games(range(FIRST + part, FIRST + CASES, PARTS))
+    wrong = wrong_answers(map(Game, seeds(part, PARTS, share=15)), Game.play)
     assert not wrong, wrong
 
 
 def test_a_console_names_no_node_that_has_not_joined():
-    game = Game(0)
-    game.nodes = ["pve1", "pve2"]
+    game = Site(["pve1", "pve2"], dead={"vrack"})
     game.pillar = pillar(["pve1", "pve2", "pve3"])
-    game.sim = simulation.Sim({0: "vrack"}, game.nodes, dead={"vrack"})
     play(game, "salt-call --local corosync.apply degraded degraded=True", ["pve1"])
     verdict = game.status_on("pve1")
     assert (verdict["kind"], verdict["on"]) == ("waiting", ["pve2"]), verdict["text"]

@@ -1,17 +1,13 @@
 """A copy of corosync.conf that the plan replaces stops no plan: what the daemons run counts."""
 
 import _cases
-import _rules_cases_conf  # noqa: F401  the modules fill CASES
-import _rules_cases_links  # noqa: F401
-import _rules_cases_quorum  # noqa: F401
 import pytest
 import simulated_cluster
 import simulation
 import test_masterless_node_run
-from _rules_cases import CASES
+from _rules_cases import every_case
 from _rules_world import PUBLIC, conf, layout, observed, rewrite
-from clusters import as_cluster, plan_to
-from pve_corosync import schema
+from clusters import as_cluster, layouts_of, plan_to
 from pve_corosync.findings import errors
 from pve_corosync.judge import status
 from pve_corosync.masterless import start
@@ -26,7 +22,7 @@ FOR_EVER = "version_at_the_end"
 def faulty():
     """``{name: text}`` of every file that some case of the rules breaks."""
     found = BLANK | BROKEN | {"another cluster's": conf(cluster_name="lab")}
-    for name, (breaker, _, _, goal, nodes, _) in CASES.items():
+    for name, (breaker, _, _, goal, nodes, _) in every_case().items():
         wanted, world = layout(goal, nodes), observed(nodes)
         breaker(wanted, world)
         text = (world["nodes"]["pve1"].get("local") or {}).get("text")
@@ -104,9 +100,7 @@ def removed(dead=()):
 
 @pytest.mark.parametrize(("name", "dead"), [("nominal", ()), ("degraded", {"vrack"})])
 def test_a_node_that_only_an_old_runtime_knows_stops_no_plan(name, dead):
-    known = {
-        key: schema.resolve(schema.load(simulated_cluster.pillar()), key) for key in ("nominal", "degraded")
-    }
+    known = layouts_of(simulated_cluster.pillar())
     seen = removed(dead)
     assert as_cluster(seen).in_force(known) == ["nominal"]
     made = plan_to(known[name], seen)

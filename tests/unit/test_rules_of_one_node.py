@@ -7,8 +7,7 @@ import copy
 
 import _rules_world
 from _rules_cases import every_case
-from clusters import as_cluster
-from pve_corosync import schema
+from clusters import as_cluster, layouts_of
 from pve_corosync.judge import failover
 
 #: faults that the other two cannot leave behind, and why.
@@ -54,8 +53,7 @@ def test_a_fault_of_one_node_costs_that_node_at_most(monkeypatch):
     # the cases write files of as many nodes as the cluster has
     monkeypatch.setattr(_rules_world.conf, "__defaults__", (None, NODES, 5, "prod", None))
     monkeypatch.setattr(_rules_world.observed, "__defaults__", (NODES, None))
-    loaded = schema.load(_rules_world.pillar(NODES))
-    layouts = {name: schema.resolve(loaded, name) for name in loaded["layouts"]}
+    layouts = layouts_of(_rules_world.pillar(NODES))
     tried, refused = 0, {}
     for case, node, world in with_faults():
         way = failover.search(layouts, as_cluster(world), "nominal")
