@@ -1,7 +1,5 @@
 """Clusters that people have reported, with made-up names and addresses: from the day to the outage."""
 
-import types
-
 import _cases
 import _outages
 import _rules_world
@@ -15,7 +13,7 @@ from pve_corosync.judge import status
 from pve_corosync.members import reboot
 from pve_corosync.messages import phrase
 from pve_corosync.run.request import Request
-from simulated_cluster import SimulatedCluster, pillar
+from simulated_cluster import SimulatedCluster
 
 THREE = ["pve1", "pve2", "pve3"]
 
@@ -29,8 +27,7 @@ def verdict(given, seen):
 
 @pytest.fixture
 def site():
-    """Three nodes on the vRack, as ``_outages.play`` takes them."""
-    return types.SimpleNamespace(nodes=THREE, pillar=pillar(THREE), sim=simulation.Sim({0: "vrack"}, THREE))
+    return _outages.Site(THREE)
 
 
 def against_reboot(site, node):
@@ -40,7 +37,7 @@ def against_reboot(site, node):
 
 
 def type_what_status_names(site):
-    _outages.play(site, verdict(site.pillar, site.sim)["command"])
+    _outages.play(site, site.verdict()["command"])
 
 
 @pytest.mark.parametrize("rebooted", [False, True])
@@ -48,12 +45,12 @@ def test_one_node_with_another_cipher_in_its_file(site, rebooted):
     """corosync#666: ``crypto_cipher: none`` wins over ``secauth: on``, and the others drop its packets."""
     daemon = site.sim.daemons["pve3"]
     daemon.local = daemon.local.replace("  secauth", "  crypto_cipher: none\n  crypto_hash: none\n  secauth")
-    assert verdict(site.pillar, site.sim)["kind"] == "next-start"
+    assert site.verdict()["kind"] == "next-start"
     assert against_reboot(site, "pve3") == {"reboot-start"}
     if rebooted:
         _outages.boot(site.sim, "pve3")
         daemon.crypt = "none"
-        assert verdict(site.pillar, site.sim)["command"] == "salt pve3 corosync.apply"
+        assert site.verdict()["command"] == "salt pve3 corosync.apply rejoin=True"
     type_what_status_names(site)
     assert site.sim.partitions() == [THREE]
     assert against_reboot(site, "pve3") == set()
@@ -68,7 +65,7 @@ def test_new_addresses_that_the_daemons_refused_to_reload(site, wanted, rebooted
     for daemon in site.sim.daemons.values():
         daemon.local = daemon.cluster = simulation.conf({0: "public"}, THREE, 6)
     site.sim.change(THREE)
-    assert verdict(site.pillar, site.sim)["kind"] == "next-start"
+    assert site.verdict()["kind"] == "next-start"
     for name in THREE[:rebooted]:
         assert "reboot-start" in against_reboot(site, name)
         _outages.boot(site.sim, name)

@@ -84,7 +84,7 @@ def _way(case: Case, kind: str, state: str, there: Iterable[str] = ()) -> Answer
         again = case.on_node.command(commands.REJOIN, later)
         case.also += [phrase("failover/later-there", nodes=later), f"  {again}"]
     elif later:
-        case.also += [phrase("failover/later", nodes=later), f"  {case.on(later, 'corosync.apply')}"]
+        case.also += [phrase("failover/later", nodes=later), f"  {case.on(later, commands.REJOIN)}"]
     if not case.on_node:
         broken = [node for node in way.price if node in case.nodes and not case.nodes[node].fresh]
         if broken:
