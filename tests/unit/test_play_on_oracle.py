@@ -62,7 +62,8 @@ class Game(Outage):
         rng.shuffle(self.events)
         if rng.random() < 0.15:
             self._port()
-        self.told, self.named = [], set()
+        self.told = []
+        self.later = {}  # skipped node -> the command that was named for when it is back
 
     def _dead(self):
         return super()._dead() if self.rng.random() < 0.6 else set()
@@ -79,9 +80,20 @@ class Game(Outage):
             sim.dead = {row for row in sim.dead if subject not in (row, row[0])}
             sim.settle()
         if majority(self.twin) and not majority(self.sim):
-            if subject not in self.named:
+            if subject not in self.later:
                 raise Harm("whoever comes back is kept out")
             self.settle()  # what is to be typed then was on the screen
+        if subject in self.later:
+            self.types_later(self.later[subject])
+
+    def types_later(self, command):
+        """Type what was named for a skipped node, also if it has come back by itself."""
+        self.told.append(f"$ {command}")
+        ran = {name: self.sim.daemons[name].version for name in majority(self.sim)}
+        play(self, command)
+        self.sim.settle()
+        if any(self.sim.daemons[name].version != version for name, version in ran.items()):
+            raise Harm("all are changed for the sake of one")
 
     def types(self):
         """Type a command that is on the screen; whether there is one that was not typed just before."""
@@ -96,9 +108,9 @@ class Game(Outage):
         if others and self.rng.random() < 0.2:
             command = self.rng.choice(others)
         self.told.append(f"{own}# {verdict['text']} $ {command}")
-        self.named |= {
-            name for name in self.nodes for line in shown if f"{name}" in line and "skip=" in command
-        }
+        for line in shown:
+            if "skip=" in command and "corosync.apply" in line:
+                self.later |= {name: line for name in self.nodes if name in line}
         if not command or command == self.last:
             return False
         self.last, had = command, majority(self.sim)
