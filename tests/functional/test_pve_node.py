@@ -109,7 +109,7 @@ def test_names_refuses_an_address_that_is_not_here_before_writing(node):
     "addresses, word",
     [
         ({"pve2": "203.0.113.20"}, "no entry for this node, pve1"),
-        ({"pve1": "nonsense", "pve2": "127.0.0.2"}, "nonsense.*127.0.0.2 is a loopback"),
+        ({"pve1": "nonsense", "pve2": "127.0.0.2"}, "nonsense.*127.0.0.2.*loopback"),
         ({}, "mapping"),
     ],
 )

@@ -33,10 +33,7 @@ def names(addresses: dict, test: bool) -> dict:
     interface = _interface_of(wanted[name])
     path = os.path.realpath(files.path(HOSTS))
     old = files.read(path) or b""
-    try:
-        new = hosts.move(old, wanted)
-    except hosts.HostsError as exc:
-        raise files.BadArgument(f"{HOSTS} stays as it is: {exc}") from exc
+    new = hosts.move(old, wanted)
     answer: dict[str, Any] = {
         "changed": new != old,
         "diff": conf.diff(old, new, HOSTS),
@@ -168,21 +165,10 @@ def _since(start: float) -> float:
 
 
 def _checked_addresses(given: dict) -> dict[str, str]:
-    if not given:
-        raise files.BadArgument(
-            "addresses: a mapping {node name: IP address} with at least one entry is needed"
-        )
-    wrong = []
-    for name, address in given.items():
-        if ip.parse(address) is None:
-            wrong.append(f"{name}: {address!r} is no IP address")
-        elif ip.unusable(address):
-            wrong.append(
-                f"{name}: {address} is a {ip.unusable(address)} address, which no other node reaches"
-            )
-    if wrong:
-        raise files.BadArgument("addresses: " + "; ".join(wrong))
-    return {str(name): ip.canonical(address) for name, address in given.items()}
+    try:
+        return hosts.checked(given)
+    except hosts.HostsError as exc:
+        raise files.BadArgument(f"addresses: {exc}") from None
 
 
 def _interface_of(address: str) -> str:

@@ -77,6 +77,23 @@ def names(data: bytes | str, wanted: Iterable[str]) -> dict[str, list[str]]:
     }
 
 
+def checked(addresses: dict) -> dict[str, str]:
+    """Return ``{node: address}`` with the addresses in their usual form.
+
+    :raises HostsError: a name that is no host name, an address that pmxcfs would not take; all at once.
+    """
+    if not addresses:
+        raise HostsError("a mapping {node name: IP address} with at least one entry is needed")
+    bad = [f"'{name}' is not a short host name" for name in addresses if not _NAME.match(str(name))]
+    for name, address in addresses.items():
+        reason = "no IP address" if ip.parse(address) is None else ip.unusable(address)
+        if reason:
+            bad.append(f"{name}: '{address}' cannot be the node's address ({reason})")
+    if bad:
+        raise HostsError("; ".join(bad))
+    return {str(name): ip.canonical(address) for name, address in addresses.items()}
+
+
 def move(data: bytes | str, addresses: dict[str, str]) -> bytes:
     """Return a hosts file in which each name has exactly the given address.
 
@@ -85,21 +102,13 @@ def move(data: bytes | str, addresses: dict[str, str]) -> bytes:
     names stay where they are. Comments, order and line ends stay. Moving to where the names are changes
     nothing.
 
-    :raises HostsError: a name that is no host name, an address that pmxcfs would not take; all of them at
-        once.
+    :raises HostsError: see :func:`checked`.
     """
-    bad = [f"'{name}' is not a short host name" for name in addresses if not _NAME.match(str(name))]
-    for name, address in addresses.items():
-        reason = "no IP address" if ip.parse(address) is None else ip.unusable(address)
-        if reason:
-            bad += [f"{name}: '{address}' cannot be the node's address ({reason})"]
-    if bad:
-        raise HostsError("/etc/hosts: " + "; ".join(bad))
     lines = _lines(data)
     open_end = bool(lines) and not lines[-1].eol
     eol = lines[0].eol if lines and lines[0].eol else "\n"
-    for name, address in addresses.items():
-        lines = _move(lines, name, ip.canonical(address))
+    for name, address in checked(addresses).items():
+        lines = _move(lines, name, address)
     for line in lines:
         line.eol = line.eol or eol
     if open_end:
