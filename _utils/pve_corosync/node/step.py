@@ -313,10 +313,13 @@ class Work:
         connected = {}
         for link, pairs in (wanted.get("connected") or {}).items():
             connected[link] = [b if a == self.node else a for a, b in pairs if self.node in (a, b)]
+        gone: list[int] = []
+        if self.step["act"] != "publish":
+            gone = self.step.get("remove") or []
         waited = wait(
             version=self.version,
             connected=connected,
-            gone=[] if self.step["act"] == "publish" else self.step.get("remove") or [],
+            gone=gone,
             quorate=bool(wanted.get("quorate")),
             writable=bool(wanted.get("writable")),
             deadline=max(0.0, min(limit, self.left())),
