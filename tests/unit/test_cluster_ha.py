@@ -16,7 +16,7 @@ def node(armed=False, configured=True, disarm=True, lrm="active", crm="active"):
 
 
 def steps(answer, when):
-    return [(entry["function"], entry["nodes"]) for entry in answer["sequence"] if entry["when"] == when]
+    return [(entry["function"], entry["nodes"]) for entry in answer[when]]
 
 
 @pytest.mark.parametrize(
@@ -46,7 +46,7 @@ def test_resources_leaves_ignored_ones_out():
 
 def test_a_live_plan_needs_nothing_and_says_so():
     answer = ha.guard(0.0, {"pve1": node(armed=True), "pve2": node()}, True)
-    assert (answer["action"], answer["sequence"]) == ("none", [])
+    assert (answer["action"], answer["before"], answer["after"]) == ("none", [], [])
     assert answer["text"] == phrase("ha-short", armed="pve1", safe=45)
 
 
@@ -72,7 +72,7 @@ def test_disarm_where_every_version_has_it():
         ("ha_manager.disarm", ["pve2"]),
         ("ha_manager.wait_released", ["pve1", "pve2"]),
     ]
-    assert answer["sequence"][0]["kwargs"] == {"mode": "freeze"}
+    assert answer["before"][0]["kwargs"] == {"mode": "freeze"}
     assert steps(answer, "after") == [("ha_manager.arm", ["pve2"])]
     assert "60 s" in answer["text"] and "7 s" in answer["text"]
 
@@ -106,7 +106,7 @@ def test_without_quorum_lrm_comes_back_first():
 
 def test_without_quorum_an_open_watchdog_refuses_a_restart():
     answer = ha.guard(7.0, {"pve1": node(armed=True)}, False)
-    assert answer["action"] == "refuse" and answer["sequence"] == []
+    assert answer["action"] == "refuse" and answer["before"] == answer["after"] == []
     assert answer["text"] == phrase("ha-lost-armed", lost=phrase("ha-lost"), armed="pve1", loss=7.0)
 
 

@@ -107,17 +107,17 @@ def guard(
     :param quorate: whether all nodes are quorate now.
     :param seen: nodes whose watchdog was seen open otherwise, also without facts of ``ha_manager.facts``.
     :param cut: the nodes without quorum, where others have it.
-    :returns: ``{"action": "none"|"disarm"|"stop"|"refuse", "text", "sequence"}``. ``sequence`` is a list of
-        ``{"when": "before"|"after", "function", "nodes": [names], "kwargs": {}, "text"}``: each entry runs on
-        its nodes at once and must be done on all of them before the next; those of ``after`` run when the
-        work is over, also when it failed, and only once all nodes are members again.
+    :returns: ``{"action": "none"|"disarm"|"stop"|"refuse", "text", "before", "after"}``. The last two are
+        lists of ``{"function", "nodes": [names], "kwargs": {}, "text"}``: each entry runs on its nodes at
+        once and must be done on all of them before the next; those of ``after`` run when the work is over,
+        also when it failed, and only once all nodes are members again.
     """
     known = {node: state for node, state in ha.items() if state}
     armed = sorted({node for node, state in known.items() if state["armed"]}.union(seen))
     unknown = sorted(ha.keys() - known.keys())
     used = any(state["configured"] is not False for state in known.values())
     action = "none"
-    sequence = []
+    sequence: dict[str, list[dict]] = {"before": [], "after": []}
     if expected_loss_s <= 0:
         case = "idle" if not armed else "short" if quorate else "live"
     elif not armed and not used and known:  # what is configured is the same on all nodes
@@ -151,38 +151,37 @@ def guard(
     words |= {"armed": armed, "on": armed or "unknown", "silent": unknown}
     words["lost"] = phrase("ha-lost/cut" if cut else "ha-lost", nodes=cut)
     text = phrase(f"ha-{case}", risk=phrase("ha-risk", **words), **words)
-    text = phrase("ha-lost-silent", text=text, silent=unknown) if case == "lost-stop" and unknown else text
-    return {"action": action, "text": text, "sequence": sequence}
+    if case == "lost-stop" and unknown:
+        text = phrase("ha-lost-silent", text=text, silent=unknown)
+    return {"action": action, "text": text} | sequence
 
 
-def _disarm(known: dict[str, dict]) -> list[dict]:
+def _disarm(known: dict[str, dict]) -> dict[str, list[dict]]:
     nodes = sorted(known)
-    crm = ([node for node in nodes if known[node]["crm"] == "active"] or nodes)[:1]
-    text = "disarm HA for the whole cluster, services frozen"
-    return [
-        _entry("before", "disarm", crm, text) | {"kwargs": {"mode": "freeze"}},
-        _entry("before", "wait_released", nodes, "wait until the watchdog is closed"),
-        _entry("after", "arm", crm, "arm HA again for the whole cluster"),
-    ]
+    crm = (_active(known, "crm") or nodes)[:1]
+    disarm = _entry("disarm", crm, "disarm HA for the whole cluster, services frozen", mode="freeze")
+    return {
+        "before": [disarm, _entry("wait_released", nodes, "wait until the watchdog is closed")],
+        "after": [_entry("arm", crm, "arm HA again for the whole cluster")],
+    }
 
 
-def _stop(known: dict[str, dict], quorate: bool = True) -> list[dict]:
+def _stop(known: dict[str, dict], quorate: bool = True) -> dict[str, list[dict]]:
     """LRMs before CRMs; back in reverse order, LRM first where quorum was lost, as PVE documents it."""
-    lrms, crms = (
-        sorted(node for node, state in known.items() if state[daemon] == "active")
-        for daemon in ("lrm", "crm")
-    )
-    back = [
-        _entry("after", "start_crm", crms, "start the CRM"),
-        _entry("after", "start_lrm", lrms, "start the LRM"),
-    ]
-    sequence = [
-        _entry("before", "stop_lrm", lrms, "stop the LRM and wait until it ended"),
-        _entry("before", "stop_crm", crms, "stop the CRM and wait until the watchdog is closed"),
-        *(back if quorate else back[::-1]),
-    ]
-    return [entry for entry in sequence if entry["nodes"]]
+    stops = []
+    starts = []
+    if lrms := _active(known, "lrm"):
+        stops.append(_entry("stop_lrm", lrms, "stop the LRM and wait until it ended"))
+        starts.append(_entry("start_lrm", lrms, "start the LRM"))
+    if crms := _active(known, "crm"):
+        stops.append(_entry("stop_crm", crms, "stop the CRM and wait until the watchdog is closed"))
+        starts.append(_entry("start_crm", crms, "start the CRM"))
+    return {"before": stops, "after": starts[::-1] if quorate else starts}
 
 
-def _entry(when: str, function: str, nodes: list[str], text: str) -> dict[str, Any]:
-    return {"when": when, "function": f"ha_manager.{function}", "nodes": nodes, "kwargs": {}, "text": text}
+def _active(known: dict[str, dict], daemon: str) -> list[str]:
+    return sorted(node for node, state in known.items() if state[daemon] == "active")
+
+
+def _entry(function: str, nodes: list[str], text: str, **kwargs: str) -> dict[str, Any]:
+    return {"function": f"ha_manager.{function}", "nodes": nodes, "kwargs": kwargs, "text": text}

@@ -23,8 +23,6 @@ NODE_MARGIN_S = 60
 NO_HA = {"lrm": "not-found", "crm": "not-found"} | dict.fromkeys(
     ("armed", "configured", "disarm_supported"), False
 )
-#: what a node keeps of an entry of ``cluster.ha.guard`` that is to be undone.
-ENTRY = ("function", "nodes", "kwargs", "text")
 
 
 class HaGuard:
@@ -45,11 +43,10 @@ class HaGuard:
 
         For who holds the cluster's lock: then no run that may still undo it is alive.
         """
-        known = [
-            entry | {"nodes": [name for name in entry["nodes"] if name in self.request.minions]}
-            for entry in outcomes.left_undone(observed)[0]
-        ]
-        self.undo = [entry for entry in known if entry["nodes"]]
+        self.undo = []
+        for entry in outcomes.left_undone(observed)[0]:
+            if nodes := [name for name in entry["nodes"] if name in self.request.minions]:
+                self.undo.append(entry | {"nodes": nodes})
         if self.undo:
             self.run.report.ha = {"action": "inherited", "text": phrase("ha-inherited")}
             self.run.ports.note("HA inherited", undo=self.undo)
@@ -72,13 +69,12 @@ class HaGuard:
             run.report.summary = phrase("ha-in-the-way")
             words = {"why": decision["text"], "status": self.request.command_again("status")}
             return [found("ha-guard", "refuse", words=words)]
-        release, undo = (
-            [{key: entry[key] for key in ENTRY} for entry in decision["sequence"] if entry["when"] == when]
-            for when in ("before", "after")
-        )
+        undo = decision["after"]
         known = [(entry["function"], entry["nodes"]) for entry in undo]
         undo += [entry for entry in self.undo if (entry["function"], entry["nodes"]) not in known]
-        findings = self._release(release, undo) if undo else []
+        if not undo:
+            return []
+        findings = self._release(decision["before"], undo)
         if findings:
             run.report.summary = phrase("ha-not-released")
         return findings
@@ -138,9 +134,8 @@ class HaGuard:
                 bad = dict.fromkeys(entry["nodes"], phrase("not-asked", error=exc))
             for name, error in sorted(bad.items()):
                 words = {"text": entry["text"], "error": error}
-                data = {"function": entry["function"]}
                 command = self._command(entry, [name])
-                findings.append(_not_in_service("", [command], words, node=name, **data))
+                findings.append(_not_in_service("", [command], words, node=name, function=entry["function"]))
         if not findings:
             self.undo = []
             # a node that does not hear of it keeps the note: the next run arms again, which changes nothing
