@@ -7,12 +7,16 @@ prometheus-node-exporter reads the same text.
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from typing import Any
 
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.node import Node
 from pve_corosync.judge import situation
 from pve_corosync.layout import Layout
+
+#: metric, labels, value; None is left out.
+Sample = tuple[str, dict[str, str], Any]
 
 PREFIX = "pve_corosync_"
 #: metric -> what it says; the names that docs/alerts.yml may use.
@@ -58,70 +62,69 @@ def text(
     :param rehearsed: ``{"layout", "ok", "time"}`` of the last rehearsal of a failover; None without one.
     """
     node = Node("", facts)
-    quorum = node.quorum
-    last = last or {}
-    watch = watch or {}
     in_force = Cluster({"": node}).in_force(layouts)
     goal = layouts[situation.reference_layout(in_force, wanted or "")] if in_force else Layout()
-    links = [link for rows in node.links.values() for link in rows.items()]
-    dead = [number for number, up in links if not up and number not in goal.optional]
-    votes = quorum.get("quorum") is not None
+    samples = [*_of_daemon(node), *_of_links(node, goal), ("written_time_seconds", {}, now)]
+    samples += [("layout_in_force", {"layout": name}, name in in_force) for name in sorted(layouts)]
+    if wanted:
+        samples.append(("layout_wanted", {"layout": wanted}, 1))
+    note = node.reached
+    if note and note.planned(now) and note.layout != wanted and note.layout in in_force:
+        samples.append(
+            ("planned_until_time_seconds", {"layout": note.layout, "why": note.why or ""}, note.until)
+        )
     # on that layout, or without it, the rehearsal is over
-    due = rehearsed and rehearsed["layout"] in layouts and rehearsed["layout"] not in in_force
-    tried = {rehearsed["layout"]: rehearsed} if rehearsed and due else {}
-    versions = {(copy.place.split()[0],): copy.version for copy in node.copies.values()}
-    # None is left out; a gauge with labels has a value for each combination of them
-    gauges: dict[str, Any] = {
-        "running": node.runs,
-        "quorate": node.quorate,
-        "layout_wanted": (("layout",), {(wanted,): 1} if wanted else {}),
-        "layout_in_force": (("layout",), {(name,): name in in_force for name in sorted(layouts)}),
-        "planned_until_time_seconds": (("layout", "why"), _planned(node, in_force, wanted, now)),
-        "links": len(links) if node.runs else None,
-        "links_dead": len(dead) if node.runs else None,
-        "link_latency_seconds": (("peer", "link"), _each_link(node, "latency_us", 1e-6)),
-        "link_downs": (("peer", "link"), _each_link(node, "down_count")),
-        "failures_borne": spare_nodes(node) if votes else None,
-        "votes_missing": quorum["expected"] - quorum["total"] if votes else None,
-        "version": (("copy",), versions),
-        "drift": not node.level(),
-        "device_votes": quorum.get("qdevice_votes"),
-        "failover_works": (("layout",), {(layout,): row["ok"] for layout, row in tried.items()}),
-        "failover_rehearsed_time_seconds": (
-            ("layout",),
-            {(layout,): row["time"] for layout, row in tried.items()},
-        ),
-        "last_run_time_seconds": last.get("time"),
-        "last_run_ok": last.get("ok"),
-        "watch_armed": watch.get("armed"),
-        "watch_looked_time_seconds": watch.get("looked"),
-        "written_time_seconds": now,
-    }
-    lines: list[str] = []
-    for name, gauge in gauges.items():
-        names, values = gauge if isinstance(gauge, tuple) else ((), {(): gauge})
-        known = {key: value for key, value in values.items() if value is not None}
-        lines += [f"# TYPE {PREFIX}{name} gauge", f"# HELP {PREFIX}{name} {HELP[name]}"] if known else []
-        for key, value in known.items():
-            labels = ",".join(f'{label}="{_escaped(text)}"' for label, text in zip(names, key))
-            lines.append(f"{PREFIX}{name}{f'{{{labels}}}' * bool(labels)} {float(value):.10g}")
+    if rehearsed and rehearsed["layout"] in layouts and rehearsed["layout"] not in in_force:
+        samples.append(("failover_works", {"layout": rehearsed["layout"]}, rehearsed["ok"]))
+        samples.append(
+            ("failover_rehearsed_time_seconds", {"layout": rehearsed["layout"]}, rehearsed["time"])
+        )
+    if last:
+        samples += [("last_run_time_seconds", {}, last.get("time")), ("last_run_ok", {}, last.get("ok"))]
+    if watch:
+        samples += [
+            ("watch_armed", {}, watch.get("armed")),
+            ("watch_looked_time_seconds", {}, watch.get("looked")),
+        ]
+    lines = []
+    for name, meaning in HELP.items():
+        if rows := [_line(*sample) for sample in samples if sample[0] == name and sample[2] is not None]:
+            lines += [f"# TYPE {PREFIX}{name} gauge", f"# HELP {PREFIX}{name} {meaning}", *rows]
     return "\n".join([*lines, "# EOF", ""])
 
 
-def _planned(node: Node, in_force: list[str], wanted: str | None, now: float) -> dict[tuple[str, str], Any]:
-    note = node.reached
-    if not note or not note.planned(now) or note.layout == wanted or note.layout not in in_force:
-        return {}
-    return {(note.layout, note.why or ""): note.until}
+def _of_daemon(node: Node) -> Iterator[Sample]:
+    quorum = node.quorum
+    yield "running", {}, node.runs
+    yield "quorate", {}, node.quorate
+    yield "drift", {}, not node.level()
+    yield "device_votes", {}, quorum.get("qdevice_votes")
+    for copy in node.copies.values():
+        yield "version", {"copy": copy.place.split()[0]}, copy.version
+    if quorum.get("quorum") is not None:
+        yield "failures_borne", {}, spare_nodes(node)
+        yield "votes_missing", {}, quorum["expected"] - quorum["total"]
 
 
-def _each_link(node: Node, key: str, unit: float = 1) -> dict[tuple[str, str], float | None]:
-    """Return ``{(peer, link): value}`` of what Corosync measures of each link."""
-    return {
-        (peer, str(number)): None if row.get(key) is None else row[key] * unit
-        for peer, rows in node.measured.items()
-        for number, row in sorted(rows.items())
-    }
+def _of_links(node: Node, goal: Layout) -> Iterator[Sample]:
+    dead = 0
+    for peer, rows in node.measured.items():
+        for number, row in sorted(rows.items()):
+            labels = {"peer": peer, "link": str(number)}
+            latency = row.get("latency_us")
+            yield "link_latency_seconds", labels, latency and latency * 1e-6
+            yield "link_downs", labels, row.get("down_count")
+            if not node.seen(peer, number) and number not in goal.optional:
+                dead += 1
+    if node.runs:
+        yield "links", {}, sum(map(len, node.links.values()))
+        yield "links_dead", {}, dead
+
+
+def _line(name: str, labels: dict[str, str], value: Any) -> str:
+    if labels:
+        name += "{" + ",".join(f'{label}="{_escaped(text)}"' for label, text in labels.items()) + "}"
+    return f"{PREFIX}{name} {float(value):.10g}"
 
 
 def spare_nodes(node: Node) -> int:
