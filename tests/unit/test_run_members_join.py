@@ -1,88 +1,34 @@
 """May a node join again, over which links, and how its old entry goes."""
 
-import copy
-import hashlib
 from dataclasses import replace
 
 import pytest
 from clusters import as_cluster
 from pve_corosync import conf, schema
 from pve_corosync.members import entry, join
+from simulated_cluster import pillar
+from simulation import Sim, file_facts, fresh
 
-from tests.support import pve_form
-
-NODES = {
-    "pve1": ("10.66.0.1", "198.51.100.10"),
-    "pve2": ("10.66.0.2", "203.0.113.20"),
-    "pve3": ("10.66.0.3", "203.0.113.30"),
-}
-PILLAR = {
-    "cluster_name": "prod",
-    "layout": "nominal",
-    "nodes": {
-        name: {"nodeid": n, "addresses": {"vrack": NODES[name][0], "public": NODES[name][1]}}
-        for n, name in enumerate(NODES, 1)
-    },
-    "layouts": {"nominal": {"links": {0: {"network": "vrack"}}, "primary": "vrack"}},
-}
-LAYOUT = schema.resolve(schema.load(PILLAR))
-LINKS = {
-    0: {"addresses": {n: a[0] for n, a in NODES.items()}, "options": {}},
-    2: {"addresses": {n: a[1] for n, a in NODES.items()}, "options": {}},
-}
+NODES = ["pve1", "pve2", "pve3"]
+LAYOUT = schema.resolve(schema.load(pillar(NODES)))
+#: of pve3
+LINKS = {0: "10.66.0.3", 2: "198.51.100.3"}
 EMPTY = {"name": "pve3", "reasons": []}
 
 
-def file_facts(text):
-    version = conf.parse(text).version
-    return {"version": version, "text": text, "sha256": hashlib.sha256(text.encode()).hexdigest()}
+def observed(links=None, quorate=True, listed=True):
+    """pve3 was installed anew; the others have no quorum if it had two votes."""
+    votes = None if quorate else {"pve3": 2}
+    sim = Sim(links or {0: "vrack", 2: "public"}, NODES if listed else NODES[:2], version=7, votes=votes)
+    if listed:
+        sim.daemons["pve3"].wipe()
+    else:
+        sim.planned = {"pve3": fresh("pve3", 3)}
+    return sim.observed()
 
 
-def observed(links=LINKS, quorate=True, listed=True):
-    names = list(NODES) if listed else ["pve1", "pve2"]
-    rows = {
-        n: {"addresses": {k: v for k, v in row["addresses"].items() if k in names}, "options": {}}
-        for n, row in links.items()
-    }
-    text = pve_form.render(
-        "prod", {n: {"nodeid": PILLAR["nodes"][n]["nodeid"]} for n in names}, rows, 7
-    ).decode()
-    file = file_facts(text)
-    running = {
-        "version": 7,
-        "nodeid": 1,
-        "token": 3000,
-        "consensus": 3600,
-        "interfaces": {},
-        "nodes": {
-            n: {
-                "nodeid": PILLAR["nodes"][n]["nodeid"],
-                "addresses": {k: row["addresses"][n] for k, row in rows.items()},
-            }
-            for n in names
-        },
-    }
-    facts = {
-        "local": file,
-        "cluster_file": file,
-        "runtime": running,
-        "quorum": {"quorate": quorate, "members": [1, 2]},
-        "pmxcfs": {"mounted": True, "writable": quorate},
-        "links": {},
-        "addresses": {},
-    }
-    blank = {
-        "local": None,
-        "cluster_file": None,
-        "runtime": None,
-        "quorum": None,
-        "links": {},
-        "pmxcfs": {"mounted": True, "writable": True},
-    }
-    return {
-        "nodes": {"pve1": copy.deepcopy(facts), "pve2": copy.deepcopy(facts), "pve3": blank},
-        "silent": [],
-    }
+def against(seen, layout=LAYOUT, **how):
+    return join.check_join(layout, "pve3", as_cluster(seen), EMPTY, **how)
 
 
 def codes(found):
@@ -92,14 +38,13 @@ def codes(found):
 @pytest.mark.parametrize("listed", [True, False])
 def test_the_links_are_those_in_force_not_those_of_the_pillars_layout(listed):
     seen = observed(listed=listed)
-    assert join.check_join(LAYOUT, "pve3", as_cluster(seen), EMPTY) == []
-    assert join.links_of(LAYOUT, "pve3", as_cluster(seen)) == ({0: "10.66.0.3", 2: "203.0.113.30"}, [])
+    assert against(seen) == []
+    assert join.links_of(LAYOUT, "pve3", as_cluster(seen)) == (LINKS, [])
     assert entry.listed(as_cluster(seen), "pve3") is listed
 
 
 def test_a_link_on_an_unknown_network_is_refused():
-    links = {5: {"addresses": {"pve1": "192.0.2.1", "pve2": "192.0.2.2", "pve3": "192.0.2.3"}, "options": {}}}
-    found = join.check_join(LAYOUT, "pve3", as_cluster(observed(links)), EMPTY)
+    found = against(observed({5: "third"}))
     assert codes(found) == ["rebuild-link"] and "192.0.2.1" in found[0]["text"]
 
 
@@ -118,8 +63,8 @@ def test_a_node_may_join_while_a_skipped_one_is_offline(quorate):
     """`pvecm add` needs quorum, and nothing else of the others."""
     seen = observed(quorate=quorate)
     del seen["nodes"]["pve1"]
-    assert codes(join.check_join(LAYOUT, "pve3", as_cluster(seen), EMPTY)) == ["rebuild-silent"]
-    found = join.check_join(LAYOUT, "pve3", as_cluster(seen), EMPTY, skip=["pve1"])
+    assert codes(against(seen)) == ["rebuild-silent"]
+    found = against(seen, skip=["pve1"])
     assert codes(found) == ([] if quorate else ["rebuild-silent"])
 
 
@@ -128,15 +73,14 @@ def test_nodes_that_differ_are_brought_in_order_first(kind):
     seen = observed()
     text = seen["nodes"]["pve2"][kind]["text"].replace("10.66.0.1", "10.66.0.99")
     seen["nodes"]["pve2"][kind] = file_facts(text)
-    found = join.check_join(LAYOUT, "pve3", as_cluster(seen), EMPTY)
+    found = against(seen)
     assert codes(found) == ["rebuild-not-level"] and "salt-run corosync.apply skip=pve3" in found[0]["remedy"]
 
 
 def test_without_quorum_the_others_drop_the_node_locally_and_publish_the_same_bytes():
     seen = observed(quorate=False)
-    links = {0: "10.66.0.3", 2: "203.0.113.30"}
-    assert join.old_entry(LAYOUT, "pve3", as_cluster(seen), links) == "local"
-    assert join.old_entry(LAYOUT, "pve3", as_cluster(observed()), links) == "keep"
+    assert join.old_entry(LAYOUT, "pve3", as_cluster(seen), LINKS) == "local"
+    assert join.old_entry(LAYOUT, "pve3", as_cluster(observed()), LINKS) == "keep"
     local, publish = entry.removal(LAYOUT, "pve3", as_cluster(seen))
     assert (local.act, publish.act, local.version) == ("local", "publish", 8)
     assert local.conf == publish.conf and local.nodes == ["pve1", "pve2"]
@@ -147,19 +91,17 @@ def test_without_quorum_the_others_drop_the_node_locally_and_publish_the_same_by
 def test_a_quorum_device_is_told_before_a_node_joins():
     seen = observed()
     seen["nodes"]["pve2"]["quorum"]["qdevice_votes"] = 1
-    (item,) = join.check_join(LAYOUT, "pve3", as_cluster(seen), EMPTY)
+    (item,) = against(seen)
     assert (item["code"], item["severity"]) == ("rebuild-qdevice", "warning")
     assert item["data"] == {"nodes": ["pve2"]} and "corosync.device" in item["remedy"]
     known = replace(LAYOUT, device={"host": "192.0.2.7", "minion": "arbiter", "prefer": None})
-    assert join.check_join(known, "pve3", as_cluster(seen), EMPTY) == []  # the rebuild has it take part
+    assert against(seen, known) == []  # the rebuild has it take part
 
 
 def test_a_quorum_device_goes_before_a_new_node_comes():
     seen = observed(listed=False)
     seen["nodes"]["pve2"]["quorum"]["qdevice_votes"] = 1
-    assert [item["code"] for item in join.check_join(LAYOUT, "pve3", as_cluster(seen), EMPTY)] == [
-        "add-qdevice"
-    ]
+    assert codes(against(seen)) == ["add-qdevice"]
 
 
 @pytest.mark.parametrize("only_publish", [False, True])
@@ -184,8 +126,5 @@ def test_guests_that_come_go_or_change_are_named():
     before = {"pve1/lxc/1.conf": "a", "pve1/lxc/2.conf": "b"}
     assert join.guests_changed(before, dict(before), "pve3") == []
     after = {"pve1/lxc/1.conf": "x", "pve2/lxc/3.conf": "c"}
-    assert join.guests_changed(before, after, "pve3")[0]["data"]["paths"] == [
-        "pve1/lxc/1.conf",
-        "pve1/lxc/2.conf",
-        "pve2/lxc/3.conf",
-    ]
+    (item,) = join.guests_changed(before, after, "pve3")
+    assert item["data"]["paths"] == ["pve1/lxc/1.conf", "pve1/lxc/2.conf", "pve2/lxc/3.conf"]
