@@ -12,13 +12,7 @@ from pve_corosync.node.upgrade import renew
 
 renew(globals())
 
-from pve_corosync.api import (
-    Flag,
-    Name,
-    Names,
-    SomeNames,
-    up_to,
-)
+from pve_corosync.api import Flag, Name, Names, SomeNames, up_to
 from pve_corosync.members import device as device_run
 from pve_corosync.members import reboot as reboot_run
 from pve_corosync.members import rebuild as rebuild_run

@@ -129,7 +129,7 @@ def test_guests_and_jobs_are_in_the_way_unless_forced(code):
 
 
 def test_the_commands_of_what_is_in_the_way():
-    found = in_use("pve3", {"pve3/lxc/7.conf": "a"}, {"pve1": {"9-0": {"target": "pve3"}}, "pve2": {}})
+    found = in_use("pve3", {"pve3/lxc/7.conf": "a"}, {"9-0": {"target": "pve3"}})
     assert "mv /etc/pve/nodes/pve3/lxc/7.conf /etc/pve/nodes/$(hostname)/lxc/7.conf" in found[0]["remedy"]
     assert found[1]["remedy"].startswith("pvesr delete 9-0;")
 

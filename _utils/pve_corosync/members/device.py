@@ -47,7 +47,7 @@ def device(run: Procedure, test: bool = False) -> Result:
     Cut off at any point, the same command goes on from there: it does only what is open.
     """
     request = run.request
-    wanted = run.request.loaded["device"]
+    wanted = request.loaded["device"]
     if wanted is None:
         run.refused([found("device-none")])
         return "refused"
@@ -70,17 +70,17 @@ def device(run: Procedure, test: bool = False) -> Result:
 def _set_up(run: Procedure, wanted: dict, cluster: Cluster, services: dict[str, dict], test: bool) -> Result:
     """Set up, change or repair the device."""
     request = run.request
-    name = run.request.layout.cluster_name
+    name = request.layout.cluster_name
     arbiter = Arbiter(run, wanted)
     ready = arbiter.installed()
     if ready and run.refused(arbiter.check(name, services)):
         return "refused"
     steps = _steps(run, cluster, section(request.layout, wanted))
-    bare = without_certificate(services, arbiter.authority() if ready else "", name)
+    uncertified = without_certificate(services, arbiter.authority() if ready else "", name)
     idle = list(services) if steps else without_service(services, request.layout, wanted)
     to_do = {
         phrase("install/on", package=QNETD, node=wanted["minion"]): not ready,
-        phrase("device-certificates", nodes=bare): bare,
+        phrase("device-certificates", nodes=uncertified): uncertified,
         "; ".join(step.text for step in steps): steps,
         phrase("device-start/on", service=QDEVICE, nodes=idle): idle,
     }
@@ -92,11 +92,13 @@ def _set_up(run: Procedure, wanted: dict, cluster: Cluster, services: dict[str, 
             return "refused"
     _certify(run, arbiter, services)
     run.carry_out_steps(steps, request.nodes, situation.choose_writer(request.nodes, cluster))
-    run.on_all(sorted({*idle, *bare}), phrase("device-start", service=QDEVICE), "corosync.device_start")
+    run.on_all(
+        sorted({*idle, *uncertified}), phrase("device-start", service=QDEVICE), "corosync.device_start"
+    )
     after = _until_votes(run, lambda votes: all(votes.values()))
-    mute = [node for node, number in votes_of_device(after).items() if not number]
-    if mute:
-        raise Stopped(phrase("device-no-vote/after", host=wanted["host"], nodes=mute, seconds=VOTE_S))
+    no_vote = [node for node, number in votes_of_device(after).items() if not number]
+    if no_vote:
+        raise Stopped(phrase("device-no-vote/after", host=wanted["host"], nodes=no_vote, seconds=VOTE_S))
     state = phrase("device-votes", cluster=name, host=wanted["host"])
     return _done(run, after, state, any(to_do.values()))
 
@@ -156,13 +158,13 @@ def _certify(run: Procedure, arbiter: Arbiter, services: dict[str, dict]) -> lis
     call: dict[str, Any] = {"pkgs": [QDEVICE], "refresh": True}
     run.on_all(lacking, phrase("install", package=QDEVICE), "pkg.install", call, INSTALL_WAIT)
     authority = arbiter.authority()
-    bare = without_certificate(services, authority, cluster)
-    for name in bare:
+    uncertified = without_certificate(services, authority, cluster)
+    for name in uncertified:
         call = {"authority": authority, "cluster": cluster}
         asked = run.on(name, phrase("device-request", node=name), "corosync.device_request", call)
         call = {"certificate": arbiter.sign(asked["request"], cluster, name), "cluster": cluster}
         run.on(name, phrase("device-certificate", node=name), "corosync.device_certificate", call)
-    return bare
+    return uncertified
 
 
 def _until_votes(run: Procedure, right: Callable[[dict], Any]) -> Cluster:
@@ -174,9 +176,9 @@ def _done(run: Procedure, cluster: Cluster, text: str, changed: bool) -> Result:
     """Return the result, if all nodes have quorum."""
     run.report.state = situation.state_now(cluster)
     nodes = cluster.answered
-    poor = [name for name, node in nodes.items() if not node.quorate]
-    if poor:
-        raise Stopped(phrase("device-no-quorum", nodes=poor))
+    lost = [name for name, node in nodes.items() if not node.quorate]
+    if lost:
+        raise Stopped(phrase("device-no-quorum", nodes=lost))
     rows = [node.quorum for node in nodes.values()]
     votes = {phrase("votes-of", total=row.get("total"), expected=row.get("expected")) for row in rows}
     return run.ends("done" if changed else "already", phrase("device-done", state=text, votes=sorted(votes)))

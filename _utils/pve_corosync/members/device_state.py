@@ -13,6 +13,7 @@ from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.topology import Topology
 from pve_corosync.findings import Finding, found
 from pve_corosync.layout import Layout
+from pve_corosync.members.entry import read_only
 from pve_corosync.messages import phrase
 from pve_corosync.rules import start
 
@@ -64,13 +65,17 @@ def votes_of_device(cluster: Cluster) -> dict[str, int | None]:
 def check_whole(view: Topology, in_force: list[str]) -> list[Finding]:
     """Return why no device can be set up, changed or removed now: that takes a whole cluster."""
     away = [name for name in sorted(view.layout.nodes) if name not in view.members]
-    poor = [name for name in view.members if name not in view.writable or not view.members[name].quorate]
-    if away or poor:
-        why = [phrase("device-away", nodes=away)] if away else []
-        if poor:
-            why += [phrase("device-poor", nodes=poor)]
-        return [found("device-not-whole", nodes=[*away, *poor], words={"why": why})]
-    return [] if in_force else [found("device-not-whole", "no-layout", nodes=[])]
+    lost = read_only(view.members)
+    why = []
+    if away:
+        why.append(phrase("device-away", nodes=away))
+    if lost:
+        why.append(phrase("device-read-only", nodes=lost))
+    if why:
+        return [found("device-not-whole", nodes=[*away, *lost], words={"why": why})]
+    if not in_force:
+        return [found("device-not-whole", "no-layout", nodes=[])]
+    return []
 
 
 def check_device(view: Topology, layout: Layout, wanted: dict) -> list[Finding]:
@@ -100,7 +105,10 @@ def _no_start(cluster: Cluster, settings: dict[str, str | None]) -> list[start.S
     document = cluster.document()
     now = start.of_file(document.text)
     for path, value in settings.items():
-        document.remove(path) if value is None else document.set(path, value)
+        if value is None:
+            document.remove(path)
+        else:
+            document.set(path, value)
     return [reason for reason in start.of_file(document.text) if reason not in now]
 
 

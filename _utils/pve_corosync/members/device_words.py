@@ -26,7 +26,7 @@ device-arbiter/namesake | the arbiter {host} serves another cluster that is call
 
 # phrases
 device-away | {nodes:and} {nodes:does|do} not answer
-device-poor | {nodes:and} {nodes:has|have} no quorum, or cannot write to /etc/pve
+device-read-only | {nodes:and} {nodes:has|have} no quorum, or cannot write to /etc/pve
 votes-of | {total} of {expected}
 
 # a run

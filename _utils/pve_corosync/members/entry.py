@@ -24,14 +24,22 @@ def running_others(cluster: Cluster, node: str) -> dict[str, Node]:
     return {name: one for name, one in cluster.answered.items() if name != node and one.runs}
 
 
+def read_only(others: dict[str, Node]) -> list[str]:
+    """Return the nodes that have no quorum, or cannot write to /etc/pve."""
+    return [name for name, one in others.items() if not (one.quorate and one.writable)]
+
+
 def digests_of(others: dict[str, Node], kind: str) -> set[str | None]:
     return {one.copies[kind].sha256 for one in others.values()} - {None}
 
 
 def entries_of(others: dict[str, Node], node: str, *kinds: str) -> list[dict]:
     """Return the node's row of each file that lists it."""
-    views = [copies.read(one.text(kind) or "")[0] for kind in kinds for one in others.values()]
-    return [row for view in views for row in view.nodes if row["name"] == node]
+    rows = []
+    for kind in kinds:
+        for one in others.values():
+            rows += copies.read(one.text(kind) or "")[0].nodes
+    return [row for row in rows if row["name"] == node]
 
 
 def with_device(others: dict[str, Node]) -> list[str]:
@@ -51,7 +59,9 @@ def not_level(code: str, others: dict[str, Node], node: str, fresh: Collection[s
     it; that is no difference which another rebuild cannot take further.
     """
     gone = (node, *fresh)
-    shapes = {_shape(one.copies[kind].raw, gone) for one in others.values() for kind in copies.FILES}
+    shapes = set()
+    for one in others.values():
+        shapes |= {_shape(file.raw, gone) for file in one.files}
     old = any(
         one.version != one.copies["local"].version
         and links_without(one.running, *gone) != links_without(one.configured, *gone)
@@ -123,8 +133,10 @@ def removal(
     others = [name for name in layout.nodes if name not in (node, *fresh)]
     files = (one.text("local") for one in running_others(cluster, node).values())
     text = next(filter(None, files))
-    doc = conf.parse(text) if only_publish else _without(text, (node, *fresh))
-    if not only_publish:
+    if only_publish:
+        doc = conf.parse(text)
+    else:
+        doc = _without(text, (node, *fresh))
         doc.set_version(cluster.highest + 1)
     step = Step(
         "local",

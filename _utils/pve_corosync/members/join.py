@@ -6,7 +6,6 @@ from collections.abc import Collection
 from dataclasses import dataclass
 
 from pve_corosync import addresses as ip
-from pve_corosync.cluster import copies
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.node import Node
 from pve_corosync.findings import Finding, errors, found
@@ -19,6 +18,7 @@ from pve_corosync.members.entry import (
     links_without,
     listed,
     not_level,
+    read_only,
     removal,
     running_others,
     votes_of,
@@ -48,7 +48,7 @@ class Join:
     removal: list[Step]  #: of the old entry, if pvecm cannot do it
     identity: dict[str, int]  #: id and votes, if no old entry keeps them
 
-    def is_over(self, layout: Layout) -> bool:
+    def fits(self, layout: Layout) -> bool:
         """Tell whether a layout gives the node these links."""
         return {number: link.addresses[self.node] for number, link in layout.links.items()} == self.links
 
@@ -65,8 +65,9 @@ def plan_join(layout: Layout, node: str, others: list[str], fresh: list[str], cl
     steps = []
     if entry in ("local", "publish") or (not entry and fixed_votes(cluster)):
         steps = removal(layout, node, cluster, entry == "publish", fresh)
-    identity = {"nodeid": layout.nodes[node].nodeid, "votes": votes_of(cluster, node)}
-    identity = {} if entry == "keep" else identity
+    identity = {}
+    if entry != "keep":
+        identity = {"nodeid": layout.nodes[node].nodeid, "votes": votes_of(cluster, node)}
     return Join(node, others, member, host, cluster.node(member).key, links, entry, steps, identity)
 
 
@@ -98,7 +99,7 @@ def check_join(
         words = {"reasons": joinable["reasons"], "clean": CLEAN}
         findings.append(found("rebuild-not-empty", node=node, words=words))
     others = running_others(cluster, node)
-    quorate = bool(others) and all(one.quorate and one.writable for one in others.values())
+    quorate = others and not read_only(others)
     for name in nodes:
         if name == node or name in fresh or (name in skip and name not in answered and quorate):
             continue
@@ -109,8 +110,10 @@ def check_join(
             findings.append(found("rebuild-not-level", "stopped", node=name))
     findings += not_level("rebuild-not-level", others, node, fresh)
     wanted = nodes[node].nodeid
-    rows = [row for one in others.values() for row in one.nodelist.items()]
-    for other in sorted({name for name, row in rows if name != node and row.get("nodeid") == wanted}):
+    holders = set()
+    for one in others.values():
+        holders |= {name for name, row in one.nodelist.items() if row.get("nodeid") == wanted}
+    for other in sorted(holders - {node}):
         findings.append(found("rebuild-nodeid", node=other, value=wanted, words={"joining": node}))
     findings += _device(layout, node, cluster, others)
     if others and not errors(findings):
@@ -181,11 +184,10 @@ def old_entry(layout: Layout, node: str, cluster: Cluster, links: dict[int, str]
     if not listed(cluster, node):
         return ""
     others = running_others(cluster, node)
-    local, shared = (digests_of(others, kind) for kind in copies.FILES)
-    quorate = all(one.quorate and one.writable for one in others.values())
-    if not quorate or len(local) > 1:
+    local = digests_of(others, "local")
+    if read_only(others) or len(local) > 1:
         return "local"
-    if local != shared:
+    if local != digests_of(others, "cluster_file"):
         return "local" if entries_of(others, node, "local") else "publish"
     row = entries_of(others, node, "cluster_file")[0]
     have = {int(number): ip.canonical(address) for number, address in row["addresses"].items()}
@@ -200,11 +202,13 @@ def guests_changed(before: dict[str, str], after: dict[str, str], node: str) -> 
     :param node: the node that was rebuilt; what PVE kept of its old guests counts too.
     """
 
-    def guest(path: str) -> str:
-        """Return what a guest's configuration is called on whatever node it is: ``qemu-server/100.conf``."""
-        return path.partition("/")[2]
+    def on_any_node(rows: dict[str, str]) -> dict[tuple[str, str], str]:
+        return {(path.partition("/")[2], digest): path for path, digest in rows.items()}
 
-    had, has = ({(guest(path), digest) for path, digest in rows.items()} for rows in (before, after))
-    rows = [*before.items(), *after.items()]
-    changed = sorted({path for path, digest in rows if (guest(path), digest) not in had & has})
-    return [found("rebuild-guests", paths=changed, words={"node": node})] if changed else []
+    had = on_any_node(before)
+    has = on_any_node(after)
+    if had.keys() == has.keys():
+        return []
+    paths = had | has
+    changed = {paths[guest] for guest in had.keys() ^ has.keys()}
+    return [found("rebuild-guests", paths=sorted(changed), words={"node": node})]

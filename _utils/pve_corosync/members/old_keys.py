@@ -22,8 +22,9 @@ def old_keys(run: Procedure, node: str, member: str, joined: bool) -> list[Findi
         known = run.value(member, "pvecm.old_keys", call)
     except Stopped as exc:
         return [found("rebuild-old-key", "unknown", node=node, words={"error": str(exc)})]
-    for kind, row in ((kind, row) for kind in ("authorized_keys", "known_hosts") for row in known[kind]):
-        data = {"node": node, "file": kind, "fingerprint": row["fingerprint"]}
-        words = {"type": row["type"], "name": row["name"], "minion": request.minions[member]}
-        findings.append(found("rebuild-old-key", kind, words=words, **data))
+    for kind in ("authorized_keys", "known_hosts"):
+        for row in known[kind]:
+            data = {"node": node, "file": kind, "fingerprint": row["fingerprint"]}
+            words = {"type": row["type"], "name": row["name"], "minion": request.minions[member]}
+            findings.append(found("rebuild-old-key", kind, words=words, **data))
     return findings

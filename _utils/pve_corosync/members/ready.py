@@ -194,20 +194,28 @@ def judge(
     return _Case(cluster, node, own, minion, maintenance, disarms).answer(runs)
 
 
-def report(answers_: Mapping[str, Answer], force: Collection[str] = (), last: str = "") -> dict[str, Any]:
+def report(by_node: Mapping[str, Answer], force: Collection[str] = (), last: str = "") -> dict[str, Any]:
     """Return the report on some nodes: which may be rebooted, in which order, and what is against the others.
 
     :param last: the node that the master runs on: it is away together with that.
     """
-    may = [answer for answer in answers_.values() if not answer.against(force)]
+    may = []
+    findings = []
+    for answer in by_node.values():
+        findings += answer.against(force)
+        if not answer.against(force):
+            may.append(answer)
     first = [answer.node for answer in sorted(may, key=lambda row: (row.node == last, row.running))]
-    later = [name for name in answers_ if name not in first]
-    case = "no" if not first else "some" if later else "all" if len(first) > 1 else "yes"
+    later = [name for name in by_node if name not in first]
+    if later:
+        key = "ready-some" if first else "ready-no"
+    else:
+        key = "ready-all" if len(first) > 1 else "ready-yes"
     return {
-        "nodes": {name: answer.to_dict(force) for name, answer in answers_.items()},
+        "nodes": {name: answer.to_dict(force) for name, answer in by_node.items()},
         "first": first,
-        "summary": phrase(f"ready-{case}", first=first, later=later),
-        "findings": ordered(item for answer in answers_.values() for item in answer.against(force)),
+        "summary": phrase(key, first=first, later=later),
+        "findings": ordered(findings),
         "result": "not yet" if later else "ready",
         "retcode": api.FAILED if later else api.OK,
     }
@@ -449,9 +457,9 @@ def failed_meanwhile(cluster: Cluster, node: str) -> list[tuple[str, str]]:
 
     :param cluster: with what ``corosync.exit_facts`` returned.
     """
-    return [
-        (source, job)
-        for source, other in cluster.answered.items()
-        for job, row in (other.exit.get("jobs") or {}).items()
-        if row["enabled"] and row["target"] == node and row["fail_count"] and row["state"] != "SYNCING"
-    ]
+    failed = []
+    for source, other in cluster.answered.items():
+        for job, row in (other.exit.get("jobs") or {}).items():
+            if row["enabled"] and row["target"] == node and row["fail_count"] and row["state"] != "SYNCING":
+                failed.append((source, job))
+    return failed

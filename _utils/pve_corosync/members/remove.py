@@ -13,7 +13,7 @@ from pve_corosync.cluster.node import Node
 from pve_corosync.findings import Finding, errors, found
 from pve_corosync.judge import situation
 from pve_corosync.layout import Layout
-from pve_corosync.members.entry import fixed_votes, listed, not_level, removal, with_device
+from pve_corosync.members.entry import fixed_votes, listed, not_level, read_only, removal, with_device
 from pve_corosync.members.old_keys import old_keys
 from pve_corosync.members.procedure import WAIT, Procedure, Stopped, procedure
 from pve_corosync.messages import phrase
@@ -58,7 +58,7 @@ def remove(run: Procedure, node: str, test: bool = False) -> Result:
         member = situation.choose_writer(others, cluster)
         if no_quorum:
             findings += _only_cut_off(run, node, member)
-        jobs = {member: run.value(member, "pvesr.list")}
+        jobs = run.value(member, "pvesr.list")
         findings += in_use(node, run.value(member, "pvecm.guests"), jobs, no_quorum)
     if run.refused([yielding(item, force) for item in findings]):
         return "refused"
@@ -134,18 +134,15 @@ def check_removal(layout: Layout, node: str, cluster: Cluster) -> list[Finding]:
     members = cluster.toward(layout, skip=[node]).members
     others = {name: members[name] for name in names if name in members and members[name].runs}
     findings = _alive(node, cluster, others)
-    dead = [name for name in names if name not in others]
-    if dead:
+    if stopped := [name for name in names if name not in others]:
         command = commands.command("status", skip=[node])
-        findings.append(found("remove-not-level", "silent", command=command, nodes=dead))
-    poor = [name for name, one in others.items() if not (one.quorate and one.writable)]
-    if poor:
+        findings.append(found("remove-not-level", "silent", command=command, nodes=stopped))
+    if lost := read_only(others):
         ids = {layout.nodes[name].nodeid for name in others}
         together = all(ids <= one.members for one in others.values())
-        findings.append(found("remove-no-quorum", nodes=poor, forceable=together, words={"node": node}))
+        findings.append(found("remove-no-quorum", nodes=lost, forceable=together, words={"node": node}))
     findings += not_level("remove-not-level", others, node)
-    have = with_device(others)
-    if have:
+    if have := with_device(others):
         findings.append(found("remove-qdevice", nodes=have))
     return findings
 
@@ -167,12 +164,12 @@ def _alive(node: str, cluster: Cluster, others: dict[str, Node]) -> list[Finding
 def in_use(node: str, guests: dict, jobs: dict, lost: bool = False) -> list[Finding]:
     """Return a finding if the cluster still has guests on the node, or replicates to it.
 
-    :param guests: ``{path below /etc/pve/nodes: sha256}``. :param jobs: ``{node: jobs of pvesr.list}``.
+    :param guests: ``{path below /etc/pve/nodes: sha256}``. :param jobs: of ``pvesr.list``.
     :param lost: without quorum none of it can be moved before the node is out: these are warnings then.
     """
     severity = "warning" if lost else None
     own = sorted(path for path in guests if path.startswith(f"{node}/"))
-    to_it = sorted(name for rows in jobs.values() for name, row in rows.items() if row["target"] == node)
+    to_it = sorted(name for name, row in jobs.items() if row["target"] == node)
     findings = []
     if own:
         words = {"node": node, "guest": own[0].split("/", 1)[1]}

@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator, Mapping
+from typing import Any
+
 from pve_corosync import commands
 from pve_corosync.findings import errors
 from pve_corosync.show.parts import Block
@@ -11,29 +14,29 @@ from pve_corosync.tables import command_lines, done_table, table, word, wrapped
 
 def ready(report: Report) -> list[Block]:
     """Show whether a node may be rebooted, with all that was looked at; of several nodes a row each."""
-    about = wrapped(report.summary)
-    nodes = report.nodes
-    if len(nodes) > 1:
-        rows = []
-        for name, node in nodes.items():
-            failed = dict.fromkeys(check["what"] for check in node["checks"] if not check["ok"])
-            may = word(node["ready"], "yes", "NOT YET")
-            rows.append((name, may, node["running"], ", ".join(failed) or "-"))
-        later = [node["details"] for node in nodes.values() if not node["ready"]]
-        more = command_lines(later[0], "details: ") if later else []
-        return [about, table(("node", "reboot", "guests", "why not"), rows), more]
-    (node,) = nodes.values()
+    if len(report.nodes) > 1:
+        return [wrapped(report.summary), *_several(report.nodes)]
+    (node,) = report.nodes.values()
     size = max(len(check["what"]) for check in node["checks"])
+    indent = " " * (size + 6)
     lines = []
     for check in node["checks"]:
-        first = f"{word(check['ok'], 'ok', 'NO')}  {check['what']:<{size}}  "
-        indent = " " * (size + 6)
-        lines += wrapped(check["text"], indent, first)
+        lines += wrapped(check["text"], indent, f"{word(check['ok'], 'ok', 'NO')}  {check['what']:<{size}}  ")
         if check["remedy"]:
             lines += wrapped(f"-> {check['remedy']}", indent + "   ", indent)
-    codes = [item["code"] for item in errors(report.findings) if item["forceable"]]
-    force = wrapped(f"To reboot it all the same: {commands.argument('force', *codes)}") if codes else []
-    by_hand = [f"  {number}. {line}" for number, line in enumerate(node.get("by_hand", ()), 1)]
-    if by_hand:
-        by_hand.insert(0, "With HA, by hand, in this order:")
-    return [about, done_table(report.done), lines, force, by_hand]
+    blocks = [wrapped(report.summary), done_table(report.done), lines]
+    if codes := [item["code"] for item in errors(report.findings) if item["forceable"]]:
+        blocks.append(wrapped(f"To reboot it all the same: {commands.argument('force', *codes)}"))
+    if by_hand := [f"  {number}. {line}" for number, line in enumerate(node.get("by_hand", ()), 1)]:
+        blocks.append(["With HA, by hand, in this order:", *by_hand])
+    return blocks
+
+
+def _several(nodes: Mapping[str, Any]) -> Iterator[Block]:
+    rows = []
+    for name, node in nodes.items():
+        failed = dict.fromkeys(check["what"] for check in node["checks"] if not check["ok"])
+        rows.append((name, word(node["ready"], "yes", "NOT YET"), node["running"], ", ".join(failed) or "-"))
+    yield table(("node", "reboot", "guests", "why not"), rows)
+    if later := [node["details"] for node in nodes.values() if not node["ready"]]:
+        yield command_lines(later[0], "details: ")
