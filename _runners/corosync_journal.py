@@ -18,12 +18,7 @@ renew(globals())
 import salt.utils.atomicfile
 import salt.utils.user
 from pve_corosync import api
-from pve_corosync.api import (
-    Count,
-    Line,
-    Name,
-    bad_argument,
-)
+from pve_corosync.api import Count, Line, Name, bad_argument
 from pve_corosync.judge import journal as judge_journal
 from pve_corosync.ports import cluster_folder
 from pve_corosync.ports.salt_master import public
@@ -98,7 +93,9 @@ def report(run: Name | None = None, out: Line | None = None) -> dict:
         raise _no_run("run", run)
     jid = str(journals[0][1][0]["jid"])
     journals = _outage(journals[0])
-    lines = [line for _path, lines, _last in journals for line in lines]
+    lines = []
+    for _path, of_run, _newest in journals:
+        lines += of_run
     page = FORMS[form](run_report.Account(lines, cluster_folder.past_run(*journals[-1])))
     if out is None:
         return {"text": page, "run": jid, "findings": [], "result": "ok", "retcode": api.OK}
@@ -123,8 +120,9 @@ def report(run: Name | None = None, out: Line | None = None) -> dict:
 
 def _journals(run: str | None, last: int) -> list[tuple[str, list[dict], bool]]:
     """Return the journals of the last runs, or of one, as ``cluster_folder.past_run`` takes them."""
-    of_clusters = map(cluster_folder.journals, map(str, pathlib.Path(_state_dir()).glob("*/")))
-    paths = [(path, path is rows[0]) for rows in of_clusters for path in rows]
+    paths = []
+    for folder in pathlib.Path(_state_dir()).glob("*/"):
+        paths += [(path, place == 0) for place, path in enumerate(cluster_folder.journals(str(folder)))]
     if run is not None:
         paths = [row for row in paths if os.path.basename(row[0]) == f"{run}.jsonl"]
     paths.sort(key=lambda row: os.path.basename(row[0]), reverse=True)

@@ -66,8 +66,8 @@ def test_the_account_of_a_failover_says_what_was_found_and_done(failover):
     assert (failover.runs, failover.cluster, failover.layout) == (["20261126"], "prod", "degraded")
     assert (failover.result, failover.ok, failover.by) == ("reached", True, "root")
     (links,) = failover.phases
-    assert len(links.deeds) == 5 and links.title == "links"
-    assert all(deed.ok and deed.ended >= deed.begun for deed in links.deeds)
+    assert len(failover.deeds) == 5 and links.title == "links"
+    assert all(deed.ok and deed.ended >= deed.begun for deed in failover.deeds)
     assert failover.found and failover.links == {"0": "public", "1": "vrack"}
     about = {"link": 1, "network": "vrack", "pairs": ["pve1-pve2"]}
     assert failover.open[0] == "{1}. Why: {0}".format(*message("link-dead", "", about))
@@ -83,9 +83,9 @@ def test_every_phase_stands_in_the_time_of_the_whole_run():
         "replication",
         "exit checklist",
     ]
-    begun = [deed.begun for part in told.phases for deed in part.deeds]
+    begun = [deed.begun for deed in told.deeds]
     assert begun == sorted(begun) and told.length == 143.0
-    jobs = told.phases[2].deeds[0]
+    jobs = told.deeds[-2]
     assert (jobs.begun, jobs.ended) == (80.7, 141.0)
     page = run_report.markdown(told)
     assert page.index("names to public") > page.index(phrase("step/add-quick", link=0, network="public"))
@@ -135,7 +135,7 @@ def test_a_phase_that_failed_is_bad_news_although_the_last_one_went_well():
 
 
 def test_each_node_was_without_quorum_until_it_saw_it_again(failover):
-    first = failover.phases[0].deeds[0]
+    first = failover.deeds[0]
     for node in ("pve1", "pve2"):
         spans = failover.lanes[node]["quorum"]
         assert [state for *_, state in spans] == [False, True]
@@ -152,9 +152,9 @@ def test_a_file_system_that_only_looked_writable_counts_from_the_write_that_prov
             outcome["seconds"] = {"quorate": 0.1} | ({"writable": 0.2} if row["number"] > 1 else {})
             outcome["delivery_s"] = 0.05
     told = run_report.Account(rows)
-    second = told.phases[0].deeds[1]
+    second = told.deeds[1]
     assert told.without("pve1", "/etc/pve") == round(second.begun + 0.25, 2)
-    assert told.without("pve1", "quorum") == round(told.phases[0].deeds[0].begun + 0.15, 2)
+    assert told.without("pve1", "quorum") == round(told.deeds[0].begun + 0.15, 2)
 
 
 def test_a_planned_move_was_never_without_quorum():
@@ -173,7 +173,7 @@ def test_a_run_that_was_killed_is_told_as_such():
     rows = notes()
     rows = rows[: [row["event"] for row in rows].index("step 1 begun") + 1]
     told = run_report.Account(rows)
-    assert (told.result, told.ok) == ("broken off", False) and told.phases[0].deeds[-1].ended is None
+    assert (told.result, told.ok) == ("broken off", False) and told.deeds[-1].ended is None
     assert "not known" in run_report.markdown(told) and "broken off" in run_report.html(told)
     at_work = run_report.Account(rows, journal.past_run(rows, False))
     assert (at_work.result, at_work.ok) == ("under way", None)
@@ -185,7 +185,7 @@ def test_a_step_that_came_late_counts_as_done():
     late = rows[place] | {"event": "step 2 is done after all"}
     rows[place] |= {"ok": False, "nodes": {"pve1": "ok", "pve2": "no answer"}}
     rows.insert(place + 1, {key: late[key] for key in (*HEAD, "time", "at", "event", "outcomes")})
-    deed = run_report.Account(rows).phases[0].deeds[1]
+    deed = run_report.Account(rows).deeds[1]
     assert deed.ok and deed.nodes == {"pve1": "ok", "pve2": "ok"}
 
 
@@ -202,7 +202,7 @@ def test_a_journal_of_the_first_release_has_a_true_account():
             row["seconds"]["quorate"] = 3.1
             row["codes"] = ["link-dead", "link-dead"]
     told = run_report.Account(rows)
-    first = told.phases[0].deeds[0]
+    first = told.deeds[0]
     assert told.ok and told.open == [CODES["link-dead"]["title"]]
     assert told.from_before("pve1", "quorum")
     assert told.without("pve1", "quorum") == round(first.begun + 0.1, 2)
@@ -221,7 +221,7 @@ def test_the_account_of_a_rebuild_has_its_steps():
     end = HEAD | {"event": "ended", "time": 9.0, "at": 4.0, "result": "rebuilt", "summary": "x", "codes": []}
     for line in ({"event": text} | row, {"event": text}):  # the second one as 4a41133 wrote it
         told = run_report.Account([begun, HEAD | {"time": 8.0, "at": 3.0} | line, end])
-        (deed,) = told.phases[0].deeds
+        (deed,) = told.deeds
         assert (deed.text, deed.ended, deed.ok) == (text, 3.0, True) and told.ok
         assert told.phases[0].title == "rebuild of pve2"
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import itertools
 import re
 import shlex
+from collections.abc import Iterator
 from dataclasses import replace
 from typing import Any
 
@@ -62,16 +63,20 @@ def adopt(answers: dict, target: str) -> tuple[dict, list[str]]:
     silent = [node for node in exported["nodes"] if node not in cluster.answered]
     if silent:
         raise api.RunError([found("adopt-silent", node=node, words=words) for node in silent], api.FAILED)
-    head = [
+    nominal = cluster.toward(schema.resolve(schema.load(exported)))
+    texts = [
         phrase("adopted", **words),
         phrase("adopted-layout", **words),
-        *_first_plan(exported, cluster),
-        _add_failover(exported, cluster),
-        *_down(exported, cluster),
+        *_first_plan(nominal),
+        _add_failover(exported, nominal),
+        *_down(nominal),
         *notes,
     ]
+    head = []
     with tables.within(100):
-        return exported, [f"# {line}" for text in head for line in tables.wrapped(text)]
+        for text in texts:
+            head += [f"# {line}" for line in tables.wrapped(text)]
+    return exported, head
 
 
 def _read(answers: dict) -> tuple[dict[str, Node], list[Finding]]:
@@ -102,9 +107,9 @@ def _of_the_file(item: Finding, cluster: Cluster) -> Finding:
     return item | {"text": _PLACE.sub(in_words, item["text"]), "remedy": remedy}
 
 
-def _first_plan(exported: dict, cluster: Cluster) -> list[str]:
+def _first_plan(nominal: Cluster) -> list[str]:
     """What a plan says of the pillar that was made: nothing, if it has all that is in force."""
-    plan = planner.plan(cluster.toward(schema.resolve(schema.load(exported))))
+    plan = planner.plan(nominal)
     texts = [item["text"] for item in plan.findings]
     if errors(plan.findings):
         return [phrase("first-plan/refused"), *texts]
@@ -113,7 +118,7 @@ def _first_plan(exported: dict, cluster: Cluster) -> list[str]:
     return [phrase("first-plan", steps=[step.text for step in plan.steps]), *texts]
 
 
-def _add_failover(exported: dict, cluster: Cluster) -> str:
+def _add_failover(exported: dict, nominal: Cluster) -> str:
     """Add the layout to fail over to, if there is a second network; return what is to be known of it.
 
     The first network stays in it as a backup link: it shows when that network is repaired.
@@ -121,7 +126,7 @@ def _add_failover(exported: dict, cluster: Cluster) -> str:
     active = exported["layouts"][LAYOUT]
     of_links = {link["network"]: link for _number, link in sorted(active["links"].items())}
     first = next(iter(of_links))
-    others, cards = _second_networks(exported, cluster, first)
+    others, cards = _second_networks(nominal, first)
     if not others:
         return phrase("adopted-failover/none", first=first)
     second, *more = others
@@ -132,47 +137,52 @@ def _add_failover(exported: dict, cluster: Cluster) -> str:
         link |= {key: value for key, value in options.items() if key not in OF_A_NUMBER}
     exported["layouts"][FAILOVER] = {"links": dict(enumerate(order)), "primary": second}
     words = {"layout": FAILOVER, "first": first, "second": second, "more": more, "cards": cards}
-    case = "together" if cards else "more" if more else ""
-    return phrase(f"adopted-failover/{case}".rstrip("/"), **words)
+    if cards:
+        return phrase("adopted-failover/together", **words)
+    return phrase("adopted-failover/more" if more else "adopted-failover", **words)
 
 
-def _down(exported: dict, cluster: Cluster) -> list[str]:
-    """Return a note on each link that is down beside another one: it may be meant to be."""
-    layout = schema.resolve(schema.load(exported))
-    view = Topology(cluster.toward(layout))
-    alive = view.alive()
-    down = {number: link.network for number, link in layout.links.items() if link.network not in alive}
-    return [phrase("note-down", link=number, network=down[number]) for number in sorted(down) if alive]
+def _down(nominal: Cluster) -> Iterator[str]:
+    """Yield a note on each link that is down beside another one: it may be meant to be."""
+    alive = Topology(nominal).alive()
+    for number, link in sorted(nominal.links.items()):
+        if alive and link.network not in alive:
+            yield phrase("note-down", link=number, network=link.network)
 
 
-def _second_networks(exported: dict, cluster: Cluster, first: str) -> tuple[list[str], list[str]]:
+def _second_networks(nominal: Cluster, first: str) -> tuple[list[str], list[str]]:
     """Return the other networks with an address on every node, the best one first, and the cards that it
     shares with the first network.
 
     One that fails together with the first network comes last, after one that is down. What the cluster uses
     already is known to connect the nodes; and over a public network the master is likely to reach them.
     """
-    layout = schema.resolve(schema.load(exported))
-    active = exported["layouts"][LAYOUT]
-    used = {link["network"] for link in active["links"].values()}
-    down = Topology(cluster.toward(layout)).dead()
+    layout = nominal.layout
+    used = {link.network for link in layout.links.values()}
+    down = Topology(nominal).dead()
     cards: dict[str, set[str]] = {}
     ranks = {}
     for name, addresses in layout.networks.items():
         if name == first or addresses.keys() != layout.nodes.keys():
             continue
         both = {number: Link(net, layout.networks[net]) for number, net in enumerate((name, first))}
-        goal = cluster.toward(replace(layout, links=both))
-        found_there = [item for rule in links.RULES for item in rule(goal) if item["severity"] != "info"]
-        codes = {item["code"] for item in found_there}
+        goal = nominal.toward(replace(layout, links=both))
+        codes = set()
+        cards[name] = set()
+        for rule in links.RULES:
+            for item in rule(goal):
+                if item["severity"] != "info":
+                    codes.add(item["code"])
+                    cards[name].update(item["data"].get("cards", ()))
         if codes & NO_SECOND:
             continue
-        cards[name] = {card for item in found_there for card in item["data"].get("cards", ())}
         inside = all(map(ip.private, addresses.values()))
         worse = (bool(codes & TOGETHER), name in down, name not in used)
-        ranks[name] = (*worse, name != active["primary"], inside, name)
+        ranks[name] = (*worse, name != layout.primary, inside, name)
+    if not ranks:
+        return [], []
     order = sorted(ranks, key=lambda name: ranks[name])
-    return order, sorted(cards[order[0]]) if order else []
+    return order, sorted(cards[order[0]])
 
 
 def _clusters(nodes: dict[str, Node]) -> list[Finding]:
@@ -187,10 +197,8 @@ def _clusters(nodes: dict[str, Node]) -> list[Finding]:
     if len(groups) < 2:
         return findings
     names = [nodes[group[0]].cluster_name for group in groups]
-    words: dict[str, Any] = {
-        "which": [phrase("adopt-cluster", cluster=name, minions=g) for name, g in zip(names, groups)]
-    }
-    words |= {"minions": ",".join(groups[0])}
+    which = [phrase("adopt-cluster", cluster=name, minions=group) for name, group in zip(names, groups)]
+    words = {"which": which, "minions": ",".join(groups[0])}
     case = "alike" if len(set(names)) < len(names) else ""
     return [*findings, found("adopt-several", case, clusters=sorted(map(str, names)), words=words)]
 
@@ -199,11 +207,14 @@ def _together(one: Node, two: Node) -> bool:
     """Whether two nodes are of one cluster: one knows the other's addresses, and key or ring is the same."""
     if one.cluster_name != two.cluster_name:
         return False
-    known = [{address for rows in node.running.values() for address in rows.values()} for node in (one, two)]
-    own = [{rows.get(node.name) for rows in node.running.values()} for node in (one, two)]
-    keys = {node.key for node in (one, two)}
-    rings = {node.ring_id for node in (one, two)}
-    return bool(own[0] & known[1] or own[1] & known[0]) and (len(keys - {None}) < 2 or len(rings) == 1)
+    if not (_knows(one, two) or _knows(two, one)):
+        return False
+    return len({one.key, two.key} - {None}) < 2 or one.ring_id == two.ring_id
+
+
+def _knows(one: Node, two: Node) -> bool:
+    own = {rows.get(two.name) for rows in two.running.values()}
+    return any(own.intersection(rows.values()) for rows in one.running.values())
 
 
 def export(cluster: Cluster, notes: list[str] | None = None) -> dict:
@@ -235,9 +246,9 @@ class _Export:
         self.notes = notes
         self.networks: dict[str, dict[str, str]] = {}
         # the id with which a node runs counts where the file has lost it
-        runs = {
-            name: row.get("nodeid") for node in world.nodes.values() for name, row in node.nodelist.items()
-        }
+        runs: dict[str, int | None] = {}
+        for node in world.nodes.values():
+            runs |= {name: row.get("nodeid") for name, row in node.nodelist.items()}
         rows = {row["name"] or f"node{row['nodeid']}": row for row in world.view.nodes}
         self.rows: dict[str, dict[str, Any]] = {
             name: row | {"nodeid": row["nodeid"] or runs.get(name) or 0} for name, row in rows.items()
@@ -331,9 +342,9 @@ class _Export:
             if own and all(addresses.get(node) == address for node, address in own.items()):
                 return name
         nodes = self.world.nodes
-        astray = [f"{node} {a}" for node, a in own.items() if node in nodes and nodes[node].lacks(a)]
-        if astray:
-            self.notes.append(phrase("note-names", which=astray))
+        missing = [f"{node} {a}" for node, a in own.items() if node in nodes and nodes[node].lacks(a)]
+        if missing:
+            self.notes.append(phrase("note-names", which=missing))
         elif own.keys() == self.rows.keys():
             return self.named(own, "primary")
         return next(iter(self.networks), "")
@@ -342,17 +353,18 @@ class _Export:
         """What PVE uses for a node: its own entry of .members, else what the nodes resolve its name to."""
         viewers = self.viewers(node)
         known = [viewer.published.get(node) for viewer in viewers]
-        known += [address for viewer in viewers for address in viewer.resolved(node) if ip.parse(address)]
+        for viewer in viewers:
+            known += filter(ip.parse, viewer.resolved(node))
         return next(filter(None, known), "")
 
     def further(self) -> None:
         """Add the networks beside the links that have an address on every node."""
         for by_node in self.candidates():
             addresses = {node: usable[0] for node, usable in by_node.items()}
-            used = {address for rows in self.networks.values() for address in rows.values()}
-            if addresses.keys() != self.rows.keys() or used & set(addresses.values()):
+            distinct = set(addresses.values())
+            if len(distinct) < len(self.rows):
                 continue
-            if len(set(addresses.values())) < len(addresses):
+            if any(distinct.intersection(rows.values()) for rows in self.networks.values()):
                 continue
             network = self.named(addresses, self.free_name(addresses))
             self.notes += [

@@ -9,11 +9,11 @@ from typing import Any
 
 from pve_corosync import api, commands
 from pve_corosync.cluster.cluster import Cluster
-from pve_corosync.cluster.copies import FILES
 from pve_corosync.cluster.node import LACKS_CODE, UNDER_WAY
 from pve_corosync.findings import advice, reason
 from pve_corosync.fleet.screens import in_words
 from pve_corosync.judge import situation, status, stay
+from pve_corosync.messages import verb
 from pve_corosync.watch import shown
 
 #: kinds of ``judge.verdict``, the worst first; the star stands for one that is not here.
@@ -72,22 +72,13 @@ def judge(
     verdict = report["verdict"]
     state = report["state"]
     in_force = report["in_force"]
-    away = in_force and report.get("wanted") not in in_force
-    reached = [run.get("ended_at") for run in past if away and run["layout"] == in_force[0]]
-    loaded = status.load(group["pillar"])[0] if away else None
-    if loaded and (noted := stay.away(loaded, cluster)):
-        reached = [noted.since]
+    since = None
+    if in_force and report.get("wanted") not in in_force:
+        since = _away_since(group["pillar"], cluster, in_force[0], past)
     also = list(verdict["also"])
     if group["unlike"]:
         text = f"not the pillar that the rest of {name} has: {', '.join(group['unlike'])}"
         also.append(f"{text}: salt -L {minions} saltutil.refresh_pillar")
-    dead = {
-        number
-        for node in cluster.answered.values()
-        for peer, links in (node.states or {}).items()
-        for number, word in links.items()
-        if word == "down" and cluster.may_run(peer)
-    }
     row = _blank(name, group) | {key: verdict[key] for key in ("kind", "text", "command")}
     row |= {key: report[key] for key in ("in_force", "wanted", "planned", "watch") if key in report}
     row["next"] = verdict.get("next")
@@ -99,11 +90,28 @@ def judge(
         "nodes": len(nodes),
         "quorate": sum(bool(row["quorate"]) for row in state),
         "votes": min((f"{r['total']}/{r['expected']}" for r in state if r["total"] is not None), default="?"),
-        "dead": sorted(dead),
+        "dead": _links_down(cluster),
         "drift": _drift(cluster),
-        "since": reached[0] if reached else None,
+        "since": since,
         "advice": [item["code"] for item in advice(report["findings"])],
     }
+
+
+def _away_since(pillar: dict, cluster: Cluster, layout: str, past: Collection[dict]) -> float | None:
+    """Return when a cluster went to a layout, as its nodes noted it, or else this master."""
+    loaded = status.load(pillar)[0]
+    if loaded and (noted := stay.away(loaded, cluster)):
+        return noted.since
+    return next((run.get("ended_at") for run in past if run["layout"] == layout), None)
+
+
+def _links_down(cluster: Cluster) -> list[int]:
+    down = set()
+    for node in cluster.answered.values():
+        for peer, links in (node.states or {}).items():
+            if cluster.may_run(peer):
+                down |= {number for number, word in links.items() if word == "down"}
+    return sorted(down)
 
 
 def broken(name: str, group: dict, error: str) -> dict:
@@ -159,10 +167,9 @@ def _without_pillar(name: str, group: dict, minions: str) -> dict[str, Any]:
 
 def _drift(cluster: Cluster) -> bool | None:
     """Tell whether the copies of the configuration differ, or a daemon runs another version."""
-    nodes = cluster.answered.values()
-    digests = {node.copies[kind].sha256 for node in nodes for kind in FILES}
-    versions = {copy.version for node in nodes for copy in node.copies.values()}
-    return len(digests) > 1 or len(versions) > 1 if nodes else None
+    if not cluster.answered:
+        return None
+    return len(cluster.digests) > 1 or len({copy.version for copy in cluster.copies}) > 1
 
 
 def report(rows: list[dict], before: dict, now: float) -> dict:
@@ -172,8 +179,10 @@ def report(rows: list[dict], before: dict, now: float) -> dict:
     """
     for row in rows:
         last = before.get(row["cluster"])
-        last = last if isinstance(last, dict) and last.get("kind") == row["kind"] else {}
-        row["since"] = row["since"] or (last.get("since") or now if row["kind"] != "healthy" else None)
+        if not isinstance(last, dict) or last.get("kind") != row["kind"]:
+            last = {}
+        if not row["since"] and row["kind"] != "healthy":
+            row["since"] = last.get("since") or now
     rank = {kind: place for place, kind in enumerate(WORST_FIRST)}
     rows = sorted(rows, key=lambda row: (rank.get(row["kind"], rank["*"]), row["ok"], row["cluster"]))
     well = all(row["ok"] for row in rows)
@@ -191,7 +200,7 @@ def report(rows: list[dict], before: dict, now: float) -> dict:
         "advised": [row["cluster"] for row in rows if row["advice"]],
         "command": "salt-run corosync.many needed" if len(needed) > 1 else "",
         "unanswered": [row["cluster"] for row in rows if not row["answers"]],
-        "summary": f"{len(rows)} {'cluster' if len(rows) == 1 else 'clusters'}: {counts}",
+        "summary": f"{len(rows)} {verb(len(rows), 'cluster', 'clusters')}: {counts}",
         "result": "ok" if well else "errors",
         "retcode": api.OK if well else api.FAILED,
     }

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import json
 import os
+import pathlib
 import re
 import shutil
 import subprocess
@@ -80,8 +81,10 @@ def chosen(
 
 def left_alone(clusters: list[str], pillars: dict[str, dict], rows: Callable[[], list[dict]]) -> list[dict]:
     """Return the rows of clusters that were named and need no failover."""
-    left = set() if clusters == [NEEDED] else set(clusters) - set(pillars)
-    return [row for row in rows() if row["cluster"] in left] if left else []
+    left = set(clusters) - set(pillars)
+    if clusters == [NEEDED] or not left:
+        return []
+    return [row for row in rows() if row["cluster"] in left]
 
 
 def command(conf_file: str, orchestration: str, given: dict, test: bool = False) -> list[str]:
@@ -89,7 +92,8 @@ def command(conf_file: str, orchestration: str, given: dict, test: bool = False)
 
     :param conf_file: of the master. :param test: only show what would be done.
     """
-    given = given | ({"test": True} if test else {})
+    if test:
+        given = given | {"test": True}
     typed = [f"{key}={','.join(value) if isinstance(value, list) else value}" for key, value in given.items()]
     call = {"fun": FUNCTIONS[orchestration], "typed": typed, "given": given}
     return [sys.executable, "-c", PROGRAM, conf_file, json.dumps(call)]
@@ -108,9 +112,8 @@ def side_by_side(
 
     :param at_once: how many may be under way at the same time. :param say: writes a line of progress.
     """
-    above = os.path.dirname(folder)
-    for name in sorted(os.listdir(above) if os.path.isdir(above) else [])[:-KEPT]:
-        shutil.rmtree(os.path.join(above, name), ignore_errors=True)
+    for old in sorted(pathlib.Path(folder).parent.glob("*"))[:-KEPT]:
+        shutil.rmtree(old, ignore_errors=True)
     os.makedirs(folder, mode=0o700, exist_ok=True)
     waiting = list(enumerate(commands, 1))
     ended: dict[str, dict[str, Any]] = {}
@@ -191,8 +194,10 @@ def report(
         now = after.get(name) or {}
         ok = not row["retcode"]
         shown = {"cluster": name, "ok": ok, "kind": now.get("kind"), "text": now.get("text")} | row
-        told = not ok or (test and row["changed"])
-        rows.append(shown | {"said": _cut(row["said"], ok) if told else []})
+        shown["said"] = []
+        if not ok or (test and row["changed"]):
+            shown["said"] = _cut(row["said"], ok)
+        rows.append(shown)
     bad = [row for row in rows if not row["ok"]]
     done = [row["cluster"] for row in rows if row["ok"] and row["changed"]]
     if bad:
@@ -203,7 +208,8 @@ def report(
         summary = f"{len(done)} would be changed, nothing was written" if test else "all done"
     well = [row["cluster"] for row in left if row["ok"]]
     ill = [row["cluster"] for row in left if not row["ok"]]
-    summary += f"; left alone: {', '.join(well)}" if well else ""
+    if well:
+        summary += f"; left alone: {', '.join(well)}"
     if ill:
         summary += f"; {joined(ill)} {verb(ill, 'needs', 'need')} something else: salt-run corosync.fleet"
     return {
@@ -213,7 +219,7 @@ def report(
         "steps" if test else "done": [
             {"text": f"orch.{orchestration} of {name}", "ok": True} for name in done
         ],
-        "summary": f"orch.{orchestration} for {len(rows)} cluster{'s' * (len(rows) != 1)}: {summary}",
+        "summary": f"orch.{orchestration} for {len(rows)} {verb(len(rows), 'cluster', 'clusters')}: {summary}",
         "result": "failed" if bad or ill else "test" if test and done else "done",
         "retcode": api.FAILED if bad or ill else api.OK,
     }

@@ -13,7 +13,7 @@ from __future__ import annotations
 
 import re
 import time
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass, field
 from html import escape
 from typing import Any
@@ -21,6 +21,7 @@ from typing import Any
 from pve_corosync.cluster import compat
 from pve_corosync.findings import INFO
 from pve_corosync.judge import journal
+from pve_corosync.messages import verb
 from pve_corosync.report.screens import in_one_time
 from pve_corosync.results import BAD, BROKEN_OFF, UNDER_WAY
 from pve_corosync.show.parts import alike
@@ -41,7 +42,8 @@ LANE = 18
 GAP = 6
 LETTER = 7
 COLOURS = {True: "#2e7d32", False: "#c62828", None: "#9e9e9e"}
-STEP, PHASE = "#1565c0", "#455a64"
+STEP = "#1565c0"
+PHASE = "#455a64"
 WORDS = {True: "yes", False: "no", None: "not known"}
 HEADLINES = {True: "Done", False: "Not done", None: "Still running"}
 MOODS = {True: "good", False: "bad", None: ""}
@@ -90,7 +92,6 @@ class PhaseReport:
     ended: float
     result: str
     summary: str
-    deeds: list[Deed]
 
 
 class Account:
@@ -122,19 +123,23 @@ class Account:
         #: good news, bad news, or None while the run is at work
         self.ok = None if self.result == UNDER_WAY else self.result not in BAD
         self.phases = [_phase(part) for part in journal.parts(notes)]
-        self.deeds = [deed for phase in self.phases for deed in phase.deeds]
+        self.deeds = _deeds(notes)
         self.links = _links(planned)  #: ``{link: network}`` of the layout, if a plan led there
-        #: findings on the cluster as it was before
-        self.found = [item for note in planned for item in note.get("findings") or ()]
+        self.found: list[Line] = []  #: findings on the cluster as it was before
+        self.diffs: dict[str, str] = {}
+        for note in planned:
+            self.found += note.get("findings") or ()
+            self.diffs |= note.get("diffs") or {}
         #: ``{node: {lane: spans}}``
         self.lanes = {
             node: {lane: spans(samples, self.length) for lane, samples in of.items()}
             for node, of in sorted(_samples(notes).items())
         }
-        self.diffs = {node: text for note in planned for node, text in (note.get("diffs") or {}).items()}
         self.checklist = list(verified.get("items") or ())
         #: what is left to do, a sentence each
-        self.open = _open(notes, self.checklist) + ([GO_ON] if self.result == BROKEN_OFF else [])
+        self.open = _open(notes, self.checklist)
+        if self.result == BROKEN_OFF:
+            self.open.append(GO_ON)
 
     def without(self, node: str, lane: str) -> float:
         """Return for how many seconds of the run a node had no quorum, or could not write."""
@@ -171,7 +176,7 @@ def _phase(notes: list[Line]) -> PhaseReport:
     end = next((note for note in notes if note["event"] == "ended"), {})
     result = str(end.get("result") or "")
     summary = str(end.get("summary") or "")
-    return PhaseReport(str(title), first["at"], notes[-1]["at"], result, summary, _deeds(notes))
+    return PhaseReport(str(title), first["at"], notes[-1]["at"], result, summary)
 
 
 def _deeds(notes: list[Line]) -> list[Deed]:
@@ -205,8 +210,10 @@ def _mapping(value: Any) -> dict[Any, Any]:
 def _samples(notes: list[Line]) -> dict[str, dict[str, list[tuple[float, bool | None]]]]:
     """``{node: {lane: [(at, state)]}}``: the state before, what was seen in each step, the state after."""
     samples: dict[str, dict[str, list[tuple[float, bool | None]]]] = {}
-    outcomes = [outcome for note in notes for _node, outcome in _outcomes(note)]
-    measured = {key for key in LANES for row in outcomes if key in _mapping(row.get("seconds"))}
+    measured: set[str] = set()
+    for note in notes:
+        for _node, outcome in _outcomes(note):
+            measured.update(_mapping(outcome.get("seconds")))
 
     def add(node: str, key: str, at: float, state: bool | None) -> None:
         lane = samples.setdefault(node, {name: [] for name in LANES.values()})[LANES[key]]
@@ -220,7 +227,8 @@ def _samples(notes: list[Line]) -> dict[str, dict[str, list[tuple[float, bool | 
         start = note["at"] if "act" in note else start
         for node, outcome in _outcomes(note):
             for key in LANES:
-                state, after = (_mapping(outcome.get(part)).get(key) for part in ("seen", "seconds"))
+                state = _mapping(outcome.get("seen")).get(key)
+                after = _mapping(outcome.get("seconds")).get(key)
                 if state is True and isinstance(after, (int, float)):
                     # from the start of its call, which took its time to get there
                     since = min(note["at"], start + (outcome.get("delivery_s") or 0.0) + after)
@@ -343,15 +351,19 @@ def _when(account: Account) -> str:
     when = time.strftime("%Y-%m-%d %H:%M:%S %Z", time.localtime(account.begun))
     who = f" by {account.by}" if account.by else ""
     links = ", ".join(f"link {number} over {network}" for number, network in account.links.items())
-    runs = f"Run{'s' * (len(account.runs) > 1)} {', '.join(account.runs)}"
-    goal = f" Goal: layout {account.layout}, {links}." if links else ""
-    until = time.strftime(" until %Y-%m-%d %H:%M %Z", time.localtime(account.until)) if account.until else ""
-    planned = f" Planned{until}{f' ({account.why})' * bool(account.why)}." if until or account.why else ""
-    return f"Started {when}{who}, took {_took(account.length)}.{goal}{planned} {runs}."
+    text = f"Started {when}{who}, took {_took(account.length)}."
+    if links:
+        text += f" Goal: layout {account.layout}, {links}."
+    if account.until or account.why:
+        until = (
+            time.strftime(" until %Y-%m-%d %H:%M %Z", time.localtime(account.until)) if account.until else ""
+        )
+        why = f" ({account.why})" if account.why else ""
+        text += f" Planned{until}{why}."
+    return f"{text} {verb(account.runs, 'Run', 'Runs')} {', '.join(account.runs)}."
 
 
-def _tables(account: Account) -> Iterator[Table]:
-
+def _tables(account: Account) -> list[Table]:
     def clock(at: float) -> str:
         return time.strftime("%H:%M:%S", time.localtime(account.begun + at))
 
@@ -361,17 +373,18 @@ def _tables(account: Account) -> Iterator[Table]:
     ]
     lanes = [(node, *(_without(account, node, lane) for lane in LANES.values())) for node in account.lanes]
     before = [(row.get("severity", ""), row.get("text", "")) for row in account.found]
-    bad = [(item["item"], f"NO: {item.get('seen')}") for item in account.checklist if not item["ok"]]
-    good = [item["item"] for item in account.checklist if item["ok"]]
+    checks = [(item["item"], f"NO: {item.get('seen')}") for item in account.checklist if not item["ok"]]
+    if good := [item["item"] for item in account.checklist if item["ok"]]:
+        checks.append((", ".join(good), "yes"))
     steps = [(clock(deed.begun), _lasted(deed), deed.text, _where(deed)) for deed in account.deeds]
     tables: list[Table] = [
         ("What was done", ("at", "took", "what", "outcome"), done),
         ("Effect on the nodes", ("node", "no quorum", "/etc/pve read-only"), lanes),
-        ("Checks at the end", ("what", "passed"), [*bad, *([(", ".join(good), "yes")] if good else [])]),
+        ("Checks at the end", ("what", "passed"), checks),
         ("Before the run", ("kind", "what"), before),
         ("Every step", ("at", "took", "what", "where"), steps),
     ]
-    yield from (table for table in tables if table[2])
+    return [table for table in tables if table[2]]
 
 
 def _without(account: Account, node: str, lane: str) -> str:
@@ -391,9 +404,10 @@ def _lasted(row: Deed | PhaseReport) -> str:
 
 
 def _where(deed: Deed) -> str:
-    bad = [f"{node}: {text}" for node, text in deed.nodes.items() if text != "ok"]
-    good = [node for node, text in deed.nodes.items() if text == "ok"]
-    return "; ".join([", ".join(good)] * bool(good) + bad)
+    parts = [f"{node}: {text}" for node, text in deed.nodes.items() if text != "ok"]
+    if good := [node for node, text in deed.nodes.items() if text == "ok"]:
+        parts.insert(0, ", ".join(good))
+    return "; ".join(parts)
 
 
 def _plain(text: str) -> str:

@@ -58,7 +58,8 @@ def journal(report: Report) -> list[Block]:
 def _in_full(run: PastRun, notes: Rows) -> list[Block]:
     """Everything that a run noted, one line a note, and what it says in a text of its own below."""
     head = f"run {run.jid} of {run.cluster} to {run.layout}: {run.result}, {run.begun}"
-    head += f", by {run.by}: {run.command}" if run.command else ""
+    if run.command:
+        head += f", by {run.by}: {run.command}"
     lines = []
     for note in in_one_time(notes):
         clock = time.strftime("%H:%M:%S", time.localtime(note["time"]))
@@ -79,7 +80,9 @@ def _below(note: dict[str, Any]) -> list[str]:
         f"{item.get('code') or item.get('item')}: {item.get('text') or item.get('seen')}"
         for item in [*(note.get("findings") or ()), *(note.get("items") or ())]
     ]
-    return texts + ([str(note["error"]).strip().splitlines()[-1]] if note.get("error") else [])
+    if note.get("error"):
+        texts.append(str(note["error"]).strip().splitlines()[-1])
+    return texts
 
 
 def in_one_time(lines: Rows) -> list[dict[str, Any]]:
