@@ -227,6 +227,15 @@ def test_the_account_of_a_rebuild_has_its_steps():
 
 
 @pytest.mark.parametrize(
+    ("work", "title"),
+    [({"reboot": "pve1,pve2"}, "reboot of pve1,pve2"), ({"phase": journal.DEVICE}, "quorum device")],
+)
+def test_work_on_members_is_no_move_to_a_layout(work, title):
+    told = run_report.Account([HEAD | {"event": "begun", "time": 5.0, "at": 0.0, "layout": "nominal"} | work])
+    assert (told.title, told.phases[0].title) == (f"Cluster prod: {title}", title)
+
+
+@pytest.mark.parametrize(
     ("samples", "end", "expected"),
     [
         ([], 3.0, []),

@@ -111,7 +111,7 @@ class Account:
         self.layout = str(first.get("layout", ""))
         #: the names of all runs in it.
         self.runs = list(dict.fromkeys(str(note["jid"]) for note in notes if "jid" in note))
-        self.title = f"Cluster {self.cluster}: {_of_a_node(first) or f'move to layout {self.layout}'}"
+        self.title = f"Cluster {self.cluster}: {_on_members(first) or f'move to layout {self.layout}'}"
         self.by = str(first.get("by") or "")
         #: until when a planned failover lasts, and why.
         self.until = first.get("until")
@@ -164,15 +164,17 @@ def spans(samples: list[tuple[float, bool | None]], end: float) -> list[Span]:
     return rows
 
 
-def _of_a_node(first: Line) -> str:
-    """Return what is done to a single node, by the first line of a phase; "" if it is for a layout."""
-    works = {"rebuild": "rebuild of", "remove": "removal of"}
+def _on_members(first: Line) -> str:
+    """Return what is done to members, by the first line of a phase; "" if it is for a layout."""
+    if first.get("phase") == journal.DEVICE:
+        return journal.DEVICE
+    works = {"rebuild": "rebuild of", "remove": "removal of", "reboot": "reboot of"}
     return next((f"{work} {first[key]}" for key, work in works.items() if key in first), "")
 
 
 def _phase(notes: list[Line]) -> PhaseReport:
     first = notes[0]
-    title = _of_a_node(first) or first.get("phase") or "links"
+    title = _on_members(first) or first.get("phase") or "links"
     end = next((note for note in notes if note["event"] == "ended"), {})
     result = str(end.get("result") or "")
     summary = str(end.get("summary") or "")
