@@ -82,31 +82,6 @@ next-look | look:    {command}
 item-is | {item}: {seen}
 nodes-allowed | ; allowed: {nodes}
 
-# a reboot
-reboot | reboot {node}
-reboot/wait | waiting for {node}, at most {minutes:g} min
-reboot/refused | systemd refuses to reboot {node}: {why}
-reboot/not-begun | {node} was not rebooted: it still answers from the same boot after {seconds} s
-reboot/outage | the network failed during the reboot: {status}
-reboot/no-member | {node} is not back in the membership that has quorum
-reboot/away | {node} did not come back within {minutes:g} min: look at its console
-reboot/started | {node} has started
-reboot/member | {node} is a member again
-reboot/in-service | HA is in service on {node}
-reboot/replicate | replicate {job} to {node}
-reboot/checks | all checks after the reboot of {node}
-reboot/state | {text}: {left}
-reboot/state-good | {text}: yes
-reboot/not-as-before | {node} is up, but after {seconds:g} s not as before: {left}
-reboot-earlier | {node} was rebooted by the run that was interrupted
-rebooted | {nodes} rebooted; all checks passed
-rebooted/only | {nodes} rebooted
-rebooted/disarmed | {summary}. HA is still disarmed: {command}
-rebooted/open | {nodes} rebooted; failed checks, as before: {items}
-rebooted/none | all checks passed
-rebooted/earlier | {summary}; {nodes:and} {nodes:was|were} rebooted by the interrupted run, and not again
-rebooted/some | {summary}. Rebooted before: {nodes}
-
 # why one node cannot prove that there is nothing to do
 unproved-name | this node is {name}, not {own}
 unproved-name/none | this node has no name, not {own}
