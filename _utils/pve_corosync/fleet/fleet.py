@@ -38,9 +38,11 @@ def sort(owners: dict, answers: dict) -> tuple[dict, list]:
         row["minions"].append(minion)
         if (event := answers.get(minion)) is None:
             continue
+        row["answers"][minion] = event
         answer = event.get("return")
-        answer = answer if isinstance(answer, dict) and "facts" in answer else {}
-        row["answers"][minion] = event | ({"return": answer["facts"]} if answer else {})
+        if not isinstance(answer, dict) or "facts" not in answer:
+            continue
+        row["answers"][minion] = event | {"return": answer["facts"]}
         pillar = answer.get("pillar")
         if isinstance(pillar, dict) and str(pillar.get("cluster_name")) != name:
             moved.append(minion)
@@ -81,8 +83,8 @@ def judge(
         also.append(f"{text}: salt -L {minions} saltutil.refresh_pillar")
     row = _blank(name, group) | {key: verdict[key] for key in ("kind", "text", "command")}
     row |= {key: report[key] for key in ("in_force", "wanted", "planned", "watch") if key in report}
-    row["next"] = verdict.get("next")
     return row | {
+        "next": verdict.get("next"),
         "ok": not report["retcode"],
         "failover": verdict.get("failover"),
         "also": also,

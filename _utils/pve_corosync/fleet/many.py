@@ -212,6 +212,8 @@ def report(
         summary += f"; left alone: {', '.join(well)}"
     if ill:
         summary += f"; {joined(ill)} {verb(ill, 'needs', 'need')} something else: salt-run corosync.fleet"
+    clusters = verb(len(rows), "cluster", "clusters")
+    result = "test" if test and done else "done"
     return {
         "orchestration": orchestration,
         "clusters": rows,
@@ -219,7 +221,7 @@ def report(
         "steps" if test else "done": [
             {"text": f"orch.{orchestration} of {name}", "ok": True} for name in done
         ],
-        "summary": f"orch.{orchestration} for {len(rows)} {verb(len(rows), 'cluster', 'clusters')}: {summary}",
-        "result": "failed" if bad or ill else "test" if test and done else "done",
+        "summary": f"orch.{orchestration} for {len(rows)} {clusters}: {summary}",
+        "result": "failed" if bad or ill else result,
         "retcode": api.FAILED if bad or ill else api.OK,
     }

@@ -23,7 +23,6 @@ PAST_OF_EACH = 3
 
 
 def status(managed: master.ManagedCluster) -> dict:
-    """Return the report of one cluster."""
     observed, findings = managed.see()
     about: dict[str, Any] = {
         "skip": managed.skip,
@@ -40,7 +39,6 @@ def status(managed: master.ManagedCluster) -> dict:
 
 
 def fleet(here: master.Master) -> dict:
-    """Return the report of all clusters."""
     settings = api.settings(here.opts.get("pve_corosync"))
     owners = lookup.fleet(here, settings["minions"])
     answers = here.facts(owners, "corosync.fleet_facts", settings["gather_timeout"])

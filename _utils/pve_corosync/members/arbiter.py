@@ -52,7 +52,6 @@ class Arbiter:
         return done["stdout"]
 
     def installed(self) -> bool:
-        """Tell whether the package is there."""
         return bool(self._call("cmd.has_exec", {"cmd": "corosync-qnetd-certutil"}))
 
     def install(self) -> None:

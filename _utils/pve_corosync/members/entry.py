@@ -20,7 +20,6 @@ from pve_corosync.plan.plan import Step, Wait
 
 
 def running_others(cluster: Cluster, node: str) -> dict[str, Node]:
-    """Return the other nodes that run corosync."""
     return {name: one for name, one in cluster.answered.items() if name != node and one.runs}
 
 

@@ -41,7 +41,17 @@ def empty(run: Procedure, node: str) -> None:
     :raises Stopped: one stays there.
     """
     _tell_ha(run, node, enable=True)
-    _wait_until_empty(run, node)
+    if here := run.wait_for(node, phrase("reboot/empty", node=node), MOVE_S, lambda: _still_there(run, node)):
+        raise Stopped(phrase("reboot/not-empty", node=node, services=here))
+
+
+def _still_there(run: Procedure, node: str) -> str:
+    good, bad = run.ask([node], "ha_manager.at_reboot")
+    if bad:
+        return bad[node]
+    if services := good[node]["services"]:
+        return ", ".join(f"{name} ({state})" for name, state in services.items())
+    return "" if good[node]["maintenance"] else phrase("reboot/not-clear")
 
 
 def release(run: Procedure, node: str, outage: float, guard: HaGuard) -> None:
@@ -70,22 +80,6 @@ def _tell_ha(run: Procedure, node: str, enable: bool) -> None:
     member = situation.choose_writer(others, run.cluster_now())
     text = phrase("reboot/clear" if enable else "reboot/back", node=node)
     run.on(member, text, "ha_manager.maintenance", {"node": node, "enable": enable, "timeout": 0})
-
-
-def _wait_until_empty(run: Procedure, node: str) -> None:
-    def left() -> str:
-        run.give_way()
-        good, bad = run.ask([node], "ha_manager.at_reboot")
-        row = good.get(node) or {"maintenance": False, "services": {}}
-        services = ", ".join(f"{name} ({state})" for name, state in row["services"].items())
-        return bad.get(node) or services or ("" if row["maintenance"] else phrase("reboot/not-clear"))
-
-    begun = run.ports.passed()
-    text = phrase("reboot/empty", node=node)
-    here = run.until(MOVE_S, left, lambda services: not services)
-    run.note_act(run.add_row(text, [node], {node: here} if here else {}, begun))
-    if here:
-        raise Stopped(phrase("reboot/not-empty", node=node, services=here))
 
 
 @contextlib.contextmanager

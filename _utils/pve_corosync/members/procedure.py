@@ -54,7 +54,6 @@ class Procedure(Run):
         return self.ends("failed", phrase("stopped-after", count=self.acts), item)
 
     def cluster_now(self) -> Cluster:
-        """Return the cluster as its nodes report it."""
         return self.ports.gather()[0]
 
     def cluster_in_force(self) -> Cluster:
@@ -98,6 +97,18 @@ class Procedure(Run):
         """Do what :meth:`value` does, as one line of the report."""
         self.give_way(text)
         return _all_good(self.do(text, [node], function, kwarg, wait, progress=text))[node]
+
+    def wait_for(self, node: str, text: str, seconds: float, missing: Callable[[], str]) -> str:
+        """Wait until nothing is missing on a node, as one line of the report; return what still is."""
+
+        def look() -> str:
+            self.give_way()
+            return missing()
+
+        begun = self.ports.passed()
+        left = self.until(seconds, look, lambda left: not left)
+        self.note_act(self.add_row(text, [node], {node: left} if left else {}, begun))
+        return left
 
     def give_way(self, text: str = "") -> None:
         """End the work if an operator's command waits for the lock: the network may have died meanwhile.
@@ -159,7 +170,6 @@ def procedure(tells_released: bool = False) -> Callable[..., Callable[..., dict]
 
 
 def stop_at(findings: Sequence[Finding]) -> None:
-    """Stop the work where there are findings."""
     if findings:
         raise Stopped("; ".join(item["text"] for item in findings))
 

@@ -151,11 +151,9 @@ class Answer:
     by_hand: tuple[str, ...] = ()  #: the commands around a reboot that HA needs, in their order
 
     def against(self, force: Collection[str] = ()) -> list[Finding]:
-        """Return the findings that stand against it."""
         return errors([check.finding for check in self.checks if check.finding], force)
 
     def to_dict(self, force: Collection[str] = ()) -> dict[str, Any]:
-        """Return it as a report has it."""
         rows = []
         for check in self.checks:
             item = check.finding
@@ -188,7 +186,9 @@ def judge(
     minion = cluster.layout.nodes[name].minion
     if own is None or node is None:
         error = cluster.refusals.get(name) or error
-        case = "no-code" if LACKS_CODE in error else "error" if error else ""
+        case = "error" if error else ""
+        if LACKS_CODE in error:
+            case = "no-code"
         item = found("reboot-silent", case, node=name, error=error, words={"minion": minion})
         return Answer(name, (Check("node", item["text"], item),))
     return _Case(cluster, node, own, minion, maintenance, disarms).answer(runs)
@@ -244,7 +244,7 @@ class _Case:
         codes = {item["code"] for item in findings}
         others = [name for name in self.cluster.answered if name != self.node.name]
         fence = "reboot-fence" in codes
-        if not others or not (fence or self._of_ha() and "reboot-guests" in codes):
+        if not others or not (fence or self._running_under_ha() and "reboot-guests" in codes):
             return ()
         if fence and not self.disarms:
             return ()
@@ -321,7 +321,7 @@ class _Case:
     def _guests(self) -> Iterator[Check]:
         """No guest stops with the node."""
         running = self._running()
-        of_ha = self._of_ha()
+        of_ha = self._running_under_ha()
         rest = [guest for guest in running if guest not in of_ha]
         ha = self.own.ha
         if self.own.guests is None:
@@ -346,8 +346,7 @@ class _Case:
             words = {"moves": "; ".join(self._moves(rest))}
             yield self._found("guests", "reboot-guests", case, words, guests=names, off=off)
 
-    def _of_ha(self) -> list[Guest]:
-        """Return the guests that run under HA."""
+    def _running_under_ha(self) -> list[Guest]:
         managed = set(self.node.ha.get("resources") or ())
         if self.own.ha:
             managed.update(self.own.ha.services)
@@ -447,19 +446,3 @@ class _Case:
 
 def _named(guests: list[Guest]) -> list[str]:
     return [f"{guest.vmid} {guest.name}" for guest in guests]
-
-
-# ---- after the reboot --------------------------------------------------------------------------------------
-
-
-def failed_meanwhile(cluster: Cluster, node: str) -> list[tuple[str, str]]:
-    """Return ``(source, job)`` of replication to a node that failed: PVE tries again only after minutes.
-
-    :param cluster: with what ``corosync.exit_facts`` returned.
-    """
-    failed = []
-    for source, other in cluster.answered.items():
-        for job, row in (other.exit.get("jobs") or {}).items():
-            if row["enabled"] and row["target"] == node and row["fail_count"] and row["state"] != "SYNCING":
-                failed.append((source, job))
-    return failed

@@ -111,7 +111,7 @@ def may_reboot(
     for name, value in returned.items():
         facts, errors[name] = checked(value, ready.FACTS)
         if facts:
-            owns |= {name: Own.read(facts)}
+            owns[name] = Own.read(facts)
     runs = ports.at_work()
     disarms = _can_disarm(request, ports, cluster)
     return {
@@ -183,12 +183,29 @@ def _see_it_back(
     run: Procedure, node: str, before: Before, patience: float, outage: Outage, guard: HaGuard
 ) -> list[str]:
     """Wait until a node is a whole member again; return the items of the checklist that fail as before."""
+    failing: list[checklist.Item] = []
+
+    def new_failures(items: list[checklist.Item]) -> str:
+        failing[:] = [row for row in items if not row["ok"]]
+        new = [row for row in failing if not before.excuses(row)]
+        if new:
+            outage.look()
+        return "; ".join(phrase("item-is", item=row["item"], seen=row["seen"]) for row in new)
+
+    def wait(key: str, seconds: float, items: Callable[[Procedure, str], list[checklist.Item]]) -> None:
+        text = phrase(key, node=node)
+        left = run.wait_for(node, text, seconds, lambda: new_failures(items(run, node)))
+        run.ports.say(phrase("reboot/state" if left else "reboot/state-good", text=text, left=left))
+        if left:
+            raise Stopped(phrase("reboot/not-as-before", node=node, seconds=seconds, left=left))
+
     _wait_for_boot(run, node, before, patience, outage)
-    _wait(run, node, "reboot/member", MEMBER_S, _link_items, before, outage)
+    wait("reboot/member", MEMBER_S, _link_items)
     ha_reboot.put_in_service(run, node, guard, before.maintenance)
-    _wait(run, node, "reboot/in-service", patience, _ha_item, before, outage)
+    wait("reboot/in-service", patience, _ha_item)
     _repeat_failed_replication(run, node)
-    return _wait(run, node, "reboot/checks", VERIFY_S, _all_items, before, outage)
+    wait("reboot/checks", VERIFY_S, _all_items)
+    return sorted({row["item"] for row in failing})
 
 
 def _summary(run: Procedure, nodes: Sequence[str], earlier: list[str], still_wrong: list[str]) -> str:
@@ -368,43 +385,8 @@ def _all_items(run: Procedure, node: str) -> list[checklist.Item]:
 def _repeat_failed_replication(run: Procedure, node: str) -> None:
     """Run the jobs that failed while the node was away: PVE tries them again only after minutes."""
     wait = run.settings["replication_timeout"]
-    for source, job in ready.failed_meanwhile(run.exit_checklist()[0], node):
-        text = phrase("reboot/replicate", job=job, node=node)
-        run.on(source, text, "pvesr.run", {"job": job, "timeout": wait}, wait + 15)
-
-
-def _wait(
-    run: Procedure,
-    node: str,
-    key: str,
-    seconds: float,
-    look: Callable[[Procedure, str], list[checklist.Item]],
-    before: Before,
-    outage: Outage,
-) -> list[str]:
-    """Look at items of the checklist until none fails that was true before the reboot, as one line of the
-    report; return those that fail as before.
-
-    :param key: of the phrase for that line.
-    """
-
-    def failing() -> list[checklist.Item]:
-        run.give_way()
-        rows = [row for row in look(run, node) if not row["ok"]]
-        if new(rows):
-            outage.look()
-        return rows
-
-    def new(rows: list[checklist.Item]) -> list[str]:
-        rows = [row for row in rows if not before.excuses(row)]
-        return [phrase("item-is", item=row["item"], seen=row["seen"]) for row in rows]
-
-    text = phrase(key, node=node)
-    begun = run.ports.passed()
-    last = run.until(seconds, failing, lambda rows: not new(rows))
-    left = "; ".join(new(last))
-    run.ports.say(phrase("reboot/state" if left else "reboot/state-good", text=text, left=left))
-    run.note_act(run.add_row(text, [node], {node: left} if left else {}, begun))
-    if left:
-        raise Stopped(phrase("reboot/not-as-before", node=node, seconds=seconds, left=left))
-    return sorted({row["item"] for row in last})
+    for source, other in run.exit_checklist()[0].answered.items():
+        for job, row in (other.exit.get("jobs") or {}).items():
+            if row["enabled"] and row["target"] == node and row["fail_count"] and row["state"] != "SYNCING":
+                text = phrase("reboot/replicate", job=job, node=node)
+                run.on(source, text, "pvesr.run", {"job": job, "timeout": wait}, wait + 15)

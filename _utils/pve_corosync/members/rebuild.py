@@ -210,7 +210,7 @@ def _checklist(run: Procedure, rebuilt: str) -> tuple[Cluster, list[checklist.It
         jobs_of = node.exit.get("jobs") or {}
         to_it += [job for job, row in jobs_of.items() if row["target"] == rebuilt]
         kept = {job: row for job, row in jobs_of.items() if job not in to_it}
-        nodes.append(node.with_facts(exit=node.exit | ({"jobs": kept} if jobs_of else {})))
+        nodes.append(node.with_facts(exit=node.exit | {"jobs": kept}) if jobs_of else node)
     others, also = run.request.checklist(cluster.with_nodes(*nodes), full=True)
     if not to_it or not checklist.passed(others):
         return cluster, items, accepted
