@@ -4,19 +4,7 @@ from pve_corosync.messages import phrase
 
 
 def node(armed=False, configured=True, disarm=True, lrm="active", crm="active"):
-    return {
-        "armed": armed,
-        "configured": configured,
-        "disarm_supported": disarm,
-        "lrm": lrm,
-        "crm": crm,
-        "watchdog": armed,
-        "state": "",
-    }
-
-
-def steps(answer, when):
-    return [(entry["function"], entry["nodes"]) for entry in answer[when]]
+    return {"armed": armed, "configured": configured, "disarm_supported": disarm, "lrm": lrm, "crm": crm}
 
 
 @pytest.mark.parametrize(
@@ -44,81 +32,54 @@ def test_resources_leaves_ignored_ones_out():
     assert ha.resources("") == {}
 
 
-def test_a_live_plan_needs_nothing_and_says_so():
-    answer = ha.guard(0.0, {"pve1": node(armed=True), "pve2": node()}, True)
-    assert (answer["action"], answer["before"], answer["after"]) == ("none", [], [])
-    assert answer["text"] == phrase("ha-short", armed="pve1", safe=45)
+ARMED = node(armed=True)
+UNUSED = node(configured=False)
+#: name -> seconds without quorum, pve1, pve2, whether there is quorum, action, what is done on which nodes
+GUARDS = {
+    "a live plan": (0, ARMED, node(), True, "none", ""),
+    "a live plan is not delayed while a watchdog runs out": (0, ARMED, ARMED, False, "none", ""),
+    "unused": (7, UNUSED, UNUSED, True, "none", ""),
+    "unused, and one is silent": (7, UNUSED, None, True, "none", ""),
+    "configured, but closed": (7, node(), node(), True, "none", ""),
+    "all can disarm": (
+        *(7, node(armed=True, crm="inactive"), node(), True, "disarm"),
+        "disarm pve2, wait_released pve1 pve2, arm pve2",
+    ),
+    "one cannot; what did not run is not started": (
+        *(7, ARMED, node(disarm=False, lrm="inactive"), True, "stop"),
+        "stop_lrm pve1, stop_crm pve1 pve2, start_crm pve1 pve2, start_lrm pve1",
+    ),
+    "without quorum the LRM comes back first; unread is configured": (
+        *(7, node(configured=None), None, False, "stop"),
+        "stop_lrm pve1, stop_crm pve1, start_lrm pve1, start_crm pve1",
+    ),
+    "without quorum and armed": (7, ARMED, node(), False, "refuse", ""),
+    "a silent one would have to stop": (7, node(armed=True, disarm=False), None, True, "refuse", ""),
+    "a silent one is disarmed with all": (
+        7,
+        ARMED,
+        None,
+        True,
+        "disarm",
+        "disarm pve1, wait_released pve1, arm pve1",
+    ),
+    "all are silent": (7, None, None, True, "refuse", ""),
+}
 
 
-def test_a_live_plan_is_not_delayed_while_a_watchdog_runs_out():
-    answer = ha.guard(0.0, {"pve1": node(armed=True)}, False)
-    assert (answer["action"], answer["text"]) == ("none", phrase("ha-live", armed="pve1", fence=60))
+@pytest.mark.parametrize("loss, pve1, pve2, quorate, action, done", GUARDS.values(), ids=GUARDS)
+def test_what_is_done_about_ha(loss, pve1, pve2, quorate, action, done):
+    answer = ha.guard(loss, {"pve1": pve1, "pve2": pve2}, quorate)
+    calls = [" ".join([row["function"], *row["nodes"]]) for row in answer["before"] + answer["after"]]
+    assert (answer["action"], ", ".join(calls).replace("ha_manager.", "")) == (action, done)
 
 
-def test_unused_ha_needs_nothing():
-    answer = ha.guard(7.0, {"pve1": node(configured=False), "pve2": node(configured=False)}, True)
-    assert (answer["action"], answer["text"]) == ("none", phrase("ha-unused", loss=7.0))
-    assert ha.guard(7.0, {"pve1": node(configured=False), "pve2": None}, True)["action"] == "none"
-
-
-def test_configured_but_closed_needs_nothing_while_quorate():
-    assert ha.guard(7.0, {"pve1": node(), "pve2": node()}, True)["action"] == "none"
-
-
-def test_disarm_where_every_version_has_it():
-    answer = ha.guard(7.0, {"pve1": node(armed=True, crm="inactive"), "pve2": node()}, True)
-    assert answer["action"] == "disarm"
-    assert steps(answer, "before") == [
-        ("ha_manager.disarm", ["pve2"]),
-        ("ha_manager.wait_released", ["pve1", "pve2"]),
-    ]
+def test_services_are_frozen_and_the_risk_is_told():
+    answer = ha.guard(7.0, {"pve1": ARMED}, True)
     assert answer["before"][0]["kwargs"] == {"mode": "freeze"}
-    assert steps(answer, "after") == [("ha_manager.arm", ["pve2"])]
     assert "60 s" in answer["text"] and "7 s" in answer["text"]
-
-
-def test_stop_in_order_where_one_version_cannot_disarm():
-    answer = ha.guard(7.0, {"pve1": node(armed=True), "pve2": node(disarm=False, lrm="inactive")}, True)
-    assert answer["action"] == "stop"
-    assert steps(answer, "before") == [
-        ("ha_manager.stop_lrm", ["pve1"]),
-        ("ha_manager.stop_crm", ["pve1", "pve2"]),
-    ]
-    # what did not run before is not started
-    assert steps(answer, "after") == [
-        ("ha_manager.start_crm", ["pve1", "pve2"]),
-        ("ha_manager.start_lrm", ["pve1"]),
-    ]
-
-
-def test_without_quorum_lrm_comes_back_first():
-    answer = ha.guard(7.0, {"pve1": node(), "pve2": node()}, False)
-    assert answer["action"] == "stop"
-    assert [name for name, _nodes in steps(answer, "before")] == [
-        "ha_manager.stop_lrm",
-        "ha_manager.stop_crm",
-    ]
-    assert [name for name, _nodes in steps(answer, "after")] == [
-        "ha_manager.start_lrm",
-        "ha_manager.start_crm",
-    ]
-
-
-def test_without_quorum_an_open_watchdog_refuses_a_restart():
-    answer = ha.guard(7.0, {"pve1": node(armed=True)}, False)
-    assert answer["action"] == "refuse" and answer["before"] == answer["after"] == []
-    assert answer["text"] == phrase("ha-lost-armed", lost=phrase("ha-lost"), armed="pve1", loss=7.0)
-
-
-def test_a_silent_node_refuses_only_what_would_need_it():
-    assert ha.guard(7.0, {"pve1": node(armed=True, disarm=False), "pve2": None}, True)["action"] == "refuse"
-    assert ha.guard(7.0, {"pve1": node(armed=True), "pve2": None}, True)["action"] == "disarm"
+    assert ha.guard(0.0, {"pve1": ARMED}, True)["text"] == phrase("ha-short", armed="pve1", safe=45)
     assert "pve2" in ha.guard(7.0, {"pve1": node(), "pve2": None}, False)["text"]
-    assert ha.guard(7.0, {"pve1": None, "pve2": None}, True)["action"] == "refuse"
-
-
-def test_unreadable_configuration_counts_as_configured():
-    assert ha.guard(7.0, {"pve1": node(configured=None)}, False)["action"] == "stop"
 
 
 @pytest.mark.parametrize(

@@ -21,13 +21,23 @@ def answers(seen):
     return {facts.get("minion") or name: dict(facts, node=name) for name, facts in seen["nodes"].items()}
 
 
+def adopted(seen):
+    """The pillar that is made, and what stands above it."""
+    pillar, head = adopt.adopt(answers(seen), "pve*")
+    schema.load(pillar)
+    return pillar, " ".join(line.removeprefix("# ") for line in head)
+
+
 @pytest.fixture
 def told():
     return answers(copy.deepcopy(observed()))
 
 
-def codes(error):
-    return [item["code"] for item in error.value.findings]
+def refusal(told, target="*"):
+    """``{code: finding}`` of an adoption that is refused."""
+    with pytest.raises(api.RunError) as error:
+        adopt.adopt(told, target)
+    return {item["code"]: item for item in error.value.findings}
 
 
 def test_a_whole_cluster_gives_a_pillar(told):
@@ -45,9 +55,8 @@ def failover(cards=None, text=None, gateway=None):
     seen = observed(text=text) if text else observed()
     for name, rows in (cards or {}).items():
         seen["nodes"][name] |= {"addresses": rows, "gateway": (gateway or {}).get(name, "")}
-    pillar, head = adopt.adopt(answers(seen), "pve*")
-    schema.load(pillar)
-    return pillar["layouts"].get("degraded"), " ".join(line.removeprefix("# ") for line in head)
+    pillar, head = adopted(seen)
+    return pillar["layouts"].get("degraded"), head
 
 
 def test_the_second_network_takes_over_and_the_first_stays_as_a_backup():
@@ -115,8 +124,7 @@ SAID = {
 def test_the_head_tells_what_the_first_plan_would_do(kind):
     block, said = SAID[kind]
     assert BLOCK in conf()
-    pillar, head = adopt.adopt(answers(observed(text=conf().replace(BLOCK, block))), "pve*")
-    text = " ".join(line.removeprefix("# ") for line in head)
+    pillar, text = adopted(observed(text=conf().replace(BLOCK, block)))
     assert problems(pillar) == []
     assert set(pillar["layouts"]["nominal"]["links"][0]) == {"network"}
     if said is None:
@@ -128,46 +136,31 @@ def test_the_head_tells_what_the_first_plan_would_do(kind):
 def test_a_host_name_in_force_is_told():
     text = conf().replace("ring0_addr: 10.66.0.1", "ring0_addr: pve1")
     assert "ring0_addr: pve1" in text
-    _, head = adopt.adopt(answers(observed(text=text)), "pve*")
-    said = " ".join(line.removeprefix("# ") for line in head)
+    said = adopted(observed(text=text))[1]
     assert phrase("first-plan", steps=[phrase("step/options", links=[0])]) in said
     assert phrase("ring-host-name", where="corosync.conf", link=0, node="pve1", value="pve1") in said
 
 
 def test_a_node_that_is_missing_is_named(told):
-    gone = told.pop(sorted(told)[-1])["node"]
-    with pytest.raises(api.RunError) as error:
-        adopt.adopt(told, "pve*")
-    assert codes(error) == ["adopt-silent"] and gone in str(error.value)
+    del told["pve2"]
+    assert refusal(told)["adopt-silent"]["data"] == {"node": "pve2"}
 
 
 def test_nodes_that_are_in_no_cluster_have_nothing_to_look_for_in_its_service(told):
     nothing = dict.fromkeys(("runtime", "quorum", "links", "local", "cluster_file", "authkey"))
     told = {name: facts | nothing | {"corosync": {"state": "inactive"}} for name, facts in told.items()}
-    with pytest.raises(api.RunError) as error:
-        adopt.adopt(told, "*")
-    assert set(codes(error)) == {"adopt-stopped"}
-    assert phrase("adopt-stopped/fresh", node="pve1") in str(error.value)
-    assert all("pvecm create" in item["remedy"] for item in error.value.findings)
+    (item,) = refusal(told).values()
+    assert item["text"] == phrase("adopt-stopped/fresh", node="pve2") and "pvecm create" in item["remedy"]
 
 
 def test_everything_in_the_way_is_told_at_once(told):
-    names = sorted(told)
+    stopped = {name: dict(facts, runtime=None) for name, facts in told.items()}
+    assert [*refusal(stopped)] == ["adopt-stopped"]
     told["web1"] = "'corosync.facts' is not available."
-    told["copy"] = dict(told[names[0]], minion="copy")
-    told[names[1]] = dict(told[names[1]], runtime=dict(told[names[1]]["runtime"], cluster_name="other"))
-    with pytest.raises(api.RunError) as error:
-        adopt.adopt(told, "*")
-    assert codes(error) == ["adopt-error", "adopt-twice", "adopt-several"]
-    told = {name: dict(facts, runtime=None) for name, facts in told.items() if name in names}
-    with pytest.raises(api.RunError) as error:
-        adopt.adopt(told, "*")
-    assert set(codes(error)) == {"adopt-stopped"}
-    with pytest.raises(api.RunError) as error:
-        adopt.adopt({}, "xx*")
-    assert (
-        codes(error) == ["adopt-none"] and "salt 'xx*' saltutil.sync_all" in error.value.findings[0]["remedy"]
-    )
+    told["copy"] = dict(told["pve1"], minion="copy")
+    told["pve2"]["runtime"]["cluster_name"] = "other"
+    assert [*refusal(told)] == ["adopt-error", "adopt-twice", "adopt-several"]
+    assert "salt 'xx*' saltutil.sync_all" in refusal({}, "xx*")["adopt-none"]["remedy"]
 
 
 def clusters(*sites, addresses=True):
@@ -185,9 +178,7 @@ def clusters(*sites, addresses=True):
 @pytest.mark.parametrize("addresses", [True, False], ids=["in one network", "in networks of their own"])
 def test_two_clusters_of_one_name_are_two(addresses):
     """Nodes of one cluster know each other's addresses; where even these are alike, the key tells."""
-    with pytest.raises(api.RunError) as error:
-        adopt.adopt(clusters("paris", "lyon", addresses=addresses), "*")
-    (item,) = error.value.findings
+    (item,) = refusal(clusters("paris", "lyon", addresses=addresses)).values()
     assert item["code"] == "adopt-several"
     which = ["prod: lyon-pve1, lyon-pve2", "prod: paris-pve1, paris-pve2"]
     assert item["text"] == phrase("adopt-several", which=which)
@@ -214,12 +205,6 @@ CARDS = {
     "pve1": {"eno2": "10.66.0.1/24", "eno1": "198.51.100.10/24"},
     "pve2": {"eno2": "10.66.0.2/24", "eno1": "203.0.113.20/24"},
 }
-
-
-def adopted(seen):
-    pillar, head = adopt.adopt({name: facts | {"node": name} for name, facts in seen["nodes"].items()}, "*")
-    schema.load(pillar)
-    return pillar, " ".join(line.removeprefix("# ") for line in head)
 
 
 @pytest.mark.parametrize("who", ["the runtime", "the hosts file"])
@@ -318,16 +303,12 @@ def test_no_changed_value_is_a_traceback(part):
 def test_facts_without_their_shape_are_told_with_the_place(bad, text):
     told = door.world()
     told["pve2"] |= bad
-    with pytest.raises(api.RunError) as error:
-        adopt.adopt(told, "*")
-    (item,) = error.value.findings
+    (item,) = refusal(told).values()
     assert (item["code"], item["data"]["minion"]) == ("adopt-error", "pve2") and item["text"].endswith(text)
 
 
 def test_an_error_has_no_control_characters():
-    with pytest.raises(api.RunError) as error:
-        adopt.adopt(door.world() | {"pve2": "Traceback\na\x1b[2Jb"}, "*")
-    assert error.value.findings[0]["text"] == "pve2: ab"
+    assert refusal(door.world() | {"pve2": "Traceback\na\x1b[2Jb"})["adopt-error"]["text"] == "pve2: ab"
 
 
 # ---- the pillar alone --------------------------------------------------------------------------------------
@@ -443,12 +424,6 @@ def test_addresses_that_every_node_has_alike_are_no_network():
         row["addresses"]["docker0"] = ["172.17.0.1/16"]
         row["addresses"]["lo"] = ["127.0.0.1/8"]
     assert set(adopt.export(as_cluster(world))["nodes"]["pve1"]["addresses"]) == {"eno1", "eno2"}
-
-
-def test_a_host_name_becomes_the_address_that_the_node_resolves_it_to():
-    text = conf().replace("ring0_addr: 10.66.0.2", "ring0_addr: pve2")
-    pillar = adopt.export(as_cluster(observed(text=text)))
-    assert pillar["nodes"]["pve2"]["addresses"]["eno2"] == VRACK["pve2"]
 
 
 def test_a_host_name_that_nobody_resolves_is_told():

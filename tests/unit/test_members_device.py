@@ -82,12 +82,7 @@ class Cluster(SimulatedCluster):
         document = conf.parse(self.sim.daemons[name].local)
         assert self.section(name) and self.nodes[name]["cluster"]
         tie = document.get("quorum.device.net.tie_breaker") or "lowest"
-        self.nodes[name] |= {
-            "active": True,
-            "enabled": True,
-            "arbiter": self.section(name),
-            "tie_breaker": tie,
-        }
+        self.nodes[name].update(active=True, enabled=True, arbiter=self.section(name), tie_breaker=tie)
         return self.corosync_device(name)
 
     def corosync_device_stop(self, name):
@@ -269,7 +264,7 @@ def expected_votes(ports):
 
 
 def votes(ports):
-    edited(ports, "quorum_votes: 1\n    ring0_addr: " + simulation.address("vrack", 1), "quorum_votes: 2")
+    edited(ports, "nodeid: 1\n    quorum_votes: 1", "nodeid: 1\n    quorum_votes: 2")
 
 
 def filtered(ports):
@@ -296,6 +291,7 @@ def namesake(ports):
         (cut, "device-not-whole", {"nodes": ["pve1", "pve2"]}),
         (two_node, "device-refused", {"key": "quorum.two_node"}),
         (expected_votes, "device-refused", {"key": "quorum.expected_votes"}),
+        (votes, "device-refused", {}),
         (filtered, "device-arbiter", {"nodes": ["pve2"]}),
         (filtered_after_the_install, "device-arbiter", {"nodes": ["pve2"]}),
         (namesake, "device-arbiter", {"nodes": []}),

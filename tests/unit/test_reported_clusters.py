@@ -8,12 +8,12 @@ import simulation
 from clusters import as_cluster, plan_to
 from pve_corosync import schema
 from pve_corosync.findings import errors
-from pve_corosync.fleet import adopt
 from pve_corosync.judge import status
 from pve_corosync.members import reboot
 from pve_corosync.messages import phrase
 from pve_corosync.run.request import Request
 from simulated_cluster import SimulatedCluster
+from test_fleet_adopt import adopted
 
 THREE = ["pve1", "pve2", "pve3"]
 
@@ -75,11 +75,6 @@ def test_new_addresses_that_the_daemons_refused_to_reload(site, wanted, rebooted
 
 
 # ---- a cluster is adopted, and then a network fails --------------------------------------------------------
-
-
-def adopted(seen):
-    given, head = adopt.adopt({name: facts | {"node": name} for name, facts in seen["nodes"].items()}, "*")
-    return given, " ".join(line.removeprefix("# ") for line in head)
 
 
 def assert_fails_over(given, seen, network):

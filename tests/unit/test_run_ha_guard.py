@@ -1,6 +1,7 @@
 """HA around a run: released before, in service again after, whatever fails."""
 
 import contextlib
+import itertools
 import json
 
 import pytest
@@ -47,16 +48,8 @@ def test_a_restart_with_an_armed_watchdog_disarms_first_and_arms_again():
 def test_a_restart_where_ha_cannot_disarm_stops_the_lrms_before_the_crms():
     ports = armed(disarm_supported=False)
     run(ports)
-    assert [what for what, _ in ports.ha_done] == [
-        "stop_lrm",
-        "stop_lrm",
-        "stop_crm",
-        "stop_crm",
-        "start_crm",
-        "start_crm",
-        "start_lrm",
-        "start_lrm",
-    ]
+    order = ("stop_lrm", "stop_crm", "start_crm", "start_lrm")
+    assert ports.ha_done == list(itertools.product(order, NODES))
 
 
 def test_ha_is_in_service_again_after_a_failed_restart():
@@ -85,6 +78,7 @@ def test_ha_that_does_not_arm_again_fails_the_run_and_names_the_command():
     (row,) = [item for item in report["findings"] if item["code"] == "ha-not-in-service"]
     assert row["remedy"] == "salt -L pve1 ha_manager.arm"
     assert report["summary"].endswith(phrase("ha-left", summary=""))
+    assert set(ports.undo) == set(NODES), "it stays noted"
 
 
 NOT_SYNCED = "'ha_manager.facts' is not available."
@@ -113,14 +107,7 @@ def test_a_node_whose_modules_are_not_synced_may_have_ha(text):
 def test_a_watchdog_that_corosync_facts_show_counts_too():
     ports = cluster("degraded", dead=(), strategy="restart")
     ports.ha = {"pve1": dict(NO_HA), "pve2": NOT_SYNCED}
-    real = ports.gather
-
-    def gather():
-        observed, findings = real()[0].to_dict(), []
-        observed["nodes"]["pve2"]["ha"]["armed"] = True
-        return as_cluster(observed), findings
-
-    ports.gather = gather
+    ports.sim.daemons["pve2"].ha = {"armed": True}
     report = run(ports)
     risk = phrase("ha-risk", loss=6.6, fence=60, safe=45, on="pve2")
     assert (report["ha"]["action"], report["ha"]["text"]) == ("disarm", phrase("ha-disarm", risk=risk))
@@ -232,20 +219,7 @@ def test_what_a_killed_run_has_released_is_put_in_service_by_the_next_one(strate
     assert ports.undo == {} and outcomes.released(ports.request.layout, as_cluster(ports.gather()[0])) == []
 
 
-def test_also_where_the_layout_is_reached_already(monkeypatch):
-    ports = cluster("nominal", dead=())
-    entry = {"function": "ha_manager.arm", "nodes": ["pve1"], "kwargs": {}, "text": "arm HA again"}
-    ports.undo = {"pve2": {"txn": "1", "since": 1.0, "undo": [entry]}}
-    report = run(ports)
-    assert report["result"] == "already" and ports.ha_done == [("arm", "pve1")]
-    assert ports.undo == {} and report["ha"]["action"] == "inherited"
-
-
-def test_an_intent_stays_noted_while_it_is_not_undone():
-    ports = armed()
-    ports.returns["ha_manager.arm", "pve1"] = "the CRM does not answer"
-    assert run(ports)["result"] == "failed"
-    assert set(ports.undo) == set(NODES)
+def test_also_where_the_layout_is_reached_already_and_it_stays_noted_until_it_is_done():
     ports = cluster("nominal", dead=())
     entry = {"function": "ha_manager.arm", "nodes": ["pve1"], "kwargs": {}, "text": "arm HA again"}
     ports.undo = {"pve2": {"txn": "1", "since": 1.0, "undo": [entry]}}
@@ -253,6 +227,10 @@ def test_an_intent_stays_noted_while_it_is_not_undone():
     report = run(ports)
     assert (report["result"], report["retcode"]) == ("failed", 1) and ports.undo
     assert "ha-not-in-service" in [item["code"] for item in report["findings"]]
+    ports.returns.clear()
+    report = run(ports)
+    assert report["result"] == "already" and ports.ha_done == [("arm", "pve1")] * 2
+    assert ports.undo == {} and report["ha"]["action"] == "inherited"
 
 
 def test_a_run_that_cannot_note_what_to_undo_releases_nothing():
