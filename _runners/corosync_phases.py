@@ -1,10 +1,9 @@
 """
-What comes before and after the links, as phases of an orchestration: the test of their ports, the primary
-network, certificates, services, replication.
+The rehearsal of a failover, and its phases after the links: primary network, certificates, services,
+replication.
 
-Part of the runner ``corosync``. ``states/corosync/orch/`` has these functions after each other; each is safe
-to be run alone and again. Certificates, services and replication need quorum, and are refused at once
-without.
+Part of the runner ``corosync``. ``corosync.failover`` does all phases; each is safe to be run alone and
+again. Certificates, services and replication need quorum, and are refused at once without.
 
 .. versionadded:: 0.1.0
 """
@@ -182,8 +181,8 @@ def replicate(
     """
     Run every enabled replication job of the cluster now, and prove which address each took.
 
-    The proof: ``.members`` before, the sockets of the job's ssh while it ran, the login in the peer's sshd
-    log. A job that fails is named with its error; a dead address is reported after 5 s.
+    The proof is ``.members``, and a test connection to the job's target.
+    A job that fails is named with its error; a dead address is reported after 5 s.
 
     layout
         The layout whose primary addresses the jobs must take; default the one that the pillar wants.

@@ -47,7 +47,6 @@ class Layout:
 
     @property
     def optional(self) -> set[int]:
-        """The links that may be down."""
         return {number for number, link in self.links.items() if link.optional}
 
     def minion(self, node: str) -> str:

@@ -86,7 +86,6 @@ def allowed(name: str) -> str:
 
 
 def in_range(name: str, value: Any) -> bool:
-    """Tell whether a value is allowed for a pillar option."""
     option = OPTIONS[name]
     number = whole(value)
     if option.values:

@@ -200,7 +200,6 @@ def _down_pairs(matrix: dict[str, Any]) -> list[str]:
 
 
 def steps_table(steps: Sequence[dict]) -> list[str]:
-    """Return the table of the steps of a plan."""
     rows = []
     for step in steps:
         wait = waits(step["wait"])

@@ -154,7 +154,6 @@ class _Lookup:
             put(self.master.state_dir(), FILE, self.known)
 
     def unknown(self) -> list[str]:
-        """Return the minions that the index does not have."""
         return [minion for minion in self.keys if minion not in self.known]
 
     def claims(self, minions: Iterable[str]) -> Claims:

@@ -294,7 +294,6 @@ class Call:
         return bool(jid)
 
     def answered_by(self, tag: str) -> bool:
-        """Tell whether an event is an answer to it."""
         return any(tag.startswith(f"salt/job/{jid}/ret/") for jid in self.jids)
 
 

@@ -77,7 +77,6 @@ def loading(opts: Mapping) -> float:
 
 
 def say(text: str) -> None:
-    """Write a line of progress."""
     write(f"{text}\n")
 
 

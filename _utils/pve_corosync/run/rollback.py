@@ -62,7 +62,6 @@ class Rollback:
         return {"layout": self.layout, "pillar": pillar, "quiet": silence, "confirm": bool(self.confirm)}
 
     def ask_for_confirmation(self) -> None:
-        """Tell the operator how to confirm the run."""
         run = self.run
         command = commands.command("confirm", skip=run.request.skip)
         about = {"seconds": self.confirm, "layout": self.layout, "command": command}

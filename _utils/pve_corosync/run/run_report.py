@@ -76,7 +76,6 @@ class RunReport:
     nodes: dict[str, Any] | None = None
 
     def update(self, keys: Mapping[str, Any]) -> None:
-        """Take over keys of a part of the report."""
         vars(self).update(keys)
 
     def to_dict(self) -> dict[str, Any]:

@@ -33,13 +33,11 @@ class Screen:
         self._put(self.open)
 
     def end(self, result: str = "") -> None:
-        """End the line that was begun."""
         if self.open:
             self._put(progress.folded(result, self.open)[len(self.open) :] + "\n")
         self.open = ""
 
     def line(self, text: str) -> None:
-        """Write a line of its own."""
         self.end()
         self._put(progress.folded(text, self._clock()) + "\n")
 
@@ -54,7 +52,7 @@ class Screen:
 class OnScreen:
     """The ports of a run whose progress is shown on a screen.
 
-    Each phase counts its own seconds in the journal, as those of an orchestration do.
+    Each phase counts its own seconds in the journal.
     """
 
     def __init__(self, ports: OnMaster, screen: Screen):

@@ -65,7 +65,6 @@ def _cluster_tables(report: Report) -> list[Block]:
 
 
 def watch(report: Report) -> list[Block]:
-    """Show what the watch does."""
     return [parts.head(report) + _watch_more(report.watch or WatchRow()), parts.findings(report)]
 
 
@@ -97,7 +96,6 @@ def plan(report: Report) -> list[Block]:
 
 
 def apply(report: Report) -> list[Block]:
-    """Show a run to a layout."""
     if report.result in ("refused", "test"):
         return plan(report)
     blocks = [parts.verdict_of(report), parts.head(report), done_table(report.done)]

@@ -90,7 +90,6 @@ def findings(report: Report, severities: Sequence[str] = SEVERITIES) -> Block:
 
 
 def next_steps(report: Report) -> Block:
-    """Return how to go on."""
     lines = []
     for text in report.next:
         what, _colon, rest = text.partition(":")
@@ -100,14 +99,12 @@ def next_steps(report: Report) -> Block:
 
 
 def checklist(report: Report) -> Block:
-    """Return the exit checklist, if there was one."""
     if "checklist" not in report.keys:
         return []
     return checklist_table(report.checklist, not report.full)
 
 
 def ha(report: Report) -> Block:
-    """Return what becomes of HA."""
     if not report.ha.get("text"):
         return []
     return wrapped(f"HA: {report.ha['text']}", "    ")

@@ -92,7 +92,6 @@ class Kept:
         return replace(state, said=said | {"time": now})
 
     def fire(self, tag: str, data: dict) -> None:
-        """Send an event of the watch."""
         self.here.fire(
             {"cluster": self.name, "time": time.time()} | data, f"corosync/{self.name}/watch/{tag}"
         )

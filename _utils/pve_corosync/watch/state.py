@@ -61,7 +61,6 @@ class State:
         return _known(cls, row | {key: _known(kind, row[key]) for key, kind in parts.items() if row.get(key)})
 
     def to_dict(self) -> dict[str, Any]:
-        """Return plain data."""
         row = dataclasses.asdict(self)
         if self.goal:
             row["goal"] = {key: value for key, value in row["goal"].items() if value is not None}

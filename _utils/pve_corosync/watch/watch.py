@@ -78,12 +78,12 @@ def decide(
     :param policy: what ``schema.load`` made of ``watch``. :param layouts: ``{name: resolved layout}``.
     :param home: the layout that the pillar wants. :param state: what this returned last.
     """
-    case = Situation(seen, policy, layouts, home, state, now).begun()
+    case = Situation(seen, policy, layouts, home, state, now).without_outdated()
     if unclear := case.unclear():
         return unclear
     case = case.noted()
     kind, links = case.trouble()
-    if case.planned and not case.over and kind != "quorum" and not case.half_way():
+    if case.planned and not case.plan_is_over and kind != "quorum" and not case.half_way():
         return case.stay()
     if kind in ("quorum", "primary") and not case.failed_over:
         return case.down(kind, links)
@@ -108,14 +108,12 @@ class Situation:
         return self.seen.layout
 
     @property
-    def failover(self) -> str | None:
-        """The layout to fail over to."""
+    def failover_layout(self) -> str | None:
         return self.policy["failover"]
 
     @property
     def failed_over(self) -> bool:
-        """Whether that is the active one."""
-        return self.layout is not None and self.layout == self.failover != self.home
+        return self.layout is not None and self.layout == self.failover_layout != self.home
 
     @property
     def planned(self) -> dict[str, Any]:
@@ -123,14 +121,13 @@ class Situation:
         return self.seen.planned or {}
 
     @property
-    def over(self) -> bool:
-        """Whether the time of a planned failover is over."""
+    def plan_is_over(self) -> bool:
         return bool(self.planned) and self.now >= self.planned["until"]
 
     @property
     def is_away(self) -> bool:
         """Whether the cluster may have to fail back."""
-        planned = self.over and bool(self.failover) and self.layout not in (None, self.home)
+        planned = self.plan_is_over and bool(self.failover_layout) and self.layout not in (None, self.home)
         return self.failed_over or planned
 
     def keep(self, **changes: Any) -> Situation:
@@ -139,10 +136,10 @@ class Situation:
 
     # -- what is noted at each check
 
-    def begun(self) -> Situation:
+    def without_outdated(self) -> Situation:
         """Return the case without what the day or the pillar has outdated."""
         goal = self.state.goal
-        goal = goal if goal and goal.layout in (self.failover, self.home) else None
+        goal = goal if goal and goal.layout in (self.failover_layout, self.home) else None
         return self.keep(failovers=self.state.of_a_day(self.now), goal=goal)
 
     def noted(self) -> Situation:
@@ -169,20 +166,20 @@ class Situation:
         left = self.state.paused_until - self.now
         rows = sorted(self.seen.nodes.items())
         if left > 0:
-            return self._no("watch-paused", seconds=round(left))
+            return self._do_nothing("watch-paused", seconds=round(left))
         case = self.keep(suspect=None)
         held = [name for name, row in rows if row and row.busy]
         silent = [name for name, row in rows if row is None]
         states = {name: row.state for name, row in rows if row and row.state != "running"}
         bad = [f"{name} ({state})" for name, state in states.items() if state != "busy"]
         if held or self.seen.locked:
-            return case._no("watch-run-under-way", "" if held else "master", nodes=held)
+            return case._do_nothing("watch-run-under-way", "" if held else "master", nodes=held)
         if silent or bad:
             code, nodes = ("watch-silent", silent) if silent else ("watch-daemon", bad)
             if self._loses_quorum():
                 return case._wait(code, LOSES_S, nodes=nodes)
             upgraded = silent and set(silent) <= set(self.seen.upgraded)
-            return case._no(code, "upgrade" if upgraded else "", nodes=nodes)
+            return case._do_nothing(code, "upgrade" if upgraded else "", nodes=nodes)
         if states:  # as for a second around every new membership; a suspicion goes on
             return self._wait("watch-busy", BUSY_S, nodes=[*states])
         for link in self.seen.links:
@@ -222,20 +219,20 @@ class Situation:
     def down(self, kind: str, links: list[WatchedLink]) -> Decided:
         """Decide where the cluster needs another layout: fail over if that helps, after a second check."""
         cause = _down(links)
-        failover = self.failover
+        failover = self.failover_layout
         case = self.keep(suspect=None)
         if failover is None:
             known = commands.FAILOVER in self.layouts
             command = commands.to_layout(commands.FAILOVER, self.home) if known else ""
-            return case._no("watch-only-tells", cause=cause, remedy=command)
+            return case._do_nothing("watch-only-tells", cause=cause, remedy=command)
         if self.layout == failover:
-            return case._no("watch-nothing-left", cause=cause, layout=failover)
+            return case._do_nothing("watch-nothing-left", cause=cause, layout=failover)
         networks = {link.network for link in links}
         goal = self.layouts[failover]
         other = {row.network for row in goal.links.values()}
         if (other <= networks) if kind == "quorum" else goal.primary in networks:
-            return case._no("watch-same-network", cause=cause, layout=failover)
-        if fresh := self._fresh(cause):
+            return case._do_nothing("watch-same-network", cause=cause, layout=failover)
+        if fresh := self._young_daemon(cause):
             return fresh
         before = self._suspected(kind, links)
         suspect = self._suspicion(before, kind, links)
@@ -247,14 +244,14 @@ class Situation:
         most = SECOND_LOOK_S if unknown and not before else self._hold(kind)
         return case._wait("watch-second-look", min(most, max(0.1, suspect.due - self.now)), cause=cause)
 
-    def _fresh(self, cause: str) -> Decided | None:
+    def _young_daemon(self, cause: str) -> Decided | None:
         """Decide where a daemon is too young to know its links."""
         age, name = min((row.age or 0, name) for name, row in sorted(self.seen.answered.items()))
         if age >= FRESH_S:
             return None
         case = self.keep(suspect=None)
         if self.seen.answered[name].age is None:
-            return case._no("watch-fresh", "unknown", cause=cause, node=name)
+            return case._do_nothing("watch-fresh", "unknown", cause=cause, node=name)
         return case._wait("watch-fresh", FRESH_S - age, cause=cause, node=name, age=age)
 
     def _hold(self, kind: str) -> float:
@@ -293,7 +290,7 @@ class Situation:
     def _fail_over(self, cause: str) -> Decided:
         state = self.state
         goal = state.goal
-        failover = str(self.failover)
+        failover = str(self.failover_layout)
         if goal and goal.layout == failover:
             return self._go_on(goal, cause)
         # what it brought before is half undone, as by its own way home on which the network dies again
@@ -302,13 +299,13 @@ class Situation:
         most = self.policy["at_most"]
         if used >= most and not again:
             command = commands.to_layout(failover, self.home)
-            return self._no("watch-too-many", cause=cause, used=used, most=most, remedy=command)
+            return self._do_nothing("watch-too-many", cause=cause, used=used, most=most, remedy=command)
         return self._act("failover", "watch-failover", failover, cause)
 
     # -- nothing that matters is down, or a move ended half-way
 
     def _go_on(self, goal: Goal, cause: str) -> Decided:
-        if fresh := self._fresh(cause):
+        if fresh := self._young_daemon(cause):
             return fresh
         left = goal.next - self.now
         if 0 < left <= BACK_OFF_S[1]:  # it is never more, unless the clock went back
@@ -321,11 +318,11 @@ class Situation:
         if goal and self.layout in (None, goal.layout):
             return self._go_on(goal, phrase("cause/half-way", layout=goal.layout))
         if self.layout is None:
-            return self._no("watch-between")
+            return self._do_nothing("watch-between")
         case = self.keep(goal=None)
         if kind == "backup":
-            return case._no("watch-backup-dead", cause=_down(links))
-        return case._no("watch-healthy", layout=self.layout)
+            return case._do_nothing("watch-backup-dead", cause=_down(links))
+        return case._do_nothing("watch-healthy", layout=self.layout)
 
     # -- the failover layout is active
 
@@ -335,18 +332,18 @@ class Situation:
         layout = self.layout
         case = self
         if kind == "quorum":
-            return self._no("watch-nothing-left", cause=_down(links), layout=layout)
+            return self._do_nothing("watch-nothing-left", cause=_down(links), layout=layout)
         if goal and goal.kind == "failover":
             return self._go_on(goal, phrase("cause/links-only", layout=layout))
-        if self.over and not self.state.away:  # the usual rule counts again
+        if self.plan_is_over and not self.state.away:  # the usual rule counts again
             case = self.keep(away={"since": self.planned["until"], "layout": layout})
         if not case.state.away:
-            return self._no("watch-by-hand", layout=layout)
+            return self._do_nothing("watch-by-hand", layout=layout)
         rows = self.layouts[self.home].links.values()
         wanted = {row.network for row in [row for row in rows if not row.optional] or rows}
         networks = {number: name for number, name in self.seen.networks.items() if name in wanted}
         if unseen := wanted - set(networks.values()):
-            return case._no("watch-unseen", layout=layout, networks=sorted(unseen))
+            return case._do_nothing("watch-unseen", layout=layout, networks=sorted(unseen))
         return case._fail_back(networks)
 
     def _fail_back(self, networks: dict[str, str]) -> Decided:
@@ -363,7 +360,7 @@ class Situation:
                 down.add(networks[number])
         if down:
             case = self.keep(healthy=None, told=None)
-            return case._no("watch-healing", "dead", networks=sorted(down), layout=self.layout)
+            return case._do_nothing("watch-healing", "dead", networks=sorted(down), layout=self.layout)
         names = sorted({*networks.values()})
         kept = self.state.healthy
         told = self.state.told
@@ -378,7 +375,7 @@ class Situation:
         if left > 0:
             return case._wait("watch-healing", left, networks=names, seconds=left)
         if self.policy["home"] == "ask":
-            return case.keep(told=told or self.now)._no("watch-home-ready", networks=names)
+            return case.keep(told=told or self.now)._do_nothing("watch-home-ready", networks=names)
         goal = self.state.goal
         cause = phrase("watch-home-ready", networks=names)
         return case._go_on(goal, cause) if goal else case._act("home", "watch-home", self.home, cause)
@@ -396,7 +393,7 @@ class Situation:
     def _wait(self, code: str, again_in: float, **words: Any) -> Decided:
         return Decision("wait", found(code, words=words), again_in=round(again_in, 2)), self.state
 
-    def _no(self, code: str, case: str = "", remedy: str = "", **words: Any) -> Decided:
+    def _do_nothing(self, code: str, case: str = "", remedy: str = "", **words: Any) -> Decided:
         return Decision("nothing", found(code, case, remedy=remedy, words=words)), self.state
 
 

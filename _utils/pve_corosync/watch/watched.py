@@ -102,7 +102,6 @@ class Watched:
 
     @property
     def answered(self) -> dict[str, Daemon]:
-        """The nodes that told something."""
         return {name: row for name, row in self.nodes.items() if row}
 
     @functools.cached_property
