@@ -194,24 +194,9 @@ def test_half_of_the_votes_moves_nothing(tmp_path, monkeypatch):
     assert runner.watch_look(minion="pve1")["result"] == "watch-silent" and world.ran() == []
 
 
-def test_a_node_that_has_not_joined_yet_keeps_nobody_from_a_failover(tmp_path, monkeypatch):
-    world = World(tmp_path, monkeypatch, nodes=("pve1", "pve2"))
+def test_a_node_that_has_not_joined_yet_is_no_silent_one(world):
     world.given["nodes"]["pve3"] = plain_pillar(("pve1", "pve2", "pve3"))["nodes"]["pve3"]
     assert runner.watch_look(minion="pve1")["result"] == "watch-healthy"
-    world.sim.dead.add("vrack")
-    report = runner.watch_look(minion="pve1")
-    assert (report["retcode"], report["result"]) == (0, "watch-failover"), report
-    assert world.runs == [("degraded", [])]
-
-
-def test_a_node_with_a_fault_of_its_own_does_not_keep_the_others_from_their_quorum(tmp_path, monkeypatch):
-    world = World(tmp_path, monkeypatch, nodes=("pve1", "pve2", "pve3"))
-    world.sim.dead.add("vrack")
-    world.sim.daemons["pve3"].key = None
-    report = runner.watch_look(minion="pve1")
-    assert (report["retcode"], report["result"]) == (0, "watch-failover"), report
-    assert world.runs == [("degraded", ["pve3"])]
-    assert [group for group in world.sim.partitions() if world.sim.quorate(group)] == [["pve1", "pve2"]]
 
 
 def test_a_network_that_is_back_at_the_second_look_stops_it(world, monkeypatch):

@@ -187,6 +187,8 @@ def test_every_caller_does_sees_and_notes_the_same(tmp_path, fault):
     rows = {caller.__name__: played(tmp_path, fault, caller, given) for caller in CALLERS}
     if begun:
         rows["the_watch"] = first
+    assert begun or not rows["the_operator"]["ok"], "the watch acts where the bare command works"
+    assert first["ok"] and given or fault != "the key is missing", "and where a node has to be skipped"
     assert rows["the_operator"]["journal"] and (rows["the_operator"]["ok"] or "yet" not in fault)
     for name, row in rows.items():
         for part, value in row.items():

@@ -2,6 +2,7 @@
 
 import copy
 import itertools
+import json
 
 import simulation
 from pve_corosync.watch import watch
@@ -72,7 +73,7 @@ class Watch:
     def look(self, found, after=0.0):
         """One look, some seconds after the last; returns its decision."""
         self.now += after
-        state = State.read(copy.deepcopy(self.state))
+        state = State.read(json.loads(json.dumps(self.state)))
         self.decision, state = watch.decide(
             as_watched(found), self.policy, self.layouts, self.home, state, self.now
         )

@@ -162,13 +162,6 @@ def test_an_exit_code_other_than_0_comes_with_a_finding(kind, code):
     assert (item["code"], item["text"], item["command"]) == (code, "prod is not well", verdict["command"])
 
 
-def holder(error):
-    """The job that holds the lock which another one did not get."""
-    (item,) = error.value.findings
-    assert item["code"] == "run-under-way"
-    return item["data"]["jid"]
-
-
 class Gone(io.StringIO):
     """A terminal that was closed."""
 
@@ -218,15 +211,12 @@ def test_a_journal_of_a_full_disk_lacks_the_line_that_was_cut_and_no_other(tmp_p
         assert [row["event"] for row in rows] == ["begun", "ended", "ended"]
 
 
-def named(path, name, jid="20261125"):
-    pillar = {"corosync": {"cluster_name": name, "nodes": {"pve1": {}}}}
-    made = site(path, jid).master
-    made.pillar = lambda minion: pillar
-    return port_master.ManagedCluster(made, None, None)
-
-
 def test_two_clusters_of_like_names_do_not_keep_each_other_out(tmp_path):
-    with named(tmp_path, "a.b").lock(), named(tmp_path, "a_b", "20261126").lock():
+    def named(name):
+        master = master_of(tmp_path, corosync={"cluster_name": name, "nodes": {"pve1": {}}})
+        return port_master.ManagedCluster(master, None)
+
+    with named("a.b").lock(), named("a_b").lock():
         pass
 
 
@@ -307,14 +297,6 @@ def test_the_lock_is_that_of_the_last_run(tmp_path):
     assert results(folder) == {"2": "broken off", "1": "broken off"}
 
 
-def test_a_run_of_an_operator_is_not_given_way_to(tmp_path):
-    with site(tmp_path, "1").lock():
-        with pytest.raises(api.RunError) as error:
-            with site(tmp_path, "2").lock():
-                pytest.fail("it is held")
-        assert holder(error) == "1"
-
-
 def test_work_that_gives_way_hears_of_the_operator_and_the_lock_is_his(tmp_path):
     begun, heard = threading.Event(), []
 
@@ -340,21 +322,18 @@ def test_work_that_gives_way_hears_of_the_operator_and_the_lock_is_his(tmp_path)
         assert not later.gives_way(), "the call is over"
 
 
-def test_work_that_gives_way_takes_the_lock_from_nobody(tmp_path):
-    with site(tmp_path, "1").lock(gives_way=True):
-        with pytest.raises(api.RunError) as error:
-            with site(tmp_path, "2").lock(gives_way=True):
-                pytest.fail("it is held")
-        assert holder(error) == "1"
-
-
-def test_work_that_does_not_end_in_time_is_told_as_under_way(tmp_path, monkeypatch):
+@pytest.mark.parametrize(
+    ("first", "second"),
+    [(False, False), (True, True), (True, False)],
+    ids=["two operators", "what gives way takes no lock", "it does not give way in time"],
+)
+def test_a_lock_that_stays_held_names_its_run(tmp_path, monkeypatch, first, second):
     monkeypatch.setattr(cluster_folder, "GIVE_WAY_S", 0.5)
-    with site(tmp_path, "1").lock(gives_way=True):
-        with pytest.raises(api.RunError) as error:
-            with site(tmp_path, "2").lock():
-                pytest.fail("it is held")
-        assert holder(error) == "1"
+    with site(tmp_path, "1").lock(gives_way=first), pytest.raises(api.RunError) as error:
+        with site(tmp_path, "2").lock(gives_way=second):
+            pytest.fail("it is held")
+    (item,) = error.value.findings
+    assert (item["code"], item["data"]["jid"]) == ("run-under-way", "1")
 
 
 def test_a_run_at_its_end_leaves_the_last_journals_and_those_that_somebody_writes_to(tmp_path, monkeypatch):
@@ -386,11 +365,9 @@ def test_the_first_line_of_a_run_says_who_ran_what(tmp_path):
     assert second["by"] == "watch" and "command" not in last
 
 
-def test_a_master_without_a_pillar_says_one_sentence_and_the_command_that_writes_one():
-    def work():
-        raise api.RunError(
-            finding("cluster-none", "there is no pillar yet", remedy="salt-run corosync.pillar")
-        )
-
-    lines = show.render(salt_master.reported("status", work, {}))
-    assert lines == ["corosync.status: there is no pillar yet", "", "    -> salt-run corosync.pillar"]
+def test_a_master_without_a_pillar_says_one_sentence_and_the_command_that_writes_one(tmp_path):
+    master = master_of(tmp_path, corosync=None)
+    report = salt_master.reported("status", lambda: port_master.for_status(master, None, None), {})
+    (item,) = report["findings"]
+    text = " ".join(" ".join(show.render(report)).split())
+    assert text == f"corosync.status: {item['text']} -> {item['remedy']}" and "corosync.pillar" in text

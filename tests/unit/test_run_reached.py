@@ -105,18 +105,21 @@ def test_a_run_that_was_undone_leaves_the_cluster_as_it_was_noted_before():
 
 
 def test_a_failover_that_was_undone_leaves_none():
-    ports = cluster("degraded", dead=())
-    ports.cuts = {1: "vrack", 2: "public"}
-    run(ports)
-    if active(ports) == ["nominal"]:
-        assert held(ports) == "nominal"
+    """The public network dies in the last step, when it has the only link."""
+    given = pillar()
+    del given["layouts"]["degraded"]["links"][1]
+    ports = SimulatedCluster(Request(given, "degraded"), cluster(dead=()).sim)
+    ports.cuts = {len(ports.request.plan(ports.gather()[0]).steps): "public"}
+    assert run(ports)["back"]["result"] == "reached"
+    assert active(ports) == ["nominal"] and held(ports) == "nominal"
 
 
 @pytest.mark.parametrize("layout, calls", [("degraded", 1), ("nominal", 0)])
 def test_a_layout_that_is_active_already_is_noted_if_highstate_would_leave_it(layout, calls):
     """A failover that an earlier release did, or one whose layouts differ in the primary network alone."""
     ports = cluster(layout, dead=(), links=PUBLIC_FIRST if layout == "degraded" else None)
-    assert run(ports)["result"] == "already"
+    report = run(ports)
+    assert (report["result"], report["retcode"]) == ("already", 0)
     assert [call[0] for call in ports.calls] == ["corosync.finish"] * calls
     assert held(ports) == layout
     assert run(again(ports, layout))["result"] == "already"

@@ -12,9 +12,14 @@ from pve_corosync.run.apply import apply
 from simulated_cluster import ARMED, NODES, SETTINGS, cluster, pillar, run, step_calls
 
 
+def failed_over(**how):
+    """The ports of a failback: the vRack is repaired."""
+    return cluster("nominal", dead=(), links={0: "public", 1: "vrack"}, **how)
+
+
 def homeward(cuts=(), back=True):
     """A return from degraded to nominal; ``cuts`` are steps in which the vRack dies."""
-    ports = cluster("nominal", dead=(), links={0: "public", 1: "vrack"})
+    ports = failed_over()
     ports.cuts = dict.fromkeys(cuts, "vrack")
     return ports, apply(ports.request, ports, back=back)
 
@@ -54,7 +59,7 @@ def test_a_run_leaves_the_cluster_where_it_is_if_it_is_told_so():
 
 def test_a_way_back_that_is_refused_says_so():
     lost = [n for n in range(1, 6) if "back" in homeward([n])[1]]
-    ports = cluster("nominal", dead=(), links={0: "public", 1: "vrack"})
+    ports = failed_over()
     ports.cuts = {lost[0]: "vrack"}
     give_back = ports.corosync_finish
 
@@ -91,7 +96,7 @@ def test_a_planned_failover_goes_on_without_a_network_that_nothing_depends_on(ki
 @pytest.mark.parametrize("kind", MIXED)
 def test_a_return_whose_network_a_part_loses_ends_with_quorum_and_names_where_it_came_from(kind):
     for number in (1, 2, 3):
-        ports = cluster("nominal", dead=(), nodes=THREE, links={0: "public", 1: "vrack"})
+        ports = failed_over(nodes=THREE)
         ports.cuts = {number: MIXED[kind]}
         report = run(ports)
         assert report["result"] == "failed" and quorate(ports), (number, report["summary"])
@@ -223,25 +228,19 @@ def test_a_quorum_whose_network_is_dead_already_is_nothing_to_go_back_to():
     assert all("back" not in kwarg for function, _nodes, kwarg in ports.calls if function == "corosync.stage")
 
 
-def test_a_run_that_is_to_be_confirmed_leaves_the_way_back_ready_and_says_how_to_keep_it():
-    ports = cluster("nominal", dead=(), links={0: "public", 1: "vrack"})
-    report = apply(ports.request, ports, confirm=120)
-    assert report["result"] == "reached"
-    assert {row["due"] for row in ports.ready.values()} == {120}
-    assert report["confirm"] == {"seconds": 120, "layout": "degraded", "command": "salt-run corosync.confirm"}
-
-
 def returned(nodes=NODES, prepare=None, **how):
     """A return from degraded to nominal that is to be confirmed within two minutes."""
-    ports = cluster("nominal", dead=(), nodes=nodes, links={0: "public", 1: "vrack"}, **how)
+    ports = failed_over(nodes=nodes, **how)
     if prepare:
         prepare(ports)
     return ports, apply(ports.request, ports, confirm=120)
 
 
-def test_what_has_to_be_typed_to_keep_a_run_is_the_last_line_of_its_report():
-    report = returned()[1] | {"do": "apply"}
-    assert show.render(report)[-2:] == [
+def test_a_run_that_is_to_be_confirmed_leaves_the_way_back_ready_and_ends_with_how_to_keep_it():
+    ports, report = returned()
+    assert report["result"] == "reached" and {row["due"] for row in ports.ready.values()} == {120}
+    assert report["confirm"] == {"seconds": 120, "layout": "degraded", "command": "salt-run corosync.confirm"}
+    assert show.render(report | {"do": "apply"})[-2:] == [
         "The nodes go back to degraded 120 s after the last step, unless:",
         "  salt-run corosync.confirm",
     ]
@@ -312,19 +311,19 @@ def test_no_node_takes_a_run_for_lost_while_ha_is_released_or_put_in_service():
 
 
 def test_a_run_that_is_to_be_confirmed_needs_a_way_back_on_every_node():
-    ports = cluster("nominal", dead=(), links={0: "public", 1: "vrack"})
+    ports = failed_over()
     ports.back_says["pve2"] = "systemd-run: no such file"
     report = apply(ports.request, ports, confirm=120)
     assert report["result"] == "failed" and step_calls(ports) == []
     assert [item["code"] for item in report["findings"] if item["severity"] == "error"] == ["back-not-ready"]
-    ports = cluster("nominal", dead=(), links={0: "public", 1: "vrack"})
+    ports = failed_over()
     ports.back_says["pve2"] = "systemd-run: no such file"
     assert run(ports)["result"] == "reached", "without confirm it is a warning"
 
 
 @pytest.mark.parametrize("said", [[1], {"x": "y"}, 5])
 def test_what_is_no_text_about_the_way_back_stops_the_run_before_anything_is_done(said):
-    ports = cluster("nominal", dead=(), links={0: "public", 1: "vrack"})
+    ports = failed_over()
     ports.back_says["pve2"] = said
     report = run(ports)
     assert report["result"] == "failed" and step_calls(ports) == []
@@ -364,7 +363,7 @@ class Killed(BaseException):
 
 def killed(number, after):
     """What a return to nominal leaves whose master and vRack die in a step, before or after the call."""
-    ports = cluster("nominal", dead=(), links={0: "public", 1: "vrack"})
+    ports = failed_over()
     ask, dead = ports.ask, []
 
     def asked(nodes, function, kwarg, *rest, **more):

@@ -250,28 +250,19 @@ def test_status_shows_the_watch_where_the_pillar_has_one():
     assert not [line for line in show.render(report | {"watch": off}) if line.startswith("watch:")]
 
 
-def test_what_a_silent_node_could_not_be_asked_is_one_line():
+def test_what_silent_nodes_could_not_be_asked_is_one_line():
     items = [
-        {"item": "quorum", "ok": False, "seen": "", "expected": "x", "unasked": ["pve2"]},
-        {"item": "names", "ok": False, "seen": "", "expected": "x", "unasked": ["pve2"]},
+        {"item": "quorum", "ok": False, "seen": "", "expected": "x", "unasked": ["pve2", "pve3"]},
+        {"item": "names", "ok": False, "seen": "", "expected": "x", "unasked": ["pve2", "pve3"]},
         {"item": "versions", "ok": False, "seen": "5, 6", "expected": "one"},
         {"item": "answers", "ok": True, "seen": "", "expected": ""},
     ]
     assert tables.checklist_table(items, only_bad=True) == [
         "FAIL  versions  5, 6; expected: one",
-        "?     pve2 could not be asked: quorum, names",
+        "?     pve2, pve3 could not be asked: quorum, names",
         "ok    answers",
     ]
     assert len(tables.checklist_table(items)) == 4
-
-
-def test_several_silent_nodes_are_one_line_too():
-    items = [
-        {"item": name, "ok": False, "seen": "", "expected": "x", "unasked": ["pve1", "pve2"]}
-        for name in ("quorum", "versions")
-    ]
-    told = ["?     pve1, pve2 could not be asked: quorum, versions"]
-    assert tables.checklist_table(items, only_bad=True) == told
 
 
 def test_a_checklist_begins_with_the_verdict_where_there_is_one():

@@ -17,12 +17,18 @@ from pve_corosync.watch.state import State
 CUT = {"dead": ["vrack"]}
 
 
-def failed_over(made=None):
-    """A watch whose failover was carried out."""
+def failing_over(made=None):
+    """A watch that has just decided to fail over."""
     made = made or Watch()
     made.look(seen(**CUT))
     decision = made.look(seen(**CUT), 5)
     assert decision["do"] == "failover", decision
+    return made
+
+
+def failed_over(made=None):
+    """A watch whose failover was carried out."""
+    made = failing_over(made)
     made.after()
     return made
 
@@ -141,9 +147,7 @@ def test_beside_a_silent_node_the_others_are_looked_at_until_their_quorum_is_gon
 
 def test_a_clock_that_went_back_holds_nothing_up():
     """A master that was two hours ahead, as one that took its local time for UTC, until NTP put it right."""
-    made = Watch()
-    made.look(seen(**CUT))
-    made.look(seen(**CUT), 5)
+    made = failing_over()
     made.after(ok=False)
     decision = made.look(seen(layout=None, links={0: "vrack", 2: "public"}, dead=["vrack"]), -7200)
     assert decision["do"] == "go-on", "not in two hours"
@@ -223,10 +227,6 @@ def test_two_ends_that_disagree_are_looked_at_again():
     assert (decision["do"], decision["code"]) == ("wait", "watch-disagree")
 
 
-def test_without_a_layout_it_only_tells():
-    assert Watch(failover=None).code(seen(**CUT)) == "watch-only-tells"
-
-
 def test_a_failover_to_type_leads_to_a_layout_that_the_pillar_has():
     """`orch.failover` alone goes to `degraded`."""
     made = Watch(failover="double", at_most=0)
@@ -235,7 +235,8 @@ def test_a_failover_to_type_leads_to_a_layout_that_the_pillar_has():
     assert told["code"] == "watch-too-many"
     assert told["remedy"] == "salt-run corosync.failover double"
     made = Watch(failover=None)
-    assert made.look(seen(**CUT))["remedy"] == "salt-run corosync.failover"
+    told = made.look(seen(**CUT))
+    assert (told["code"], told["remedy"]) == ("watch-only-tells", "salt-run corosync.failover")
     del made.layouts["degraded"]
     assert made.look(seen(**CUT))["remedy"] == "salt-run corosync.status"
 
@@ -374,9 +375,7 @@ def test_a_layout_that_somebody_else_chose_stays():
 
 
 def test_a_move_that_ended_half_way_is_gone_on_with_and_backs_off():
-    made = Watch()
-    made.look(seen(**CUT))
-    decision = made.look(seen(**CUT), 5)
+    made = failing_over()
     made.after(ok=False)
     between = seen(layout=None, links={0: "vrack", 2: "public"}, dead=["vrack"])
     assert made.code(between, 1) == "watch-back-off"
@@ -391,9 +390,7 @@ def test_a_move_that_ended_half_way_is_gone_on_with_and_backs_off():
 
 
 def test_what_follows_the_links_is_tried_some_times_only():
-    made = Watch()
-    made.look(seen(**CUT))
-    decision = made.look(seen(**CUT), 5)
+    made = failing_over()
     for _ in range(watch.REST_TRIES):
         made.after(ok=False, links_ok=True)
         decision = made.look(seen(layout="degraded", dead=["vrack"]), 600)
@@ -402,9 +399,7 @@ def test_what_follows_the_links_is_tried_some_times_only():
 
 def test_what_follows_the_links_has_tries_of_its_own():
     """The public network was dead, too, for some minutes: five tries of the links had failed by then."""
-    made = Watch()
-    made.look(seen(**CUT))
-    made.look(seen(**CUT), 5)
+    made = failing_over()
     for _ in range(watch.REST_TRIES):
         made.after(ok=False)
     made.after(ok=False, links_ok=True)
@@ -412,9 +407,7 @@ def test_what_follows_the_links_has_tries_of_its_own():
 
 
 def test_a_refused_failover_is_forgotten_when_the_network_is_back():
-    made = Watch()
-    made.look(seen(**CUT))
-    made.look(seen(**CUT), 5)
+    made = failing_over()
     made.after(ok=False)
     assert made.code(seen()) == "watch-healthy" and made.state["goal"] is None
 
@@ -436,9 +429,7 @@ def test_a_failover_of_which_nothing_came_is_not_counted():
 
 def test_a_failover_that_brought_the_links_stays_counted():
     """Also where what follows failed and someone went home by hand; nor does a second one give it back."""
-    made = Watch(at_most=1)
-    made.look(seen(**CUT))
-    made.look(seen(**CUT), 5)
+    made = failing_over(Watch(at_most=1))
     made.after(ok=False, links_ok=True)
     assert made.code(seen(), 60) == "watch-healthy" and len(made.state["failovers"]) == 1
     made = failed_over(Watch(at_most=1))
@@ -469,9 +460,7 @@ def test_the_network_dies_again_on_the_way_home():
 
 
 def test_a_process_that_died_in_an_act_leaves_a_goal():
-    made = Watch()
-    made.look(seen(**CUT))
-    made.look(seen(**CUT), 5)  # nothing is told to `after`: the master lost its power
+    made = failing_over()  # nothing is told to `after`: the master lost its power
     between = seen(layout=None, links={0: "vrack", 2: "public"}, dead=["vrack"])
     assert made.look(between, 60)["do"] == "go-on"
 
@@ -479,9 +468,7 @@ def test_a_process_that_died_in_an_act_leaves_a_goal():
 @pytest.mark.parametrize("policy", [{"failover": None}, {"failover": "double"}])
 def test_a_move_to_a_layout_that_the_pillar_no_longer_wants_is_not_gone_on_with(policy):
     """The layout may not even be there any more: each look would end in an error that nobody reads."""
-    made = Watch()
-    made.look(seen(**CUT))
-    made.look(seen(**CUT), 5)
+    made = failing_over()
     made.after(ok=False)
     made.policy |= policy
     between = seen(layout=None, links={0: "vrack", 2: "public"})
@@ -509,13 +496,6 @@ def test_ha_is_never_released_and_bears_no_longer_loss():
     assert late["code"] == "watch-ha" and " 5 s" in late["text"]
     assert watch.ha_refuses(1, as_watched(found), State(lost=None), now)["code"] == "watch-ha"
     assert watch.ha_refuses(50, as_watched(seen(**CUT)), State(lost=None), now) is None, "nobody is armed"
-
-
-def test_the_state_survives_the_disk():
-    made = Watch()
-    made.look(seen(**CUT))
-    made.state = json.loads(json.dumps(made.state))
-    assert made.look(seen(**CUT), 5)["do"] == "failover"
 
 
 def test_every_code_of_the_watch_can_be_given():
