@@ -218,8 +218,8 @@ def possible(outage, starts=False):
 def _able(sim, name, starts):
     daemon = sim.daemons[name]
     takes = name not in sim.silent and not daemon.full and daemon.key is not None
-    if daemon.runs and daemon.cluster_name != "prod":
-        return False
+    if daemon.runs and (daemon.cluster_name != "prod" or "transport: udpu" in daemon.text):
+        return False  # it was started with that, and no reload changes it
     # a stopped node whose file is of another cluster may belong to that
     startable = starts and daemon.unit != "active" and "cluster_name: prod\n" in daemon.local
     if startable and not any(other.runs and not other.full for other in sim.daemons.values()):

@@ -11,7 +11,7 @@ import random
 import pytest
 import simulation
 from _outages import Outage, Site, boot, majority, play, possible, seeds, wrong_answers
-from simulated_cluster import TwoSides, pillar
+from simulated_cluster import TwoSides, member, pillar
 
 PARTS = 2  # pytest items, for two processors
 #: commands in a row, until something else happens.
@@ -162,10 +162,26 @@ class Game(Outage):
                     self.types()
                 self.happens(*event)
             self.settle()
+            if self.left_out() and self.corrects_pillar():
+                self.settle()
         except Harm as exc:
             return str(exc)
-        left = len(possible(self, starts=True)) - len(majority(self.sim))
-        return "a node that could be a member is none at the end" if left > 0 else ""
+        return "a node that could be a member is none at the end" if self.left_out() else ""
+
+    def left_out(self):
+        return len(possible(self, starts=True)) > len(majority(self.sim))
+
+    def corrects_pillar(self):
+        """Add a node to the pillar if the first lines say so, for which there is no command."""
+        report = self.status()
+        for item in report["findings"]:
+            if item["code"] == "node-not-in-pillar" and item["remedy"] in report["verdict"]["also"]:
+                name = item["data"]["node"]
+                self.pillar["nodes"][name] = member(self.sim.daemons[name].nodeid)
+                self.sim.unknown = frozenset()
+                self.sim.silent.discard(name)
+                return True
+        return False
 
 
 @pytest.mark.parametrize("part", range(PARTS))
