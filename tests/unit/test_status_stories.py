@@ -68,6 +68,19 @@ def test_no_start_is_named_that_the_node_would_refuse():
     assert majority(site.sim) == ["pve1", "pve2", "pve4"]
 
 
+def test_a_console_names_the_master_for_a_start_that_the_node_would_refuse():
+    """pve3 is off, and not in the pillar: pve2 cannot know that it has no newer file."""
+    site = Site(THREE)
+    del site.pillar["nodes"]["pve3"]
+    site.sim.unknown = frozenset({"pve3"})
+    site.sim.harm("pve3", "it is off")
+    site.sim.harm("pve2", "corosync is stopped")
+    command = site.status_on("pve1")["command"]
+    assert command == site.verdict()["command"]
+    play(site, command)
+    assert majority(site.sim) == TWO
+
+
 def test_the_cause_is_what_was_seen_if_no_link_is_down():
     """Nobody knows why the nodes form no membership."""
     site = Site(TWO)

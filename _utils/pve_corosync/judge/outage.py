@@ -90,6 +90,8 @@ def _way(case: Case, kind: str, state: str, there: Iterable[str] = ()) -> Answer
         if broken:
             case.also += [phrase("failover/price", nodes=broken)]
         return kind, f"{state} {text}:", how
+    if not live and not _startable(case):  # the nodes would refuse their part
+        return kind, f"{state} {phrase('failover/on-master', way=text)}:", how
     if not case.on_node.over_ssh:  # who uses that has no minions to orchestrate
         case.also += [phrase("failover/master"), f"  {how}"]
     return kind, f"{state} {phrase('failover/every', way=text)}:", case.by_each_node(way.layout)

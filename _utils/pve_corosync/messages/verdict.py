@@ -64,6 +64,7 @@ failover | Fail over to {networks:and}
 failover/start | Restart Corosync
 failover/without | {way}, without {price}
 failover/every | {way}, on every node
+failover/on-master | {way}, on the master
 failover/price | {nodes:and} {nodes:stays|stay} without quorum until {nodes:it is|they are} repaired.
 failover/later | Once {nodes:and} {nodes:is|are} back:
 failover/later-there | Once {nodes:and} {nodes:is|are} back, type there:
