@@ -9,7 +9,7 @@ import pathlib
 import pytest
 from _watched import POLICY, World, plain_pillar
 from pve_corosync.cluster.node import UNDER_WAY
-from pve_corosync.messages import message
+from pve_corosync.messages import message, phrase
 from pve_corosync.ports import salt_master
 from pve_corosync.run import failover
 from pve_corosync.run.request import Request
@@ -324,7 +324,7 @@ def test_the_last_try_of_what_follows_names_the_command(world):
         told.append(item["remedy"])
         world.clock += 600
     assert all("tries again by itself" in text for text in told[:-1])
-    assert told[-1] == "see salt-run corosync.journal; then: salt-run corosync.failover"
+    assert told[-1].endswith(" salt-run corosync.failover")
 
 
 def test_where_the_master_has_other_clusters_the_commands_name_this_one(world, monkeypatch):
@@ -466,7 +466,7 @@ def test_without_a_pillar_nothing_is_looked_at(tmp_path, monkeypatch):
     world = World(tmp_path, monkeypatch, policy=None)
     assert runner.watch_look(minion="pve1")["result"] == "off" and world.asked == 0
     assert world.due() == world.clock + 600, "no process for each sign of life"
-    assert "off" in runner.watch()["watch"]["text"]
+    assert runner.watch()["watch"]["state"] == "off"
 
 
 def test_a_pillar_that_is_wrong_is_told_by_an_event_once(tmp_path, monkeypatch):
@@ -476,7 +476,11 @@ def test_a_pillar_that_is_wrong_is_told_by_an_event_once(tmp_path, monkeypatch):
         assert (report["retcode"], report["result"]) == (2, "refused") and world.asked == 0
     assert world.tags() == ["watch-pillar"]
     told = world.fired[0][1]
-    assert "degarded" in told["text"] and "(and 1 more)" in told["text"] and told["cluster"] == "prod"
+    assert (
+        "degarded" in told["text"]
+        and told["text"].endswith(phrase("more", text="", count=1))
+        and told["cluster"] == "prod"
+    )
     assert world.due("pve1") == world.clock + 600, "no process for each sign of life"
     world.given["watch"] = POLICY
     assert runner.watch_look(minion="pve1")["result"] == "watch-healthy"

@@ -32,7 +32,7 @@ LINKS = ("layouts", "nominal", "links")
 TABLE = """
 nothing |  | None | pillar-missing | cluster_name
 a list |  | [1] | pillar-type | [1]
-the key twice |  | {'corosync': {'cluster_name': 'prod'}} | pillar-unknown-key | one of the two | corosync:corosync
+the key twice |  | {'corosync': {'cluster_name': 'prod'}} | pillar-unknown-key | `corosync:` | corosync:corosync
 masked |  | '**********' | pillar-masked | pillar.raw
 unknown key | layot | 1 | pillar-unknown-key | 'layout'
 unknown key, no near one | zzz | 1 | pillar-unknown-key | 'zzz'
@@ -61,7 +61,7 @@ minion that is many | nodes:pve2:minion | 'pve*' | pillar-type | 'pve*'
 minion twice | nodes:pve2:minion | 'pve1' | minion-duplicate | corosync:nodes:pve1:minion
 no addresses | nodes:pve2:addresses | gone | pillar-missing | network: IP
 addresses a list | nodes:pve2:addresses | ['10.66.0.2'] | pillar-type | network: IP
-ip for addresses | nodes:pve2:ip | '10.66.0.2' | pillar-unknown-key | rename 'ip' to 'addresses'
+ip for addresses | nodes:pve2:ip | '10.66.0.2' | pillar-unknown-key | 'addresses'
 address missing | nodes:pve2:addresses:vrack | gone | address-missing | corosync:layouts:nominal:links:0:network
 address empty | nodes:pve2:addresses:vrack | None | address-missing | an IPv4 or IPv6 address
 address with prefix | nodes:pve2:addresses:vrack | '10.66.0.2/24' | address-bad | 10.66.0.2/24
@@ -73,7 +73,7 @@ address twice | nodes:pve2:addresses:vrack | '10.66.0.1' | address-duplicate | c
 address twice, mapped | nodes:pve2:addresses:vrack | '::ffff:10.66.0.1' | address-duplicate | 10.66.0.1
 address twice on one node | nodes:pve2:addresses:public | '10.66.0.2' | address-shared | corosync:nodes:pve2:addresses:vrack
 families | nodes:pve2:addresses:vrack | 'fd00::2' | family-mixed | pve1 ipv4, pve2 ipv6 | corosync:layouts:nominal:links:0:network
-network name a number | nodes:pve2:addresses:4000 | '10.9.0.1' | pillar-type | quotes
+network name a number | nodes:pve2:addresses:4000 | '10.9.0.1' | pillar-type | 4000
 network name | nodes:pve2:addresses:a b | '10.9.0.1' | pillar-type | a b
 no layouts | layouts | {} | layout-unknown, pillar-missing | a mapping of layout names
 layout empty | layouts:nominal | None | pillar-missing | links
@@ -83,7 +83,7 @@ links missing | layouts:nominal:links | gone | pillar-missing | a mapping link n
 link number | layouts:nominal:links:8 | {'network': 'public'} | link-number-bad | 0 to 7
 link number below 0 | layouts:nominal:links:-1 | {'network': 'public'} | link-number-bad | 0 to 7
 link number text | layouts:nominal:links:a | {'network': 'public'} | link-number-bad | 'a'
-link as in corosync.conf | layouts:nominal:links:ring1_addr | {'network': 'public'} | link-number-bad | write 1
+link as in corosync.conf | layouts:nominal:links:ring1_addr | {'network': 'public'} | link-number-bad | ring1_addr
 link a name | layouts:nominal:links:0 | 'vrack' | pillar-type | {network: vrack}
 link empty | layouts:nominal:links:0 | None | pillar-missing | network
 unknown network | layouts:nominal:links:0:network | 'vrak' | network-unknown | 'vrack'

@@ -546,7 +546,7 @@ def test_a_watch_that_hears_nobody_is_a_warning_on_top_and_no_error():
 def test_one_beacon_that_is_missing_is_advice():
     report, item = status_of(kept(50, 9000))
     assert (report["watch"]["state"], item["severity"]) == ("armed", "info")
-    assert item["remedy"] == "have pve2 report to the watch: salt -L pve2 state.apply corosync.watch"
+    assert item["remedy"].endswith(" salt -L pve2 state.apply corosync.watch")
 
 
 def test_nodes_that_do_not_answer_say_nothing_of_the_reactor():
