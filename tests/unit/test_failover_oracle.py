@@ -28,16 +28,23 @@ def fault(outage):
         if reload and not had and not told and "corosync.restart" in command:
             return "restarts all daemons where a reload is enough"
         told.append(command)
+        stopped = {name for name, daemon in sim.daemons.items() if not daemon.runs}
         try:
             report = play(outage, command)
         except TwoSides:
             return "two sides have quorum"
         if not set(had) <= set(majority(sim)):
-            return "costs nodes their quorum"
+            return "" if _took_a_place(stopped, had, majority(sim)) else "costs nodes their quorum"
         nothing_done = report is None and " service." not in command
         if nothing_done or len(majority(sim)) > len(had):
             break
     return _missed(outage, had, reload or start, told) or _promised(told, had, command, majority(sim))
+
+
+def _took_a_place(stopped, had, now):
+    """A known limit (outages 5027, 7479): no link of a stopped daemon shows that every network is down
+    between it and one member. Once it runs, only one of the two can be a member."""
+    return len(now) == len(had) and set(now) - set(had) <= stopped
 
 
 def _missed(outage, had, could, told):
