@@ -1,4 +1,4 @@
-"""Ready before the night: the advice of a status by day, and when there is none."""
+"""The recommendations that status gives a healthy cluster, and when there is none."""
 
 import pytest
 from _rules_world import PUBLIC, VRACK, conf, facts, observed, pillar
