@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import hashlib
+import json
 from dataclasses import dataclass, field
 from typing import Any, Literal
 
@@ -48,6 +50,13 @@ class Layout:
     @property
     def optional(self) -> set[int]:
         return {number for number, link in self.links.items() if link.optional}
+
+    @property
+    def fingerprint(self) -> str:
+        """A digest of what a test of this layout is about: its links, and the addresses of the names."""
+        links = {number: [link.addresses, link.options] for number, link in self.links.items()}
+        text = json.dumps([links, self.primary_addresses], sort_keys=True)
+        return hashlib.sha256(text.encode()).hexdigest()[:16]
 
     def minion(self, node: str) -> str:
         """Return the id of a node's minion; of an unknown node that is its name."""

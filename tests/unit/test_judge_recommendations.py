@@ -3,7 +3,7 @@
 import pytest
 from _rules_world import PUBLIC, VRACK, conf, facts, observed, pillar
 from clusters import as_cluster
-from pve_corosync import show
+from pve_corosync import schema, show
 from pve_corosync.findings import advice
 from pve_corosync.judge import status
 from pve_corosync.tools import datacenter
@@ -20,13 +20,14 @@ def _clock(monkeypatch):
 
 
 def run(days, layout="degraded", phase="links", result="reached"):
+    fingerprint = schema.resolve(schema.load(pillar()), layout).fingerprint
     return {
         "jid": "1",
         "layout": layout,
         "result": result,
         "begun_at": NOW - days * DAY,
         "ended_at": NOW - days * DAY + 9,
-        "phases": [{"phase": phase, "result": result}],
+        "phases": [{"phase": phase, "result": result, "fingerprint": fingerprint}],
     }
 
 

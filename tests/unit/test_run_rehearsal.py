@@ -13,6 +13,10 @@ def probe(ports):
     return report, [item["code"] for item in report["findings"] if item["severity"] == "error"]
 
 
+def past(ports):
+    return journal.past_run([row | {"jid": "1", "cluster": "prod"} for row in ports.notes], over=True)
+
+
 def test_a_cluster_that_can_fail_over():
     ports = cluster(dead=())
     report, wrong = probe(ports)
@@ -82,5 +86,17 @@ def test_a_test_during_the_repair_is_no_rehearsal_of_the_next_failover(layout):
         daemon.published = failover.request.layout.primary_addresses[name]
     ports = SimulatedCluster(Request(pillar(), layout), failover.sim)
     assert probe(ports)[0]["result"] == "failed" and not ports.rehearsed
-    past = journal.past_run([row | {"jid": "1", "cluster": "prod"} for row in ports.notes], over=True)
-    assert journal.last_test([past], "degraded") is None
+    assert journal.last_test([past(ports)], failover.request.layout) is None
+
+
+@pytest.mark.parametrize("change", ["nothing", "port", "address"])
+def test_a_rehearsal_proves_nothing_of_a_layout_that_was_changed_since(change):
+    ports = cluster(dead=())
+    assert probe(ports)[0]["result"] == "done"
+    given = pillar()
+    if change == "port":
+        given["layouts"]["degraded"]["links"][0]["port"] = 5410
+    elif change == "address":
+        given["nodes"]["pve2"]["addresses"]["public"] = "203.0.113.99"
+    test = journal.last_test([past(ports)], Request(given, "degraded").layout)
+    assert bool(test) == (change == "nothing")

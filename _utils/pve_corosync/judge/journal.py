@@ -7,6 +7,7 @@ from collections.abc import Iterable
 from typing import Any
 
 from pve_corosync.judge import phases
+from pve_corosync.layout import Layout
 from pve_corosync.results import BAD, BROKEN_OFF, OPEN, UNDER_WAY
 
 #: in journals of earlier releases, the end of links that the watch staged for nothing: others count before it
@@ -87,17 +88,23 @@ def left_open(past: Iterable[dict], now: float) -> dict | None:
     return None
 
 
-def last_test(past: Iterable[dict], layout: str) -> dict[str, Any] | None:
+def last_test(past: Iterable[dict], layout: Layout) -> dict[str, Any] | None:
     """Return ``{"at", "ok", "summary", "codes"}`` of the last test of a layout; None without one.
+
+    A test that passed proves nothing if the layout has other addresses or ports now. One that failed counts
+    until it is repeated.
 
     :param past: runs, newest first, of ``journal.past_run``.
     """
     for run in past:
         for phase in reversed(run.get("phases") or ()):
             ok = TESTS.get((phase["phase"], phase.get("result")))
-            if run["layout"] == layout and ok is not None and not phase.get("active"):
-                about = {"summary": phase.get("summary") or "", "codes": phase.get("codes") or []}
-                return about | {"at": run["begun_at"], "ok": ok}
+            if run["layout"] != layout.name or ok is None or phase.get("active"):
+                continue
+            if ok and phase.get("fingerprint") != layout.fingerprint:
+                return None
+            about = {"summary": phase.get("summary") or "", "codes": phase.get("codes") or []}
+            return about | {"at": run["begun_at"], "ok": ok}
     return None
 
 
@@ -146,4 +153,5 @@ def _in_short(part: list[dict]) -> dict:
         "codes": end.get("codes") or [],
         "summary": end.get("summary") or "",
         "active": any(line["event"] == ACTIVE for line in part),
+        "fingerprint": part[0].get("fingerprint") or "",
     }

@@ -59,7 +59,7 @@ def _play(case: Case, network: str) -> NextOutage:
     if not way.layout:
         hindering = obstacles(later, way)
     up = bool(way.layout) and {*case.networks(way.layout)} <= {*case.up()}
-    test = last_test(case.past, way.layout)
+    test = last_test(case.past, case.layouts[way.layout]) if way.layout else None
     if up and test and "port-filtered" in test["codes"]:
         test = None  # it is open now
     return NextOutage(network, tuple(lost), way, tuple(hindering), test, up)
