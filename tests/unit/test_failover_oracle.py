@@ -42,8 +42,8 @@ def fault(outage):
 
 
 def _took_a_place(stopped, had, now):
-    """A known limit (outages 5027, 7479): no link of a stopped daemon shows that every network is down
-    between it and one member. Once it runs, only one of the two can be a member."""
+    """The limit that docs/safety.md names (outages 5027, 7479): no link of a stopped daemon shows that every
+    network is down between it and one member. Once it runs, only one of the two can be a member."""
     return len(now) == len(had) and set(now) - set(had) <= stopped
 
 
