@@ -1,9 +1,11 @@
 """The recommendations that status gives a healthy cluster, and when there is none."""
 
 import pytest
+from _outages import Site, play
 from _rules_world import PUBLIC, VRACK, conf, facts, observed, pillar
 from clusters import as_cluster
 from pve_corosync import schema, show
+from pve_corosync.conf.links import PRECISION
 from pve_corosync.findings import advice
 from pve_corosync.judge import status
 from pve_corosync.tools import datacenter
@@ -41,7 +43,7 @@ def careful():
     given = pillar()
     given["layouts"]["nominal"]["links"][1] = {"network": "public"}
     rows = [{node: net[node] for node in given["nodes"]} for net in (VRACK, PUBLIC)]
-    text = conf(links={number: {"addresses": row, "options": {}} for number, row in enumerate(rows)})
+    text = conf(links={number: {"addresses": row, "options": PRECISION} for number, row in enumerate(rows)})
     nodes = {name: facts(name, text=text.replace("quorum {\n", DEVICE, 1)) for name in given["nodes"]}
     for row in nodes.values():
         row["quorum"] |= {"expected": 3, "highest_expected": 3, "total": 3, "quorum": 2, "qdevice_votes": 1}
@@ -57,7 +59,7 @@ def test_a_careful_operator_is_told_nothing():
 
 def test_the_guides_cluster_is_told_what_it_lacks_and_stays_well():
     report, found = told()
-    assert list(found) == ["link-alone", "arbiter-none"] and report["retcode"] == 0
+    assert list(found) == ["link-alone", "arbiter-none", "latency-hidden"] and report["retcode"] == 0
     assert "`1: {network: public}`" in found["link-alone"]["remedy"]
     assert "corosync:layouts:nominal:links" in found["link-alone"]["remedy"]
 
@@ -173,6 +175,16 @@ def test_a_test_that_failed_is_the_verdict_until_one_passes():
     assert report["verdict"]["next"]["text"].endswith("a failover to public would work: rehearsed 2 h ago")
 
 
+def test_a_link_that_proxmox_wrote_shows_its_latency_once_the_recommendation_is_followed():
+    site = Site(["pve1", "pve2"])
+    assert "latency-hidden" in [item["code"] for item in site.status()["findings"]]
+    site.pillar["layouts"]["nominal"]["links"][0]["ping_precision"] = 64
+    assert play(site, site.verdict()["command"])["result"] == "reached"
+    report = site.status()
+    assert report["verdict"]["kind"] == "healthy"
+    assert "latency-hidden" not in [item["code"] for item in report["findings"]]
+
+
 def test_a_failover_layout_whose_links_run_needs_no_test():
     given = pillar()
     given["layouts"]["degraded"] = {"links": {0: {"network": "vrack"}}, "primary": "public"}
@@ -187,7 +199,7 @@ def test_the_screen_has_a_line_for_each_recommendation_the_urgent_first():
     report, found = told(world=world, past=())
     lines = show.render({"do": "status"} | report)
     tips = lines[next(n for n, line in enumerate(lines) if line.startswith("TIP")) :]
-    assert all(line.startswith("TIP ") for line in tips) and len(tips) == len(found) == 5
+    assert all(line.startswith("TIP ") for line in tips) and len(tips) == len(found) == 6
     assert tips[0] == "TIP the failover to degraded is not rehearsed: salt-run corosync.probe degraded"
     assert tips[1] == "TIP add a second link: `1: {network: public}` in corosync:layouts:nominal:links"
 

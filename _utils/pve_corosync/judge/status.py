@@ -11,6 +11,7 @@ from typing import Any
 
 from pve_corosync import api, commands, schema
 from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.conf.links import PRECISION
 from pve_corosync.conf.start import switched_on
 from pve_corosync.findings import Finding, alarms, errors, found, ordered
 from pve_corosync.judge import outcomes, situation, stay, verdict
@@ -123,6 +124,7 @@ def advice(layouts: dict[str, Layout], cluster: Cluster, coming: dict[str, Any])
     """
     findings = [*_packages(cluster), *_arbiter(cluster), *_second_link(cluster), *_bad_links(cluster)]
     findings += _rehearsal(coming)
+    findings += _hidden_latency(cluster)
     for name, layout in layouts.items():
         if name != cluster.layout.name:
             findings += in_clear(cluster.toward(layout))
@@ -196,6 +198,14 @@ def _bad_links(cluster: Cluster) -> Iterator[Finding]:
         elif max(downs.values(), default=0) > DOWNS:
             pair = max(downs, key=lambda pair: downs[pair])
             yield found("link-bad", "unstable", nodes=sorted(pair), downs=downs[pair], **data)
+
+
+def _hidden_latency(cluster: Cluster) -> Iterator[Finding]:
+    """Each link would show that it has become slow; those that this project has written do."""
+    for number, link in sorted(cluster.links.items()):
+        if cluster.view and not PRECISION.keys() & cluster.view.interfaces.get(number, {}).keys():
+            yield found("latency-hidden", layout=cluster.layout.name, network=link.network, link=number)
+            return
 
 
 def _rehearsal(coming: dict[str, Any]) -> Iterator[Finding]:

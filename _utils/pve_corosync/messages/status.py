@@ -8,6 +8,8 @@ link-bad | {network} is slow between {nodes:and}: {latency_ms:.1f} ms on average
     -> look at {network} between {nodes:and}: {latency_ms:.1f} ms, Proxmox asks for less than 5
 link-bad/unstable | {network} went down {downs} times between {nodes:and} since Corosync started
     -> look at cable, card and switch of {network}: down {downs} times between {nodes:and}
+latency-hidden | if {network} becomes slow, its average latency of 2048 pings hardly shows it
+    -> to see a slow link: `ping_precision: 64` in corosync:layouts:{layout}:links:{link}
 package-fault | corosync before {mended} on {nodes:and}: {fault}
     -> upgrade Corosync node by node: salt {minion} pkg.install corosync refresh=True
 arbiter-none | if one of the two nodes fails, the other loses quorum too; with an arbiter it would keep it
