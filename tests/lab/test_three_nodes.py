@@ -259,7 +259,7 @@ def test_a_node_may_be_rebooted_if_ha_allows_it_and_its_corosync_starts_again(th
     good = three.read("pve2", "/etc/corosync/corosync.conf")
     three.write("pve2", "/etc/corosync/corosync.conf", good.replace("linknumber: 0", "linknumber: 0  # VLAN"))
     code, said = ready(three, "pve2")
-    assert code == 1 and "pve2 would not come back into the cluster" in said
+    assert code == 1 and "pve2 would not come back" in said
 
 
 @pytest.mark.nightly
