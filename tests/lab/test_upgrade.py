@@ -47,6 +47,7 @@ def synced(lab, folder):
     """Bring the code in a folder to master and nodes; return ``{node: [(seconds, what it said)]}``."""
     lab.write(MASTER, ROOTS, json.dumps({"file_roots": {"base": ["/srv/salt", f"{folder}/states"]}}))
     restart_master(lab)
+    lab.salt_run("fileserver.clear_file_list_cache", check=True)  # as docs/install.md says
     said, begun = {node: [] for node in lab.nodes}, time.monotonic()
     with ThreadPoolExecutor() as pool:
         syncs = [
