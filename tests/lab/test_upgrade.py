@@ -68,10 +68,11 @@ def asked(lab):
     """Return what each node answers now: "quorate", or why it does not."""
     words = ["--out=json", "--static", "-L", ",".join(lab.nodes), "corosync.facts"]
     answers = json.loads(lab.salt(*words).stdout or "{}")
-    return {
-        node: "quorate" if isinstance(answer, dict) and answer["quorum"]["quorate"] else str(answer)
-        for node, answer in answers.items()
-    }
+    said = {}
+    for node, answer in answers.items():
+        quorum = answer.get("quorum") if isinstance(answer, dict) else None
+        said[node] = "quorate" if quorum and quorum["quorate"] else str(answer).strip().splitlines()[-1]
+    return said
 
 
 @pytest.mark.nightly
