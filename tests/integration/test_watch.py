@@ -42,6 +42,8 @@ def test_the_state_starts_the_beacon_and_takes_it_out(site):
         with highstate(site):
             site.cut("vrack")
             change = event("salt/beacon/pve1/corosync/change")
+            if change["look"]["quorate"]:  # the cut came between two questions of one look
+                change = event("salt/beacon/pve1/corosync/change")
             assert states_run(site), "the beacon looks beside it"
         assert "no quorum" in change["wrong"] and "quorum is lost" in change["changes"], change
     row = watched(site)[STATE]
