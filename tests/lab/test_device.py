@@ -58,7 +58,7 @@ def test_a_dead_arbiter_is_named_and_a_cut_takes_the_quorum_then(device):
     device.cut("vrack")
     expect(device)
     code, said = orchestrate(device, "failover")
-    assert code == 0 and "items ok" in said, said
+    assert code == 0 and "checks passed" in said, said
     healthy(device)
 
 
