@@ -25,6 +25,12 @@ def start(node, kind):
     node.start(kind, *command)
 
 
+def stop(cluster, kind):
+    """End one of the two daemons of HA wherever it runs."""
+    for node in cluster.nodes:
+        node.stop(kind, seconds=90)
+
+
 @pytest.fixture(autouse=True)
 def ready(cluster):
     """Both daemons run on both nodes, and nothing is configured."""
@@ -37,22 +43,19 @@ def ready(cluster):
                 node.start("watchdog-mux", "watchdog-mux")
     if REAL and "disarm-ha" not in first.ok("ha-manager", "help"):
         pytest.skip("an ha-manager before 5.1.3: it has other texts, and cannot disarm")
+    stop(cluster, "crm")  # a master would write back what it has read
     first.ok(
         "sh",
         "-c",
         "rm -f /etc/pve/ha/*; rmdir /etc/pve/priv/lock/* 2>/dev/null; "
         "echo 'memory: 16' >/etc/pve/nodes/pve1/qemu-server/100.conf",
     )
+    # an LRM that has had services holds its watchdog for 60 more rounds; without services it ends at once
+    stop(cluster, "lrm")
     for node in cluster.nodes:
         node.ok("rm", "-f", "/etc/lab-ha")
-        for kind in ("crm", "lrm"):
-            if kind not in node.daemons or node.ended(kind) is not None:
-                start(node, kind)
-    for node in cluster.nodes:
-        # an LRM that has had services holds its watchdog for 60 more rounds; without services it ends at once
-        if node.exists(ACTIVE):
-            node.stop("lrm", seconds=90)
-            start(node, "lrm")
+        start(node, "crm")
+        start(node, "lrm")
     wait_for(lambda: not any(node.exists(ACTIVE) for node in cluster.nodes), "no watchdog is held", 60)
 
 
