@@ -1,10 +1,10 @@
-# The private network is gone on some node: names and replication go over the public one. The private one stays listed,
-# and carries the cluster's own traffic again as soon as it is back, as the higher priority wins. Where the public network
-# flaps, `token: 10000` beside `links` waits longer before a node counts as gone, in this layout alone.
+# The failover layout: links, node names and replication use the public network. The private network stays as a backup
+# link, so that status shows its repair. Link 0 has the traffic until the failback. If the public network is unstable,
+# add `token: 10000` beside `links`: Corosync then waits longer before it drops a node, in this layout only.
 corosync:
   layouts:
     degraded:
       links:
         0: {network: public}
-        1: {network: vrack, priority: 10}
+        1: {network: vrack}
       primary: public

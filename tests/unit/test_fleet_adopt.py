@@ -62,7 +62,7 @@ def failover(cards=None, text=None, gateway=None):
 def test_the_second_network_takes_over_and_the_first_stays_as_a_backup():
     layout, head = failover()
     assert layout == {
-        "links": {0: {"network": "eno1"}, 1: {"network": "eno2", "priority": 10}},
+        "links": {0: {"network": "eno1"}, 1: {"network": "eno2"}},
         "primary": "eno1",
     }
     assert phrase("adopted-failover", layout="degraded", first="eno2", second="eno1") in head

@@ -121,7 +121,8 @@ def _first_plan(nominal: Cluster) -> list[str]:
 def _add_failover(exported: dict, nominal: Cluster) -> str:
     """Add the layout to fail over to, if there is a second network; return what is to be known of it.
 
-    The first network stays in it as a backup link: it shows when that network is repaired.
+    The first network stays in it as a backup link: it shows when that network is repaired. With equal
+    priorities the lowest link number has the traffic, so the backup has none until the failback.
     """
     active = exported["layouts"][LAYOUT]
     of_links = {link["network"]: link for _number, link in sorted(active["links"].items())}
@@ -130,7 +131,7 @@ def _add_failover(exported: dict, nominal: Cluster) -> str:
     if not others:
         return phrase("adopted-failover/none", first=first)
     second, *more = others
-    order: list[dict] = [{"network": second}, {"network": first, "priority": 10}]
+    order: list[dict] = [{"network": second}, {"network": first}]
     order += [{"network": name} for name in of_links if name not in (first, second)]
     for link in order:
         options = of_links.get(link["network"], {})
