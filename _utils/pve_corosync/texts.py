@@ -18,6 +18,18 @@ def clean(text: str) -> str:
     return _CONTROL.sub("", text)
 
 
+def split_lines(text: str) -> list[str]:
+    """Return the lines of a file or of a program's output, without their ends (LF or CRLF).
+
+    ``str.splitlines`` also cuts at form feeds and at U+0085. In text with one character per byte, that is the
+    second byte of UTF-8 letters such as Å, and the rest of a comment would count as configuration.
+    """
+    lines = text.split("\n")
+    if not lines[-1]:
+        lines.pop()
+    return [line.removesuffix("\r") for line in lines]
+
+
 def lasting(seconds: float) -> str:
     """Return a time that is over, in its greatest unit of which there are two."""
     for size, name in ((86400, "days"), (3600, "h"), (60, "min")):

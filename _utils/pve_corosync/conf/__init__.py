@@ -8,7 +8,7 @@ it).
 
 from __future__ import annotations
 
-from pve_corosync.conf.document import PATH, Document, diff, parse
+from pve_corosync.conf.document import PATH, Document, diff, diff_changed_lines, parse
 from pve_corosync.conf.grammar import MAX_FILE, ConfError, first_few, problem, says_nothing
 from pve_corosync.conf.lint import lint, pmxcfs_version, take_out
 from pve_corosync.conf.secret import hide, is_hidden, restore

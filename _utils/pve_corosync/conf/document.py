@@ -12,6 +12,7 @@ from itertools import takewhile
 from typing import Any
 
 from pve_corosync.conf.grammar import U32, U64, ConfError, Entry, Section, integer, problem, tree
+from pve_corosync.texts import split_lines
 
 PATH = "/etc/corosync/corosync.conf"
 RING = re.compile(r"ring(0|[1-9][0-9]*)_addr\Z")
@@ -35,6 +36,17 @@ def diff(old: bytes | str, new: bytes | str, name: str = PATH) -> str:
         if last:
             lines += [f"{last}\n\\ No newline at end of file\n"]
     return "".join(difflib.unified_diff(before, after, f"{name} (old)", f"{name} (new)"))
+
+
+def diff_changed_lines(old: bytes | str, new: bytes | str, name: str) -> str:
+    """Return a unified diff without context, for a file of which only some lines are ours.
+
+    A diff reaches the screen and Salt's job cache, and the other lines may hold a password. A final line end
+    that comes or goes is not shown, since its line may be one of those.
+    """
+    sides = [side if isinstance(side, str) else side.decode("latin-1") for side in (old, new)]
+    before, after = ([line + "\n" for line in split_lines(side)] for side in sides)
+    return "".join(difflib.unified_diff(before, after, f"{name} (old)", f"{name} (new)", n=0))
 
 
 def pve_number(block: Section) -> str | None:

@@ -36,7 +36,7 @@ def names(addresses: dict, test: bool) -> dict:
     new = hosts.move(old, wanted)
     answer: dict[str, Any] = {
         "changed": new != old,
-        "diff": conf.diff(old, new, HOSTS),
+        "diff": conf.diff_changed_lines(old, new, HOSTS),
         "backup": None,
         "own": {"name": name, "address": wanted[name], "interface": interface, "resolved": None},
         "notes": [],

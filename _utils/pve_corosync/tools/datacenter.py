@@ -14,6 +14,7 @@ from collections.abc import Collection
 
 from pve_corosync import conf
 from pve_corosync.findings import Finding, found
+from pve_corosync.texts import split_lines
 
 _USERS = ("migration", "replication")
 
@@ -26,7 +27,7 @@ def settings(text: str) -> dict[str, dict]:
     ``type``. The old key ``migration_unsecure`` counts if ``migration`` has none (PVE/DataCenterConfig.pm).
     """
     properties: dict[str, dict[str, str]] = {}
-    for line in text.splitlines():
+    for line in split_lines(text):
         key, separator, value = line.partition(":")
         if line.startswith("#") or not separator or key.strip() not in _USERS:
             continue
@@ -150,5 +151,15 @@ def changed(old: str, new: str) -> dict:
     return {
         "replaced": sorted(before - after),
         "restored": sorted(after - before),
-        "diff": conf.diff(old, new, "/etc/pve/datacenter.cfg"),
+        "diff": conf.diff_changed_lines(
+            _blank_other_keys(old), _blank_other_keys(new), "/etc/pve/datacenter.cfg"
+        ),
     }
+
+
+def _blank_other_keys(text: str) -> str:
+    """Return the file with every line emptied but those of migration and replication: ``http_proxy`` may hold
+    a password, and a diff can list an unchanged line as removed and added."""
+    return "".join(
+        f"{line}\n" if line.partition(":")[0].strip() in _USERS else "\n" for line in split_lines(text)
+    )
