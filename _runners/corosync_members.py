@@ -12,7 +12,7 @@ from pve_corosync.node.upgrade import renew
 
 renew(globals())
 
-from pve_corosync.api import Flag, Name, Names, SomeNames, up_to
+from pve_corosync.api import Flag, Name, Names, SomeNames, inserted_argument, up_to
 from pve_corosync.members import device as device_run
 from pve_corosync.members import reboot as reboot_run
 from pve_corosync.members import rebuild as rebuild_run
@@ -196,6 +196,7 @@ def ready(
 
 
 @public
+@inserted_argument("maintenance")
 def reboot(
     nodes: Names = None,  # type: ignore[assignment]
     test: Flag = False,
@@ -221,7 +222,8 @@ def reboot(
 
     maintenance
         Have HA move its guests off each node first, and back afterwards. If the others lose quorum meanwhile,
-        HA is disarmed for that time.
+        HA is disarmed for that time. A fourth positional argument other than True or False is ``cluster``,
+        and ``timeout``, ``progress`` and ``brief`` follow it.
 
     timeout
         Seconds, at most 3600, for one node to come back.

@@ -227,6 +227,7 @@ def public(work: Callable) -> Callable:
     text = function.signature.return_annotation is str
 
     def answer(*args: Any, **kwargs: Any) -> dict:
+        args, kwargs = function.translate_order(args, kwargs)
         ours = {name: value for name, value in kwargs.items() if name in known}
 
         def do() -> dict:
