@@ -14,12 +14,12 @@ from typing import Any, TypeVar
 from pve_corosync import api, commands
 from pve_corosync.cluster import answers
 from pve_corosync.cluster.cluster import Cluster
-from pve_corosync.cluster.ha_services import MOVING
 from pve_corosync.cluster.loss import Loss, without
-from pve_corosync.cluster.node import LACKS_CODE, Node
+from pve_corosync.cluster.node import LACKS_CODE
 from pve_corosync.cluster.topology import Topology
 from pve_corosync.findings import Finding, errors, found, ordered
-from pve_corosync.members import ha_reboot
+from pve_corosync.members.ready_check import Check, NodeChecks
+from pve_corosync.members.ready_guests import GUESTS, HA_ON_NODE, Guest, GuestChecks, HaOnNode
 from pve_corosync.messages import phrase
 from pve_corosync.rules import start
 from pve_corosync.rules.copies import in_file
@@ -28,13 +28,7 @@ from pve_corosync.texts import lasting
 #: as ``corosync.ready_facts`` returns it; a part that could not be read is None.
 FACTS = {
     "boot!": answers.text,
-    "guests": {
-        answers.text: {
-            "kind!": answers.one_of("vm", "ct"),
-            "name!": answers.text,
-            "runs! onboot!": answers.flag,
-        }
-    },
+    "guests": GUESTS,
     "jobs": {
         answers.text: {
             "target!": answers.text,
@@ -43,39 +37,14 @@ FACTS = {
             "due": answers.COUNT,
         }
     },
-    "ha": {
-        "policy! disarmed": answers.text,
-        "maintenance!": answers.flag,
-        "services! unsettled": {answers.text: answers.text},
-        "stuck": [answers.text],
-    },
+    "ha": HA_ON_NODE,
     "tasks packages": [answers.text],
     "problems!": {answers.text: answers.text},
 }
-#: with which HA moves its guests away before a shutdown.
-MIGRATE = "migrate"
-#: the mode in which HA, disarmed, lets others manage its guests; the other one is ``freeze``.
-IGNORE = "ignore"
-#: of more guests than these, one command moves all.
-FEW = 4
 #: tasks that show a console: they end with it.
 CONSOLES = ("vncproxy", "vncshell", "spiceproxy", "spiceshell", "termproxy")
 
 Row = TypeVar("Row", "Guest", "Job", "HaOnNode")
-
-
-@dataclass(frozen=True)
-class Guest:
-    vmid: str
-    kind: str  #: vm, ct
-    name: str
-    runs: bool
-    onboot: bool  #: it is started with the node
-
-    @property
-    def service(self) -> str:
-        """What HA calls it."""
-        return f"{self.kind}:{self.vmid}"
 
 
 @dataclass(frozen=True)
@@ -87,18 +56,6 @@ class Job:
     failed: bool
     age_s: float | None  #: since the last good run
     due: int | None  #: how often it should have run since; None is not known
-
-
-@dataclass(frozen=True)
-class HaOnNode:
-    """What ``ha_manager.at_reboot`` returns."""
-
-    policy: str  #: at a shutdown
-    maintenance: bool
-    services: Mapping[str, str]  #: ``{"vm:100": state}``
-    unsettled: Mapping[str, str] | None  #: those that HA still has to bring there
-    stuck: Sequence[str] | None  #: those that it can move to no other node
-    disarmed: str | None  #: the mode in which HA is disarmed
 
 
 @dataclass(frozen=True)
@@ -129,15 +86,6 @@ class Own:
 def _read(kind: type[Row], row: dict[str, Any]) -> Row:
     """A later release may report more."""
     return kind(**{one.name: row.get(one.name) for one in fields(kind)})  # type: ignore[arg-type]
-
-
-@dataclass(frozen=True)
-class Check:
-    """One thing that was looked at."""
-
-    subject: str
-    text: str
-    finding: Finding | None = None  #: what stands against the reboot
 
 
 @dataclass(frozen=True)
@@ -191,7 +139,11 @@ def judge(
             case = "no-code"
         item = found("reboot-silent", case, node=name, error=error, words={"minion": minion})
         return Answer(name, (Check("node", item["text"], item),))
-    return _Case(cluster, node, own, minion, maintenance, disarms).answer(runs)
+    replicas = {job.name.partition("-")[0]: job.target for job in own.jobs or ()}
+    guest_checks = GuestChecks(
+        cluster, node, own.problems, own.guests, own.ha, replicas, maintenance, disarms
+    )
+    return _Case(cluster, node, own.problems, own, guest_checks).answer(runs)
 
 
 def report(by_node: Mapping[str, Answer], force: Collection[str] = (), last: str = "") -> dict[str, Any]:
@@ -222,47 +174,24 @@ def report(by_node: Mapping[str, Answer], force: Collection[str] = (), last: str
 
 
 @dataclass(frozen=True)
-class _Case:
+class _Case(NodeChecks):
     """One node that is to be rebooted."""
 
-    cluster: Cluster
-    node: Node
     own: Own
-    minion: str
-    maintenance: bool
-    disarms: bool
+    guest_checks: GuestChecks
 
     def answer(self, runs: Sequence[str]) -> Answer:
         loss = without(self.cluster, self.node)
-        checks = [*self._quorum(loss), self._ha(loss), *self._guests(), self._replication()]
+        guests = self.guest_checks
+        checks = [
+            *self._quorum(loss),
+            guests.check_fencing(loss),
+            *guests.check_guests(),
+            self._replication(),
+        ]
         checks += [*self._comes_back(), self._links(), self._other_work(runs)]
-        by_hand = self._by_hand([check.finding for check in checks if check.finding])
-        return Answer(self.node.name, tuple(checks), len(self._running()), self.own.boot, by_hand)
-
-    def _by_hand(self, findings: list[Finding]) -> tuple[str, ...]:
-        """Return what has to be typed around the reboot if HA stands against it."""
-        codes = {item["code"] for item in findings}
-        others = [name for name in self.cluster.answered if name != self.node.name]
-        fence = "reboot-fence" in codes
-        if not others or not (fence or self._running_under_ha() and "reboot-guests" in codes):
-            return ()
-        if fence and not self.disarms:
-            return ()
-        member = self.cluster.layout.minion(others[0])
-        force = sorted(codes & {"reboot-quorum"})
-        return tuple(ha_reboot.by_hand(self.node.name, member, fence, force))
-
-    def _found(
-        self, subject: str, code: str, case: str = "", words: dict | None = None, **data: Any
-    ) -> Check:
-        words = {"minion": self.minion} | (words or {})
-        item = found(code, case, words=words, node=self.node.name, **data)
-        return Check(subject, item["text"], item)
-
-    def _unread(self, subject: str, part: str) -> Check:
-        """What could not be read is no good news."""
-        error = self.own.problems.get(part, "not reported")
-        return self._found(subject, "reboot-unread", part=subject, error=error)
+        by_hand = guests.list_manual_steps([check.finding for check in checks if check.finding])
+        return Answer(self.node.name, tuple(checks), len(guests.list_running()), self.own.boot, by_hand)
 
     # -- the others
 
@@ -277,11 +206,11 @@ class _Case:
         if silent:
             target = ",".join(map(self.cluster.layout.minion, silent))
             yield self._found(subject, "reboot-unread", "member", {"target": target}, members=silent)
+        away = [name for name in self.cluster.silent if name not in (self.node.name, *loss.others)]
+        data: dict[str, Any] = {"nodes": [*loss.losers], "votes": loss.votes, "needed": loss.needed}
         if not any(node.quorate for node in self.cluster.answered.values()):
-            yield self._found(subject, "reboot-quorum", "none")
+            yield self._found(subject, "reboot-quorum", "none", **data, away=away)
         elif loss.losers:
-            away = [name for name in self.cluster.silent if name not in (self.node.name, *loss.others)]
-            data: dict[str, Any] = {"nodes": [*loss.losers], "votes": loss.votes, "needed": loss.needed}
             yield self._found(subject, "reboot-quorum", self._why_lost(away), **data, away=away)
         elif loss.others:
             words = {"nodes": loss.others, "votes": loss.votes, "needed": loss.needed}
@@ -298,81 +227,7 @@ class _Case:
             return ""
         return "device" if self.cluster.layout.device else "two"
 
-    def _ha(self, loss: Loss | None) -> Check:
-        """HA resets nobody for a lost quorum."""
-        others = {name: node for name, node in self.cluster.members.items() if name != self.node.name}
-        armed = [name for name, node in others.items() if node.armed]
-        fenced = [name for name in armed if loss is None or name in loss.losers]
-        if fenced and self.maintenance:
-            return Check("HA", phrase("ready-ha-disarmed", node=self.node.name))
-        if fenced:
-            return self._found("HA", "reboot-fence", nodes=fenced)
-        if loss and (
-            unread := [name for name in loss.losers if self.cluster.node(name).ha.get("armed") is None]
-        ):
-            return self._found("HA", "reboot-unread", "watchdog", members=unread)
-        return Check("HA", phrase("ready-ha-armed" if armed else "ready-ha-idle", nodes=armed))
-
     # -- what runs on the node
-
-    def _running(self) -> list[Guest]:
-        return [guest for guest in self.own.guests or () if guest.runs]
-
-    def _guests(self) -> Iterator[Check]:
-        """No guest stops with the node."""
-        running = self._running()
-        of_ha = self._running_under_ha()
-        rest = [guest for guest in running if guest not in of_ha]
-        ha = self.own.ha
-        if self.own.guests is None:
-            yield self._unread("guests", "guests")
-        elif not running:
-            kept = "ready-guests-maintenance" if ha and ha.maintenance else "ready-guests-none"
-            yield Check("guests", phrase(kept, node=self.node.name))
-        if not ha and self.node.ha.get("configured") is not False:
-            yield self._unread("guests of HA", "ha")
-        names = _named(of_ha)
-        disarmed = ha.disarmed if ha else (self.node.disarmed or {}).get("mode")
-        if ha and not names and (self.own.guests is None or disarmed == IGNORE):
-            names = list(ha.services)
-        if names and disarmed:  # it neither moves its guests nor stops them
-            yield self._found("guests", "reboot-ha", disarmed, guests=names)
-        elif names and ha:
-            yield self._guests_of_ha(ha, names)
-        if rest:
-            off = [guest.vmid for guest in rest if not guest.onboot]
-            names = _named(rest)
-            case = "off" if off else ""
-            words = {"moves": "; ".join(self._moves(rest))}
-            yield self._found("guests", "reboot-guests", case, words, guests=names, off=off)
-
-    def _running_under_ha(self) -> list[Guest]:
-        managed = set(self.node.ha.get("resources") or ())
-        if self.own.ha:
-            managed.update(self.own.ha.services)
-        return [guest for guest in self._running() if guest.service in managed]
-
-    def _guests_of_ha(self, ha: HaOnNode, names: list[str]) -> Check:
-        """HA, armed, moves its guests away, or else stops them."""
-        if not (self.maintenance or ha.maintenance or ha.policy == MIGRATE):
-            return self._found("guests", "reboot-guests", "ha", guests=names)
-        if ha.stuck:
-            return self._found("guests", "reboot-ha", "stuck", guests=list(ha.stuck))
-        return Check("guests", phrase("ready-guests-migrate", guests=names))
-
-    def _moves(self, guests: list[Guest]) -> list[str]:
-        """Return what moves guests, each to the node that has its replica if there is one."""
-        others = [
-            name for name, other in self.cluster.members.items() if name != self.node.name and other.quorate
-        ]
-        if not others:
-            return ["qm migrate, pct migrate"]
-        if len(guests) > FEW:  # PVE/API2/Nodes.pm migrateall
-            how = "--with-local-disks 1 --maxworkers 1"
-            return [f"pvesh create /nodes/{self.node.name}/migrateall --target {others[0]} {how}"]
-        replicas = {job.name.partition("-")[0]: job.target for job in self.own.jobs or ()}
-        forms = {"vm": "qm migrate {} {} --online --with-local-disks", "ct": "pct migrate {} {} --restart"}
-        return [forms[guest.kind].format(guest.vmid, replicas.get(guest.vmid, others[0])) for guest in guests]
 
     def _replication(self) -> Check:
         """If the node does not come back, its replicas are all that is left."""
@@ -435,14 +290,6 @@ class _Case:
             return self._found(subject, "reboot-busy", "packages", programs=self.own.packages)
         if tasks := [task for task in tasks if not any(f":{name}:" in task for name in CONSOLES)]:
             return self._found(subject, "reboot-busy", "tasks", tasks=tasks)
-        ha = self.own.ha
-        if ha and not self.maintenance:  # else the run waits for them
-            moving = [name for name, state in ha.services.items() if state in MOVING]
-            moving += [name for name in ha.unsettled or () if name not in ha.services]
-            if moving:
-                return self._found(subject, "reboot-busy", "moving", services=moving)
+        if moving := self.guest_checks.list_moving():
+            return self._found(subject, "reboot-busy", "moving", services=moving)
         return Check(subject, phrase("ready-work"))
-
-
-def _named(guests: list[Guest]) -> list[str]:
-    return [f"{guest.vmid} {guest.name}" for guest in guests]

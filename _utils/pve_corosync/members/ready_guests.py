@@ -1,0 +1,171 @@
+"""What a reboot does to the node's guests, and whether HA resets other nodes meanwhile. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass
+
+from pve_corosync.cluster import answers
+from pve_corosync.cluster.ha_services import MOVING
+from pve_corosync.cluster.loss import Loss
+from pve_corosync.findings import Finding
+from pve_corosync.members import ha_reboot
+from pve_corosync.members.ready_check import Check, NodeChecks
+from pve_corosync.messages import phrase
+
+#: the forms of ``pve_guests.list`` and ``ha_manager.at_reboot``.
+GUESTS = {
+    answers.text: {
+        "kind!": answers.one_of("vm", "ct"),
+        "name!": answers.text,
+        "runs! onboot!": answers.flag,
+    }
+}
+HA_ON_NODE = {
+    "policy! disarmed": answers.text,
+    "maintenance!": answers.flag,
+    "services! unsettled": {answers.text: answers.text},
+    "stuck": [answers.text],
+}
+#: with which HA moves its guests away before a shutdown.
+MIGRATE = "migrate"
+#: the mode in which HA, disarmed, lets others manage its guests; the other one is ``freeze``.
+IGNORE = "ignore"
+#: of more guests than these, one command moves all.
+FEW = 4
+
+
+@dataclass(frozen=True)
+class Guest:
+    vmid: str
+    kind: str  #: vm, ct
+    name: str
+    runs: bool
+    onboot: bool  #: it is started with the node
+
+    @property
+    def service(self) -> str:
+        """What HA calls it."""
+        return f"{self.kind}:{self.vmid}"
+
+
+@dataclass(frozen=True)
+class HaOnNode:
+    """What ``ha_manager.at_reboot`` returns."""
+
+    policy: str  #: at a shutdown
+    maintenance: bool
+    services: Mapping[str, str]  #: ``{"vm:100": state}``
+    unsettled: Mapping[str, str] | None  #: those that HA still has to bring there
+    stuck: Sequence[str] | None  #: those that it can move to no other node
+    disarmed: str | None  #: the mode in which HA is disarmed
+
+
+@dataclass(frozen=True)
+class GuestChecks(NodeChecks):
+    """The checks of guests and HA; None is what the node could not read."""
+
+    guests: list[Guest] | None
+    ha: HaOnNode | None
+    replicas: Mapping[str, str]  #: ``{vmid: the node that has its replica}``
+    maintenance: bool  #: the run has HA move its guests away first
+    disarms: bool  #: HA can be disarmed by a command
+
+    def list_manual_steps(self, findings: list[Finding]) -> tuple[str, ...]:
+        """Return what has to be typed around the reboot if HA stands against it."""
+        codes = {item["code"] for item in findings}
+        others = [name for name in self.cluster.answered if name != self.node.name]
+        fence = "reboot-fence" in codes
+        if not others or not (fence or self._running_under_ha() and "reboot-guests" in codes):
+            return ()
+        if fence and not self.disarms:
+            return ()
+        member = self.cluster.layout.minion(others[0])
+        force = sorted(codes & {"reboot-quorum"})
+        return tuple(ha_reboot.by_hand(self.node.name, member, fence, force))
+
+    def check_fencing(self, loss: Loss | None) -> Check:
+        """HA resets nobody for a lost quorum."""
+        others = {name: node for name, node in self.cluster.members.items() if name != self.node.name}
+        armed = [name for name, node in others.items() if node.armed]
+        fenced = [name for name in armed if loss is None or name in loss.losers]
+        if fenced and self.maintenance:
+            return Check("HA", phrase("ready-ha-disarmed", node=self.node.name))
+        if fenced:
+            return self._found("HA", "reboot-fence", nodes=fenced)
+        if loss and (
+            unread := [name for name in loss.losers if self.cluster.node(name).ha.get("armed") is None]
+        ):
+            return self._found("HA", "reboot-unread", "watchdog", members=unread)
+        return Check("HA", phrase("ready-ha-armed" if armed else "ready-ha-idle", nodes=armed))
+
+    def list_running(self) -> list[Guest]:
+        return [guest for guest in self.guests or () if guest.runs]
+
+    def check_guests(self) -> Iterator[Check]:
+        """No guest stops with the node."""
+        running = self.list_running()
+        of_ha = self._running_under_ha()
+        rest = [guest for guest in running if guest not in of_ha]
+        ha = self.ha
+        if self.guests is None:
+            yield self._unread("guests", "guests")
+        elif not running:
+            kept = "ready-guests-maintenance" if ha and ha.maintenance else "ready-guests-none"
+            yield Check("guests", phrase(kept, node=self.node.name))
+        if not ha and self.node.ha.get("configured") is not False:
+            yield self._unread("guests of HA", "ha")
+        names = _named(of_ha)
+        disarmed = ha.disarmed if ha else (self.node.disarmed or {}).get("mode")
+        if ha and not names and (self.guests is None or disarmed == IGNORE):
+            names = list(ha.services)
+        if names and disarmed:  # it neither moves its guests nor stops them
+            yield self._found("guests", "reboot-ha", disarmed, guests=names)
+        elif names and ha:
+            yield self._guests_of_ha(ha, names)
+        if rest:
+            off = [guest.vmid for guest in rest if not guest.onboot]
+            names = _named(rest)
+            case = "off" if off else ""
+            words = {"moves": "; ".join(self._moves(rest))}
+            yield self._found("guests", "reboot-guests", case, words, guests=names, off=off)
+
+    def _running_under_ha(self) -> list[Guest]:
+        managed = set(self.node.ha.get("resources") or ())
+        if self.ha:
+            managed.update(self.ha.services)
+        return [guest for guest in self.list_running() if guest.service in managed]
+
+    def _guests_of_ha(self, ha: HaOnNode, names: list[str]) -> Check:
+        """HA, armed, moves its guests away, or else stops them."""
+        if not (self.maintenance or ha.maintenance or ha.policy == MIGRATE):
+            return self._found("guests", "reboot-guests", "ha", guests=names)
+        if ha.stuck:
+            return self._found("guests", "reboot-ha", "stuck", guests=list(ha.stuck))
+        return Check("guests", phrase("ready-guests-migrate", guests=names))
+
+    def _moves(self, guests: list[Guest]) -> list[str]:
+        """Return what moves guests, each to the node that has its replica if there is one."""
+        others = [
+            name for name, other in self.cluster.members.items() if name != self.node.name and other.quorate
+        ]
+        if not others:
+            return ["qm migrate, pct migrate"]
+        if len(guests) > FEW:  # PVE/API2/Nodes.pm migrateall
+            how = "--with-local-disks 1 --maxworkers 1"
+            return [f"pvesh create /nodes/{self.node.name}/migrateall --target {others[0]} {how}"]
+        replicas = self.replicas
+        forms = {"vm": "qm migrate {} {} --online --with-local-disks", "ct": "pct migrate {} {} --restart"}
+        return [forms[guest.kind].format(guest.vmid, replicas.get(guest.vmid, others[0])) for guest in guests]
+
+    def list_moving(self) -> list[str]:
+        """Return the services that HA is moving from or to the node."""
+        ha = self.ha
+        if not ha or self.maintenance:  # the run waits for them
+            return []
+        moving = [name for name, state in ha.services.items() if state in MOVING]
+        return moving + [name for name in ha.unsettled or () if name not in ha.services]
+
+
+def _named(guests: list[Guest]) -> list[str]:
+    return [f"{guest.vmid} {guest.name}" for guest in guests]
