@@ -12,8 +12,6 @@ reboot-unread | {node}: {part} could not be read: {error}
     -> correct that, then: {salt-run:corosync.ready {node}}
 reboot-unread/member | {members:and} {members:is|are} a member and {members:does|do} not answer: not known whether {members:it keeps|they keep} quorum while {node} is down
     -> salt -L {target} test.ping
-reboot-unread/watchdog | not known whether HA is armed on {members:and}, and resets {members:it|them} without quorum
-    -> bring back {members:and} first: {salt-run:corosync.status}
 reboot-unread/start | {why}
 reboot-quorum | {nodes:and} would lose quorum while {node} is down: {votes} of {needed} votes
     -> {salt-run:corosync.status}
@@ -27,19 +25,6 @@ reboot-quorum/mute | the quorum device gives no vote; {nodes:and} would lose quo
     -> {salt-run:corosync.status}
 reboot-quorum/none | no node has quorum: no guest would start on {node} after the reboot
     -> {salt-run:corosync.status}
-reboot-fence | without quorum, HA resets {nodes:and} after 60 s
-    -> have HA taken out of service meanwhile: {salt-run:corosync.reboot {node} maintenance=True force=reboot-quorum}
-reboot-guests | {guests} {guests:runs|run} on {node}, and {guests:stops|stop} with it
-    -> move {guests:it|them}, on {node}: {moves}
-reboot-guests/off | {guests} {guests:runs|run} on {node}, and {guests:stops|stop} with it; {off} {off:does|do} not start again by {off:itself|themselves}
-reboot-guests/ha | HA stops {guests} with {node}, and starts {guests:it|them} again with it
-    -> have HA move {guests:it|them} away first: {salt-run:corosync.reboot {node} maintenance=True}
-reboot-ha/freeze | HA is disarmed: nobody would shut down {guests}, and the reboot would be a power cut for {guests:it|them}
-    -> salt {minion} ha_manager.arm; then: {salt-run:corosync.ready {node}}
-reboot-ha/ignore | HA is disarmed and has {guests} on {node}: the shutdown would not end before HA is armed
-    -> salt {minion} ha_manager.arm; then: {salt-run:corosync.ready {node}}
-reboot-ha/stuck | HA can move {guests} to no other node now: the shutdown of {node} would not end
-    -> stop {guests:it|them}: ha-manager set {guests[0]} --state stopped
 reboot-replication | replication of {jobs} failed or never ran: if {node} does not come back, its replica is old
     -> salt {minion} pvesr.run {jobs[0]}
 reboot-replication/old | the replica of {jobs[0]} is {age} old, older than its schedule allows: if {node} does not come back, it is all that is left
@@ -54,19 +39,11 @@ reboot-busy/tasks | a reboot ends what runs on {node}: {tasks}
     -> wait for its end: salt {minion} pve_node.tasks
 reboot-busy/packages | packages are being installed on {node}: {programs}
     -> wait for its end; then: {salt-run:corosync.ready {node}}
-reboot-busy/moving | HA is moving {services}
-    -> wait for its end: salt {minion} ha_manager.status
 reboot-master | this Salt master runs on {node}, and no run outlasts its own reboot
     -> leave {node} out, and reboot it by hand as the last one: {salt-run:corosync.ready {node}} && systemctl reboot
 # what does not
 ready-quorum | {nodes:and} {nodes:keeps|keep} it with {votes} votes, {needed} are needed
 ready-quorum/nobody | no other node has quorum together with {node}
-ready-ha-armed | armed; {nodes:and} {nodes:keeps|keep} quorum, so it resets nobody
-ready-ha-disarmed | it is out of service while {node} is down
-ready-ha-idle | no watchdog is open on the other nodes
-ready-guests-none | none runs on {node}
-ready-guests-maintenance | none runs on {node}, and HA keeps it free (maintenance mode)
-ready-guests-migrate | HA moves {guests} away, and back afterwards
 ready-replication-none | no job
 ready-replication | {job} last ran {age} ago
 ready-start | its corosync.conf is current
@@ -89,7 +66,6 @@ reboot/no-member | {node} is not back in the membership that has quorum
 reboot/away | {node} did not come back within {minutes:g} min: look at its console
 reboot/started | {node} has started
 reboot/member | {node} is a member again
-reboot/in-service | HA is in service on {node}
 reboot/replicate | replicate {job} to {node}
 reboot/checks | all checks after the reboot of {node}
 reboot/state | {text}: {left}
@@ -103,10 +79,4 @@ rebooted/open | {nodes} rebooted; failed checks, as before: {items}
 rebooted/none | all checks passed
 rebooted/earlier | {summary}; {nodes:and} {nodes:was|were} rebooted by the interrupted run, and not again
 rebooted/some | {summary}. Rebooted before: {nodes}
-reboot/clear | have HA move its guests off {node}
-reboot/empty | HA has no guests on {node}
-reboot/not-clear | HA has not begun
-reboot/not-empty | HA still has guests on {node}: {services}
-reboot/back | have HA move its guests back to {node}
-reboot-maintenance | {node} is in HA's maintenance mode still: its guests stay elsewhere
 """  # noqa: E501

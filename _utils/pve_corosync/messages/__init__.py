@@ -38,6 +38,7 @@ EXTRAS = (
     "masterless.words",
     "members.words",
     "members.device_words",
+    "members.ha_words",
     "members.ready_words",
     "watch.words",
 )

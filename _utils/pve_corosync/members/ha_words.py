@@ -1,0 +1,34 @@
+"""Guests and HA around a reboot."""
+
+TEXT = """
+reboot-unread/watchdog | not known whether HA is armed on {members:and}, and resets {members:it|them} without quorum
+    -> bring back {members:and} first: {salt-run:corosync.status}
+reboot-fence | without quorum, HA resets {nodes:and} after 60 s
+    -> have HA taken out of service meanwhile: {salt-run:corosync.reboot {node} maintenance=True force=reboot-quorum}
+reboot-guests | {guests} {guests:runs|run} on {node}, and {guests:stops|stop} with it
+    -> move {guests:it|them}, on {node}: {moves}
+reboot-guests/off | {guests} {guests:runs|run} on {node}, and {guests:stops|stop} with it; {off} {off:does|do} not start again by {off:itself|themselves}
+reboot-guests/ha | HA stops {guests} with {node}, and starts {guests:it|them} again with it
+    -> have HA move {guests:it|them} away first: {salt-run:corosync.reboot {node} maintenance=True}
+reboot-ha/freeze | HA is disarmed: nobody would shut down {guests}, and the reboot would be a power cut for {guests:it|them}
+    -> salt {minion} ha_manager.arm; then: {salt-run:corosync.ready {node}}
+reboot-ha/ignore | HA is disarmed and has {guests} on {node}: the shutdown would not end before HA is armed
+    -> salt {minion} ha_manager.arm; then: {salt-run:corosync.ready {node}}
+reboot-ha/stuck | HA can move {guests} to no other node now: the shutdown of {node} would not end
+    -> stop {guests:it|them}: ha-manager set {guests[0]} --state stopped
+reboot-busy/moving | HA is moving {services}
+    -> wait for its end: salt {minion} ha_manager.status
+ready-ha-armed | armed; {nodes:and} {nodes:keeps|keep} quorum, so it resets nobody
+ready-ha-disarmed | it is out of service while {node} is down
+ready-ha-idle | no watchdog is open on the other nodes
+ready-guests-none | none runs on {node}
+ready-guests-maintenance | none runs on {node}, and HA keeps it free (maintenance mode)
+ready-guests-migrate | HA moves {guests} away, and back afterwards
+reboot/in-service | HA is in service on {node}
+reboot/clear | have HA move its guests off {node}
+reboot/empty | HA has no guests on {node}
+reboot/not-clear | HA has not begun
+reboot/not-empty | HA still has guests on {node}: {services}
+reboot/back | have HA move its guests back to {node}
+reboot-maintenance | {node} is in HA's maintenance mode still: its guests stay elsewhere
+"""  # noqa: E501
