@@ -15,6 +15,7 @@ from pve_corosync.commands import Console
 from pve_corosync.findings import Finding
 from pve_corosync.judge import rejoin
 from pve_corosync.judge.failover import Failover, search
+from pve_corosync.judge.pillar_edit import PillarEdit
 from pve_corosync.layout import Layout
 from pve_corosync.messages import phrase
 from pve_corosync.texts import lasting, on_purpose
@@ -52,6 +53,7 @@ class Case:
         on_node: Console | None = None,
         planned: dict[str, Any] | None = None,
         away: Iterable[str] = (),
+        edit: PillarEdit | None = None,
     ) -> None:
         self.observed = observed
         self.layouts = layouts
@@ -62,6 +64,7 @@ class Case:
         self.fast = fast
         self.now = time.time() if now is None else now
         self.on_node = on_node
+        self.edit = edit
         #: until when and why the cluster is on another layout, if that is planned.
         self.on_purpose = ""
         if planned and self.now < planned["until"]:
@@ -74,7 +77,7 @@ class Case:
         self.in_force = observed.in_force(layouts)
         #: the active layout where that is not the wanted one.
         self.other = self.in_force[0] if self.in_force and wanted not in self.in_force else ""
-        self.layout = layouts[self.other or wanted]
+        self.layout = layouts[self.other or (edit.layout if edit else wanted)]
         self.name = self.layout.cluster_name
         gone = [item["data"]["node"] for item in self.findings if item["code"] == "node-not-in-cluster"]
         self.members = [node for node in self.layout.nodes if node not in (*self.skip, *gone, *away)]

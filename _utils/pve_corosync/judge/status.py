@@ -11,10 +11,12 @@ from typing import Any
 
 from pve_corosync import api, commands, schema
 from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.cluster.traffic import find_traffic_links
 from pve_corosync.conf.links import PRECISION
 from pve_corosync.conf.start import switched_on
 from pve_corosync.findings import Finding, alarms, errors, found, ordered
 from pve_corosync.judge import outcomes, situation, stay, verdict
+from pve_corosync.judge.pillar_edit import find_pillar_edit
 from pve_corosync.layout import Layout, Link
 from pve_corosync.link_options import MAX_LINK
 from pve_corosync.rules import every, links
@@ -64,10 +66,12 @@ def judge(
         wanted = rows["wanted"] = loaded["layout"]
         rows["in_force"], wrong = compare(layouts, wanted, observed, skip)
         rows["networks"] = situation.networks(observed.toward(layouts[wanted], skip))
+        rows["traffic"] = find_traffic_links(observed.toward(layouts[wanted], skip))
         findings = ordered(findings + wrong)
         planned = stay.planned(loaded, observed)
         rows["planned"] = planned if planned and time.time() < planned["until"] else None
         how = {"skip": skip, "past": past, "fast": loaded["fast_ping"], "planned": planned}
+        how["edit"] = find_pillar_edit(loaded, observed, skip)
         judged = verdict.verdict(observed, layouts, wanted, findings=findings, **how)
         if run := verdict.at_work(observed, past):
             findings = [every.patient(item, run["txn"]) for item in findings]

@@ -1,6 +1,8 @@
 """Recommendations on a healthy cluster: a screen shows what to do, in one line each."""
 
 TEXT = """
+traffic | Corosync traffic: {links:and}
+traffic/link | link {link} ({network})
 ports-untested | the failover to {layout} is not rehearsed
 link-alone | layout {layout} has only one link; {network} could be a second one
     -> add a second link: `{link}: {{network: {network}}}` in corosync:layouts:{layout}:links

@@ -116,6 +116,12 @@ next | {cluster} works until the next start of Corosync: on {nodes:and} {why}.
 next/reboot | {cluster} works until the next reboot of {nodes:and}: {why}.
 wrong | {cluster} has quorum, but {why}.
 changed | {cluster} has quorum, but the pillar has changed:
+edit | {cluster} has quorum, and the pillar {changes}. Apply it:
+edit/layout | {cluster} has quorum, and the pillar {changes} in layout {layout}. Apply it:
+edit/names | {cluster} has quorum, and the pillar {changes}. It also moves the node names to {network}. Apply both:
+edit/add | adds link {link} on {new}
+edit/remove | removes link {link} on {old}
+edit/move | moves link {link} from {old} to {new}
 changed/what | Not as in the pillar: {what}
 open | {cluster} has quorum, but its checklist fails: {why}. The same run again does what is open:
 away | {cluster} has quorum{place}, and {networks:and} {networks:is|are} up on every pair{time}. Go back to {layout}:

@@ -6,6 +6,7 @@ import time
 from dataclasses import replace
 
 from pve_corosync.findings import SEVERITIES, advice
+from pve_corosync.messages import phrase
 from pve_corosync.show import parts
 from pve_corosync.show.parts import Block
 from pve_corosync.show.report import Report, Verdict, WatchRow
@@ -29,7 +30,10 @@ def status(report: Report) -> list[Block]:
     verdict = report.verdict or Verdict("")
     no_pillar = "unknown, as there is no pillar that can be read"
     none = no_pillar if verdict.kind == "pillar" else "none of the pillar's"
+    if report.state and not any(row["answers"] for row in report.state):
+        none = "unknown"
     in_force = ["active layout: " + (", ".join(report.in_force) or none)]
+    in_force += _format_traffic(report)
     in_force += _next_outage(verdict)
     if report.watch and report.watch.policy is not None:
         in_force += wrapped(f"watch: {report.watch.text}", "    ") + _watch_more(report.watch)
@@ -48,6 +52,16 @@ def status(report: Report) -> list[Block]:
         lines,
         parts.next_steps(report),
     ]
+
+
+def _format_traffic(report: Report) -> Block:
+    """Name the links that Corosync sends on, if it has more than one."""
+    numbers = set()
+    for peers in filter(None, report.matrix.values()):
+        numbers.update(*peers.values())
+    if len(numbers) < 2 or not report.traffic:
+        return []
+    return wrapped(phrase("traffic", links=[phrase("traffic/link", **row) for row in report.traffic]), "    ")
 
 
 def _next_outage(verdict: Verdict) -> Block:

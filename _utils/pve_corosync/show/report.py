@@ -77,6 +77,7 @@ class Report(Part):
     state: Rows = ()
     matrix: dict[str, Any] = field(default_factory=dict)
     networks: dict[str, dict[str, str]] = field(default_factory=dict)  #: of ``judge.situation.networks``
+    traffic: Rows = ()  #: the links that Corosync sends on
     in_force: Sequence[str] = ()
     watch: WatchRow | None = None
     expected_loss_s: float = 0

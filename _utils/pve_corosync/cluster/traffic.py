@@ -1,0 +1,38 @@
+"""The links that Corosync sends its traffic on. Pure.
+
+No tool reports them. corosync.conf(5), ``link_mode``: the mode ``passive`` uses the connected link with the
+highest priority, and of equal ones the lowest number. The other modes use all connected links.
+"""
+
+from __future__ import annotations
+
+from pve_corosync.cluster import goal
+from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.cluster.node import Node
+from pve_corosync.link_options import whole
+
+
+def find_traffic_links(cluster: Cluster) -> list[dict[str, object]]:
+    """Return ``{"link", "network"}`` of each link that a node sends on to at least one peer.
+
+    :param cluster: seen from a layout, which names the networks.
+    """
+    networks: dict[int, str] = {}
+    for node in cluster.members.values():
+        for peer in node.links:
+            for number in _choose_links(node, peer):
+                addresses = {n: a for n, a in node.running[number].items() if n in cluster.layout.nodes}
+                networks.setdefault(number, goal.network_of(cluster.layout, addresses))
+    return [{"link": number, "network": network} for number, network in sorted(networks.items())]
+
+
+def _choose_links(node: Node, peer: str) -> list[int]:
+    connected = [number for number, up in node.links[peer].items() if up and number in node.running]
+    if not connected or node.conf.totem.get("link_mode", "passive") != "passive":
+        return connected
+    return [min(connected, key=lambda number: (-_get_priority(node, number), number))]
+
+
+def _get_priority(node: Node, number: int) -> int:
+    """Return the priority of a link; Corosync turns 0, and none, into 1."""
+    return whole(node.interfaces.get(number, {}).get("knet_link_priority")) or 1
