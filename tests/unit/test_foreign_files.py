@@ -2,7 +2,9 @@
 
 import pytest
 from pve_corosync import conf
-from pve_corosync.tools import datacenter, firewall, hosts
+from pve_corosync.cluster import ha
+from pve_corosync.texts import split_lines
+from pve_corosync.tools import datacenter, firewall, hosts, interfaces
 
 PROXY = "http_proxy: http://joe:hunter2@proxy.example:3128"
 
@@ -39,3 +41,30 @@ def test_the_diff_of_cluster_fw_has_no_rule_of_the_user():
     lines = shown(conf.diff_changed_lines(old, new, "cluster.fw"))
     assert lines
     assert all(line.startswith("+") and "hunter2" not in line for line in lines)
+
+
+#: a node reads files with one character per byte; the second byte of this letter is U+0085 then.
+RING_A = "Å".encode().decode("latin-1")
+
+
+@pytest.mark.parametrize(
+    ("text", "lines"),
+    [("", []), ("a", ["a"]), ("a\r\n\nb\n", ["a", "", "b"]), (f"{RING_A}\f\x1cb\n", [f"{RING_A}\f\x1cb"])],
+)
+def test_only_a_line_feed_ends_a_line(text, lines):
+    assert split_lines(text) == lines
+
+
+def test_the_rest_of_a_comment_is_no_configuration():
+    assert datacenter.settings(f"#{RING_A}migration: insecure\n") == {}
+    assert ha.resources(f"vm: 100\n\tcomment {RING_A}state ignored\n") == {"vm:100": "started"}
+    text = f"# {RING_A} auto eth1\niface eth1 inet static\n address 10.66.0.1/24\n"
+    assert interfaces.at_boot(text) == {}
+
+
+@pytest.mark.parametrize("encoding", ["utf-8", "latin-1"])
+def test_a_diff_shows_letters_as_an_editor_does(encoding):
+    old = "10.66.0.1 pve1 # Århus\n".encode(encoding)
+    new = hosts.move(old, {"pve1": "198.51.100.1"})
+    for diff in (conf.diff(old, new), conf.diff_changed_lines(old, new, "/etc/hosts")):
+        assert shown(diff) == ["-10.66.0.1 pve1 # Århus", "+198.51.100.1 pve1 # Århus"]

@@ -19,6 +19,7 @@ from typing import Any, NamedTuple
 
 from pve_corosync import conf
 from pve_corosync.cluster import copies, ha, reached
+from pve_corosync.texts import split_lines
 from pve_corosync.tools import corosync, datacenter, hosts, interfaces, pve, system
 
 #: a file that another process of that node renames is missing once, for a moment (pmxcfs, measured).
@@ -111,7 +112,7 @@ def parse(answer: str, minion: str = "") -> dict:
     :raises FactsError: not one line of it is there.
     """
     rows = {}
-    for line in answer.splitlines():
+    for line in split_lines(answer):
         words = line.split(" ")
         if len(words) == 3 and words[0] in dict(COMMANDS) and words[1].isdigit():
             try:
@@ -281,7 +282,7 @@ class _Builder:
         if self.rows[file].code == 0 and addresses:
             cards = interfaces.at_boot(f"{self.text(file)}\n{self.text('interfaces.d')}")
             cards |= interfaces.of_services(self.text("addresses"))
-        names = [line.strip() for line in self.text("hostname").splitlines() if not line.startswith("#")]
+        names = [line.strip() for line in split_lines(self.text("hostname")) if not line.startswith("#")]
         return {
             "units": {unit: row["UnitFileState"] for unit, row in units.items() if "UnitFileState" in row},
             "name": "".join(names[:1]).partition(".")[0] or None,

@@ -15,6 +15,7 @@ from collections.abc import Iterable
 from typing import Any
 
 from pve_corosync.messages import phrase
+from pve_corosync.texts import split_lines
 
 #: seconds without quorum after which an armed node may reset itself.
 FENCE_AFTER = 60
@@ -47,7 +48,7 @@ def sections(text: str) -> dict[str, dict[str, str]]:
     """
     found: dict[str, dict[str, str]] = {}
     options: dict[str, str] = {}
-    for line in text.splitlines():
+    for line in split_lines(text):
         head = _SECTION.match(line)
         if head:
             options = found[f"{head[1]}:{head[2]}"] = {}

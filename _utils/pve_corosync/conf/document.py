@@ -5,6 +5,7 @@ A document is its lines; the tree is read again from them after each change, so 
 
 from __future__ import annotations
 
+import contextlib
 import difflib
 import re
 from collections.abc import Iterable, Iterator
@@ -25,11 +26,11 @@ Edit = tuple[int, int, list[str]]
 
 
 def diff(old: bytes | str, new: bytes | str, name: str = PATH) -> str:
-    """Return the unified diff of two files as text (one character per byte), empty if they are equal.
+    """Return the unified diff of two files, empty if they are equal.
 
     A missing final line end shows as in diff(1).
     """
-    sides = [side if isinstance(side, str) else side.decode("latin-1") for side in (old, new)]
+    sides = [_decode_for_display(side) for side in (old, new)]
     before, after = ([line + "\n" for line in side.split("\n")] for side in sides)
     for lines in (before, after):
         last = lines.pop()[:-1]
@@ -44,9 +45,21 @@ def diff_changed_lines(old: bytes | str, new: bytes | str, name: str) -> str:
     A diff reaches the screen and Salt's job cache, and the other lines may hold a password. A final line end
     that comes or goes is not shown, since its line may be one of those.
     """
-    sides = [side if isinstance(side, str) else side.decode("latin-1") for side in (old, new)]
+    sides = [_decode_for_display(side) for side in (old, new)]
     before, after = ([line + "\n" for line in split_lines(side)] for side in sides)
     return "".join(difflib.unified_diff(before, after, f"{name} (old)", f"{name} (new)", n=0))
+
+
+def _decode_for_display(data: bytes | str) -> str:
+    """Return a file as an editor shows it: each line as UTF-8, or as Latin-1 if it is no UTF-8.
+
+    :param data: bytes, or text with one character per byte.
+    """
+    lines = (data if isinstance(data, str) else data.decode("latin-1")).split("\n")
+    for number, line in enumerate(lines):
+        with contextlib.suppress(UnicodeError):
+            lines[number] = line.encode("latin-1").decode("utf-8")
+    return "\n".join(lines)
 
 
 def pve_number(block: Section) -> str | None:

@@ -10,6 +10,7 @@ from pve_corosync.judge import situation
 from pve_corosync.members.device_state import arbiter_of
 from pve_corosync.members.procedure import WAIT, Procedure, Stopped
 from pve_corosync.messages import phrase
+from pve_corosync.texts import split_lines
 
 #: seconds: a package may be fetched, and what it depends on; for one connection to the arbiter's port.
 INSTALL_WAIT = 300
@@ -85,7 +86,7 @@ class Arbiter:
     def authority(self) -> str:
         """Return the certificate of the arbiter's own authority, PEM."""
         text = self._program("certutil", "-L", "-d", f"sql:{STORE}", "-n", "QNet CA", "-a")
-        return "\n".join(line.strip() for line in text.strip().splitlines())
+        return "\n".join(line.strip() for line in split_lines(text.strip()))
 
     def sign(self, request: str, cluster: str, node: str) -> str:
         """Have a node's request signed; return the certificate. Both are base64."""

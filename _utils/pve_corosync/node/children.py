@@ -18,6 +18,7 @@ from dataclasses import dataclass
 from typing import IO, Any
 
 from pve_corosync.node import files
+from pve_corosync.texts import split_lines
 
 #: looked up after PATH: a daemon may be started without the sbin directories.
 EXTRA_PATH = ("/usr/local/sbin", "/usr/local/bin", "/usr/sbin", "/usr/bin", "/sbin", "/bin")
@@ -51,7 +52,7 @@ class Result:
         if self.late:
             return "no answer in time"
         words = self.err.strip() or self.out.strip() or f"exit code {self.rc}, no text"
-        return "; ".join(line.strip() for line in words.splitlines() if line.strip())
+        return "; ".join(line.strip() for line in split_lines(words) if line.strip())
 
 
 def environment() -> dict[str, str]:

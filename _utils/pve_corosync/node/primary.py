@@ -11,6 +11,7 @@ from pve_corosync import addresses as ip
 from pve_corosync import conf
 from pve_corosync.node import children, cluster_file, etc_pve_client, files, services
 from pve_corosync.node.wait import until
+from pve_corosync.texts import split_lines
 from pve_corosync.tools import corosync, hosts, pve
 
 log = logging.getLogger(__name__)
@@ -73,7 +74,7 @@ def resolve(name: str) -> list[str]:
     :raises files.Failed: it has none.
     """
     result = children.run(["getent", "ahosts", name], timeout=RESOLVE_TIMEOUT)
-    words = [line.split()[0] for line in result.out.splitlines() if line.strip()]
+    words = [line.split()[0] for line in split_lines(result.out) if line.strip()]
     if addresses := [word for word in dict.fromkeys(words) if ip.parse(word) is not None]:
         return addresses
     why = "no answer within 8 s" if result.late else f"getent ended with {result.rc}"

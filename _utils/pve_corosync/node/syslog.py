@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 
 from pve_corosync.node import children
+from pve_corosync.texts import split_lines
 
 #: lines that name a refusal; those that only say that it ends follow them.
 _TELLING = re.compile(
@@ -18,7 +19,7 @@ def refusals(since: float) -> list[str]:
     """Return the lines that name a refusal since a time, in seconds since the epoch."""
     argv = ["journalctl", "-t", "corosync", f"--since=@{int(since)}", "-o", "cat", "--no-pager", "-n", "200"]
     result = children.run(argv, timeout=5.0)
-    lines = [line.strip() for line in result.out.splitlines() if _TELLING.search(line)]
+    lines = [line.strip() for line in split_lines(result.out) if _TELLING.search(line)]
     return list(dict.fromkeys(lines))[-10:]
 
 

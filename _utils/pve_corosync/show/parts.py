@@ -9,6 +9,7 @@ from pve_corosync.findings import SEVERITIES, VERDICTS, errors
 from pve_corosync.progress import given_up
 from pve_corosync.show.report import Report, Verdict
 from pve_corosync.tables import checklist_table, command_lines, matrix_table, state_table, wrapped
+from pve_corosync.texts import split_lines
 
 #: lines that belong together; an empty one stands between two blocks.
 Block = list[str]
@@ -121,7 +122,7 @@ def state_now(report: Report) -> list[Block]:
 def diffs(report: Report) -> list[Block]:
     """Return what changes in each file."""
     return [
-        [*wrapped(f"in {places}:"), *("  " + row for row in text.splitlines())]
+        [*wrapped(f"in {places}:"), *("  " + row for row in split_lines(text))]
         for places, text in changes(report).items()
     ]
 
@@ -142,7 +143,7 @@ def alike(diffs: Mapping[str, str]) -> dict[str, str]:
     """
     by_body: dict[str, list[str]] = {}
     for place, text in sorted(diffs.items()):
-        body = "\n".join(row for row in text.splitlines() if not row.startswith(("--- ", "+++ ")))
+        body = "\n".join(row for row in split_lines(text) if not row.startswith(("--- ", "+++ ")))
         file = "the cluster file" if place == "cluster" else f"the local file of {place}"
         by_body.setdefault(body, []).append(place if " of " in place else file)
     return {", ".join(places): body for body, places in by_body.items()}

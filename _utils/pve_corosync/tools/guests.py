@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import re
 
+from pve_corosync.texts import split_lines
 from pve_corosync.tools.corosync import matched
 
 #: folder below ``/etc/pve/nodes/NODE`` -> the kind as HA names it, ``vm:100``.
@@ -43,7 +44,7 @@ def pct_list(text: str) -> dict[str, dict]:
 
 
 def _rows(text: str) -> list[str]:
-    return [line for line in text.splitlines() if line.strip() and line.split()[0] != "VMID"]
+    return [line for line in split_lines(text) if line.strip() and line.split()[0] != "VMID"]
 
 
 def starts_at_boot(text: str) -> bool:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from pve_corosync.addresses import canonical, parse
+from pve_corosync.texts import split_lines
 from pve_corosync.tools.corosync import ip_rows
 
 #: methods by which an interface gets its address from elsewhere.
@@ -45,7 +46,7 @@ def at_boot(text: str) -> dict[str, list[str]]:
     automatic = {"lo"}
     interfaces: dict[str, list[str]] = {}
     name = ""
-    for line in text.replace("\\\n", " ").splitlines():
+    for line in split_lines(text.replace("\\\n", " ")):
         key, *words = line.split() or [""]
         if key == "auto" or key.startswith("allow-"):
             automatic.update(words)

@@ -8,6 +8,7 @@ import ipaddress
 from collections.abc import Iterable
 
 from pve_corosync.addresses import canonical
+from pve_corosync.texts import split_lines
 from pve_corosync.tools.corosync import ip_rows
 
 #: the state of a connection in ``/proc/net/tcp`` (include/net/tcp_states.h).
@@ -57,7 +58,7 @@ def route_device(text: str) -> str | None:
 
 def default_interface(text: str) -> str:
     """Return the interface of the default route that counts, "" without one, from ``/proc/net/route``."""
-    rows = [line.split() for line in text.splitlines()[1:]]
+    rows = [line.split() for line in split_lines(text)[1:]]
     default = [(int(row[6]), row[0]) for row in rows if row[1] == row[7] == "00000000"]
     return min(default, default=(0, ""))[1]
 
@@ -66,7 +67,7 @@ def acknowledging(text: str, port: int) -> set[str]:
     """Return the peers of a port that have acknowledged all that was sent to them: their machines are up and
     reachable, however busy. The text is ``/proc/net/tcp`` or ``tcp6``."""
     peers = set()
-    for line in text.splitlines()[1:]:
+    for line in split_lines(text)[1:]:
         _number, local, remote, state, queues, _timer, retries = line.split()[:7]
         if int(local.rpartition(":")[2], 16) != port or state != ESTABLISHED:
             continue
@@ -107,7 +108,7 @@ def full_name(unit: str) -> str:
 def blocks(text: str) -> list[dict[str, str]]:
     """Return the properties of each unit that ``systemctl show`` prints, in the order of the units."""
     parts = text.replace("\r", "").strip().split("\n\n")
-    return [dict(line.split("=", 1) for line in part.splitlines() if "=" in line) for part in parts]
+    return [dict(line.split("=", 1) for line in split_lines(part) if "=" in line) for part in parts]
 
 
 def show(text: str) -> dict[str, dict]:
