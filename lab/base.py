@@ -33,7 +33,7 @@ def provide(suite: str) -> Path:
     target = folder(suite)
     if (target / "root").is_dir():
         return target / "root"
-    with _locked():
+    with locked():
         if not (target / "root").is_dir():
             _build(suite, target)
     return target / "root"
@@ -42,7 +42,7 @@ def provide(suite: str) -> Path:
 def prune() -> None:
     """Delete every cached root that neither the present recipes nor a lab that is up make use of."""
     wanted = {folder(suite).name for suite in SUITES} | _in_use()
-    with _locked():
+    with locked():
         for old in host.CACHE.iterdir() if host.CACHE.is_dir() else ():
             if old.is_dir() and old.name not in wanted:
                 shutil.rmtree(old)
@@ -55,7 +55,7 @@ def _in_use() -> set[str]:
 
 
 @contextmanager
-def _locked() -> Iterator[None]:
+def locked() -> Iterator[None]:
     """Let one process build at a time; the others find its result."""
     host.CACHE.mkdir(parents=True, exist_ok=True)
     with open(host.CACHE / ".lock", "w", encoding="utf-8") as lock:

@@ -18,7 +18,7 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from pathlib import Path
 
-from lab import base, cgroups, host, keeper, pve, seed
+from lab import base, cgroups, host, keeper, layer, pve, seed
 from lab.network import MASTER_ADDRESS, PUBLIC, Network, check_name, networks_of
 from lab.node import Machine
 from lab.shell import LabError, note, wait_for
@@ -38,15 +38,18 @@ class Lab:
         how many nodes, 2 to 9
     root
         a folder with a real Proxmox VE's files, to be laid over the nodes; None for stand-ins alone
+    packages
+        more Debian packages for the nodes; see lab.layer
     """
 
-    def __init__(self, name="lab", suite=base.SUITES[0], nodes=2, root=None):
+    def __init__(self, name="lab", suite=base.SUITES[0], nodes=2, root=None, packages=()):
         self.record = Record(name)
         known = self.record.read()
         self.name = name
         self.suite = known.get("suite", suite)
         self.nodes = known.get("nodes") or node_names(nodes)
         self.root = known.get("pve", root)
+        self.packages = packages
         self.network = Network(self.record)
         self._answered = None
 
@@ -72,10 +75,12 @@ class Lab:
                 f"there is a lab {self.name!r} already: use it, or lab/lab --name {self.name} down first"
             )
         root = base.provide(self.suite)
+        added = str(layer.provide(self.suite, self.packages)) if self.packages else None
         if not stay:
             keeper.start(self.name, self.record.prefix)
         with self.record.change() as record:
             record.update(suite=self.suite, base=str(root), nodes=self.nodes, procs={}, cut=[], lost=[])
+            record["layer"] = added
         try:
             if self.root:
                 self.root = str(pve.provide(self.record, self.root))

@@ -61,7 +61,8 @@ class Machine:
             *(f"--bind-ro={outside}:{inside}" for outside, inside in binds),
         ]
         record = self.record.read()
-        layers = [record["base"]] if self.name == MASTER else [record.get("pve"), record["base"]]
+        of_nodes = [] if self.name == MASTER else [record.get("pve"), record.get("layer")]
+        layers = [*of_nodes, record["base"]]
         plan = {
             "cgroup": str(self.cgroup),
             "lower": ":".join(filter(None, layers)),
