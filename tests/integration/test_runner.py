@@ -24,7 +24,7 @@ def test_failover_and_return(site):
     assert (ret.returncode, ret.data["result"]) == (0, "reached"), ret
     assert [step["act"] for step in ret.data["steps"]][:2] == ["local", "publish"]
     assert ret.data["seconds"]["quorate"] <= ret.data["seconds"]["total"]
-    assert "link-dead" in ret.codes and "step 1/" in ret.stderr and "pve1: ok" in ret.stderr
+    assert "link-dead" in ret.codes and "links to degraded: " in ret.stderr
     reached = site.versions()
     assert len(reached) == 1
 
@@ -36,7 +36,7 @@ def test_failover_and_return(site):
 
     site.heal()
     ret = site.run("corosync.apply", "progress=False")
-    assert (ret.returncode, ret.data["result"]) == (0, "reached") and "step 1/" not in ret.stderr, ret
+    assert (ret.returncode, ret.data["result"]) == (0, "reached") and "links to" not in ret.stderr, ret
     assert {step["act"] for step in ret.data["steps"]} == {"cluster"}
     assert site.run("corosync.verify").returncode == 0
     assert site.run("corosync.verify", "degraded").returncode == 1

@@ -5,6 +5,7 @@ from _outages import Site, play
 from pve_corosync import show
 from pve_corosync.messages import phrase
 from pve_corosync.run import checks, failover
+from pve_corosync.run.link_change import change_links
 from pve_corosync.run.request import Request
 from pve_corosync.run.screen import Screen
 from simulated_cluster import SimulatedCluster
@@ -50,6 +51,17 @@ def test_status_and_plan_name_the_edit_and_apply_ends_it(running, wanted, change
     assert planned["next"] == [phrase("next-do-it", command=f"{APPLY} nominal")]
     play(site, verdict["command"])
     assert site.verdict()["kind"] == "healthy"
+
+
+def test_apply_has_the_short_screen():
+    site = edited(ONE, BOTH)
+    ports = SimulatedCluster(Request(site.pillar), site.sim)
+    written = []
+    report = change_links(ports.request, ports, Screen(written.append, ports.passed))
+    assert (report["result"], report["verdict"]["kind"]) == ("reached", "healthy")
+    lines = "".join(written).splitlines() + show.render(report | {"do": "apply"})
+    assert "links to nominal: " in lines[0] and len(lines) <= 15, lines
+    assert lines[-1].split()[0] == "pve3"
 
 
 def test_a_link_that_is_down_and_was_removed_need_not_be_repaired():

@@ -112,6 +112,8 @@ def plan(report: Report) -> list[Block]:
 def apply(report: Report) -> list[Block]:
     if report.result in ("refused", "test"):
         return plan(report)
+    if report.networks and report.verdict:
+        return _format_applied(report, report.verdict)
     blocks = [parts.verdict_of(report), parts.head(report), done_table(report.done)]
     if report.expected_loss_s:
         blocks.append(parts.ha(report))
@@ -122,6 +124,18 @@ def apply(report: Report) -> list[Block]:
         blocks += [parts.checklist(report), parts.findings(report, ("error", "warning"))]
     # the confirmation comes last, as it is what has to be typed now
     return [*blocks, *parts.state_now(report), parts.next_steps(report), _confirm(report)]
+
+
+def _format_applied(report: Report, verdict: Verdict) -> list[Block]:
+    """Show a change of links that succeeded: its proof, and how the cluster is now."""
+    return [
+        parts.head(report) + parts.checklist(report),
+        parts.verdict_lines(verdict) + _next_outage(verdict),
+        parts.ha(report) if report.expected_loss_s else [],
+        parts.findings(report, ("error", "warning")),
+        *_cluster_tables(report),
+        _confirm(report),
+    ]
 
 
 def _confirm(report: Report) -> Block:
