@@ -31,6 +31,7 @@ class View:
     quorum: dict[str, str] = field(default_factory=dict)
     qdevice: bool = False
     device: dict[str, str] = field(default_factory=dict)  #: by their path in ``quorum.device``
+    sections: list[str] = field(default_factory=list)  #: their paths, as ``quorum.device``
     lint: list[dict] = field(default_factory=list)  #: ``[{"line", "text", "reader"}]``
 
     def __bool__(self) -> bool:
@@ -63,6 +64,7 @@ def read(text: str) -> tuple[View, list[dict]]:
             for item in document.tree.items
             if item.path.startswith("quorum.device.")
         },
+        sections=list(dict.fromkeys(section.path for section in document.tree.root.walk() if section.path)),
         lint=conf.lint(text),
     ), []
 
