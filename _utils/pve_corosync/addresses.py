@@ -105,6 +105,13 @@ def network(text: str) -> str:
     return "" if parsed is None else str(parsed.network)
 
 
+def is_in(address: str, subnet: str) -> bool:
+    """Tell whether an address is in the subnet of an ``address/prefix`` text; False for what is neither."""
+    parsed = parse(address)
+    within = interface(subnet)
+    return parsed is not None and within is not None and parsed in within.network
+
+
 def written(network: Network) -> str:
     """Return a network as people write it: that of a single address without a prefix length."""
     return str(network.network_address) if network.prefixlen == network.max_prefixlen else str(network)

@@ -17,6 +17,7 @@ import hashlib
 import itertools
 import re
 
+from pve_corosync.cluster.servers import describe_servers
 from pve_corosync.layout import Layout, Link, Member
 
 TEMPLATE = """logging {{
@@ -236,6 +237,11 @@ class Sim:
     planned: dict = {}
     #: those that the nodelist has and the pillar has not: no minion is known of them.
     unknown: frozenset = frozenset()
+    #: the files of /etc/pve that say where the storages are.
+    storage_cfg = ceph_conf = ""
+    #: networks on a bridge without a port; ``{network: interface}`` where that is not one of its own.
+    portless: frozenset = frozenset()
+    interfaces: dict = {}
 
     def __init__(self, links, nodes, dead=(), version=5, options=None, silent=(), votes=None):
         text = conf(links, nodes, version, options, votes)
@@ -271,9 +277,31 @@ class Sim:
 
     def alive(self, net, one, two):
         """Whether a network carries between two nodes."""
-        return not {net, (net, one, two), (net, two, one)} & self.dead and not (
-            {(net, one), (net, two)} & self.gone
-        )
+        if net in self.portless or {(net, one), (net, two)} & self.gone:
+            return False
+        return not {net, (net, one, two), (net, two, one)} & self.dead
+
+    def interface(self, net):
+        return self.interfaces.get(net) or f"eth{[*NETS].index(net)}"
+
+    def addresses(self, name):
+        """``{interface: addresses}`` of a node."""
+        found = {}
+        for net in NETS:
+            if (net, name) not in self.gone:
+                found.setdefault(self.interface(net), []).append(
+                    f"{address(net, self.daemons[name].nodeid)}/24"
+                )
+        return found
+
+    def ping(self, name, networks):
+        """What ``corosync.ping`` returns on a node."""
+        return {
+            at: self.alive(self.nets[at], name, peer) and not self.daemons[peer].off
+            for addresses in networks
+            for peer, at in addresses.items()
+            if peer != name and name in addresses
+        }
 
     def up(self, one, two):
         """Numbers of the links that connect two nodes."""
@@ -425,6 +453,7 @@ class Sim:
         mounted = me.mounted and not me.hung
         if not mounted:
             found["cluster_file"] = None
+        found["servers"] = describe_servers(name, self.storage_cfg, self.ceph_conf) if mounted else None
         found["pmxcfs"] = {
             "state": "hung" if me.hung else "mounted" if mounted else "not mounted",
             "mounted": mounted,
@@ -497,11 +526,8 @@ class Sim:
                 "members": sorted(ids),
                 "votes": {self.daemons[n].nodeid: me.votes.get(n, 0) for n in group},
             },
-            "addresses": {
-                f"eth{i}": [f"{address(net, me.nodeid)}/24"]
-                for i, net in enumerate(NETS)
-                if (net, name) not in self.gone
-            },
+            "addresses": self.addresses(name),
+            "portless": sorted(map(self.interface, self.portless)),
             "names": {n: [ip] for n, ip in (self.names() if me.hosts is None else me.hosts).items()},
             "next_boot": next_boot(name, {"vmbr0": [address(net, me.nodeid) for net in NETS]}) | me.next_boot,
             "authkey": {"sha256": me.key, "mode": "0400", "owner": "root:root"} if me.key else None,

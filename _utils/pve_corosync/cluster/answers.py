@@ -212,6 +212,14 @@ HA = {"armed!": maybe(flag), "configured": flag, "resources": TEXTS, "disarm": {
 #: what a node may have others called with: it notes what a run has to undo, and the next run calls that.
 UNDO = one_of("ha_manager.arm", "ha_manager.start_crm", "ha_manager.start_lrm")
 ENTRY = {"function!": UNDO, "nodes!": TEXTS, "kwargs!": one_of({}), "text!": text}
+SERVERS = {
+    "storages!": {text: {"type!": text, "servers!": TEXTS}},
+    "ceph!": TEXTS,
+    "arbiter!": text,
+    "interfaces!": {text: text},
+}
+#: as ``corosync.ping`` returns it.
+PINGS = {text: maybe(flag)}
 #: facts as ``corosync.facts`` returns them; what could not be read is None there.
 _FACTS = {
     "node minion pillar refused disk gateway": text,
@@ -232,9 +240,11 @@ _FACTS = {
     "database": {"version! mtime!": COUNT, "files!": {text: text}},
     "package": {"version! release!": text},
     "datacenter": {text: {text: text}},
+    "pings": PINGS,
     "undo": {"txn!": text, "since!": number, "undo!": [ENTRY]},
     "back": {"txn! layout!": text, "due!": number},
-    "problems": TEXTS,
+    "servers": SERVERS,
+    "problems portless": TEXTS,
 }
 FACTS = translated(_FACTS, compat.facts)
 #: as ``corosync_look.look`` returns it.

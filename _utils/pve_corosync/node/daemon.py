@@ -13,6 +13,7 @@ from typing import Any
 
 from pve_corosync import api
 from pve_corosync.cluster import facts as node_facts
+from pve_corosync.cluster import servers
 from pve_corosync.node import children, etc_pve, etc_pve_client, files
 from pve_corosync.tools import corosync, system
 
@@ -37,7 +38,8 @@ def ask(*keys: str, timeout: float = TIMEOUT) -> dict[str, children.Result]:
         "mount": etc_pve_client.look_command(),
     }
     commands = {key: own.get(key) or shlex.split(lines[key]) for key in keys}
-    request = {"do": "read", "names": list(node_facts.PVE_FILES.values()), "base": files.path(etc_pve.BASE)}
+    names = [*node_facts.PVE_FILES.values(), *servers.PVE_FILES]
+    request = {"do": "read", "names": names, "base": files.path(etc_pve.BASE)}
     return children.run_all(commands, timeout=timeout, data={"pve": json.dumps(request).encode()})
 
 

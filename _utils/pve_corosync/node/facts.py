@@ -11,6 +11,7 @@ from typing import Any
 
 from pve_corosync import conf
 from pve_corosync.cluster import facts as node_facts
+from pve_corosync.cluster import servers
 from pve_corosync.cluster.node import Node
 from pve_corosync.node import children, daemon, database, etc_pve_client, files, later, runs
 from pve_corosync.tools import system
@@ -34,8 +35,11 @@ def facts(minion: str | None, timeout: float = daemon.TIMEOUT) -> dict[str, Any]
     own["routes"] = _routes(own["runtime"], own["links"])
     own["database"] = _database(own["quorum"], own["runtime"], own["problems"])
     own["package"] = files.package("corosync")
-    own["gateway"] = system.default_interface(_file_row("/proc/net/route").text)
-    own["refused"] = _refused(Node(own["node"], own))
+    routes = _file_row("/proc/net/route").text
+    node = Node(own["node"], own)
+    own["gateway"] = system.default_interface(routes)
+    own["servers"] = _describe_servers(node, rows, routes) if node.mounted else None
+    own["refused"] = _refused(node)
     own["disk"] = files.why_no_room(map(files.path, files.WRITTEN))
     return own
 
@@ -53,6 +57,19 @@ def local_conf() -> str:
     return _file_row(files.LOCAL_CONF).text
 
 
+def _describe_servers(node: Node, rows: dict[str, node_facts.Row], routes: str) -> servers.Servers:
+    storage_cfg = rows[servers.STORAGE_CFG].text
+    return servers.describe_servers(
+        node.name,
+        storage_cfg,
+        rows[servers.CEPH_CONF].text,
+        arbiter=node.conf.device.get("net.host", ""),
+        hosts_file=rows["hosts"].text,
+        mounts=_file_row("/proc/mounts").text if storage_cfg else "",
+        routes=routes,
+    )
+
+
 def _row(result: children.Result) -> node_facts.Row:
     """Return the result of a child as a row of facts."""
     return node_facts.Row(result.rc, result.out, "" if result.late else result.complaint)
@@ -61,7 +78,7 @@ def _row(result: children.Result) -> node_facts.Row:
 def _pve_rows(result: children.Result, timeout: float) -> dict[str, node_facts.Row]:
     """Return the rows of what the child read in ``/etc/pve``; one that hangs gives no answer to any."""
     Row = node_facts.Row
-    names = node_facts.PVE_FILES
+    names = node_facts.PVE_FILES | {name: name for name in servers.PVE_FILES}
     try:
         answer = etc_pve_client.answered(result, timeout)
     except etc_pve_client.NoAnswer as exc:

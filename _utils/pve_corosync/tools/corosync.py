@@ -401,6 +401,19 @@ def ip_cards(text: str) -> dict:
     return {name: sorted(_cards(name, below) - guests) or [name] for name in below}
 
 
+def find_portless(text: str) -> list[str]:
+    """Return the bridges whose only ports are guests, and the VLANs on them, from ``ip -d -j addr``.
+
+    :raises OutputError: not the JSON that iproute2 prints.
+    """
+    cards = ip_cards(text)
+    rows = ip_rows(text)
+    bridges = {row["ifname"] for row in rows if (row.get("linkinfo") or {}).get("info_kind") == "bridge"}
+    lower = {row["ifname"]: row.get("link") for row in rows}
+    empty = {name for name in bridges if set(cards[name]) <= bridges}
+    return sorted(name for name in cards if name in empty or lower[name] in empty)
+
+
 #: the datapath of Open vSwitch, which is the master of all its ports (kernel net/openvswitch/vport-netdev.c).
 OVS = "ovs-system"
 #: interfaces of guests: PVE names them so (PVE/Network.pm, PVE/QemuServer.pm, PVE/LXC.pm).

@@ -53,6 +53,11 @@ def insecure(settings: dict) -> list[str]:
     return [user for user, row in rows if row.get("type") == "insecure" and not row.get("network")]
 
 
+def find_subnets(settings: dict) -> dict[str, str]:
+    """Return the subnet of migration and that of replication; "" where it goes by the node names."""
+    return {user: row.get("network", "") for user, row in _used(settings).items()}
+
+
 def data_networks(settings: dict) -> dict[str, str]:
     """Return the networks in use: ``{"10.66.0.0/24": "migration and replication"}``; empty if none is set."""
     users: dict[str, list[str]] = {}

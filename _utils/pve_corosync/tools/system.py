@@ -5,9 +5,10 @@ and what units do (``systemctl show``).
 from __future__ import annotations
 
 import ipaddress
+import sys
 from collections.abc import Iterable
 
-from pve_corosync.addresses import canonical
+from pve_corosync.addresses import canonical, family
 from pve_corosync.texts import split_lines
 from pve_corosync.tools.corosync import ip_rows
 
@@ -61,6 +62,17 @@ def default_interface(text: str) -> str:
     rows = [line.split() for line in split_lines(text)[1:]]
     default = [(int(row[6]), row[0]) for row in rows if row[1] == row[7] == "00000000"]
     return min(default, default=(0, ""))[1]
+
+
+def find_interface(text: str, address: str) -> str:
+    """Return the interface of the route to an IPv4 address, "" without one, from ``/proc/net/route``."""
+    if family(address) != "ipv4":
+        return ""
+    wanted = int.from_bytes(ipaddress.ip_address(address).packed, sys.byteorder)
+    rows = [line.split() for line in split_lines(text)[1:]]
+    matching = [row for row in rows if wanted & int(row[7], 16) == int(row[1], 16)]
+    best = min(matching, key=lambda row: (-int(row[7], 16).bit_count(), int(row[6])), default=[""])
+    return best[0]
 
 
 def acknowledging(text: str, port: int) -> set[str]:

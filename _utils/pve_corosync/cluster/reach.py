@@ -1,0 +1,71 @@
+"""Which networks connect the nodes where no link shows it. Pure.
+
+Corosync watches the networks that have a link. Of the others, the interfaces tell whether they can connect
+nodes at all, and a ping (``run/ping.py``) whether they do.
+"""
+
+from __future__ import annotations
+
+import itertools
+
+from pve_corosync.addresses import canonical
+from pve_corosync.cluster.cluster import Cluster, Pair
+from pve_corosync.cluster.usage import Usage, find_usage
+
+
+def find_unreachable(cluster: Cluster) -> dict[str, list[Pair]]:
+    """Return ``{network: pairs that it does not connect}`` of the networks without a link, used or not.
+
+    This is the form of ``Topology.dead``. A network that was not pinged is absent.
+    """
+    if not any(node.pings for node in cluster.members.values()):
+        return {}
+    unreachable = {}
+    for name, usage in find_usage(cluster).items():
+        pairs = [pair for pair, answered in read_pings(cluster, usage).items() if not answered]
+        if pairs and not usage.links:
+            unreachable[name] = pairs
+    return unreachable
+
+
+def read_pings(cluster: Cluster, usage: Usage) -> dict[Pair, bool]:
+    """Return whether a network connects each pair that was pinged; an answer in either direction proves it.
+
+    A silent ssh port behind a router may be a firewall. That counts as down only where ssh is needed.
+    """
+    pairs = {}
+    for one, two in itertools.combinations(sorted(cluster.members.keys() & usage.addresses.keys()), 2):
+        ends = [(cluster.members[a].pings, usage.addresses[b]) for a, b in ((one, two), (two, one))]
+        answers = {pings[address] for pings, address in ends if address in pings}
+        if answers - {None} or (answers and usage.has_movable_users):
+            pairs[one, two] = True in answers
+    return pairs
+
+
+def find_portless(cluster: Cluster, network: str) -> list[str]:
+    """Return the nodes that have a network of the pillar on a bridge without a port: it connects no nodes."""
+    interfaces = _find_interfaces(cluster, network)
+    return [name for name, interface in interfaces.items() if interface in cluster.members[name].portless]
+
+
+def is_same_interface(cluster: Cluster, one: str, two: str) -> bool:
+    """Tell whether every node has two networks of the pillar on one interface, so that they fail together.
+
+    A VLAN is an interface of its own: it can fail while its card works.
+    """
+    interfaces = _find_interfaces(cluster, one)
+    return (
+        bool(interfaces) and "lo" not in interfaces.values() and interfaces == _find_interfaces(cluster, two)
+    )
+
+
+def can_replace(cluster: Cluster, spare: str, failed: str) -> bool:
+    """Tell whether a network of the pillar can be expected to connect the nodes when another has failed."""
+    return not find_portless(cluster, spare) and not is_same_interface(cluster, spare, failed)
+
+
+def _find_interfaces(cluster: Cluster, network: str) -> dict[str, str]:
+    """Return ``{node: interface}`` of the nodes that report their address on a network."""
+    addresses = cluster.layout.networks.get(network, {})
+    rows = {name: node.own.get(canonical(addresses.get(name, ""))) for name, node in cluster.members.items()}
+    return {name: row[0] for name, row in rows.items() if row}

@@ -1,0 +1,47 @@
+"""Have the nodes ping each other on the networks that have no link."""
+
+from __future__ import annotations
+
+from pve_corosync.cluster import answers
+from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.cluster.usage import find_usage
+from pve_corosync.run.needs import Ports
+
+#: seconds to wait for the nodes; each gives up its pings long before.
+WAIT_S = 3.0
+
+
+def ping_networks(ports: Ports, cluster: Cluster) -> Cluster:
+    """Return the cluster with the results of the pings, which ``cluster.reach`` reads.
+
+    Nothing is asked while a node lacks quorum, or while links show the state of every network that matters.
+    A node with an older release reports nothing.
+
+    :param cluster: seen from the active layout.
+    """
+    targets = choose_targets(cluster)
+    if not targets:
+        return cluster
+    returned = ports.ask([*cluster.members], "corosync.ping", {"networks": targets}, WAIT_S)
+    nodes = []
+    for name, answer in returned.items():
+        pings, _error = answers.checked(answer.get("return"), answers.PINGS)
+        if pings:
+            nodes.append(cluster.members[name].with_facts(pings=pings))
+    return cluster.with_nodes(*nodes)
+
+
+def choose_targets(cluster: Cluster) -> list[dict[str, str]]:
+    """Return ``{node: address}`` of each network to ping.
+
+    If one is in use, or was left by a failover, all are pinged: the next command may lead onto any of them.
+    """
+    members = cluster.members
+    if len(members) < 2 or not all(node.quorate for node in members.values()):
+        return []
+    unwatched = [usage for usage in find_usage(cluster).values() if not usage.links]
+    left = set(cluster.layout.left)
+    if not any(usage.is_used or left.intersection(usage.addresses.values()) for usage in unwatched):
+        return []
+    networks = [{name: at for name, at in usage.addresses.items() if name in members} for usage in unwatched]
+    return [addresses for addresses in networks if len(addresses) > 1]
