@@ -184,12 +184,15 @@ def ready(
     Exit code 0 only if nothing stands against it, without a node for all of them; 1 if something does, 2 if
     the cluster or an argument is wrong.
 
+    To check and then reboot, use ``corosync.reboot``. A script that reboots by itself must test the report's
+    ``result``, as below: salt-run also exits with 0 if this function is not loaded.
+
     CLI Example:
 
     .. code-block:: bash
 
         salt-run corosync.ready pve2
-        salt-run corosync.ready pve2 && salt pve2 system.reboot
+        salt-run corosync.ready pve2 --out=json | grep '"result": "ready"' && salt pve2 system.reboot
     """
     managed, request = master.request(salt_master.of(globals()), None, skip, force, cluster)
     return reboot_run.ask(request, managed, managed.see()[0], [node] if node else None)

@@ -1,7 +1,7 @@
 """Real Ceph on the nodes of a lab: a monitor, a manager and an OSD on each, and a pool of three copies.
 
 It is laid out as by Proxmox VE: ``/etc/pve/ceph.conf``, and daemons that are named after their node. It uses
-the lab's vRack, without authentication. No module of the manager that could call home is enabled.
+the lab's vRack, without authentication. Telemetry is off.
 """
 
 from __future__ import annotations
@@ -73,7 +73,7 @@ def create(lab: Lab) -> None:
         lab.write(node, "/etc/ceph/ceph.conf", conf)  # a copy: the daemons do not wait for /etc/pve here
         monmap += ["--addv", node, f"[v2:{address(node, VRACK)}:3300,v1:{address(node, VRACK)}:6789]"]
     _run_everywhere(lab, CREATE_MONITOR, {node: [node, *monmap] for node in lab.nodes})
-    ceph(lab, "mgr", "module", "disable", "telemetry")
+    ceph(lab, "config", "set", "mgr", "mgr/telemetry/enabled", "false", "--force")
     osds = {node: [str(osd_id(node)), str(uuid.uuid4())] for node in lab.nodes}
     for osd, osd_uuid in osds.values():
         ceph(lab, "osd", "new", osd_uuid, osd)

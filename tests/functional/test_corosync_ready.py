@@ -70,12 +70,11 @@ def test_a_list_that_is_not_understood_is_an_error(node, text):
 
 def test_all_that_a_reboot_means_for_this_node(node):
     now = time.strftime("%Y-%m-%d_%H:%M:%S", time.localtime(time.time() - 240))
-    row = f"100-0      Yes        local/pve2            {now}  {now}   3.118999          0 OK"
-    listed = "100-0                local/pve2              */15          -      yes"
-    node.tool("pvesr", f"[ $1 = list ] && echo '{listed}' || echo '{row}'")
+    row = f"100-0      Yes        local/pve2            {now}  pending   3.118999          0 OK"
+    node.tool("pvesr", f"echo '{row}'")
     own = node.salt["corosync.ready_facts"]()
     assert 235 < own["jobs"]["100-0"].pop("age_s") < 260
-    assert own["jobs"].pop("100-0") in ({"target": "pve2", "failed": False, "due": due} for due in (0, 1))
+    assert own["jobs"].pop("100-0") == {"target": "pve2", "failed": False, "due": 1}
     assert (own["boot"], own["tasks"], own["packages"], own["problems"]) == ("boot-1", [], [], {})
     assert (own["ha"]["policy"], own["ha"]["services"], own["ha"]["unsettled"]) == ("conditional", {}, {})
 

@@ -100,7 +100,7 @@ def test_a_node_without_quorum_forbids_no_reboot_of_the_others():
     assert "reboot-quorum" in against(world, name="pve1")
 
 
-@pytest.mark.parametrize("due, case", [(1, None), (2, "older than its schedule"), (None, "not known")])
+@pytest.mark.parametrize("due, case", [(1, None), (2, "behind its schedule"), (None, "not known")])
 def test_a_replica_is_compared_with_its_schedule(due, case):
     found = against(observed(3), {"jobs": {"101-0": JOB | {"age_s": 5 * 86400.0, "due": due}}})
     assert case in found["reboot-replication"]["text"] if case else found == {}

@@ -1,10 +1,8 @@
-"""What a node's next boot goes by: the interfaces that start with it; and when a replication job is due."""
+"""What a node's next boot goes by: the interfaces that start with it."""
 
 import json
-import time
 
-import pytest
-from pve_corosync.tools import interfaces, schedule
+from pve_corosync.tools import interfaces
 
 #: as Proxmox VE's installer and its web interface write it.
 PROXMOX = """\
@@ -57,36 +55,3 @@ def test_the_interfaces_of_a_vpn_are_no_matter_of_that_file():
     kinds = {"eno1": {}, "vmbr0": {"info_kind": "bridge"}, "tailscale0": {"info_kind": "tun"}}
     rows = [{"ifname": name, "linkinfo": info} for name, info in kinds.items()]
     assert interfaces.of_services(json.dumps([*rows, {}])) == {"tailscale0": ["dynamic"]}
-
-
-@pytest.fixture
-def now(monkeypatch):
-    """A Wednesday, 12:07 UTC."""
-    monkeypatch.setenv("TZ", "UTC")
-    time.tzset()
-    yield 1766578020.0
-    monkeypatch.undo()
-    time.tzset()
-
-
-@pytest.mark.parametrize(
-    ("events", "hours", "due"),
-    [
-        ("*/15", 0.1, 0),
-        ("*/15", 0.2, 1),
-        ("*/15", 5 * 24, 2),
-        ("22:30", 24, 1),
-        ("22:30", 48, 2),
-        ("sat 3:00", 5 * 24, 1),
-        ("sat 3:00", 12 * 24, 2),
-        ("mon..fri", 10, 0),
-        ("mon..fri 8..17,22:0/15", 5, 2),
-        ("hourly", 1, 1),
-        ("weekly", 7 * 24, 1),
-        ("2026-01-01", 1, None),
-        ("*/0", 1, None),
-        ("", 1, None),
-    ],
-)
-def test_how_often_a_job_was_due(now, events, hours, due):
-    assert schedule.times_due(events, now - hours * 3600, now) == due

@@ -20,23 +20,16 @@ from pve_corosync.cluster.topology import Topology
 from pve_corosync.findings import Finding, errors, found, ordered
 from pve_corosync.members.ready_check import Check, NodeChecks
 from pve_corosync.members.ready_guests import GUESTS, HA_ON_NODE, Guest, GuestChecks, HaOnNode
+from pve_corosync.members.replicas import JOBS, Job, ReplicaChecks
 from pve_corosync.messages import phrase
 from pve_corosync.rules import start
 from pve_corosync.rules.copies import in_file
-from pve_corosync.texts import lasting
 
 #: as ``corosync.ready_facts`` returns it; a part that could not be read is None.
 FACTS = {
     "boot!": answers.text,
     "guests": GUESTS,
-    "jobs": {
-        answers.text: {
-            "target!": answers.text,
-            "failed!": answers.flag,
-            "age_s!": answers.maybe(answers.number),
-            "due": answers.COUNT,
-        }
-    },
+    "jobs": JOBS,
     "ha": HA_ON_NODE,
     "tasks packages": [answers.text],
     "problems!": {answers.text: answers.text},
@@ -45,17 +38,6 @@ FACTS = {
 CONSOLES = ("vncproxy", "vncshell", "spiceproxy", "spiceshell", "termproxy")
 
 Row = TypeVar("Row", "Guest", "Job", "HaOnNode")
-
-
-@dataclass(frozen=True)
-class Job:
-    """A replication job of a guest of the node."""
-
-    name: str
-    target: str
-    failed: bool
-    age_s: float | None  #: since the last good run
-    due: int | None  #: how often it should have run since; None is not known
 
 
 @dataclass(frozen=True)
@@ -187,7 +169,7 @@ class _Case(NodeChecks):
             *self._quorum(loss),
             guests.check_fencing(loss),
             *guests.check_guests(),
-            self._replication(),
+            ReplicaChecks(self.cluster, self.node, self.problems, self.own.jobs).check_replication(),
         ]
         checks += [*self._comes_back(), self._links(), self._other_work(runs)]
         by_hand = guests.list_manual_steps([check.finding for check in checks if check.finding])
@@ -228,24 +210,6 @@ class _Case(NodeChecks):
         return "device" if self.cluster.layout.device else "two"
 
     # -- what runs on the node
-
-    def _replication(self) -> Check:
-        """If the node does not come back, its replicas are all that is left."""
-        jobs = self.own.jobs
-        if jobs is None:
-            return self._unread("replication", "jobs")
-        if bad := [job.name for job in jobs if job.failed or job.age_s is None]:
-            return self._found("replication", "reboot-replication", jobs=bad)
-        if old := [job for job in jobs if job.due is None or job.due > 1]:
-            job = max(old, key=lambda job: job.age_s or 0)
-            words = {"age": lasting(job.age_s or 0)}
-            case = "unknown" if job.due is None else "old"
-            return self._found("replication", "reboot-replication", case, words, jobs=[job.name])
-        if not jobs:
-            return Check("replication", phrase("ready-replication-none"))
-        oldest = max(jobs, key=lambda job: job.age_s or 0)
-        age = lasting(oldest.age_s or 0)
-        return Check("replication", phrase("ready-replication", job=oldest.name, age=age))
 
     # -- the node afterwards, and what else is going on
 

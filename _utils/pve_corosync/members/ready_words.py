@@ -27,7 +27,7 @@ reboot-quorum/none | no node has quorum: no guest would start on {node} after th
     -> {salt-run:corosync.status}
 reboot-replication | replication of {jobs} failed or never ran: if {node} does not come back, its replica is old
     -> salt {minion} pvesr.run {jobs[0]}
-reboot-replication/old | the replica of {jobs[0]} is {age} old, older than its schedule allows: if {node} does not come back, it is all that is left
+reboot-replication/old | job {jobs[0]} is behind its schedule. If {node} does not come back, its replica is {age} old
 reboot-replication/unknown | the replica of {jobs[0]} is {age} old; whether its schedule allows that is not known
 reboot-start | {node} would not come back as it is: {why}
     -> {salt-run:corosync.apply {layout}}
@@ -40,7 +40,7 @@ reboot-busy/tasks | a reboot ends what runs on {node}: {tasks}
 reboot-busy/packages | packages are being installed on {node}: {programs}
     -> wait for its end; then: {salt-run:corosync.ready {node}}
 reboot-master | this Salt master runs on {node}, and no run outlasts its own reboot
-    -> leave {node} out, and reboot it by hand as the last one: {salt-run:corosync.ready {node}} && systemctl reboot
+    -> leave {node} out, and reboot it by hand as the last one: {salt-run:corosync.ready {node}} --out=json | grep '"result": "ready"' && systemctl reboot
 # what does not
 ready-quorum | {nodes:and} {nodes:keeps|keep} it with {votes} votes, {needed} are needed
 ready-quorum/nobody | no other node has quorum together with {node}

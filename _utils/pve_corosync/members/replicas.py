@@ -1,0 +1,93 @@
+"""The replicas of a node's guests: if the node does not come back, they are all that is left. Pure.
+
+Proxmox VE evaluates the schedules itself. ``pvesr status`` prints the time of a job's next run, or
+``pending`` once that time has passed (pve-manager PVE/CLI/pvesr.pm, pve-guest-common ReplicationState.pm).
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from typing import Any
+
+from pve_corosync.cluster import answers
+from pve_corosync.members.ready_check import Check, NodeChecks
+from pve_corosync.messages import phrase
+from pve_corosync.texts import lasting
+
+#: as :func:`describe_jobs` returns them.
+JOBS = {
+    answers.text: {
+        "target!": answers.text,
+        "failed!": answers.flag,
+        "age_s!": answers.maybe(answers.number),
+        "due": answers.COUNT,
+    }
+}
+#: the values of ``due``. Masters of 05c8d87c read them as the number of runs that were missed.
+ON_SCHEDULE = 0
+DUE = 1
+OVERDUE = 2
+#: the interval of Proxmox VE's default schedule, in seconds. A younger replica is never too old.
+DEFAULT_INTERVAL_S = 15 * 60
+#: pvescheduler begins a pass over all jobs that are due once in so many seconds at most.
+SCHEDULER_S = 60
+
+
+@dataclass(frozen=True)
+class Job:
+    """A replication job of a guest of the node."""
+
+    name: str
+    target: str
+    failed: bool
+    age_s: float | None  #: since the start of the last good run
+    due: int | None  #: see :data:`OVERDUE`; None if a node with 05c8d87c did not understand the schedule
+
+
+def describe_jobs(status: Mapping[str, Mapping[str, Any]], now: float) -> dict[str, dict[str, Any]]:
+    """Return the enabled jobs in the form of :data:`JOBS`. It runs on the node: ``pvesr`` prints local times.
+
+    :param status: as ``pvesr.status`` returns it. :param now: seconds of the epoch.
+    """
+    enabled = {name: row for name, row in status.items() if row["enabled"]}
+    # Jobs run in turn. One that is due may wait for the rest of a pass, and for the others in the next one.
+    one_pass = SCHEDULER_S + sum(row["duration_s"] or 0 for row in enabled.values())
+    oldest_allowed = DEFAULT_INTERVAL_S + 2 * one_pass
+    jobs = {}
+    for name, row in enabled.items():
+        last = row["last_sync"]
+        age = now - time.mktime(time.strptime(last, "%Y-%m-%d_%H:%M:%S")) if last else None
+        if row["next_sync"] not in (None, "pending"):
+            due = ON_SCHEDULE
+        elif age is not None and age <= oldest_allowed:
+            due = DUE
+        else:
+            due = OVERDUE
+        jobs[name] = {"target": row["target"], "failed": row["fail_count"] > 0, "age_s": age, "due": due}
+    return jobs
+
+
+@dataclass(frozen=True)
+class ReplicaChecks(NodeChecks):
+    """The check of one node's replication jobs."""
+
+    jobs: Sequence[Job] | None  #: None if they could not be read
+
+    def check_replication(self) -> Check:
+        """Check that every job has succeeded, and that none is overdue."""
+        subject = "replication"
+        if self.jobs is None:
+            return self._unread(subject, "jobs")
+        if not self.jobs:
+            return Check(subject, phrase("ready-replication-none"))
+        if failed := [job.name for job in self.jobs if job.failed or job.age_s is None]:
+            return self._found(subject, "reboot-replication", jobs=failed)
+        late = [job for job in self.jobs if job.due not in (ON_SCHEDULE, DUE)]
+        oldest = max(late or self.jobs, key=lambda job: job.age_s or 0)
+        age = lasting(oldest.age_s or 0)
+        if late:
+            case = "unknown" if oldest.due is None else "old"
+            return self._found(subject, "reboot-replication", case, {"age": age}, jobs=[oldest.name])
+        return Check(subject, phrase("ready-replication", job=oldest.name, age=age))
