@@ -19,7 +19,7 @@ from contextlib import contextmanager
 from pathlib import Path
 
 from lab import base, cgroups, host, keeper, layer, pve, seed
-from lab.network import MASTER_ADDRESS, PUBLIC, Network, check_name, networks_of
+from lab.network import ALL_NETWORKS, MASTER_ADDRESS, PUBLIC, Network, check_name
 from lab.node import Machine
 from lab.shell import LabError, note, wait_for
 from lab.state import MASTER, Record, node_names
@@ -40,9 +40,13 @@ class Lab:
         a folder with a real Proxmox VE's files, to be laid over the nodes; None for stand-ins alone
     packages
         more Debian packages for the nodes; see lab.layer
+    networks
+        how many networks, 2 to 4: vrack, public, third, fourth
     """
 
-    def __init__(self, name="lab", suite=base.SUITES[0], nodes=2, root=None, packages=()):
+    def __init__(self, name="lab", suite=base.SUITES[0], nodes=2, root=None, packages=(), networks=2):
+        if networks not in range(2, len(ALL_NETWORKS) + 1):
+            raise LabError(f"networks={networks!r}: a lab has 2 to {len(ALL_NETWORKS)}")
         self.record = Record(name)
         known = self.record.read()
         self.name = name
@@ -50,6 +54,7 @@ class Lab:
         self.nodes = known.get("nodes") or node_names(nodes)
         self.root = known.get("pve", root)
         self.packages = packages
+        self.networks = known.get("networks") or list(ALL_NETWORKS[:networks])
         self.network = Network(self.record)
         self._answered = None
 
@@ -80,7 +85,7 @@ class Lab:
             keeper.start(self.name, self.record.prefix)
         with self.record.change() as record:
             record.update(suite=self.suite, base=str(root), nodes=self.nodes, procs={}, cut=[], lost=[])
-            record["layer"] = added
+            record.update(layer=added, networks=self.networks)
         try:
             if self.root:
                 self.root = str(pve.provide(self.record, self.root))
@@ -238,19 +243,19 @@ class Lab:
         self._mark("lost", network, [node])
 
     def heal(self, network=None):
-        """Undo every cut and every lost card, of one network or of both."""
+        """Undo every cut and every lost card, of one network or of all."""
         if network:
-            check_name(network)
+            check_name(network, self.networks)
         with self.record.change() as record:
             for kind in ("cut", "lost"):
                 record[kind] = [entry for entry in record[kind] if network and entry[0] != network]
         self.network.apply([name for name in self.record.machines() if self.machine(name).leader()])
 
     def _mark(self, kind, network, machines):
-        check_name(network)
+        check_name(network, self.networks)
         for machine in machines:
             self.machine(machine)
-            if network not in networks_of(machine):
+            if network not in self.network.networks_of(machine):
                 raise LabError(f"{machine} has no card in {network}")
         with self.record.change() as record:
             record[kind] += [[network, name] for name in machines if [network, name] not in record[kind]]

@@ -1,4 +1,5 @@
-"""The two networks of a lab: the vRack, one L2 segment, and the public one, a routed /24 for each machine.
+"""The networks of a lab: the vRack, one L2 segment, and the public one, a routed /24 for each machine.
+A lab may have a third and a fourth one, which are built like the vRack.
 
 Everything is in network namespaces of the lab's own: one for each machine, and one (``-net``) that holds
 the vRack's bridge and is the router between the public /24s. Nothing of a lab is in the host's namespace, so
@@ -15,8 +16,13 @@ from lab.shell import LabError, run
 from lab.state import MASTER
 
 VRACK, PUBLIC = "vrack", "public"
+THIRD, FOURTH = "third", "fourth"
+#: every lab has these; one that asks for more gets the next of ALL_NETWORKS.
 NETWORKS = (VRACK, PUBLIC)
-CARD = {VRACK: "vrack0", PUBLIC: "public0"}
+ALL_NETWORKS = (*NETWORKS, THIRD, FOURTH)
+CARD = {network: f"{network}0" for network in ALL_NETWORKS}
+#: the networks that are one L2 segment each.
+SEGMENTS = {VRACK: "10.66.0", THIRD: "10.67.0", FOURTH: "10.68.0"}
 MASTER_ADDRESS = "198.51.100.10"
 
 
@@ -25,14 +31,16 @@ def number(machine):
     return 0 if machine == MASTER else int(machine.removeprefix("pve"))
 
 
-def networks_of(machine):
-    """Return the networks that a machine has a card in; the master sees only the public one."""
-    return (PUBLIC,) if machine == MASTER else NETWORKS
-
-
 def address(machine, network):
     """Return a machine's address in a network, without the prefix length."""
-    return f"10.66.0.{number(machine)}" if network == VRACK else f"198.51.{100 + number(machine)}.10"
+    if network in SEGMENTS:
+        return f"{SEGMENTS[network]}.{number(machine)}"
+    return f"198.51.{100 + number(machine)}.10"
+
+
+def list_networks(record):
+    """Return the networks of the lab that a record describes."""
+    return tuple(record.read().get("networks", NETWORKS))
 
 
 def gateway(machine):
@@ -51,6 +59,10 @@ class Network:
         self.record = record
         self.hub = f"{record.prefix}-net"
 
+    def networks_of(self, machine):
+        """Return the networks that a machine has a card in; the master sees only the public one."""
+        return (PUBLIC,) if machine == MASTER else list_networks(self.record)
+
     def namespace(self, machine):
         """Return the name of a machine's network namespace."""
         return f"{self.record.prefix}-{machine}"
@@ -66,10 +78,11 @@ class Network:
                 _ip("netns", "add", name)
                 _ip("-n", name, "link", "set", "lo", "up")
         run(["ip", "netns", "exec", self.hub, "tee", "/proc/sys/net/ipv4/ip_forward"], stdin="1")
-        if "vrack" not in self._ports():
-            bridge = ["type", "bridge", "stp_state", "0", "forward_delay", "0"]
-            _ip("-n", self.hub, "link", "add", "vrack", *bridge)
-        _ip("-n", self.hub, "link", "set", "vrack", "up")
+        for network in SEGMENTS.keys() & list_networks(self.record):
+            if network not in self._ports():
+                bridge = ["type", "bridge", "stp_state", "0", "forward_delay", "0"]
+                _ip("-n", self.hub, "link", "add", network, *bridge)
+            _ip("-n", self.hub, "link", "set", network, "up")
         self.apply()
 
     def apply(self, machines=None):
@@ -77,7 +90,7 @@ class Network:
         record, ports = self.record.read(), self._ports()
         cables, cards = [], {}
         for machine in machines or self.record.machines():
-            for network in networks_of(machine):
+            for network in self.networks_of(machine):
                 port, mark = self._port(machine, network), [network, machine]
                 if mark in record.get("lost", []):
                     cables += [f"link del {port}"] if port in ports else []
@@ -95,12 +108,12 @@ class Network:
         if up:
             self.apply([machine])
             return
-        ports = {self._port(machine, network) for network in networks_of(machine)} & self._ports()
+        ports = {self._port(machine, network) for network in self.networks_of(machine)} & self._ports()
         _ip("-n", self.hub, "-batch", "-", stdin=[f"link set {port} down" for port in sorted(ports)])
 
     def renew(self, machine):
         """Give a machine an empty network namespace with its cards in it, as after a cold start."""
-        ports = {self._port(machine, network) for network in networks_of(machine)} & self._ports()
+        ports = {self._port(machine, network) for network in self.networks_of(machine)} & self._ports()
         _ip("-n", self.hub, "-batch", "-", stdin=[f"link del {port}" for port in sorted(ports)])
         if Path(self.path(machine)).exists():
             _ip("netns", "del", self.namespace(machine))
@@ -121,7 +134,7 @@ class Network:
 
     def _port(self, machine, network):
         """Return the name of the cable's far end, in the hub."""
-        return f"{'v' if network == VRACK else 'p'}-{machine}"
+        return f"{network[0]}-{machine}"
 
     def _ports(self):
         """Return the names of all interfaces in the hub."""
@@ -130,11 +143,11 @@ class Network:
 
     def _lay(self, machine, network):
         """Make a card and its cable."""
-        port, mac = self._port(machine, network), f"02:66:00:00:{NETWORKS.index(network):02x}"
+        port, mac = self._port(machine, network), f"02:66:00:00:{ALL_NETWORKS.index(network):02x}"
         card = ["link", "add", CARD[network], "address", f"{mac}:{number(machine):02x}", "type", "veth"]
         _ip("-n", self.namespace(machine), *card, "peer", "name", port, "netns", self.hub)
-        if network == VRACK:
-            _ip("-n", self.hub, "link", "set", port, "master", "vrack")
+        if network in SEGMENTS:
+            _ip("-n", self.hub, "link", "set", port, "master", network)
         else:
             _ip("-n", self.hub, "address", "add", f"{gateway(machine)}/24", "dev", port)
 
@@ -148,10 +161,10 @@ def _card(machine, network):
     return lines
 
 
-def check_name(network):
+def check_name(network, networks=NETWORKS):
     """Raise LabError for a network that is not there."""
-    if network not in NETWORKS:
-        raise LabError(f"there is no network {network!r}: the lab has {' and '.join(NETWORKS)}")
+    if network not in networks:
+        raise LabError(f"there is no network {network!r}: the lab has {' and '.join(networks)}")
 
 
 def _ip(*args, stdin=None):

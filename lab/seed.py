@@ -6,7 +6,7 @@ import uuid
 from pathlib import Path
 
 from lab import host, pve
-from lab.network import CARD, MASTER_ADDRESS, NETWORKS, VRACK, address, number
+from lab.network import CARD, MASTER_ADDRESS, NETWORKS, VRACK, address, list_networks, number
 from lab.shell import run
 from lab.state import MASTER
 
@@ -80,11 +80,11 @@ def hosts(nodes, network=VRACK):
 NO_REALTIME = "[Service]\nRestrictRealtime=yes\nProtectControlGroups=yes\n"
 
 
-def interfaces(node):
+def interfaces(node, networks=NETWORKS):
     """Return /etc/network/interfaces of a node, as Proxmox VE writes it."""
     cards = [
         f"auto {CARD[network]}\niface {CARD[network]} inet static\n\taddress {address(node, network)}/24\n"
-        for network in NETWORKS
+        for network in networks
     ]
     return "\n".join(["auto lo\niface lo inet loopback\n", *cards])
 
@@ -128,23 +128,24 @@ totem {{
 """
 
 
-def nodes_sls(nodes):
+def nodes_sls(nodes, networks=NETWORKS):
     """Return pillar/corosync/nodes.sls for these nodes; pillar/ itself has the one for two."""
     lines = ["# The nodes, by name, and the address of each in every network.", "corosync:", "  nodes:"]
     for node in nodes:
-        addresses = ", ".join(f"{network}: {address(node, network)}" for network in NETWORKS)
+        addresses = ", ".join(f"{network}: {address(node, network)}" for network in networks)
         lines.append(f"    {node}: {{nodeid: {number(node)}, addresses: {{{addresses}}}}}")
     return "\n".join(lines) + "\n"
 
 
 def pillar(record, nodes):
-    """Return the folder that is the master's pillar: the repository's own for two nodes, a copy for more."""
+    """Return the folder of the master's pillar: the repository's own for the default lab, else a copy."""
     shipped = host.REPO / "pillar"
-    if len(nodes) == 2:
+    networks = list_networks(record)
+    if len(nodes) == 2 and networks == NETWORKS:
         return shipped
     copy = record.folder / "pillar"
     shutil.copytree(shipped, copy, dirs_exist_ok=True)
-    (copy / "corosync/nodes.sls").write_text(nodes_sls(nodes), encoding="utf-8")
+    (copy / "corosync/nodes.sls").write_text(nodes_sls(nodes, networks), encoding="utf-8")
     return copy
 
 
@@ -164,6 +165,7 @@ def seed(record, nodes, root=None):
         if machine == MASTER:
             _seed_master(disk, master_user(record.read()["suite"]))
         else:
+            disk.write("/etc/network/interfaces", interfaces(machine, list_networks(record)))
             _seed_node(disk, machine, nodes, authkey, keys, root)
 
 
@@ -219,7 +221,6 @@ def _seed_node(disk, node, nodes, authkey, keys, root):
         disk.write(f"{folder}/corosync.conf", conf)
         disk.write(f"{folder}/authkey", authkey, 0o400)
     disk.write("/usr/local/share/lab/hosts", hosts(nodes))
-    disk.write("/etc/network/interfaces", interfaces(node))
     disk.unit("networking")
     disk.copy(host.REPO / "lab/lab-reset", "/usr/local/sbin/lab-reset", 0o755)
     disk.write(

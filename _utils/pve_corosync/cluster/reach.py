@@ -28,6 +28,11 @@ def find_unreachable(cluster: Cluster) -> dict[str, list[Pair]]:
     return unreachable
 
 
+def is_any_used_down(cluster: Cluster) -> bool:
+    """Tell whether a network is down that is in use and has no link."""
+    return any(find_usage(cluster)[name].is_used for name in find_unreachable(cluster))
+
+
 def read_pings(cluster: Cluster, usage: Usage) -> dict[Pair, bool]:
     """Return whether a network connects each pair that was pinged; an answer in either direction proves it.
 
@@ -40,6 +45,11 @@ def read_pings(cluster: Cluster, usage: Usage) -> dict[Pair, bool]:
         if answers - {None} or (answers and usage.has_movable_users):
             pairs[one, two] = True in answers
     return pairs
+
+
+def is_cut_off(cluster: Cluster, usage: Usage, node: str) -> bool:
+    """Tell whether a node was pinged on a network, and reaches no other node there."""
+    return {answered for pair, answered in read_pings(cluster, usage).items() if node in pair} == {False}
 
 
 def find_portless(cluster: Cluster, network: str) -> list[str]:

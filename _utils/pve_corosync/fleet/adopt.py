@@ -11,6 +11,7 @@ from typing import Any
 
 from pve_corosync import addresses as ip
 from pve_corosync import api, link_options, schema, tables
+from pve_corosync.cluster import reach
 from pve_corosync.cluster.answers import FACTS, checked
 from pve_corosync.cluster.cluster import Cluster, components
 from pve_corosync.cluster.node import Node
@@ -165,6 +166,8 @@ def _second_networks(nominal: Cluster, first: str) -> tuple[list[str], list[str]
     ranks = {}
     for name, addresses in layout.networks.items():
         if name == first or addresses.keys() != layout.nodes.keys():
+            continue
+        if not reach.can_replace(nominal, name, first):
             continue
         both = {number: Link(net, layout.networks[net]) for number, net in enumerate((name, first))}
         goal = nominal.toward(replace(layout, links=both))
@@ -381,15 +384,15 @@ class _Export:
         cards: dict[str, dict[str, list[str]]] = {}
         gateways: dict[str, list[str]] = {}
         for name in self.rows:
-            gateway = self.world.node(name).gateway
+            node = self.world.node(name)
             # a failover address has a prefix of its own: it comes last
             own = sorted(self.world.interfaces(name).items(), key=lambda item: item[1][1].endswith("/32"))
             for address, (card, row) in own:
-                if ip.family(address) != "ipv4" or ip.unusable(address):
+                if ip.family(address) != "ipv4" or ip.unusable(address) or card in node.portless:
                     continue
                 subnets.setdefault(ip.network(row), {}).setdefault(name, []).append(address)
                 cards.setdefault(card, {}).setdefault(name, []).append(address)
-                if card == gateway:
+                if card == node.gateway:
                     gateways.setdefault(name, []).append(address)
         return [*subnets.values(), *(cards[card] for card in sorted(cards)), gateways]
 

@@ -8,10 +8,11 @@ import time
 from typing import Any
 
 from pve_corosync import api
+from pve_corosync.cluster import reach
 from pve_corosync.fleet import fleet as judge_fleet
 from pve_corosync.judge import status as status_of
 from pve_corosync.ports import cluster_folder, lookup, master
-from pve_corosync.run import checks
+from pve_corosync.run import checks, ping
 from pve_corosync.run.request import Request
 from pve_corosync.watch import memory, shown
 
@@ -31,10 +32,17 @@ def status(managed: master.ManagedCluster) -> dict:
     kept = memory.known(managed.master, managed.name, managed.minions)
     findings += managed.master.served()
     report = status_of.judge(managed.name, managed.pillar, observed, findings, **about)
-    if report["in_force"] and not report["retcode"]:
+    if report["in_force"]:
         request = Request(managed.pillar, report["in_force"][0], skip=managed.skip).fitted(observed)
-        observed = checks.with_exit_facts(request, managed, observed)
-        report = status_of.judge(managed.name, managed.pillar, observed, findings, **about)
+        detailed = ping.add_pings(request, managed, observed)
+        # over a network that is down, the ssh of the exit facts would only time out
+        if not report["retcode"] and not reach.is_any_used_down(
+            detailed.toward(request.layout, request.skip)
+        ):
+            detailed = checks.with_exit_facts(request, managed, detailed)
+        if detailed is not observed:
+            observed = detailed
+            report = status_of.judge(managed.name, managed.pillar, observed, findings, **about)
     return shown.with_watch(report, managed.pillar, kept, observed)
 
 

@@ -13,7 +13,7 @@ from typing import Any
 from pve_corosync import api, progress
 from pve_corosync.findings import Finding, ordered
 from pve_corosync.judge import phases, situation, verdict
-from pve_corosync.run import checks, follow
+from pve_corosync.run import checks, follow, ping
 from pve_corosync.run.apply import apply
 from pve_corosync.run.needs import OnMaster, Seen
 from pve_corosync.run.request import Request
@@ -110,11 +110,13 @@ class Phases:
         failed = next((do for do, row in self.reports.items() if row["retcode"]), "")
         last_word = self.reports[failed] if failed else rows[-1]
         report = {key: value for key, value in last_word.items() if key in KEPT}
+        observed = ports.observed
         if failed:
             report |= {"failed": phases.PHASES[failed], "again": self.command}
         else:
             request = self.request.fitted(ports.observed)
-            report["verdict"] = verdict.of_request(request, ports.observed, findings)
+            observed = ping.add_pings(request, ports, observed)
+            report["verdict"] = verdict.of_request(request, observed, findings)
         seconds = {"total": self.screen.passed()}
         if ports.quorum_back:
             seconds["quorum"] = ports.quorum_back
@@ -126,7 +128,7 @@ class Phases:
             "findings": findings,
             "state": situation.state_now(ports.observed),
             "matrix": situation.matrix(ports.observed),
-            "networks": situation.networks(ports.observed.toward(self.request.layout)),
+            "networks": situation.networks(observed.toward(self.request.layout)),
             "seconds": seconds,
         }
 

@@ -6,6 +6,7 @@ from pve_corosync.cluster import answers
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.usage import find_usage
 from pve_corosync.run.needs import Ports
+from pve_corosync.run.request import Request
 
 #: seconds to wait for the nodes; each gives up its pings long before.
 WAIT_S = 3.0
@@ -29,6 +30,13 @@ def ping_networks(ports: Ports, cluster: Cluster) -> Cluster:
         if pings:
             nodes.append(cluster.members[name].with_facts(pings=pings))
     return cluster.with_nodes(*nodes)
+
+
+def add_pings(request: Request, ports: Ports, observed: Cluster) -> Cluster:
+    """Return what :func:`ping_networks` does for a request; the same object if nothing was pinged."""
+    cluster = observed.toward(request.layout, request.skip)
+    pinged = ping_networks(ports, cluster)
+    return observed if pinged is cluster else observed.with_nodes(*pinged.members.values())
 
 
 def choose_targets(cluster: Cluster) -> list[dict[str, str]]:
