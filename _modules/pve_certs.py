@@ -9,6 +9,7 @@ Everything is read from the files themselves: ``pvecm updatecerts`` prints nothi
 .. versionadded:: 0.1.0
 """
 
+import contextlib
 import datetime
 import logging
 from typing import TYPE_CHECKING
@@ -31,17 +32,20 @@ except ImportError:
     HAS_CRYPTOGRAPHY = False
 
 from pve_corosync import addresses
+from pve_corosync.cluster import certificates
 from pve_corosync.node import files as node_files
 from pve_corosync.tools import ssh
 
 if TYPE_CHECKING:
-    from pve_corosync.ports.loaded import __salt__
+    from pve_corosync.ports.loaded import __pillar__, __salt__
 
 log = logging.getLogger(__name__)
 
 __virtualname__ = "pve_certs"
 
 HOST_KEY = "/etc/ssh/ssh_host_rsa_key.pub"
+AUTHORITY = "pve-root-ca.pem"
+PEM_BEGIN = "-----BEGIN CERTIFICATE-----"
 
 
 def __virtual__() -> str | tuple[bool, str]:
@@ -62,12 +66,14 @@ def facts(address: Line | None = None) -> dict:
 
     Returns ``{"node", "address", "certificate": {"subject", "sans": [text], "not_after":
     "2027-11-18T10:00:00Z", "days_left": int, "fingerprint": "AA:BB:…", "covers_name": bool, "covers_address":
-    bool} | None, "damaged": text, "host_key": {"type", "fingerprint"} | None, "known_hosts": {node:
-    {"present", "ok", "fingerprints", "why"}}, "faults": [text], "to_update": [text], "problems": [text]}``.
-    ``damaged`` says why the file is no certificate, ``faults`` what is wrong with the certificate,
-    ``to_update`` what ``pve_certs.update`` can put right, ``problems`` all that is wrong.
-    The fingerprint is the SHA-256 one that PVE shows. A
-    peer's file is compared with the key of its sshd on that peer, where ``known_hosts[<itself>]`` does it.
+    bool} | None, "damaged": text, "foreign": bool, "kept": {"reason", "faults"} | None, "host_key": {"type",
+    "fingerprint"} | None, "known_hosts": {node: {"present", "ok", "fingerprints", "why"}}, "faults": [text],
+    "to_update": [text], "problems": [text]}``.
+
+    ``damaged`` says why the file is not a certificate, and ``faults`` what is wrong with the certificate.
+    ``to_update`` lists what ``pve_certs.update`` can repair, and ``problems`` everything that is wrong. A
+    certificate is ``foreign`` if the cluster's CA did not issue it. It is left alone, so its faults are
+    listed under ``kept`` instead. The fingerprint is the SHA-256 one that Proxmox VE shows.
 
     CLI Example:
 
@@ -82,7 +88,7 @@ def facts(address: Line | None = None) -> dict:
     address = addresses.canonical(address) if address else None
     names = {peer: f"nodes/{peer}/ssh_known_hosts" for peer in sorted({*nodes, node})}
     pem = f"nodes/{node}/pve-ssl.pem"
-    files = __salt__["pmxcfs.files"](pem, *names.values())
+    files = __salt__["pmxcfs.files"](pem, AUTHORITY, *names.values())
     own = ssh.public_key(node_files.read_text(node_files.path(HOST_KEY)))
     certificate, damaged, faults = _certificate(f"/etc/pve/{pem}", files[pem], node, address)
     known = {
@@ -90,39 +96,45 @@ def facts(address: Line | None = None) -> dict:
         for peer, name in names.items()
     }
     wrong = {peer: entry["why"] for peer, entry in known.items() if not entry["ok"]}
-    problems = [f"certificate: {text}" for text in faults]
+    problems = certificates.as_problems(faults)
     to_update = list(problems)
     if node in wrong:  # another node's file is that node's part
         to_update.append(wrong[node])
     if own is None:
         problems.append(f"host key: {HOST_KEY} does not exist or is no key")
-    return {
+    answer = {
         "node": node,
         "address": address,
         "certificate": certificate,
         "damaged": damaged,
+        "foreign": bool(certificate) and _is_foreign(files[pem], files[AUTHORITY]),
+        "kept": None,
         "host_key": own,
         "known_hosts": known,
         "faults": faults,
         "to_update": to_update,
         "problems": problems + list(wrong.values()),
     }
+    return certificates.accept_kept(answer, keep=False)
 
 
 @public
 def update(force: Flag | None = None) -> dict:
     """
-    Have PVE write this node's certificate (where needed) and host key file, and read both back.
+    Have Proxmox VE write this node's host key file and, if needed, a new certificate; read both back.
 
     force
-        Make a new certificate; default only when the present one is damaged, has ended, or lacks the node's
-        name or its address in ``/etc/pve/.members``. A new one has a new fingerprint: pveproxy takes it with
-        its next reload (``pve_node.reload_services``), and clients that pin it (backup servers, API scripts)
-        must be told.
+        True makes a new certificate in any case, and False never replaces one. By default it is replaced if
+        it is damaged or expired, or lacks the node's name or its address in ``/etc/pve/.members``. The
+        default keeps a certificate that the cluster's CA did not issue, and obeys ``certificates: keep`` in
+        the pillar.
 
-    Refused at once without quorum, where the tool would block for 80 s. Returns ``{"changed", "forced",
-    "before": fingerprint|None, "after": fingerprint, "facts": …}``; raises CommandExecutionError if the files
-    still have a problem afterwards.
+    A new certificate has a new fingerprint, which API clients that pin it must be told. pveproxy uses it
+    after its next reload. The nodes take turns, and the old certificate is backed up and restored on failure.
+    Refused at once without quorum, where the tool would block for 80 s.
+
+    Returns ``{"changed", "forced", "before": fingerprint|None, "after": fingerprint, "backup": path|None,
+    "facts": …}``. Raises CommandExecutionError if the files still have a problem afterwards.
 
     CLI Example:
 
@@ -130,18 +142,37 @@ def update(force: Flag | None = None) -> dict:
 
         salt 'pve*' pve_certs.update
     """
+    keep = not force and certificates.is_kept_by_pillar(__pillar__.get("corosync"))
     before = facts()
     certificate = before["certificate"]
     if force is None:  # a certificate that does not exist is made anyway
-        force = bool(before["damaged"] or certificate and before["faults"])
-    __salt__["pvecm.updatecerts"](force=force)
-    after = facts()
+        exists = bool(certificate or before["damaged"])
+        force = exists and certificates.needs_renewal(before, before["address"], keep)
+    done = __salt__["pvecm.updatecerts"](force=force)
+    after = certificates.accept_kept(facts(), keep)
     if after["to_update"]:
         raise CommandExecutionError("after pvecm updatecerts: " + "; ".join(after["to_update"]))
     old = certificate["fingerprint"] if certificate else None
     new = after["certificate"]["fingerprint"]
     log.info("updatecerts done%s: certificate %s", " with --force" if force else "", new)
-    return {"changed": old != new, "forced": force, "before": old, "after": new, "facts": after}
+    fingerprints = {"before": old, "after": new}
+    return {"changed": old != new, "forced": force, **fingerprints, "backup": done["backup"], "facts": after}
+
+
+def _is_foreign(text: str, authorities: str | None) -> bool:
+    """Tell whether a certificate is known to have another issuer than the cluster's CA.
+
+    The name is enough: that of each CA contains a UUID (PVE/Cluster/Setup.pm, gen_pveca_cert).
+    """
+    subjects = []
+    for part in (authorities or "").split(PEM_BEGIN)[1:]:
+        with contextlib.suppress(ValueError):
+            subjects.append(_load(PEM_BEGIN + part).subject)
+    return bool(subjects) and _load(text).issuer not in subjects
+
+
+def _load(text: str) -> "x509.Certificate":
+    return x509.load_pem_x509_certificate(text.encode("latin-1"))
 
 
 def _certificate(
@@ -151,7 +182,7 @@ def _certificate(
     if text is None:
         return None, "", [f"{path} does not exist"]
     try:
-        certificate = x509.load_pem_x509_certificate(text.encode("latin-1"))
+        certificate = _load(text)
         sans = _sans(certificate)
     except ValueError as exc:
         damaged = f"it is empty or damaged: {exc}"

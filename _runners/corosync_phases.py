@@ -114,16 +114,20 @@ def update_certs(
     progress: Flag = True,
     brief: Flag = False,
 ) -> dict:
-    """Have PVE write each node's certificate and host key file, on all nodes at once, and read them back
+    """Renew the certificates and host key files that need it, one node at a time, and read them back
     everywhere.
+
+    Each old certificate is backed up on its node, and restored if the renewal fails.
 
     layout
         The layout whose primary addresses the certificates are to cover; default the one that the pillar
         wants.
 
     renew
-        True makes new certificates in any case; default only where one has ended or lacks the name or the
-        address. A new one has a new fingerprint, which backup servers and API clients keep.
+        True makes new certificates in any case. By default one is renewed if it is damaged or expired, or
+        lacks the node's name or address. The default keeps a certificate that the cluster's CA did not issue,
+        and obeys ``certificates: keep`` in the pillar. API clients that pin a certificate need its new
+        fingerprint.
 
     skip, force, cluster, progress, brief
         As for ``corosync.apply``.

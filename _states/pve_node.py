@@ -21,6 +21,8 @@ if TYPE_CHECKING:
 
 __virtualname__ = "pve_node"
 
+KEPT_BECAUSE = {"foreign": "the cluster's CA did not issue it", "pillar": "the pillar says so"}
+
 
 def __virtual__() -> str | tuple[bool, str]:
     if "pve_node.hold_primary" in __salt__:
@@ -74,8 +76,9 @@ def trusted(name: Name, layout: Name | None = None) -> dict:
     layout
         As for ``pve_node.primary``: ``test=True`` expects the address that it gives.
 
-    PVE's ``updatecerts`` writes both, and only if something is missing; a new certificate has a new
-    fingerprint, and the services are reloaded for it.
+    ``pvecm updatecerts`` writes both, only if something is missing, and on one node at a time. A new
+    certificate has a new fingerprint, and the services are reloaded for it. A certificate that the cluster's
+    CA did not issue is left alone with a warning, and ``certificates: keep`` in the pillar keeps a valid one.
 
     .. code-block:: yaml
 
@@ -91,7 +94,12 @@ def trusted(name: Name, layout: Name | None = None) -> dict:
         comment = f"pvecm updatecerts would be run: {'; '.join(held['changes']['problems']['old'])}"
     else:
         comment = "pvecm updatecerts has put them in order"
-    return _ended(held, comment)
+    kept = held["kept"]
+    if not kept:
+        return _ended(held, comment)
+    note = f"the certificate is kept, as {KEPT_BECAUSE[kept['reason']]}: {'; '.join(kept['faults'])}"
+    ret = _ended(held, comment if held["changes"] else "the host key is in order", [note])
+    return ret | {"warnings": [note]} if kept["reason"] == "foreign" else ret
 
 
 def _ended(held: dict, comment: str, notes: Iterable[str] = ()) -> dict:

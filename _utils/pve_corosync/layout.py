@@ -41,6 +41,7 @@ class Layout:
     settings: dict[str, str | None] = field(default_factory=dict)
     #: the nodes' addresses on the networks that the pillar's layout relies on, and this one leaves
     left: list[str] = field(default_factory=list)
+    keeps_certificates: bool = False  #: the pillar says ``certificates: keep``
 
     @property
     def primary_addresses(self) -> dict[str, str]:

@@ -23,6 +23,7 @@ fast_ping | fast_ping | | `{ping_interval: 200, ping_timeout: 400}` | timers in 
 firewall | firewall | | `{}` | see below
 watch | watch | | none | see below; [watch.md](watch.md)
 device | device | | unchanged | a quorum device, see below; `false`: none
+certificates | choice | renew keep | `renew` | `keep`: a valid node certificate is not renewed when the primary address changes, so its fingerprint stays
 token | number | 1000 to 300000 ms | unchanged | `totem { token }`; a reload takes it live
 token_coefficient | number | 0 to 60000 ms | unchanged | `totem { token_coefficient }`; a reload takes it live
 

@@ -120,6 +120,7 @@ def resolve(cluster: dict, name: str | None = None) -> Layout:
         primary=layout["primary"],
         totem=unset | cluster["totem"] | layout["totem"],
         device=cluster["device"],
+        keeps_certificates=cluster.get("certificates") == "keep",
         left=left,
     )
 

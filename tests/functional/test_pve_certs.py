@@ -1,6 +1,7 @@
 import base64
 import datetime
 import ipaddress
+import pathlib
 
 import pytest
 from _pve_world import World
@@ -25,10 +26,10 @@ MEMBERS = """{
 """
 
 
-def certificate(*names, days=100):
+def certificate(*names, days=100, issuer="pve1.example"):
     """Return the PEM text of a new certificate with these names and addresses in its SAN."""
     key = ec.generate_private_key(ec.SECP256R1())
-    subject = x509.Name([x509.NameAttribute(x509.NameOID.COMMON_NAME, "pve1.example")])
+    subject = x509.Name([x509.NameAttribute(x509.NameOID.COMMON_NAME, issuer)])
     end = datetime.datetime.now(datetime.timezone.utc) + datetime.timedelta(days=days, minutes=5)
     sans = []
     for name in names:
@@ -137,6 +138,42 @@ def test_update_forces_only_where_the_address_is_missing(node):
 def test_update_reads_back_instead_of_trusting_the_exit_code(node):
     with pytest.raises(CommandExecutionError, match="address 198.51.100.10 is not among"):
         node.salt["pve_certs.update"](force=False)
+
+
+def test_a_failed_renewal_restores_the_certificate(node):
+    pem = node.pve / "nodes/pve1/pve-ssl.pem"
+    old = pem.read_text()
+    for status in (1, 0):
+        node.tool("pvecm", f': >"{pem}"; echo "Unable to load number" >&2; exit {status}')
+        with pytest.raises(CommandExecutionError, match="the old certificate was restored"):
+            node.salt["pve_certs.update"]()
+        assert pem.read_text() == old
+    assert list((node.pve / "priv/lock").iterdir()) == []
+
+
+def test_the_tool_runs_under_the_lock_of_the_cluster(node):
+    node.tool("pvecm", 'test -d "$WORLD/root/etc/pve/priv/lock/pve-corosync"')
+    assert node.salt["pvecm.updatecerts"]()["changed"] == []
+
+
+def test_a_foreign_certificate_is_only_replaced_by_force_and_with_a_copy(node):
+    node.file("etc/pve/pve-root-ca.pem", certificate("ca"))
+    assert node.salt["pve_certs.facts"]()["foreign"] is False
+    own = certificate("*.example.org", issuer="Some CA")
+    pem = node.file("etc/pve/nodes/pve1/pve-ssl.pem", own)
+    done = node.salt["pve_certs.update"]()
+    assert pem.read_text() == own and done["facts"]["kept"]["reason"] == "foreign"
+    assert done["facts"]["problems"] == []
+    done = node.salt["pve_certs.update"](force=True)
+    assert pem.read_text() != own and pathlib.Path(done["backup"]).read_text() == own
+
+
+def test_pveproxy_is_not_reloaded_onto_a_damaged_certificate(node):
+    node.units(pve_cluster="active", pvedaemon="active", pveproxy="active")
+    node.file("etc/pve/nodes/pve1/pve-ssl.pem", "")
+    services = node.salt["pve_node.reload_services"]()["services"]
+    assert "empty or damaged" in services["pveproxy"]["why"]
+    assert node.calls("systemctl reload") == ["systemctl reload-or-restart pvedaemon.service"]
 
 
 def test_update_waits_for_an_etc_pve_that_is_slow_after_a_restart(node):

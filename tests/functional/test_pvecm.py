@@ -66,7 +66,8 @@ def test_expected_is_not_offered(node):
 UPDATE = """
 mkdir -p "$WORLD/root/etc/pve/nodes/pve1"; cd "$WORLD/root/etc/pve/nodes/pve1"
 echo key >ssh_known_hosts
-[ -e pve-ssl.pem ] && [ "$2" != --force ] || echo "certificate $$" >pve-ssl.pem
+[ -e pve-ssl.pem ] && [ "$2" != --force ] || openssl req -x509 -subj /CN=pve1 -nodes -keyout pve-ssl.key \
+    -newkey ec -pkeyopt ec_paramgen_curve:prime256v1 -out pve-ssl.pem
 """
 
 

@@ -109,7 +109,7 @@ def test_certificates_that_failed_stop_neither_replication_nor_the_checklist():
     report, lines = run(ports)
     assert (report["retcode"], report["failed"]) == (1, "certificates")
     assert titles(lines)[-5:] == PHASES
-    assert [row["phase"] for row in report["phases"] if row["retcode"]] == ["certificates"]
+    assert [row["phase"] for row in report["phases"] if row["retcode"]] == ["certificates", "exit checklist"]
 
 
 def test_a_node_without_etc_pve_keeps_nobody_from_what_follows_and_is_named():
@@ -189,9 +189,10 @@ def test_a_phase_that_takes_long_has_its_result_all_the_same(works):
         ports.returns["pve_certs.facts", "pve1"] = "disk full"
     _report, lines = run(ports)
     at = titles(lines).index("certificates")
-    shown = [line[8:] for line in lines if line[:8].strip()][at : at + 3]
-    result = phrase("certificates/already") if works else f"FAILED: {phrase('certificates/failed')}"
-    assert shown[0] == "certificates: " and shown[2].startswith(f"certificates: {result[:30]}"), shown
+    shown = [line[8:] for line in lines if line[:8].strip()][at:]
+    shown = shown[: shown.index(next(line for line in shown if line.startswith("services")))]
+    result = phrase("certificates/done", nodes=NODES) if works else f"FAILED: {phrase('certificates/failed')}"
+    assert shown[0] == "certificates: " and shown[-1].startswith(f"certificates: {result[:30]}"), shown
 
 
 def test_slow_nodes_are_named_at_once_and_once_and_no_result_is_lost():

@@ -13,6 +13,7 @@ from collections.abc import Sequence
 from typing import Any
 
 from pve_corosync import api
+from pve_corosync.cluster import certificates
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.node import Node
 from pve_corosync.cluster.topology import Topology
@@ -300,7 +301,10 @@ def _tell_own_rows(run: NodeRun, items: list[checklist.Item]) -> None:
     """Put the checklist into the report, with what this node can see of it beyond the links."""
     call = {"address": run.request.layout.primary_addresses[run.own]}
     good, bad = run.ask([run.own], "pve_certs.facts", call, 0)
-    wrong = good[run.own]["problems"] if good else [phrase("certificate-unread", error=bad[run.own])]
+    if good:
+        wrong = certificates.accept_kept(good[run.own], run.request.layout.keeps_certificates)["problems"]
+    else:
+        wrong = [phrase("certificate-unread", error=bad[run.own])]
     rows, findings = own_rows(run.request, run.here, wrong)
     run.report.checklist = [*items, *rows]
     run.add_findings(*findings)

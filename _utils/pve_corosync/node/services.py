@@ -6,7 +6,7 @@ import contextlib
 import os
 from collections.abc import Iterable
 
-from pve_corosync.node import children, cluster_file, files
+from pve_corosync.node import certificate, children, cluster_file, files
 from pve_corosync.tools import system
 
 #: memoises the local network in its process (PVE/Firewall.pm local_network). Its reload executes it again and
@@ -76,6 +76,8 @@ def _refresh(name: str, unit: dict, why_not: str) -> dict:
         why = f"{why_not}; a start of pveproxy would block up to 80 s"
     elif name in RELOADED and not unit["can_reload"]:
         why = "cannot reload, and a restart would kill the tasks that run in it"
+    elif name == "pveproxy" and certificate.is_damaged():
+        why = f"/etc/pve/{certificate.get_name()} is empty or damaged, and the service still has the old one"
     if why:
         return {"done": "left alone", "why": why}
     result = children.run(["systemctl", "reload-or-restart", system.full_name(name)], timeout=60.0)

@@ -21,6 +21,7 @@ CLUSTER_KEYS = f"{PVE}/priv/authorized_keys"
 FOLDERS = ("priv", "priv/acme", "priv/lock", "nodes", "ha", "sdn", "firewall", "mapping", "virtual-guest")
 NODE_FOLDERS = ("", "/lxc", "/qemu-server", "/openvz", "/priv")
 CA_KEY, CA_CERTIFICATE = f"{PVE}/priv/pve-root-ca.key", f"{PVE}/pve-root-ca.pem"
+CA_SERIAL = f"{PVE}/priv/pve-root-ca.srl"
 KEY_BITS = "2048"
 CA_DAYS, NODE_DAYS = "3650", "730"
 
@@ -188,7 +189,12 @@ def _keys():
 
 
 def node_certificate(force):
-    """Make this node's certificate when it is missing, or anew by force; tells whether it was made."""
+    """Make this node's certificate when it is missing, or anew by force; tells whether it was made.
+
+    As in gen_pve_ssl_cert, openssl writes the certificate in place and counts the serial number up in a file
+    that all nodes share, without a lock. A node that reads it while another one writes it fails, and is left
+    with an empty certificate.
+    """
     folder = f"{PVE}/nodes/{nodename()}"
     key, certificate = f"{folder}/pve-ssl.key", f"{folder}/pve-ssl.pem"
     if os.path.exists(certificate) and os.path.exists(key) and not force:
@@ -209,20 +215,23 @@ def node_certificate(force):
             "-subj",
             f"/OU=PVE Cluster Node/O=Proxmox Virtual Environment/CN={nodename()}",
         )
-        text = _openssl(
+        if not os.path.exists(CA_SERIAL):
+            write_text(CA_SERIAL, "0000000000000000")
+        _openssl(
             "x509",
             "-req",
+            "-out",
+            certificate,
             "-days",
             NODE_DAYS,
             "-CA",
             CA_CERTIFICATE,
             "-CAkey",
             CA_KEY,
-            "-set_serial",
-            str(int(time.time() * 1000)),
+            "-CAserial",
+            CA_SERIAL,
             "-extfile",
             extensions,
             text=request,
         )
-    write_text(certificate, text)
     return True

@@ -1,0 +1,110 @@
+"""This node's certificate, and how ``pvecm updatecerts`` is run without the risk of losing it.
+
+The tool has openssl write straight into ``pve-ssl.pem``, and take the serial number from a file that all
+nodes share without a lock (PVE/Cluster/Setup.pm, gen_pve_ssl_cert). When two nodes sign at the same moment,
+one can read an empty serial file, and its certificate is left empty. ``priv/authorized_keys`` is merged
+without a lock too. So the tool always runs under the lock of the cluster.
+"""
+
+from __future__ import annotations
+
+import logging
+import ssl
+import time
+from dataclasses import dataclass
+
+from pve_corosync.node import children, cluster_file, etc_pve_client, files
+
+log = logging.getLogger(__name__)
+
+#: the name of its backups.
+BACKUP = "pve-ssl.pem"
+#: The tool gives up by itself after 80 s; its first run makes an RSA key of 4096 bits.
+UPDATE_TIMEOUT_S = 95.0
+#: seconds to wait for other nodes: each needs about 2 s, and a stale lock ends after 120 s.
+LOCK_WAIT_S = 300.0
+RESTORE_TIMEOUT_S = 30.0
+
+
+@dataclass(frozen=True)
+class Update:
+    """A successful run of the tool; the files are ``{name in /etc/pve: text}``."""
+
+    before: dict[str, str | None]
+    after: dict[str, str | None]
+    seconds: float
+    backup: str | None
+
+
+def get_name() -> str:
+    """Return the name of this node's certificate in ``/etc/pve``."""
+    return f"nodes/{files.host()}/pve-ssl.pem"
+
+
+def is_loadable(text: str | None) -> bool:
+    """Tell whether OpenSSL, which pveproxy uses, can read a certificate from a text."""
+    # comments may have any bytes, and the library takes ASCII only
+    pem = (text or "").encode("ascii", "ignore").decode()
+    try:
+        ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT).load_verify_locations(cadata=pem)
+    except (ssl.SSLError, ValueError):
+        return False
+    return True
+
+
+def is_damaged() -> bool:
+    """Tell whether this node's certificate file exists, but holds no certificate."""
+    name = get_name()
+    text = etc_pve_client.read([name], cluster_file.READ_TIMEOUT)[name]
+    return text is not None and not is_loadable(text)
+
+
+def update(force: bool) -> Update:
+    """Run ``pvecm updatecerts`` while no other node does, with a backup of the certificate.
+
+    :raises files.Failed: the tool failed, or left a file missing or damaged. The old certificate is back in
+        place then, unless the text says otherwise.
+    """
+    name = get_name()
+    names = [name, f"nodes/{files.host()}/ssh_known_hosts"]
+    command = ["pvecm", "updatecerts", "--force"] if force else ["pvecm", "updatecerts"]
+    run = time.strftime("%Y%m%dT%H%M%S", time.gmtime())
+    holder = {"node": files.host(), "what": "certificate", "run": run}
+    with etc_pve_client.Lock(holder, LOCK_WAIT_S, log.info):
+        before = etc_pve_client.read(names, cluster_file.READ_TIMEOUT)
+        old = before[name]
+        backup = files.back_up(BACKUP, old.encode("latin-1")) if old else None
+        start = time.monotonic()
+        try:
+            children.output(command, UPDATE_TIMEOUT_S)
+            seconds = round(time.monotonic() - start, 3)
+            after = etc_pve_client.read(names, cluster_file.READ_TIMEOUT)
+            _check_files(after)
+        except files.Failed as exc:
+            if not old or not is_loadable(old):
+                raise
+            raise files.Failed(f"{exc}; {_restore(old, backup)}") from exc
+    return Update(before, after, seconds, backup)
+
+
+def _check_files(texts: dict[str, str | None]) -> None:
+    if missing := [name for name, text in texts.items() if text is None]:
+        raise files.Failed(f"pvecm updatecerts ended well, but these do not exist: {', '.join(missing)}")
+    name = get_name()
+    if not is_loadable(texts[name]):
+        raise files.Failed(f"pvecm updatecerts ended well, but /etc/pve/{name} is empty or damaged")
+
+
+def _restore(old: str, backup: str | None) -> str:
+    """Put the old certificate back; return the outcome as part of an error message."""
+    name = get_name()
+    try:
+        now = etc_pve_client.read([name], cluster_file.READ_TIMEOUT)[name]
+        if now == old:
+            return "the certificate is unchanged"
+        expected = None if now is None else now.encode("latin-1")
+        lock = f"pve-corosync-certificate-{files.host()}"
+        etc_pve_client.replace(RESTORE_TIMEOUT_S, name, expected, old.encode("latin-1"), lock)
+    except files.Failed as exc:
+        return f"the old certificate could not be restored ({exc}): cp {backup} /etc/pve/{name}"
+    return "the old certificate was restored"
