@@ -6,9 +6,12 @@ import simulation
 from pve_corosync import show
 from pve_corosync.fleet.adopt import adopt
 from pve_corosync.judge import status
+from pve_corosync.members.reboot import may_reboot
 from pve_corosync.run import checks, failover, ping
 from pve_corosync.run.request import Request
 from pve_corosync.run.screen import Screen
+from pve_corosync.watch import watch, watched
+from pve_corosync.watch.state import State
 from simulated_cluster import SimulatedCluster, pillar
 
 NODES = ("pve1", "pve2", "pve3")
@@ -71,6 +74,36 @@ def test_a_failover_succeeds_and_warns_of_the_storage_that_is_still_down():
     report = failover.carry_out(ports.request, ports, screen, "salt-run corosync.failover", by="root")
     assert report["retcode"] == 0
     assert "the storage nas use vrack, which is down" in render("failover", report)
+
+
+def test_ready_names_a_network_that_is_down_and_does_not_refuse_for_it():
+    ports, _tree = site(dead={"third"}, subnet="192.0.2")
+    answer = may_reboot(ports.request, ports, ports.gather()[0], ["pve1"])["pve1"]
+    (check,) = [check for check in answer.checks if check.subject == "networks"]
+    assert "third is down" in check.text and "the storage nas" in check.text and not check.finding
+
+
+@pytest.mark.parametrize(
+    ("subnet", "links", "said"),
+    [
+        ("192.0.2", {"0": True, "1": False}, "this stops migration, replication, Ceph"),
+        (
+            "10.66.0",
+            {"0": False, "1": False},
+            "no failover can move Ceph (storage guests) and the storage nas",
+        ),
+    ],
+)
+def test_the_watch_names_what_is_down_with_a_link(subnet, links, said):
+    ports, tree = site(subnet=subnet)
+    tree["layouts"]["nominal"]["links"][1] = {"network": "third"}
+    for daemon in ports.sim.daemons.values():
+        daemon.start(simulation.conf({0: "vrack", 1: "third"}, NODES, 5))
+    layouts = Request(tree, "nominal").layouts()
+    seen = watched.observe(layouts, ["nominal"], [*NODES], ports.gather()[0])
+    seen.nodes.update(dict.fromkeys(NODES, watched.Daemon("running", 600, links=dict.fromkeys(NODES, links))))
+    decision, _state = watch.decide(seen, {"failover": None}, layouts, "nominal", State(), 1000.0)
+    assert said in decision.why["text"]
 
 
 @pytest.mark.parametrize(

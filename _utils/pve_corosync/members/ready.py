@@ -12,12 +12,14 @@ from dataclasses import dataclass, fields
 from typing import Any, TypeVar
 
 from pve_corosync import api, commands
-from pve_corosync.cluster import answers
+from pve_corosync.cluster import answers, reach
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.loss import Loss, without
 from pve_corosync.cluster.node import LACKS_CODE
 from pve_corosync.cluster.topology import Topology
+from pve_corosync.cluster.usage import find_usage
 from pve_corosync.findings import Finding, errors, found, ordered
+from pve_corosync.judge.network_users import list_users
 from pve_corosync.members.ready_check import Check, NodeChecks
 from pve_corosync.members.ready_guests import GUESTS, HA_ON_NODE, Guest, GuestChecks, HaOnNode
 from pve_corosync.members.replicas import JOBS, Job, ReplicaChecks
@@ -171,7 +173,7 @@ class _Case(NodeChecks):
             *guests.check_guests(),
             ReplicaChecks(self.cluster, self.node, self.problems, self.own.jobs).check_replication(),
         ]
-        checks += [*self._comes_back(), self._links(), self._other_work(runs)]
+        checks += [*self._comes_back(), self._links(), *self._check_networks(), self._other_work(runs)]
         by_hand = guests.list_manual_steps([check.finding for check in checks if check.finding])
         return Answer(self.node.name, tuple(checks), len(guests.list_running()), self.own.boot, by_hand)
 
@@ -239,6 +241,13 @@ class _Case(NodeChecks):
         down = [f"{network} ({', '.join(map('-'.join, pairs))})" for network, pairs in dead.items()]
         spare = all(view.connected[pair] for pair in view.pairs)
         return Check("links", phrase("ready-links-spare" if spare else "ready-links-down", networks=down))
+
+    def _check_networks(self) -> Iterator[Check]:
+        """Name what uses a network that is down. It stands against no reboot."""
+        down = Topology(self.cluster).dead() | reach.find_unreachable(self.cluster)
+        for name, usage in find_usage(self.cluster).items():
+            if name in down and (users := list_users(usage)):
+                yield Check("networks", phrase("ready-network-down", network=name, users=users))
 
     def _other_work(self, runs: Sequence[str]) -> Check:
         """Nothing is under way that the reboot would cut off."""

@@ -49,6 +49,7 @@ ready-replication | {job} last ran {age} ago
 ready-start | its corosync.conf is current
 ready-links | {networks} up
 ready-links-spare | down: {networks}; every pair has another link
+ready-network-down | WARNING: {network} is down; it is used by {users:and}
 ready-links-down | down: {networks}
 ready-work | none
 # the answer

@@ -22,6 +22,7 @@ from pve_corosync.messages import phrase
 from pve_corosync.results import Result
 from pve_corosync.run.ha_guard import HaGuard
 from pve_corosync.run.needs import OnMaster
+from pve_corosync.run.ping import ping_networks
 from pve_corosync.run.request import Request, armed
 
 #: seconds for what a node knows of its reboot: up to four programs of PVE at once, and ``pvesr status`` alone
@@ -103,7 +104,7 @@ def may_reboot(
     :param observed: what all nodes report. :param maintenance: HA moves its guests away first.
     """
     request = request.for_layout_in_force(observed.in_force(request.layouts()))
-    cluster = observed.toward(request.layout, skip=request.skip)
+    cluster = ping_networks(ports, observed.toward(request.layout, skip=request.skip))
     there = [name for name in nodes if name in cluster.answered]
     answers = ports.ask(there, "corosync.ready_facts", {}, ASK_S) if there else {}
     returned, errors = phases.values(request.minions, there, answers)

@@ -123,7 +123,13 @@ class OnScreen:
             self.screen.line(text.strip())
 
     def ask(
-        self, names: Collection[str], function: str, kwarg: dict, wait: float, heard: Any = None, **more: Any
+        self,
+        names: Collection[str],
+        function: str,
+        kwarg: dict,
+        wait: float,
+        heard: Any = None,
+        grace: float | None = None,
     ) -> dict[str, dict]:
         def listen(name: str, event: dict) -> None:
             self._tell_what_is_back(event.get("return"))
@@ -131,7 +137,7 @@ class OnScreen:
                 heard(name, event)
 
         listener = listen if function in STEP else heard
-        return self.ports.ask(names, function, kwarg, wait, listener, **more)
+        return self.ports.ask(names, function, kwarg, wait, listener, grace=grace)
 
     def _tell_what_is_back(self, outcome: Any) -> None:
         """Say that quorum is back, and that /etc/pve takes writes, as soon as the first node has it again."""

@@ -20,6 +20,7 @@ from typing import Any
 from pve_corosync import commands
 from pve_corosync.cluster import ha
 from pve_corosync.findings import Finding, found
+from pve_corosync.judge.network_users import list_fixed_users, list_users
 from pve_corosync.layout import Layout
 from pve_corosync.messages import phrase
 from pve_corosync.texts import on_purpose
@@ -219,6 +220,8 @@ class Situation:
     def down(self, kind: str, links: list[WatchedLink]) -> Decided:
         """Decide where the cluster needs another layout: fail over if that helps, after a second check."""
         cause = _down(links)
+        if fixed := [user for usage in self.seen.get_usage(links) for user in list_fixed_users(usage)]:
+            cause = phrase("cause/fixed-users", cause=cause, users=dict.fromkeys(fixed))
         failover = self.failover_layout
         case = self.keep(suspect=None)
         if failover is None:
@@ -321,6 +324,9 @@ class Situation:
             return self._do_nothing("watch-between")
         case = self.keep(goal=None)
         if kind == "backup":
+            users = dict.fromkeys(user for usage in self.seen.get_usage(links) for user in list_users(usage))
+            if users:
+                return case._do_nothing("watch-backup-dead", "used", cause=_down(links), users=[*users])
             return case._do_nothing("watch-backup-dead", cause=_down(links))
         return case._do_nothing("watch-healthy", layout=self.layout)
 

@@ -12,6 +12,7 @@ from pve_corosync import addresses as ip
 from pve_corosync.cluster import answers as answers_of_nodes
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.node import Node
+from pve_corosync.cluster.usage import Usage, find_usage
 from pve_corosync.judge import situation
 from pve_corosync.judge.failover import search
 from pve_corosync.layout import Layout
@@ -91,6 +92,7 @@ class Watched:
     without: tuple[str, ...] = ()  #: nodes that are left out
     upgraded: tuple[str, ...] = ()  #: nodes that get new code of this project now
     planned: dict[str, Any] | None = None  #: ``{"layout", "until", "why"}`` of a planned failover
+    usage: dict[str, Usage] = field(default_factory=dict)  #: by network
 
     def now(self, values: dict[str, dict], locked: bool = False, over: Collection[str] = ()) -> Watched:
         """Return the cluster with its daemons as they are now; ``over``: names of runs that are dead.
@@ -103,6 +105,11 @@ class Watched:
     @property
     def answered(self) -> dict[str, Daemon]:
         return {name: row for name, row in self.nodes.items() if row}
+
+    def get_usage(self, links: list[WatchedLink]) -> list[Usage]:
+        """Return the users of the networks of some links."""
+        networks = {link.network for link in links}
+        return [usage for name, usage in self.usage.items() if name in networks]
 
     @functools.cached_property
     def links(self) -> list[WatchedLink]:
@@ -198,7 +205,8 @@ def observe(layouts: dict[str, Layout], preferred: list[str], nodes: list[str], 
     names = cluster.in_force(layouts)
     layout = next((name for name in [*preferred, *names] if name in names), None)
     networks = _networks(next(iter(layouts.values())), cluster.answered.values())
-    return Watched(layout, networks, dict.fromkeys(nodes))
+    usage = find_usage(cluster.toward(next(iter(layouts.values()))))
+    return Watched(layout, networks, dict.fromkeys(nodes), usage=usage)
 
 
 def _networks(layout: Layout, nodes: Iterable[Node]) -> dict[str, str | None]:

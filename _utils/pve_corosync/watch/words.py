@@ -3,6 +3,7 @@
 TEXT = """
 # why it acts
 cause | {links:and} {links:is|are} down
+cause/fixed-users | {cause} (no failover can move {users:and})
 cause/no-link | some nodes have no link in common
 cause/half-way | the move to {layout} was interrupted
 cause/links-only | the links of {layout} are active, the rest of the move is not finished
@@ -54,6 +55,8 @@ watch-ha/late | the change may cost {loss:g} s of quorum, and the HA watchdog on
 
 # nothing to do
 watch-healthy | layout {layout} is healthy; no action needed
+watch-backup-dead/used | {cause}; this stops {users:and}
+    -> {salt-run:corosync.status}
 watch-backup-dead | {cause}; the cluster does not need it
     -> repair the network; the link comes back by itself
 watch-healing | {networks:and} {networks:is|are} up again; the cluster can go back in {seconds:.0f} s if that lasts
