@@ -9,6 +9,7 @@ from pve_corosync.judge import journal
 from pve_corosync.messages import phrase
 from pve_corosync.report import run_report
 from pve_corosync.run import failover
+from pve_corosync.run.apply import apply
 from pve_corosync.run.screen import OnScreen, Screen
 from simulated_cluster import NODES, cluster
 
@@ -134,7 +135,7 @@ def test_a_node_without_etc_pve_keeps_nobody_from_what_follows_and_is_named():
     started.mounted, started.cluster = True, ports.sim.daemons["pve1"].cluster
     started.published = started.hosts["pve3"]
     report, _lines = run(ports)
-    assert (report["result"], report["retcode"]) == ("already", 0), report
+    assert (report["result"], report["retcode"]) == ("reached", 0), "its certificate is renewed"
     assert version == {name: daemon.version for name, daemon in ports.sim.daemons.items()}
 
 
@@ -166,6 +167,18 @@ def test_a_second_run_changes_nothing():
     report, lines = run(ports)
     assert (report["result"], report["retcode"]) == ("already", 0)
     assert version == {name: daemon.version for name, daemon in ports.sim.daemons.items()}
+
+
+def test_a_run_reports_as_changed_what_it_changed():
+    """The links are in place already, and the cluster has no datacenter.cfg."""
+    ports = cluster()
+    apply(ports.request, ports)
+    report, _lines = run(ports)
+    changed = {row["phase"]: row["changed"] for row in report["phases"]}
+    assert report["result"] == "reached" and changed["links"] == []
+    names = phrase("names-to", network="public")
+    assert changed["primary network"] == [names, *[phrase("restart-pve-cluster")] * 2]
+    assert changed["certificates"] == [*[phrase("certificates/renew")] * 2, phrase("reload-services")]
 
 
 def test_what_takes_long_shows_what_it_waits_for():

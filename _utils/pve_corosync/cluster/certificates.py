@@ -1,6 +1,6 @@
 """Decide which node certificates are renewed and which are kept. Pure.
 
-``facts`` is what ``pve_certs.facts`` returns on a node. ``keep`` is true with ``certificates: keep`` in the
+``answer`` is what ``pve_certs.facts`` returns on a node. ``keep`` is true with ``certificates: keep`` in the
 pillar.
 """
 
@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any, Literal
 if TYPE_CHECKING:
     from pve_corosync.cluster.cluster import Cluster
 
-Facts = dict[str, Any]
+Answer = dict[str, Any]
 KeepReason = Literal["foreign", "pillar"]
 
 
@@ -21,58 +21,58 @@ def is_kept_by_pillar(pillar: object) -> bool:
     return isinstance(pillar, Mapping) and pillar.get("certificates") == "keep"
 
 
-def find_keep_reason(facts: Facts, keep: bool) -> KeepReason | None:
+def find_keep_reason(answer: Answer, keep: bool) -> KeepReason | None:
     """Return why the certificate must not be renewed, or None if it may be.
 
     The pillar does not keep a missing, damaged or expired certificate: no client can use it.
     """
-    certificate = facts.get("certificate")
+    certificate = answer.get("certificate")
     if not certificate:
         return None
-    if facts.get("foreign"):
+    if answer.get("foreign"):
         return "foreign"
     return "pillar" if keep and certificate["days_left"] >= 0 else None
 
 
-def is_outdated(facts: Facts, address: str | None) -> bool:
+def is_outdated(answer: Answer, address: str | None) -> bool:
     """Tell whether the certificate is missing, damaged or expired, or lacks the node's name or an address."""
-    certificate = facts["certificate"]
+    certificate = answer["certificate"]
     if not certificate:
         return True
     covers = certificate["covers_name"] and address in certificate["sans"]
     return not covers or certificate["days_left"] < 0
 
 
-def needs_renewal(facts: Facts, address: str | None, keep: bool) -> bool:
+def needs_renewal(answer: Answer, address: str | None, keep: bool) -> bool:
     """Tell whether a node with this primary address gets a new certificate."""
-    return is_outdated(facts, address) and not find_keep_reason(facts, keep)
+    return is_outdated(answer, address) and not find_keep_reason(answer, keep)
 
 
-def needs_host_key(facts: Facts, node: str) -> bool:
+def needs_host_key(answer: Answer, node: str) -> bool:
     """Tell whether the file in which the other nodes look up this node's host key must be written."""
-    return not facts["known_hosts"][node]["ok"]
+    return not answer["known_hosts"][node]["ok"]
 
 
-def accept_kept(facts: Facts, keep: bool) -> Facts:
+def accept_kept(answer: Answer, keep: bool) -> Answer:
     """Return the facts with the faults of a kept certificate moved to ``kept``, where they fail nothing."""
-    faults = facts["faults"]
-    reason = find_keep_reason(facts, keep)
+    faults = answer["faults"]
+    reason = find_keep_reason(answer, keep)
     if not faults or not reason:
-        return facts
+        return answer
     accepted = set(as_problems(faults))
     remaining = {
-        key: [text for text in facts.get(key, ()) if text not in accepted]
+        key: [text for text in answer.get(key, ()) if text not in accepted]
         for key in ("problems", "to_update")
     }
-    return facts | remaining | {"faults": [], "kept": {"reason": reason, "faults": faults}}
+    return answer | remaining | {"faults": [], "kept": {"reason": reason, "faults": faults}}
 
 
 def accept_all_kept(cluster: Cluster, keep: bool) -> Cluster:
     """Return the cluster with :func:`accept_kept` applied to the exit facts of every node."""
     nodes = []
     for node in cluster.answered.values():
-        if facts := node.exit.get("certificates"):
-            nodes.append(node.with_facts(exit=node.exit | {"certificates": accept_kept(facts, keep)}))
+        if answer := node.exit.get("certificates"):
+            nodes.append(node.with_facts(exit=node.exit | {"certificates": accept_kept(answer, keep)}))
     return cluster.with_nodes(*nodes)
 
 

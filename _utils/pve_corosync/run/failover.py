@@ -120,10 +120,14 @@ class Phases:
         seconds = {"total": self.screen.passed()}
         if ports.quorum_back:
             seconds["quorum"] = ports.quorum_back
+        short = [_in_short(do, row) for do, row in self.reports.items()]
+        result = rows[0]["result"] if failed in ("", "apply") else "failed"
+        if result == "already" and any(row["changed"] for row in short):
+            result = "reached"
         return report | {
             "jid": ports.jid,
-            "phases": [_in_short(do, row) for do, row in self.reports.items()],
-            "result": rows[0]["result"] if failed in ("", "apply") else "failed",
+            "phases": short,
+            "result": result,
             "retcode": api.FAILED if failed else api.OK,
             "findings": findings,
             "state": situation.state_now(ports.observed),
@@ -142,5 +146,5 @@ def _in_short(do: str, report: dict) -> dict[str, Any]:
         "summary": report["summary"],
         "seconds": (report.get("seconds") or {}).get("total"),
         "retcode": report["retcode"],
-        "changed": [row["text"] for row in changed if row["ok"]],
+        "changed": [row["text"] for row in changed if row["ok"] and row.get("changed", True)],
     }

@@ -87,7 +87,7 @@ def brief(row: dict[str, Any]) -> dict[str, Any]:
     steps = report.done
     if not steps and report.result == "test":
         steps = report.steps
-    kept["steps"] = [step["text"] for step in steps if step.get("ok", True)]
+    kept["steps"] = [step["text"] for step in steps if step.get("ok", True) and step.get("changed", True)]
     if diffs := parts.changes(report):
         kept["diffs"] = diffs
     if not report.command or report.result == "interrupted":  # that is no comment of a state
