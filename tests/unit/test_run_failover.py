@@ -226,6 +226,20 @@ def test_no_phase_changes_the_request():
     assert vars(ports.request) == before
 
 
+def test_a_test_run_lists_every_phase():
+    ports = cluster()
+    ports.datacenter_cfg = "migration: secure,network=10.66.0.0/24\n"
+    ports.jobs["pve1"] = {"100-0": {"enabled": True, "target": "pve2"}}
+    ports.foreign = {"pve2"}
+    report = failover.preview(ports.request, ports)
+    assert [*report["changes"]["later"]] == PHASES and ports.notes == []
+    shown = " ".join(" ".join(show.render(report)).split())
+    for text in ("/etc/hosts to public", "restart pve-cluster on pve1, pve2", "migration in datacenter.cfg"):
+        assert text in shown
+    for text in ("renew on pve1,", "keep on pve2", "pveproxy on pve1, pve2", "run job 100-0"):
+        assert text in shown
+
+
 def test_a_test_run_shows_the_next_thing_and_writes_nothing():
     ports = cluster()
     report = failover.preview(ports.request, ports)

@@ -15,6 +15,7 @@ from pve_corosync.findings import Finding, ordered
 from pve_corosync.judge import phases, situation, verdict
 from pve_corosync.run import checks, follow, ping
 from pve_corosync.run.apply import apply
+from pve_corosync.run.forecast import forecast_phases
 from pve_corosync.run.needs import OnMaster, Seen
 from pve_corosync.run.request import Request
 from pve_corosync.run.screen import OnScreen, Screen
@@ -57,7 +58,17 @@ def carry_out(
 
 
 def preview(request: Request, ports: OnMaster) -> dict:
-    """Return what :func:`carry_out` would do first; what follows is planned when that is done."""
+    """Return what :func:`carry_out` would do: the first phase that has work in detail, and in
+    ``changes["later"]`` a line for each phase after it."""
+    report = _preview_first_phase(request, ports)
+    if report["result"] != "test":
+        return report
+    shown = {row["phase"] for row in report["phases"]}
+    later = {name: text for name, text in forecast_phases(request, ports).items() if name not in shown}
+    return report | {"changes": report.get("changes", {}) | {"later": later}}
+
+
+def _preview_first_phase(request: Request, ports: OnMaster) -> dict:
     report = checks.plan(request, ports, diff=True)
     rows = [_in_short("apply", report)]
     if report["retcode"] or report["steps"]:

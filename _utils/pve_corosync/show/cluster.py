@@ -103,10 +103,19 @@ def plan(report: Report) -> list[Block]:
         steps_table(report.steps),
         parts.ha(report),
         *parts.diffs(report),
+        _format_later_phases(report),
         matrix_table(report.matrix),
         parts.findings(report),
         parts.next_steps(report),
     ]
+
+
+def _format_later_phases(report: Report) -> Block:
+    """Show what the phases after the one in a preview would do."""
+    lines = []
+    for phase, text in (report.changes.get("later") or {}).items():
+        lines += wrapped(f"then {phase}: {text}")
+    return lines
 
 
 def apply(report: Report) -> list[Block]:
@@ -168,7 +177,7 @@ def work(report: Report) -> list[Block]:
     elif report.result in ("failed", "interrupted"):
         blocks.append(done_table(report.done))
     if report.result == "test":
-        blocks += parts.diffs(report)
+        blocks += [*parts.diffs(report), _format_later_phases(report)]
     severities = ("error", "warning") if "phase" in report.keys else SEVERITIES
     blocks += [parts.ha(report), parts.checklist(report), parts.findings(report, severities)]
     blocks += parts.state_now(report)

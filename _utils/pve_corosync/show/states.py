@@ -90,6 +90,8 @@ def brief(row: dict[str, Any]) -> dict[str, Any]:
     kept["steps"] = [step["text"] for step in steps if step.get("ok", True) and step.get("changed", True)]
     if diffs := parts.changes(report):
         kept["diffs"] = diffs
+    if later := report.changes.get("later"):
+        kept["later"] = later
     if not report.command or report.result == "interrupted":  # that is no comment of a state
         return kept | {"report": "\n".join(screen(report))}
     # the diffs stand in the changes of the state
@@ -126,7 +128,8 @@ def of_phase(report: dict[str, Any] | None, phase: str) -> dict[str, Any]:
         return of_work(report, phase)
     if not (row := rows.get(phase)):
         result = None if report["result"] == "test" else not report["retcode"]
-        return {"comment": UNASKED if result else LATER, "result": result}
+        later = report.get("later", {}).get(phase, LATER)
+        return {"comment": UNASKED if result else for_state(later), "result": result}
     told = next((name for name, row in rows.items() if row["retcode"]), [*rows][-1])
     if phase == told and report["result"] == "test":
         return of_work(report, phase)

@@ -1,0 +1,84 @@
+"""What the phases after the links would do. The nodes are only asked; nothing is written."""
+
+from __future__ import annotations
+
+from pve_corosync.cluster import certificates
+from pve_corosync.judge import phases
+from pve_corosync.messages import phrase
+from pve_corosync.run.follow import describe_data_move
+from pve_corosync.run.needs import OnMaster
+from pve_corosync.run.request import Request
+from pve_corosync.run.run import Run
+
+
+def forecast_phases(request: Request, ports: OnMaster) -> dict[str, str]:
+    """Return ``{phase: what it would do}`` for the phases after the links, in their order."""
+    observed = ports.see()[0]
+    request = request.fitted(observed)
+    cluster = observed.toward(request.layout, request.away)
+    silent = [name for name in request.nodes if name not in observed.answered]
+    run = Run(request.without([*silent, *phases.without_etc_pve(cluster)]), ports)
+    restarted = [name for name in phases.movers(cluster) if name in run.request.nodes]
+    renewed, renewal_text = _forecast_certificates(run)
+    reloaded = sorted({*restarted, *renewed})
+    services = phrase("forecast/reload", nodes=reloaded) if reloaded else phrase("forecast/reload-if-due")
+    texts = {
+        "move_primary": _forecast_primary(run, restarted),
+        "update_certs": renewal_text,
+        "reload_services": services,
+        "replicate": _forecast_jobs(run),
+        "verify": phrase("forecast/verify"),
+    }
+    return {phases.PHASES[do]: text for do, text in texts.items()}
+
+
+def _forecast_primary(run: Run, restarted: list[str]) -> str:
+    request = run.request
+    layout = request.layout
+    call = {"addresses": phases.wanted_primary(layout), "test": True}
+    names, unknown = run.ask(request.nodes, "pve_node.names", call)
+    parts = []
+    if hosts := [name for name, row in names.items() if row["changed"]]:
+        parts.append(phrase("forecast/hosts", network=layout.primary, nodes=hosts))
+    if restarted:
+        parts.append(phrase("forecast/restart", nodes=restarted))
+    call = describe_data_move(request) | {"test": True}
+    data, unread = run.ask(request.nodes[:1], "pve_node.data_network", call)
+    if any(row["diff"] for row in data.values()):
+        parts.append(phrase("forecast/datacenter"))
+    return _join(parts, unknown | unread)
+
+
+def _forecast_certificates(run: Run) -> tuple[list[str], str]:
+    """Return the nodes that would get a new certificate, and the text of the phase."""
+    layout = run.request.layout
+    answers, unknown = run.ask(run.request.nodes, "pve_certs.facts")
+    wanted = layout.primary_addresses
+    keep = layout.keeps_certificates
+    outdated = [name for name, row in answers.items() if certificates.is_outdated(row, wanted[name])]
+    kept = [name for name in outdated if certificates.find_keep_reason(answers[name], keep)]
+    renewed = [name for name in outdated if name not in kept]
+    host_keys = [name for name, row in answers.items() if certificates.needs_host_key(row, name)]
+    parts = []
+    if renewed:
+        parts.append(phrase("forecast/renew", nodes=renewed))
+    if kept:
+        parts.append(phrase("forecast/keep", nodes=kept))
+    if host_keys:
+        parts.append(phrase("forecast/host-key", nodes=host_keys))
+    return renewed, _join(parts, unknown)
+
+
+def _forecast_jobs(run: Run) -> str:
+    nodes = run.request.nodes
+    answers, unknown = run.ask(nodes[:1], "pvesr.list")  # every node lists the jobs of the whole cluster
+    jobs = []
+    for listed in answers.values():
+        jobs += [job for job, row in sorted(listed.items()) if row["enabled"] and row["target"] in nodes]
+    return _join([phrase("forecast/jobs", jobs=jobs)] if jobs else [], unknown)
+
+
+def _join(parts: list[str], unknown: dict[str, str]) -> str:
+    """Return the parts as one text, with the nodes that could not tell."""
+    errors = [phrase("forecast/unknown", node=node, error=error) for node, error in unknown.items()]
+    return "; ".join([*parts, *errors]) or phrase("forecast/nothing")
