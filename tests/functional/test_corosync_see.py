@@ -24,6 +24,7 @@ def test_another_nodes_facts_have_the_shape_of_its_own(pair):
         "pillar",
         "refused",
         "gateway",
+        "servers",
     }  # nothing of this project runs there
     assert (told["node"], told["minion"], told["problems"]) == ("pve2", "pve2", [])
     for key in ("local", "cluster_file", "corosync", "names", "authkey", "ha", "busy"):
@@ -59,6 +60,7 @@ def test_a_node_has_the_same_facts_whoever_asks(pair, monkeypatch, state):
     assert len(here.pop("pillar")) == 12 and "pillar" not in there, "a minion's pillar is its own"
     assert "package" in here and "package" not in there, "advice is the master's"
     del here["package"]
+    del here["servers"]  # storage.cfg and ceph.conf are never sent over ssh
     for local in ("refused", "disk", "gateway"):
         assert not here.pop(local) and local not in there, "a peer is not asked to test its file or its disk"
     for facts in (here, there):
