@@ -66,6 +66,7 @@ def test_a_spare_network_that_is_down_is_shown_and_is_no_outage():
 def test_the_preview_of_planned_work_names_what_stays():
     ports, _tree = site("degraded")
     assert "the storage nas stay on vrack" in render("plan", checks.plan(ports.request, ports))
+    assert "the storage nas stay on vrack" in render("apply", failover.preview(ports.request, ports))
 
 
 def test_a_failover_succeeds_and_warns_of_the_storage_that_is_still_down():
