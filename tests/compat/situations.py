@@ -85,6 +85,7 @@ class Got:
 # ---- a model -----------------------------------------------------------------------------------------------
 
 HOME, AWAY, CUT = {0: "vrack"}, {0: "public", 1: "vrack"}, {"vrack"}
+BOTH_CUT = {"vrack", "public"}
 DEGRADED, QUIET = {"layout": "degraded"}, {"progress": False}
 #: name -> the links that run, the networks that are down, the function of the runner, its arguments
 MODELLED = {
@@ -115,6 +116,31 @@ MODELLED = {
     "watch_cut": (HOME, CUT, "watch_look", {"minion": "pve1"}),
     "watch": (HOME, (), "watch", {}),
     "watch_paused": (HOME, (), "watch", {"pause": 60}),
+    "status_away": (AWAY, (), "status", {}),
+    "status_away_cut": (AWAY, CUT, "status", {}),
+    "status_both_cut": (HOME, BOTH_CUT, "status", {}),
+    "failover": (HOME, (), "failover", {}),
+    "failover_cut": (HOME, CUT, "failover", {}),
+    "failover_both_cut": (HOME, BOTH_CUT, "failover", {}),
+    "failover_test": (HOME, CUT, "failover", {"test": True}),
+    "failover_skip": (HOME, CUT, "failover", {"skip": "pve2"}),
+    "failover_until": (HOME, (), "failover", {"until": "3h", "why": "ticket 4711"}),
+    "failover_bad_until": (HOME, (), "failover", {"until": "soon"}),
+    "failback": (AWAY, (), "failback", {}),
+    "failback_cut": (AWAY, CUT, "failback", {}),
+    "failback_nothing": (HOME, (), "failback", {}),
+    "probe": (HOME, (), "probe", DEGRADED | QUIET),
+    "probe_active": (AWAY, (), "probe", DEGRADED | QUIET),
+    "probe_cut": (HOME, CUT, "probe", DEGRADED | QUIET),
+    "probe_dead": (HOME, {"public"}, "probe", DEGRADED | QUIET),
+    "ready": (HOME, (), "ready", {"node": "pve2"}),
+    "ready_all": (HOME, (), "ready", {}),
+    "ready_cut": (HOME, CUT, "ready", {"node": "pve2"}),
+    "ready_nosuch": (HOME, (), "ready", {"node": "nosuch"}),
+    "reboot_none": (HOME, (), "reboot", {}),
+    "reboot_test": (HOME, (), "reboot", {"nodes": "pve2", "test": True}),
+    "reboot_refused": (HOME, (), "reboot", QUIET | {"nodes": "pve2"}),
+    "reboot_forced": (HOME, (), "reboot", QUIET | {"nodes": "pve2", "force": "reboot-quorum"}),
 }
 
 
@@ -206,8 +232,10 @@ ANSWERED = {
     "corosync.check": {"conf": "totem {"},
     "corosync.device": {},
     "corosync.links": {},
+    "corosync.proved": {},
     "corosync.quorum": {},
     "ha_manager.armed": {},
+    "ha_manager.facts": {},
     "ha_manager.status": {},
     "pmxcfs.conf": {},
     "pmxcfs.members": {},
@@ -216,10 +244,12 @@ ANSWERED = {
     "pve_firewall.apply": {"test": True},
     "pve_firewall.remove": {},
     "pve_firewall.state": {},
+    "pve_guests.list": {},
     "pvecm.drop_key": {"fingerprint": "SHA256:" + "a" * 43},
     "pvecm.nodes": {},
     "pvecm.status": {},
     "pvecm.updatecerts": {},
+    "pvesr.accepted": {"since": 0},
     "pvesr.list": {},
     "pvesr.path": {"target": "pve2"},
     "pvesr.probe": {"target": "pve2"},
@@ -249,6 +279,13 @@ PLAYED = {
     "many": ("many", QUIET | {"clusters": "prod"}),
     "pillar": ("pillar", {}),
     "about": ("about", {}),
+    "failover_until": ("failover", DEGRADED | {"until": "3h", "why": "ticket 4711"}),
+    "status_planned": ("status", {}),
+    "fleet_planned": ("fleet", {}),
+    "ready": ("ready", {"node": "pve2"}),
+    "reboot_test": ("reboot", {"nodes": "pve2", "test": True}),
+    "failback": ("failback", {}),
+    "journal_all": ("journal", {}),
 }
 
 
