@@ -1,7 +1,8 @@
 """The public interface of this checkout: what other programs may use of it.
 
-``interface.json`` has that of all releases together, and the tests hold the code to it. On the day of a
-release, ``python3 tests/compat/interface.py`` adds what is new.
+``interface.json`` has that of all releases together, and the tests hold the code to it. Every main is a
+release, so a change records what it adds: ``python3 tests/compat/interface.py``. With ``--quick`` that takes
+seconds, and leaves out what only simulated nodes show.
 """
 
 import functools
@@ -15,11 +16,11 @@ import sys
 import tempfile
 
 import jinja2
+import record
 import yaml
 
 HERE = pathlib.Path(__file__).resolve().parent
 REPO = HERE.parents[1]
-STORED = HERE / "interface.json"
 #: files of the runner that an operator types
 RUNNERS = tuple(f"corosync{part}" for part in ("", "_fleet", "_journal", "_members", "_phases", "_watch"))
 KINDS = {
@@ -30,8 +31,6 @@ KINDS = {
     "_output": "output",
     "_wrapper": "wrapper",
 }
-#: parts that have values, and no names that others may join.
-EXACT = ("defaults", "exit codes")
 if __name__ == "__main__":
     sys.path[:0] = [str(REPO / folder) for folder in ("_utils", ".", "tests/unit", "tests/functional")]
 
@@ -41,7 +40,7 @@ from pve_corosync.fleet import metrics
 
 def released():
     """What the releases have promised, in the shape of :func:`today`."""
-    return json.loads(STORED.read_text())
+    return record.load()
 
 
 def today():
@@ -216,27 +215,14 @@ def got(played=False):
 
 
 def main():
-    """Add today's interface to that of the releases; what is no longer there is taken out by hand."""
-    known = released() if STORED.exists() else {}
-    for part, rows in (today() | got(played=True)).items():
-        kept = known.setdefault(part, {})
-        for name, row in rows.items():
-            if part in ("functions", "ranges"):  # a test holds that they only grow
-                kept[name] = row
-            elif part in EXACT:
-                kept.setdefault(name, row)
-            else:
-                kept[name] = sorted({*kept.get(name, ()), *row})
-    store(known)
-
-
-def store(known):
-    """Write what the releases have promised, a line for each name."""
-    parts = []
-    for part, rows in known.items():
-        lines = [f"  {json.dumps(name)}: {json.dumps(row)}" for name, row in sorted(rows.items())]
-        parts.append(f" {json.dumps(part)}: {{\n" + ",\n".join(lines) + "\n }")
-    STORED.write_text("{\n" + ",\n".join(parts) + "\n}\n")
+    """Add today's interface to the record."""
+    if sys.argv[1:] not in ([], ["--quick"]):
+        sys.exit(__doc__)
+    known = record.load()
+    offered_today = today() | got(played=not sys.argv[1:])
+    for row, added in record.find_unrecorded(known, offered_today).items():
+        print(f"{row}: {', '.join(added)}")
+    record.save(record.extend(known, offered_today))
 
 
 if __name__ == "__main__":

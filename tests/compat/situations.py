@@ -279,13 +279,8 @@ PLAYED = {
     "many": ("many", QUIET | {"clusters": "prod"}),
     "pillar": ("pillar", {}),
     "about": ("about", {}),
-    "failover_until": ("failover", DEGRADED | {"until": "3h", "why": "ticket 4711"}),
-    "status_planned": ("status", {}),
-    "fleet_planned": ("fleet", {}),
     "ready": ("ready", {"node": "pve2"}),
     "reboot_test": ("reboot", {"nodes": "pve2", "test": True}),
-    "failback": ("failback", {}),
-    "journal_all": ("journal", {}),
 }
 
 

@@ -9,6 +9,7 @@ TESTS = pathlib.Path(__file__).resolve().parents[1]
 sys.path[:0] = [str(TESTS / "compat"), str(TESTS / "unit")]
 
 import interface  # noqa: E402
+import record  # noqa: E402
 import situations  # noqa: E402
 
 
@@ -20,7 +21,7 @@ def gone(now, of_nodes=False):
     found = {}
     for part, rows in now.items():
         for name, old in interface.released()[part].items():
-            if name.startswith(situations.NODES) and not of_nodes:
+            if name.startswith(situations.NODES) and not of_nodes or (part, name) in record.CORRECTED:
                 continue
             if lost := lacking(part, old, rows.get(name)):
                 found[f"{part}, {name}"] = lost
@@ -31,7 +32,7 @@ def lacking(part, old, now):
     """Return what a name had, and has no more; None is one that is not there."""
     if now is None:  # a better answer can do without a finding; its code is held by tests/unit/test_compat.py
         return [] if part == "data of findings" else ["all of it"]
-    if part in interface.EXACT:
+    if part in record.EXACT:
         return old if now != old else []
     filled = {key.partition("[].")[0] for key in now if "[]." in key}  # an empty list has no keys
     return [

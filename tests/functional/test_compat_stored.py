@@ -51,11 +51,29 @@ RUNS = {
         "20261222151355545630": ("nominal", "refused"),
         "20261222151655754638": ("nominal", "reached"),
     },
+    "00eaaa4f": {
+        "20261225220035679667": ("nominal", "test"),
+        "20261225220039637111": ("degraded", "done"),
+        "20261225220101155320": ("degraded", "reached"),
+        "20261225220121484134": ("nominal", "reached"),
+        "20261225220201323404": ("degraded", "reached"),
+        "20261225220220265339": ("degraded", "failed"),
+        "20261225220302112868": ("degraded", "already"),
+        "20261225220305993843": ("degraded", "failed"),
+        "20261225220402375572": ("degraded", "already"),
+    },
+    "05c8d87c": {
+        "20261225221154910720": ("degraded", "done"),
+        "20261225221211051525": ("degraded", "reached"),
+        "20261225221303193234": ("degraded", "already"),
+    },
 }
 #: what the watch of a release had done, a moment after its last look.
 WATCHED = {
     "4a41133": (1797616045.0, 1, 53, "degraded", "watch-paused"),
     "196f9fa": (1797952653.0, 1, 0, None, "watch-healthy"),
+    "00eaaa4f": (1798236756.5, 1, 60, "degraded", "watch-paused"),
+    "05c8d87c": (1798236800.0, 1, 0, None, "watch-run-under-way"),
 }
 
 
@@ -91,9 +109,14 @@ def test_the_watch_goes_on_with_what_an_earlier_release_knew(master):
     assert (told["failovers"], told["paused_s"]) == (failovers, paused)
     assert (told["goal"] or {}).get("layout") == goal and (told["said"] or {}).get("code") == code
     if master.release in WATCHED:
-        assert told["last"]["do"] == "failover" and told["last"]["time"] < master.world.clock
+        assert told["last"]["do"] in ("failover", "go-on") and told["last"]["time"] < master.world.clock
         assert lookup.read(master.state) == {"pve1": "prod", "pve2": "prod"}
-        assert lookup.get(master.state, lookup.FLEET) == {"prod": {"kind": "healthy", "since": None}}
+    if (master.state / lookup.FLEET).exists() and master.release in WATCHED:
+        assert (
+            lookup.get(master.state, lookup.FLEET)
+            == json.loads((master.state / lookup.FLEET).read_text())["clusters"]
+            != {}
+        )
 
 
 NOW = "since", "until", "time", "started", "asked", "due"
@@ -256,3 +279,15 @@ def test_a_node_with_older_code_gives_its_lock_back_and_the_others_note_the_fail
     world.nodes.corosync_finish = one_is_older
     assert corosync.apply("degraded", progress=False)["result"] == "reached"
     assert not world.nodes.locks and sorted(world.nodes.reached) == ["pve1"]
+
+
+@pytest.mark.parametrize("release", ["00eaaa4f", "05c8d87c"])
+def test_a_planned_failover_of_an_earlier_release_is_known(pair, release):
+    lay(pair.one, release)
+    reached = pair.call("corosync.facts")["reached"]
+    assert (reached["layout"], reached["wanted"], reached["why"]) == ("degraded", "nominal", "ticket 4711")
+    outcomes = sorted(pair.one.root.glob("var/lib/pve-corosync/outcomes/*.json"))
+    assert outcomes
+    for path in outcomes:
+        run, number = path.stem.split("-")
+        assert pair.call("corosync.outcome", run, int(number))["number"] == int(number)

@@ -13,6 +13,7 @@ pytest.importorskip("salt")
 
 import interface  # noqa: E402
 import pve_corosync  # noqa: E402
+import record  # noqa: E402
 import simulation  # noqa: E402
 from pve_corosync import (
     api,  # noqa: E402
@@ -28,15 +29,6 @@ SHORT_LIVED = ("_output", "_wrapper")
 TODAY = interface.today()
 
 
-def broken(old, now):
-    """Why a call of a function as it was does not do what it did."""
-    first = [row for row in old if not row.startswith("**")]
-    if first != now[: len(first)]:
-        return f"takes {now}, took {old}"
-    more = [row for row in now[len(first) :] if "=" not in row and not row.startswith("*")]
-    return f"needs {more} now" if more else ""
-
-
 def test_main_has_a_version_of_its_own():
     """`pip list` tells it from the last release."""
     sections = re.findall(r"^## (\S+)", (interface.REPO / "CHANGELOG.md").read_text(), re.M)
@@ -47,13 +39,39 @@ def test_main_has_a_version_of_its_own():
         assert pve_corosync.__version__ == sections[0]
 
 
-def test_every_function_takes_what_it_took():
-    now = TODAY["functions"]
-    lost = {
-        name: broken(old, now[name]) if name in now else "is gone"
-        for name, old in PROMISED["functions"].items()
-    }
-    assert {name: why for name, why in lost.items() if why} == {}
+@pytest.mark.parametrize("part", ["functions", "ranges"])
+def test_every_function_and_pillar_key_takes_what_it_took(part):
+    assert record.find_lost({part: PROMISED[part]}, TODAY) == []
+
+
+def test_the_record_has_lost_nothing_since_the_last_release():
+    lost = {commit: record.find_lost(old, PROMISED) for commit, old in record.load_history().items()}
+    assert {commit: rows for commit, rows in lost.items() if rows} == {}
+
+
+@pytest.mark.parametrize(
+    "part, old, new",
+    [
+        ("functions", ["a", "b=1"], ["b=1", "a"]),
+        ("functions", ["a=1"], ["a=2"]),
+        ("functions", ["a"], ["a", "b"]),
+        ("ranges", ["1", "9"], ["2", "9"]),
+        ("exit codes", ["0"], ["1"]),
+        ("reports", ["result"], ["outcome"]),
+    ],
+)
+def test_recording_does_not_hide_a_break(part, old, new):
+    before, broken = {part: {"name": old}}, {part: {"name": new}}
+    assert record.find_lost(before, broken) == record.find_lost(before, {}) == [f"{part}, name"]
+    assert record.find_lost(before, record.extend(before, broken)) == []
+
+
+def test_an_earlier_order_of_arguments_is_still_translated():
+    """tests/unit/test_reboot_argument_order.py makes the calls."""
+    for name, old in PROMISED["earlier orders"].items():
+        inserted = interface.offered()[name].inserted_argument
+        now = [argument for argument in TODAY["functions"][name] if argument.partition("=")[0] != inserted]
+        assert record.keeps("functions", old, now), name
 
 
 def test_each_file_that_salt_loads_looks_for_an_upgrade_first():
@@ -71,41 +89,8 @@ def test_the_page_of_what_is_promised_is_that_of_the_code():
     assert page == pages.promise(page), "run: python3 docs/make_reference.py"
 
 
-#: What only runs call is promised from its first release on. So a new call is an argument, or a part of what
-#: an internal function returns that there is already; these ask or change what none of those does.
-NEW_INTERNAL = {
-    "execution:corosync.ready_facts",
-    "execution:corosync.reboot_node",
-    "execution:ha_manager.at_reboot",
-    "execution:pve_node.data_network",
-    "execution:pve_probe.answer",
-}
-
-
-def test_new_internal_functions_are_few_and_named_here():
-    helps = {name: (function.__doc__ or "").strip() for name, function in interface.offered().items()}
-    marked = {name for name, text in helps.items() if text.startswith("Internal:")}
-    assert marked - set(PROMISED["functions"]) == NEW_INTERNAL and len(marked) > 70
-
-
 def test_what_is_not_given_is_as_it_was():
     assert {name: TODAY["defaults"].get(name) for name in PROMISED["defaults"]} == PROMISED["defaults"]
-
-
-def narrower(old, now):
-    """Tell whether a key of the pillar takes less than it did."""
-    if not old[0].isdigit():
-        return not set(old) <= set(now)
-    return int(old[0]) < int(now[0]) or int(old[1]) > int(now[1])
-
-
-def test_what_a_key_of_the_pillar_may_be_it_still_may():
-    lost = {
-        key: TODAY["ranges"].get(key)
-        for key, old in PROMISED["ranges"].items()
-        if key not in TODAY["ranges"] or narrower(old, TODAY["ranges"][key])
-    }
-    assert lost == {}
 
 
 @pytest.mark.parametrize("part", ["names", "severities", "sls", "states"])

@@ -1,0 +1,87 @@
+"""The record of what releases promised, ``interface.json``: ``{part: {name: [text]}}``. It only grows."""
+
+import json
+import pathlib
+import subprocess
+
+import releases
+
+PATH = pathlib.Path(__file__).resolve().with_name("interface.json")
+#: parts whose rows are values: nothing may be added to a row.
+EXACT = ("defaults", "exit codes")
+#: ``{(part, name): reason}`` of recorded results that were wrong, and that a later release corrected.
+CORRECTED = {}
+
+
+def load():
+    """Return the record."""
+    return json.loads(PATH.read_text())
+
+
+def save(record):
+    """Write the record, a line for each name."""
+    parts = []
+    for part, rows in record.items():
+        lines = [f"  {json.dumps(name)}: {json.dumps(row)}" for name, row in sorted(rows.items())]
+        parts.append(f" {json.dumps(part)}: {{\n" + ",\n".join(lines) + "\n }")
+    PATH.write_text("{\n" + ",\n".join(parts) + "\n}\n")
+
+
+def load_history():
+    """Return ``{commit: record}`` of the last release, and of each later commit that changed the record."""
+    path = PATH.relative_to(releases.REPO)
+    commits = _run_git("log", "--format=%h", f"{releases.LAST}..HEAD", "--", str(path)).split()
+    return {commit: json.loads(_run_git("show", f"{commit}:{path}")) for commit in (releases.LAST, *commits)}
+
+
+def _run_git(*arguments):
+    command = ["git", "-C", str(releases.REPO), *arguments]
+    return subprocess.run(command, stdout=subprocess.PIPE, text=True, check=True).stdout
+
+
+def keeps(part, old, new):
+    """Tell whether a row offers all that an older one did."""
+    if part == "functions":
+        fixed = [argument for argument in old if not argument.startswith("**")]
+        added = new[len(fixed) :]
+        return new[: len(fixed)] == fixed and all("=" in one or one.startswith("*") for one in added)
+    if part == "ranges" and old[0].isdigit():
+        return int(new[0]) <= int(old[0]) and int(new[1]) >= int(old[1])
+    return new == old if part in EXACT else set(old) <= set(new)
+
+
+def find_lost(old, new):
+    """Return ``["part, name"]`` of the rows of a record that a newer one does not keep."""
+    return [
+        f"{part}, {name}"
+        for part, rows in old.items()
+        for name, row in rows.items()
+        if (part, name) not in CORRECTED
+        and (name not in new.get(part, {}) or not keeps(part, row, new[part][name]))
+    ]
+
+
+def extend(record, offered):
+    """Return the record with all that is offered. A row that breaks a promise never replaces the old one."""
+    extended = {part: dict(rows) for part, rows in record.items()}
+    for part, rows in offered.items():
+        kept = extended.setdefault(part, {})
+        for name, row in rows.items():
+            if name not in kept or (part, name) in CORRECTED:
+                kept[name] = row
+            elif part not in ("functions", "ranges", *EXACT):
+                kept[name] = sorted({*kept[name], *row})
+            elif keeps(part, kept[name], row):
+                kept[name] = row
+    return extended
+
+
+def find_unrecorded(record, offered):
+    """Return ``{"part, name": [text]}`` of what is offered and not in the record."""
+    unrecorded = {}
+    for part, rows in extend(record, offered).items():
+        for name, row in rows.items():
+            old = record.get(part, {}).get(name)
+            if row != old:
+                unrecorded[f"{part}, {name}"] = [text for text in row if text not in (old or ())]
+    return unrecorded
