@@ -2,16 +2,19 @@
 
 from __future__ import annotations
 
-import contextlib
 import json
 from collections.abc import Collection
 
-from pve_corosync.node import cluster_file, etc_pve_client, files
+from pve_corosync.cluster import answers
+from pve_corosync.node import cluster_file, etc_pve_client, files, stored
 from pve_corosync.tools import datacenter
 
 CONFIG = "datacenter.cfg"
 #: what is replaced in it; in /etc/pve, so that every node has it, and it is lost only with that file.
 NOTE = "priv/pve-corosync-datacenter.json"
+#: where a damaged note is kept, so that a failover can write a new one.
+DAMAGED_NOTE = f"{NOTE}.damaged"
+_NOTE_FORM = {answers.text: {"value! layout!": answers.text}}
 #: under which PVE's API writes that file (PVE/Cluster.pm cfs_lock_file).
 LOCK = "file-datacenter_cfg"
 WRITE_TIMEOUT = 30.0
@@ -19,24 +22,38 @@ WRITE_TIMEOUT = 30.0
 
 def follow(layout: str, home: str, left: Collection[str], test: bool) -> dict:
     """Write the file as a layout needs it; ``pve_node.data_network`` says what this takes and returns."""
-    texts = etc_pve_client.read([CONFIG, NOTE], cluster_file.READ_TIMEOUT)
+    texts = etc_pve_client.read([CONFIG, NOTE, DAMAGED_NOTE], cluster_file.READ_TIMEOUT)
     old = texts[CONFIG] or ""
-    replaced = _replaced(texts[NOTE])
+    note = texts[NOTE]
+    damaged = None if texts[DAMAGED_NOTE] is None else DAMAGED_NOTE
+    try:
+        replaced = {} if note is None else stored.parse(note, _NOTE_FORM)
+    except stored.DamagedRecord:
+        replaced = {}
+        damaged = NOTE
     new, still = datacenter.follow(old, replaced, layout, home, left)
-    if not test:
+    # a damaged note does not stand in the way of a failover, and stays in place if nothing has to be noted
+    if not test and (damaged != NOTE or still):
+        if damaged == NOTE:
+            _write(DAMAGED_NOTE, texts[DAMAGED_NOTE], (texts[DAMAGED_NOTE] or "") + (note or ""))
         # what undoes a change is noted before it, and forgotten after it was undone
-        note = _write(NOTE, texts[NOTE], _note(replaced | still))
+        note = _write(NOTE, note, _note(replaced | still))
         if new != old:
             files.back_up(CONFIG, old.encode("latin-1"))
             _write(CONFIG, texts[CONFIG], new)
         _write(NOTE, note, _note(still))
+    if damaged and layout == home:
+        raise files.Failed(_describe_damage(damaged))
     return datacenter.changed(old, new)
 
 
-def _replaced(text: str | None) -> dict[str, dict]:
-    with contextlib.suppress(ValueError):
-        return json.loads(text or "{}")
-    return {}
+def _describe_damage(name: str) -> str:
+    backups = files.backups(CONFIG)
+    backup = backups[-1] if backups else f"the newest {files.BACKUPS}/{CONFIG}.* on another node"
+    return (
+        f"/etc/pve/{name} is damaged, so the networks that a failover replaced in {CONFIG} are not known."
+        f" Copy the lines migration and replication from {backup}, then: rm /etc/pve/{name}"
+    )
 
 
 def _note(replaced: dict) -> str | None:

@@ -9,7 +9,8 @@ from __future__ import annotations
 import time
 from dataclasses import dataclass
 
-from pve_corosync.node import children, files
+from pve_corosync.cluster import answers
+from pve_corosync.node import children, files, stored
 
 TIMEOUT = 20.0
 
@@ -25,11 +26,13 @@ class Later:
     """A call that this node makes by itself.
 
     :param unit: the transient unit. :param record: the file of what is kept for the call.
+    :param form: what that has to look like.
     :param old_record: where 74b1a18 to cbbb383 kept it: there it outlives the timer.
     """
 
     unit: str
     record: str
+    form: dict
     old_record: str = ""
 
     def place(self) -> str:
@@ -41,7 +44,7 @@ class Later:
 
     def kept(self) -> dict | None:
         """Return what is kept for the call, None if none is due."""
-        return files.read_json(files.path(self.place()))
+        return stored.read(files.path(self.place()), self.form)
 
     def arm(self, keep: dict, command: list[str], after: float) -> None:
         """Have a program started after some seconds, in place of what was due.
@@ -82,10 +85,19 @@ class Later:
 
 
 #: goes back to the firewall's table of before: ``pve_firewall.undo_change``.
-FIREWALL = Later("pve-corosync-firewall-undo", f"{files.RUN_DIR}/undo/firewall.json")
+FIREWALL = Later(
+    "pve-corosync-firewall-undo",
+    f"{files.RUN_DIR}/undo/firewall.json",
+    {"text!": answers.maybe(answers.raw), "confirm": answers.number},
+)
 #: goes back to the layout before a run that is lost: ``corosync.go_back``.
 #: Kept: ``{"txn", "layout", "pillar", "quorate", "quiet", "confirm", "due"}``.
-BACK = Later("pve-corosync-back", f"{files.RUN_DIR}/back.json", f"{files.STATE_DIR}/back.json")
+BACK = Later(
+    "pve-corosync-back",
+    f"{files.RUN_DIR}/back.json",
+    {"txn! layout!": answers.text, "due quiet": answers.number},
+    f"{files.STATE_DIR}/back.json",
+)
 
 
 def cancel_back(txn: str | None = None) -> dict | None:

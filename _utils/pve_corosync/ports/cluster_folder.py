@@ -5,14 +5,18 @@ from __future__ import annotations
 import contextlib
 import fcntl
 import json
+import logging
 import os
 import time
 from collections.abc import Callable, Iterator
 from typing import IO
 
 from pve_corosync import api
+from pve_corosync.cluster import answers
 from pve_corosync.judge import journal, situation
-from pve_corosync.node import etc_pve_lock, files
+from pve_corosync.node import etc_pve_lock, files, stored
+
+log = logging.getLogger(__name__)
 
 LOCK = "lock"
 #: is locked while an operator's command waits for work that gives way.
@@ -26,6 +30,15 @@ KEPT = 500
 LATELY_S = 86400
 #: how many rehearsals are passed over in search of other runs: those of a month, if there is one each night.
 REHEARSALS = 31
+#: only the head of a line is validated: journals are long, and a fleet has many.
+_LINE_FORM = answers.fits(
+    "a mapping with an event and its time",
+    lambda line: (
+        isinstance(line, dict)
+        and isinstance(line.get("event"), str)
+        and all(isinstance(line.get(key, 0), (int, float)) for key in ("time", "at"))
+    ),
+)
 
 
 def idle(folder: str) -> bool:
@@ -97,12 +110,14 @@ def journals(folder: str) -> list[str]:
 
 
 def read_journal(path: str) -> list[dict]:
-    """Return the lines of a journal; one that was not written to its end, as on a full disk, is left out."""
+    """Return the lines of a journal. A damaged one, as from a full disk, is left out and logged."""
     rows = []
-    with open(path, encoding="utf-8") as file:
-        for line in file:
-            with contextlib.suppress(ValueError):
-                rows.append(json.loads(line))
+    with open(path, "rb") as file:
+        for number, line in enumerate(file, 1):
+            try:
+                rows.append(stored.parse(line, _LINE_FORM))
+            except stored.DamagedRecord as error:
+                log.warning("%s, line %d is damaged (%s) and is left out", path, number, error)
     return rows
 
 

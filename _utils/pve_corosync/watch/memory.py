@@ -14,7 +14,8 @@ import time
 from collections.abc import Iterable, Iterator
 from dataclasses import replace
 
-from pve_corosync.node import files
+from pve_corosync.cluster import answers
+from pve_corosync.node import files, stored
 from pve_corosync.ports import lookup, master
 from pve_corosync.watch.state import State
 
@@ -27,6 +28,18 @@ NOTES = "watch"
 SAID_S = 300
 #: a cluster that is not watched, or whose pillar is broken, is checked again after this.
 REST_S = 600
+
+_PAUSE_FORM = {"until!": answers.number}
+_STATE_FORM = {
+    "suspect": {"kind!": answers.text, "first! seen! since! due!": answers.number, "links!": [answers.plain]},
+    "goal": {"layout! kind!": answers.text, "next! tries": answers.number, "skip": answers.TEXTS},
+    "away healthy": {"since!": answers.number},
+    "told lost": answers.number,
+    "last": {"do!": answers.text, "time!": answers.number},
+    "failovers": [answers.number],
+    "said": {"code!": answers.text, "time!": answers.number},
+    "times": {answers.text: answers.maybe(answers.number)},
+}
 
 
 class Kept:
@@ -55,9 +68,10 @@ class Kept:
 
     def load(self) -> State:
         """Return the state of the last check, a new one if there is none or none that can be read."""
-        until = self._read(PAUSE).get("until")
-        paused_until = float(until) if isinstance(until, (int, float)) else 0.0
-        return State.read(self._read(STATE) | {"paused_until": paused_until})
+        pause = stored.read(self._path(PAUSE), _PAUSE_FORM) or {"until": 0.0}
+        saved = stored.read(self._path(STATE), _STATE_FORM) or {}
+        known = {key: value for key, value in saved.items() if value is not None}
+        return State.read(known | {"paused_until": float(pause["until"])})
 
     def save(self, state: State) -> None:
         """Keep the state; it is on the disk when this returns."""
@@ -98,10 +112,6 @@ class Kept:
 
     def _path(self, name: str) -> str:
         return os.path.join(self.folder, name)
-
-    def _read(self, name: str) -> dict:
-        note = files.read_json(self._path(name))
-        return note if isinstance(note, dict) else {}
 
 
 def known(here: master.Master, name: str, minions: dict[str, str]) -> dict:

@@ -1,0 +1,74 @@
+"""A damaged stored file ends nothing else, is kept, and is named with its backup."""
+
+import shutil
+
+import pytest
+from _pve_world import REPO, put
+from pve_corosync.node import data_network, stored
+from pve_corosync.ports import cluster_folder
+from salt.exceptions import CommandExecutionError
+
+LEFT_BY_FAILOVER = REPO / "tests/compat/stored/05c8d87c-node"
+DAMAGED_NOTES = ['{"migration": {"lay', "", "[]", '{"migration": {"value": 1, "layout": "nominal"}}']
+
+
+@pytest.fixture
+def failed_over(pair):
+    """A node as a failover of an earlier release left it, with the backup of its datacenter.cfg."""
+    shutil.copytree(LEFT_BY_FAILOVER / "var", pair.one.root / "var", dirs_exist_ok=True)
+    for name in (data_network.CONFIG, data_network.NOTE):
+        put(pair.one.pve / name, (LEFT_BY_FAILOVER / "etc/pve" / name).read_text())
+    (backup,) = pair.one.root.glob("var/lib/pve-corosync/backups/datacenter.cfg.*")
+    return backup
+
+
+def fail_back(pair):
+    return pair.call("pve_node.data_network", "nominal", "nominal", [])
+
+
+def test_a_failback_restores_the_file_from_the_note_of_an_earlier_release(pair, failed_over):
+    assert fail_back(pair)["restored"] == ["10.66.0.0/24"]
+    assert (pair.one.pve / data_network.CONFIG).read_bytes() == failed_over.read_bytes()
+
+
+@pytest.mark.parametrize("text", DAMAGED_NOTES)
+def test_a_failback_names_a_damaged_note_and_the_backup(pair, failed_over, text):
+    put(pair.one.pve / data_network.NOTE, text)
+    with pytest.raises(CommandExecutionError) as error:
+        fail_back(pair)
+    assert data_network.NOTE in str(error.value) and str(failed_over) in str(error.value)
+    assert (pair.one.pve / data_network.NOTE).read_text() == text
+
+
+def test_a_damaged_note_does_not_stop_a_failover(pair, failed_over):
+    put(pair.one.pve / data_network.CONFIG, failed_over.read_text())
+    put(pair.one.pve / data_network.NOTE, "[]")
+    moved = pair.call("pve_node.data_network", "degraded", "nominal", ["10.66.0.1"])
+    assert moved["replaced"] == ["10.66.0.0/24"]
+    assert (pair.one.pve / data_network.DAMAGED_NOTE).read_text() == "[]"
+    with pytest.raises(CommandExecutionError, match="damaged"):
+        fail_back(pair)
+    assert (pair.one.pve / data_network.CONFIG).read_bytes() == failed_over.read_bytes()
+
+
+def test_metrics_go_on_beside_a_damaged_rehearsal(pair):
+    path = pair.one.file("var/lib/pve-corosync/rehearsed.json", '{"layout": [], "ok": true, "time": "x"}')
+    text = pair.call("corosync.metrics")
+    assert "pve_corosync_quorate" in text and "\npve_corosync_failover_rehearsed" not in text
+    (backup,) = path.parent.glob("rehearsed.json.damaged-*")
+    assert backup.read_bytes() == path.read_bytes()
+
+
+@pytest.mark.parametrize("data", [b"", b"\xff\0", b"[]", b"{}", b"[" * 100_000], ids=len)
+def test_the_log_names_a_damaged_file_and_its_backup(tmp_path, caplog, data):
+    path = tmp_path / "note.json"
+    path.write_bytes(data)
+    assert stored.read(str(path), {"time!": stored.answers.number}) is None
+    (backup,) = tmp_path.glob("note.json.damaged-*")
+    assert backup.read_bytes() == path.read_bytes() == data and str(backup) in caplog.text
+
+
+def test_damaged_lines_of_a_journal_are_left_out(tmp_path):
+    path = tmp_path / "1.jsonl"
+    path.write_bytes(b'\xff\n7\n{}\n{"event": "x", "time": "y"}\n{"event": "begun", "time": 1}\n{"ev')
+    assert cluster_folder.read_journal(str(path)) == [{"event": "begun", "time": 1}]
