@@ -249,7 +249,6 @@ ANSWERED = {
     "pvecm.nodes": {},
     "pvecm.status": {},
     "pvecm.updatecerts": {},
-    "pvesr.accepted": {"since": 0},
     "pvesr.list": {},
     "pvesr.path": {"target": "pve2"},
     "pvesr.probe": {"target": "pve2"},

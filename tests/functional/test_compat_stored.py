@@ -57,9 +57,9 @@ RUNS = {
         "20261225220101155320": ("degraded", "reached"),
         "20261225220121484134": ("nominal", "reached"),
         "20261225220201323404": ("degraded", "reached"),
-        "20261225220220265339": ("degraded", "failed"),
+        "20261225220220265339": ("degraded", "not true"),
         "20261225220302112868": ("degraded", "already"),
-        "20261225220305993843": ("degraded", "failed"),
+        "20261225220305993843": ("degraded", "not true"),
         "20261225220402375572": ("degraded", "already"),
     },
     "05c8d87c": {
@@ -253,6 +253,7 @@ def test_nodes_of_the_first_release_are_moved_if_that_is_forced(tmp_path, monkey
     world = World(tmp_path, monkeypatch, None)
     world.code, world.older = {"core": "0123456789ab"}, {"pve1", "pve2"}
     monkeypatch.setattr(corosync, "__context__", {}, raising=False)
+    monkeypatch.setattr(corosync, "__opts__", world.opts, raising=False)
     nodes = world.nodes
     stage, finish, outcome = nodes.corosync_stage, nodes.corosync_finish, nodes.corosync_outcome
     nodes.corosync_stage = lambda name, txn, steps, by="", ttl=900, takes_over=(): stage(name, txn, steps, by)
@@ -270,6 +271,7 @@ def test_a_node_with_older_code_gives_its_lock_back_and_the_others_note_the_fail
     """Its ``corosync.finish`` refuses an argument that it does not know."""
     world = World(tmp_path, monkeypatch, None)
     monkeypatch.setattr(corosync, "__context__", {}, raising=False)
+    monkeypatch.setattr(corosync, "__opts__", world.opts, raising=False)
     finish, world.older = world.nodes.corosync_finish, {"pve2"}
 
     def one_is_older(name, txn, confirm=0, **more):

@@ -99,3 +99,11 @@ def test_the_search_finds_what_is_wrong():
     ]
     assert wrong("salt '*' corosync.facts; salt \0 corosync.finish \0; salt-run corosync.status") == []
     assert {"facts", "stage"} <= SIDES["_modules"]["corosync"] and "apply" in SIDES["_runners"]["corosync"]
+
+
+def test_the_scan_finds_the_commands():
+    assert {path.relative_to(REPO).parts[0] for path in FILES} == set(FOLDERS)
+    every = [text for path in FILES for text in texts(path)]
+    for pattern in (FIELD, RUN, CALL, BARE):
+        scanned = [text for path in FILES for text in strings(path)] if pattern is FIELD else every
+        assert sum(len(pattern.findall(text)) for text in scanned) > 20, pattern.pattern

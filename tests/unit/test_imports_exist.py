@@ -41,3 +41,8 @@ def test_the_search_finds_what_is_missing():
     assert missing(ast.parse("from pve_corosync.run import apply\napply.NoSuchThing()")) == {
         "apply.NoSuchThing"
     }
+
+
+def test_the_scan_finds_the_files_and_their_imports():
+    assert {path.parent.name for path in FILES} == {"_modules", "_runners", "_states"}
+    assert sum("\nfrom pve_corosync" in path.read_text() for path in FILES) > 12

@@ -10,9 +10,10 @@ from test_house import CORE
 
 #: arguments of ``found`` that are no values of a message.
 OPTIONS = {"severity", "forceable", "remedy", "command", "words"}
+ROOMS = ("run", "plan", "judge", "ports")
 CALLS = [
     (path.relative_to(CORE), function, node)
-    for room in ("run", "plan", "judge", "ports")
+    for room in ROOMS
     for path in sorted((CORE / room).glob("*.py"))
     for function in nodes(path)
     if isinstance(function, ast.FunctionDef)
@@ -82,3 +83,10 @@ def test_each_call_has_the_values_of_its_message():
             elif lacking := fields(key) - given(function, call):
                 wrong.append(f"{path}:{call.lineno}: {key} lacks {', '.join(sorted(lacking))}")
     assert not wrong, "\n".join(wrong)
+
+
+def test_the_scan_finds_the_calls():
+    """After a rename or a move, it would pass without checking anything."""
+    checked = [(path.parts[0], call.func.id) for path, _function, call in CALLS if keys(call)]
+    assert set(checked) == {(room, name) for room in ROOMS for name in ("found", "phrase")}
+    assert len(checked) > 280
