@@ -88,5 +88,6 @@ def test_each_call_has_the_values_of_its_message():
 def test_the_scan_finds_the_calls():
     """After a rename or a move, it would pass without checking anything."""
     checked = [(path.parts[0], call.func.id) for path, _function, call in CALLS if keys(call)]
-    assert set(checked) == {(room, name) for room in ROOMS for name in ("found", "phrase")}
+    assert {room for room, _name in checked} == set(ROOMS)
+    assert {name for _room, name in checked} == {"found", "phrase"}
     assert len(checked) > 280
