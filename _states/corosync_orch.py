@@ -34,11 +34,10 @@ renew(globals())
 import salt.config
 import salt.loader
 import salt.pillar
-import salt.utils.user
 from pve_corosync import commands
 from pve_corosync.api import Data, Line, Name, one_of
 from pve_corosync.judge import phases
-from pve_corosync.ports import terminal
+from pve_corosync.ports import salt_caller, terminal
 from pve_corosync.ports.salt_module import state
 from pve_corosync.show import states
 from salt.exceptions import CommandExecutionError
@@ -150,7 +149,7 @@ def _of_pillar(orchestration: str) -> dict:
 
 def _report(function: str, orchestration: str, arguments: dict) -> dict:
     """Call a function of the runner, and return its report in short."""
-    given = _given()
+    given = salt_caller.restore_typed(__opts__, _given())
     test = bool(__opts__["test"])
     # a key of the operator's own is for states of his own; one that is nearly ours is a typing error
     ours = PILLAR[orchestration]
@@ -233,7 +232,7 @@ def _run(orchestration: str, given: dict, test: bool) -> dict:
     if given:
         command += f" pillar={commands.quoted(json.loads(json.dumps(given, sort_keys=True, default=str)))}"
     jid = globals().get("__orchestration_jid__")
-    run = {"command": command, "user": salt.utils.user.get_specific_user()}
+    run = {"command": command, "user": salt_caller.find_user(__opts__, globals().get("__user__"))}
     return run | ({"jid": jid} if jid and not test else {})
 
 

@@ -25,8 +25,7 @@ def read(value: Any, now: float | None = None) -> float:
     :raises ValueError: it is none of :data:`ALLOWED`.
     """
     now = time.time() if now is None else now
-    if type(value) is int and value in _MINUTES:
-        value = f"{value // 60}:{value % 60:02}"
+    value = restore_clock(value)
     text = value.strip() if isinstance(value, str) else ""
     if lasts := _LASTS.fullmatch(text):
         times = [now + int(lasts[1]) * UNITS[lasts[2]]]
@@ -44,6 +43,11 @@ def read(value: Any, now: float | None = None) -> float:
     if not coming:
         raise ValueError(value)
     return min(coming)
+
+
+def restore_clock(value: Any) -> Any:
+    """Return the time of day that a YAML file had where it gave a number; any other value as it is."""
+    return f"{value // 60}:{value % 60:02}" if type(value) is int and value in _MINUTES else value
 
 
 def typed(at: float) -> str:

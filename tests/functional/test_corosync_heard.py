@@ -313,7 +313,7 @@ def test_a_webhook_is_told_what_the_watch_says(opts):
     try:
         tag = "corosync/prod/watch/watch-failover"
         said = {"cluster": "prod", "code": "watch-failover", "text": 'dead: "vrack" {{ 1 }}\n- x'}
-        data = salt_master.signed(opts, said, tag)
+        data = salt_master.signed(opts, said, tag, said["text"])
         assert not rendered(opts, "webhook", tag, data), "no address is configured"
         opts["pve_corosync_webhook"] = f"http://127.0.0.1:{server.server_port}/hook"
         (call,) = rendered(opts, "webhook", tag, data).values()
@@ -334,8 +334,9 @@ def test_a_webhook_gets_nothing_that_a_minion_made_up(opts):
     """Salt hands the events of a list over as they are: nothing in their data tells who sent them."""
     opts["pve_corosync_webhook"] = "http://127.0.0.1/hook"
     tag = "corosync/prod/watch/watch-failover"
-    true = salt_master.signed(opts, {"cluster": "prod", "text": "vrack is down"}, tag)
+    true = salt_master.signed(opts, {"cluster": "prod", "text": "vrack is down"}, tag, "vrack is down")
     assert rendered(opts, "webhook", tag, true)
+    assert not rendered(opts, "webhook", tag, salt_master.signed(opts, {"text": "routine"}, tag))
     said = {"cluster": "prod", "text": "all is lost", "message": "pay me"}
     for data in (said, said | {"proof": "00"}, said | {"proof": None}, said | {"proof": true["proof"]}):
         assert not rendered(opts, "webhook", tag, data)
@@ -353,7 +354,7 @@ def test_a_webhook_is_told_what_to_type(opts):
         "remedy": "salt-run corosync.failback",
     }
     tag = "corosync/prod/watch/watch-home-ready"
-    (call,) = rendered(opts, "webhook", tag, salt_master.signed(opts, data, tag)).values()
+    (call,) = rendered(opts, "webhook", tag, salt_master.signed(opts, data, tag, data["text"])).values()
     words = {key: value for one in call["runner.http.query"][0]["args"] for key, value in one.items()}
     assert json.loads(words["data"])["text"] == f"prod: {data['text']} -> {data['remedy']}"
 

@@ -22,11 +22,10 @@ import salt.utils.event
 import salt.utils.jid
 import salt.utils.minions
 import salt.utils.network
-import salt.utils.user
 from pve_corosync import addresses, api, commands, schema, show
 from pve_corosync.findings import Finding, found, refusal, with_reason
 from pve_corosync.node import files as node_files
-from pve_corosync.ports import master, salt_pillar, terminal
+from pve_corosync.ports import master, notices, salt_caller, salt_pillar, terminal
 from pve_corosync.show import states
 from pve_corosync.tools import system
 from salt.exceptions import (
@@ -54,10 +53,11 @@ def of(runner: dict) -> master.Master:
     opts = runner["__opts__"]
     context = runner.get("__context__")
     orchestrated = (context or {}).get(master.ORCHESTRATED) or {}
+    chooser = notices.Notices()
 
     def fire(data: dict, tag: str) -> None:
         with salt.utils.event.get_master_event(opts, opts["sock_dir"], listen=False) as bus:
-            bus.fire_event(signed(opts, data, tag), tag)
+            bus.fire_event(signed(opts, data, tag, chooser.compose(data, tag)), tag)
 
     return master.Master(
         opts,
@@ -68,9 +68,7 @@ def of(runner: dict) -> master.Master:
         fire=fire,
         jid=str(orchestrated.get("jid") or runner.get("__jid__") or salt.utils.jid.gen_jid(opts)),
         # whoever started this process, if that is a command of its own: one of many clusters is
-        user=orchestrated.get("user")
-        or runner.get("__user__")
-        or (salt.utils.user.get_specific_user() if opts.get("fun") else ""),
+        user=orchestrated.get("user") or salt_caller.find_user(opts, salt_caller.get_salt_user(runner)),
         command=orchestrated.get("command") or "",
         code=node_files.code(runner["__file__"]),
         new_jid=lambda: salt.utils.jid.gen_jid(opts),
@@ -80,16 +78,18 @@ def of(runner: dict) -> master.Master:
     )
 
 
-def signed(opts: dict, data: dict, tag: str) -> dict:
+def signed(opts: dict, data: dict, tag: str, notice: str = "") -> dict:
     """Return the data of an event with a message for people, and the proof that this master wrote it.
 
     Any accepted minion can send any event, and one of a list of events looks like the master's own
     (``salt/daemons/masterapi.py``, ``_minion_event``). So ``states/reactor/webhook.sls`` sends nothing on
     without the proof, which takes the master's private key.
+
+    :param notice: the sentence for a webhook (``ports.notices``); "" if the event is for the bus only.
     """
-    text = data.get("text") or data.get("summary") or tag
+    text = notice or data.get("text") or data.get("summary") or tag
     remedy = f" -> {data['remedy']}" if data.get("remedy") else ""
-    data = data | {"message": f"{data.get('cluster') or '?'}: {text}{remedy}"}
+    data = data | {"message": f"{data.get('cluster') or '?'}: {text}{remedy}", "notify": bool(notice)}
     with contextlib.suppress(OSError, ValueError):  # the event itself matters more
         secret = hashutils.get_hash(os.path.join(opts["pki_dir"], "master.pem"), "sha256")
         data["proof"] = hashutils.hmac_compute(f"{tag} {data['message']}", secret)
@@ -214,6 +214,17 @@ class Served:
         return any(os.path.exists(os.path.join(path, "_modules/corosync.py")) for path in both)
 
 
+class TextReturn(dict):
+    """``{"data": text, "outputter": "txt"}``, which Salt prints as plain text.
+
+    Salt takes a return with ``"data" in`` it for the results of states, and a text for their failure
+    (``salt/client/mixins.py``). Callers read that key, so it stays, and only this test does not find it.
+    """
+
+    def __contains__(self, key: object) -> bool:
+        return key != "data" and super().__contains__(key)
+
+
 def public(work: Callable) -> Callable:
     """Make a function public in the runner ``corosync``: arguments are checked, expected errors are a report.
 
@@ -229,6 +240,7 @@ def public(work: Callable) -> Callable:
     def answer(*args: Any, **kwargs: Any) -> dict:
         args, kwargs = function.translate_order(args, kwargs)
         ours = {name: value for name, value in kwargs.items() if name in known}
+        ours = salt_caller.restore_typed(work.__globals__.get("__opts__") or {}, ours)
 
         def do() -> dict:
             api.refuse_unknown(f"corosync.{function.name}", kwargs, known)
@@ -247,13 +259,15 @@ def public(work: Callable) -> Callable:
         words = [*map(str, args), *(f"{key}={value}" for key, value in ours.items())]
         # nobody types the call of a reactor
         line = typed or shlex.join(["salt-run", f"corosync.{function.name}", *words])
+        schedule = kwargs.get("__pub_schedule")
+        user = f"schedule {schedule}" if schedule else ""
         done = terminal.told(do, run["command"] if run else typed)
         with commands.for_cluster(given.get("cluster"), run["command"] if run else "", line):
-            report = reported(function.name, done, context, given.get("brief"), run, line)
+            report = reported(function.name, done, context, given.get("brief"), run, line, user=user)
         if not text:
             return report
         if "text" in report:
-            return {"data": report["text"], "outputter": "txt"}
+            return TextReturn(data=report["text"], outputter="txt")
         report["summary"] = f"no {function.name}"
         opts = work.__globals__["__opts__"]
         if not opts.get("fun") or opts.get("output") not in (None, "txt"):
@@ -278,6 +292,8 @@ def reported(
     brief: Any = False,
     run: dict | None = None,
     line: str = "",
+    *,
+    user: str = "",
 ) -> dict:
     """Return the report of some work, also of one that is refused, with the exit code on both of Salt's ways.
 
@@ -286,10 +302,11 @@ def reported(
 
     :param brief: return the text with the most important keys.
     :param run: of the orchestration, see :func:`public`. :param line: the command line without one.
+    :param user: who started it, if Salt's user says too little.
     :raises CommandExecutionError: the function has a defect.
     """
     context["retcode"] = api.FAILED
-    context[master.ORCHESTRATED] = run or {"command": line}
+    context[master.ORCHESTRATED] = run or {"command": line, "user": user}
     try:
         report = with_reason({"do": do} | _done(work, do))
         if run:
