@@ -267,6 +267,7 @@ def test_what_ha_does_at_a_reboot(node, text, policy):
     own = {
         "policy": policy,
         "maintenance": False,
+        "state": "online",
         "disarmed": "",
         "services": {"vm:100": "started"},
         "stuck": [],

@@ -19,6 +19,8 @@ from pve_corosync.run.ha_guard import HaGuard
 
 #: seconds for HA to move all guests of a node, live and with their disks.
 MOVE_S = 3600
+#: seconds for HA to end a maintenance: two rounds, after a new manager has waited 120 s for its lock.
+END_S = 180
 
 
 def by_hand(node: str, member: str, disarms: bool, force: Iterable[str]) -> list[str]:
@@ -73,6 +75,24 @@ def put_in_service(run: Procedure, node: str, guard: HaGuard, maintenance: bool)
         stop_at(findings)
     if maintenance:
         _tell_ha(run, node, enable=False)
+        _wait_until_online(run, node)
+
+
+def _wait_until_online(run: Procedure, node: str) -> None:
+    """Wait until HA has ended the maintenance of a node; the command for that is only queued."""
+
+    def missing() -> str:
+        good, bad = run.ask([node], "ha_manager.at_reboot")
+        if bad:
+            return bad[node]
+        state = good[node].get("state") or "online"  # an earlier release does not report it
+        if good[node]["maintenance"] or state != "online":
+            return phrase("reboot/not-online", node=node)
+        return ""
+
+    run.ports.say(phrase("reboot/until-online", node=node))
+    if left := run.wait_for(node, phrase("reboot/online", node=node), END_S, missing):
+        raise Stopped(left)
 
 
 def _tell_ha(run: Procedure, node: str, enable: bool) -> None:

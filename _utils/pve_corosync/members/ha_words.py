@@ -29,6 +29,9 @@ reboot/clear | have HA move its guests off {node}
 reboot/empty | HA has no guests on {node}
 reboot/not-clear | HA has not begun
 reboot/not-empty | HA still has guests on {node}: {services}
+reboot/until-online | waiting for HA to end the maintenance of {node}
+reboot/online | HA has ended the maintenance of {node}
+reboot/not-online | HA has not ended the maintenance of {node}: see ha-manager status
 reboot/back | have HA move its guests back to {node}
 reboot-maintenance | {node} is in HA's maintenance mode still: its guests stay elsewhere
 """  # noqa: E501
