@@ -112,6 +112,7 @@ def seed(disk, root):
             disk.copy(source, f"/{PROGRAMS[program]}", 0o755)
     for source in sorted(STANDINS.glob("*_lib/**/*.py")):
         disk.copy(source, f"/usr/lib/pve-standins/{source.relative_to(STANDINS)}", 0o644)
+    disk.copy(STANDINS / "ifquery", "/usr/sbin/ifquery", 0o755)
     # What the units of the HA stand-ins run, whoever has the name ha-manager.
     disk.copy(STANDINS / "ha-manager", "/usr/lib/pve-standins/ha-daemon", 0o755)
     # A real watchdog bears 60 s without quorum; on a busy machine everything takes longer than on a node.

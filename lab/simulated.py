@@ -185,6 +185,7 @@ class Lab:
                 kept = ["env", "-u", "PYTHONDONTWRITEBYTECODE", f"PYTHONPYCACHEPREFIX={self.folder}/bytecode"]
                 python = [self.python] if name in programs.OF_SALT else [*kept, self.python, "-S"]
                 self._program(node, name, [*python, programs.__file__, self.folder, node, name])
+            self._program(node, "ifquery", [REPO / "lab/standins/ifquery"])
 
     def _config(self, machine, kind, settings):
         folder = self.folder / machine

@@ -13,6 +13,7 @@ from pve_corosync.tools import system
 from salt.exceptions import SaltInvocationError
 
 from lab.patience import patient
+from lab.pve import STANDINS
 
 
 def test_facts_of_a_healthy_node(node):
@@ -36,12 +37,18 @@ def test_facts_of_a_healthy_node(node):
     assert told["pillar"] == "", "this node has no pillar `corosync`"
 
 
-def test_what_the_next_boot_goes_by(node):
-    etc = node.root / "etc"
-    (etc / "network/interfaces.d").mkdir(parents=True)
-    (etc / "hostname").write_text("# by hand\npve1.example\n")
-    (etc / "network/interfaces").write_text("auto eth0\niface eth0 inet static\n  address 10.66.0.1/24\n")
-    (etc / "network/interfaces.d/sdn").write_text("auto v1\niface v1\n  address 10.9.0.1/24\n")
+@pytest.fixture
+def network(node):
+    """The folder /etc/network of a node that has ifquery."""
+    folder = node.root / "etc/network"
+    folder.mkdir(parents=True)
+    (folder / "interfaces").write_text("auto eth0\niface eth0 inet static\n  address 10.66.0.1/24\n")
+    node.tool("ifquery", f'exec {STANDINS}/ifquery "$@"')
+    return folder
+
+
+def test_what_the_next_boot_goes_by(node, network):
+    (node.root / "etc/hostname").write_text("# by hand\npve1.example\n")
     states = "ActiveState=active\nUnitFileState=enabled\n\nUnitFileState=enabled\n\nUnitFileState=\n"
     node.tool("systemctl", f"printf '{states}'")
     told = node.salt["corosync.facts"]()["next_boot"]
@@ -49,11 +56,36 @@ def test_what_the_next_boot_goes_by(node):
         "units": {"corosync": "enabled", "pve-cluster": "enabled", "networking": ""},
         "name": "pve1",
         "file": "/etc/network/interfaces",
-        "interfaces": {"eth0": ["10.66.0.1"], "v1": ["10.9.0.1"]},
+        "interfaces": {"eth0": ["10.66.0.1"]},
+        "addresses": {"10.66.0.1": {"fate": "back", "cause": "", "names": []}},
+        "unread": "",
     }
-    (etc / "network/interfaces.new").write_text("auto eth0\niface eth0 inet dhcp\n")
+    (network / "interfaces.new").write_text("auto eth0\niface eth0 inet dhcp\n")
     told = node.salt["corosync.facts"]()["next_boot"]
     assert told["file"] == "/etc/network/interfaces.new" and told["interfaces"]["eth0"] == ["dynamic"]
+
+
+def test_ifquery_is_asked_once_for_a_file_and_never_in_a_hurry(node, network):
+    facts = node.salt["corosync.facts"]
+    assert facts(quick=True)["next_boot"]["addresses"] is None and not node.calls("ifquery")
+    first = facts()["next_boot"]
+    calls = len(node.calls("ifquery"))
+    assert facts()["next_boot"] == facts(quick=True)["next_boot"] == first
+    assert len(node.calls("ifquery")) == calls > 0
+    (network / "interfaces").write_text("")
+    assert facts()["next_boot"]["addresses"]["10.66.0.1"]["fate"] == "lost"
+
+
+@pytest.mark.parametrize("kind", ["pipe", "huge"])
+def test_only_a_regular_file_of_a_sane_size_is_read(node, network, kind):
+    (network / "interfaces").unlink()
+    if kind == "pipe":
+        os.mkfifo(network / "interfaces")
+    else:
+        (network / "interfaces").write_bytes(b"#" * 5_000_000)
+    told = node.salt["corosync.facts"]()["next_boot"]
+    assert told["addresses"] is None and "/etc/network/interfaces" in told["unread"]
+    assert not node.calls("ifquery")
 
 
 @pytest.mark.parametrize(

@@ -4,7 +4,7 @@ import pytest
 from pve_corosync import conf
 from pve_corosync.cluster import ha
 from pve_corosync.texts import split_lines
-from pve_corosync.tools import datacenter, firewall, hosts, interfaces
+from pve_corosync.tools import datacenter, firewall, hosts
 
 PROXY = "http_proxy: http://joe:hunter2@proxy.example:3128"
 
@@ -58,8 +58,6 @@ def test_only_a_line_feed_ends_a_line(text, lines):
 def test_the_rest_of_a_comment_is_no_configuration():
     assert datacenter.settings(f"#{RING_A}migration: insecure\n") == {}
     assert ha.resources(f"vm: 100\n\tcomment {RING_A}state ignored\n") == {"vm:100": "started"}
-    text = f"# {RING_A} auto eth1\niface eth1 inet static\n address 10.66.0.1/24\n"
-    assert interfaces.at_boot(text) == {}
 
 
 @pytest.mark.parametrize("encoding", ["utf-8", "latin-1"])

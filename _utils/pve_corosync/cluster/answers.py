@@ -232,7 +232,12 @@ _FACTS = {
     "pmxcfs!": {"mounted! writable!": flag, "state": text, "members": MEMBERS},
     "addresses cards names": {text: TEXTS},
     "authkey": {"sha256 owner": text, "mode": mode},
-    "next_boot": {"units": {text: text}, "name file": text, "interfaces": {text: TEXTS}},
+    "next_boot": {
+        "units": {text: text},
+        "name file unread": text,
+        "interfaces": {text: TEXTS},
+        "addresses": {text: {"fate! cause!": text, "names!": TEXTS}},
+    },
     "ha": HA,
     "busy": {"txn by": text, "since": number},
     "alive_for": {text: {LINK: number}},

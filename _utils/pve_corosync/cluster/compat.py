@@ -18,6 +18,7 @@ from collections.abc import Collection, Iterable
 from typing import Any
 
 from pve_corosync import conf
+from pve_corosync.cluster.boot_addresses import BACK, DYNAMIC, ELSEWHERE, LOST, Fate, make_fate
 from pve_corosync.cluster.copies import FILES
 from pve_corosync.findings import CODES
 
@@ -59,6 +60,23 @@ def facts(answer: dict[str, Any]) -> dict[str, Any]:
     numbers = re.match(r"(\d+)\.(\d+)\.(\d+)", str(corosync.get("version")))
     encrypts = numbers is not None and tuple(map(int, numbers.groups())) > (3, 1, 10)
     return answer | {"corosync": corosync | {"encrypts": encrypts}}
+
+
+def derive_fates(listed: dict[str, list[str]], own: dict[str, tuple[str, str]]) -> dict[str, Fate] | None:
+    """Return the fates of a node's addresses, or None if they are not known. Up to 05c8d87c a node only lists
+    the addresses in its file.
+
+    :param own: ``{address: (interface, address with prefix)}``.
+    """
+    fates = {}
+    for address, (interface, _) in own.items():
+        if any(address in addresses for addresses in listed.values()):
+            fates[address] = make_fate(BACK)
+        elif DYNAMIC in listed.get(interface, ()):
+            fates[address] = make_fate(ELSEWHERE)
+        else:
+            fates[address] = make_fate(LOST, "absent")
+    return fates if any(row["fate"] != LOST for row in fates.values()) else None
 
 
 def certificates(answer: dict[str, Any]) -> dict[str, Any]:

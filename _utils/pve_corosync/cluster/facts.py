@@ -20,7 +20,7 @@ from typing import Any, NamedTuple
 from pve_corosync import conf
 from pve_corosync.cluster import copies, ha, reached
 from pve_corosync.texts import split_lines
-from pve_corosync.tools import corosync, datacenter, hosts, interfaces, pve, system
+from pve_corosync.tools import corosync, datacenter, hosts, pve, system
 
 #: a file that another process of that node renames is missing once, for a moment (pmxcfs, measured).
 _TWICE = """sh -c 'cat "$0" || { sleep 0.1; cat "$0"; }' """
@@ -50,9 +50,6 @@ COMMANDS = (
     ("back", 'cat "$R/run/pve-corosync/back.json"'),
     ("reached", 'cat "$R/var/lib/pve-corosync/reached.json"'),
     ("hostname", 'cat "$R/etc/hostname"'),
-    ("interfaces", 'cat "$R/etc/network/interfaces"'),
-    ("interfaces.new", 'cat "$R/etc/network/interfaces.new"'),
-    ("interfaces.d", """sh -c 'cat "$0"/*' "$R/etc/network/interfaces.d\""""),
     ("watchdog", 'test -d "$R/run/watchdog-mux.active"'),
     ("link", """sh -c 'exec stat --cached=never -c %f "$0" 2>&1' "$R/etc/pve/local\""""),
     ("cluster_file", _TWICE + '"$R/etc/pve/corosync.conf"'),
@@ -180,7 +177,7 @@ class _Builder:
             "portless": corosync.find_portless(self.text("addresses")) if addresses else [],
             "names": self.names(sorted({node, *known, *(running["nodes"] if running else ())})),
             "authkey": self.key(),
-            "next_boot": self.next_boot(units, addresses),
+            "next_boot": self.next_boot(units),
             "ha": self.ha(mounted),
             "datacenter": datacenter.settings(self.text("datacenter")) if mounted else None,
             "busy": busy if busy and now and busy.pop("until") > now else None,
@@ -274,21 +271,15 @@ class _Builder:
             self.problems += [row.said]
         return None
 
-    def next_boot(self, units: dict[str, dict[str, str]], addresses: dict | None) -> dict[str, Any]:
+    def next_boot(self, units: dict[str, dict[str, str]]) -> dict[str, Any]:
         """Return what the next boot makes of the node: ``{"units": {unit: UnitFileState}, "name", "file",
-        "interfaces"}``, the last two as :mod:`.tools.interfaces` reads the file that counts then."""
-        # pvenetcommit.service puts it in place of the other one
-        file = "interfaces.new" if self.rows["interfaces.new"].code == 0 else "interfaces"
-        cards = None
-        if self.rows[file].code == 0 and addresses:
-            cards = interfaces.at_boot(f"{self.text(file)}\n{self.text('interfaces.d')}")
-            cards |= interfaces.of_services(self.text("addresses"))
+        "interfaces"}``. Only the node itself asks ifupdown2, and fills in the last two."""
         names = [line.strip() for line in split_lines(self.text("hostname")) if not line.startswith("#")]
         return {
             "units": {unit: row["UnitFileState"] for unit, row in units.items() if "UnitFileState" in row},
             "name": "".join(names[:1]).partition(".")[0] or None,
-            "file": f"/etc/network/{file}",
-            "interfaces": cards,
+            "file": "/etc/network/interfaces",
+            "interfaces": None,
         }
 
     def ha(self, mounted: bool) -> dict[str, Any]:

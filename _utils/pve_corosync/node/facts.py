@@ -13,7 +13,7 @@ from pve_corosync import conf
 from pve_corosync.cluster import facts as node_facts
 from pve_corosync.cluster import servers
 from pve_corosync.cluster.node import Node
-from pve_corosync.node import children, daemon, database, etc_pve_client, files, later, runs
+from pve_corosync.node import boot_network, children, daemon, database, etc_pve_client, files, later, runs
 from pve_corosync.tools import system
 
 AUTHKEY = "/etc/corosync/authkey"
@@ -21,16 +21,20 @@ AUTHKEY = "/etc/corosync/authkey"
 WATCHDOG = "/run/watchdog-mux.active"
 
 
-def facts(minion: str | None, timeout: float = daemon.TIMEOUT) -> dict[str, Any]:
+def facts(minion: str | None, timeout: float = daemon.TIMEOUT, quick: bool = False) -> dict[str, Any]:
     """Return what rules and plans need to know; ``corosync.facts`` says what is in it.
 
     :param minion: the id of its Salt minion. :param timeout: seconds that all tools together may take.
+    :param quick: do not wait for ifupdown2. A node without quorum never does.
     """
     answers = daemon.ask("version", "unit", "cmap", "stats", "quorum", "pve", "addresses", timeout=timeout)
     rows = {name: _row(result) for name, result in answers.items() if name != "pve"}
     rows |= _pve_rows(answers["pve"], timeout)
     rows |= _file_rows()
     own = node_facts.build(rows, minion or "")
+    if own["addresses"]:
+        may_ask = not quick and bool(own["quorum"] and own["quorum"]["quorate"])
+        own["next_boot"] |= boot_network.report_addresses(rows["addresses"].text, may_ask, timeout)
     own["alive_for"] = runs.alive_for(time.clock_gettime(time.CLOCK_BOOTTIME))
     own["routes"] = _routes(own["runtime"], own["links"])
     own["database"] = _database(own["quorum"], own["runtime"], own["problems"])
@@ -95,13 +99,11 @@ def _pve_rows(result: children.Result, timeout: float) -> dict[str, node_facts.R
 def _file_rows() -> dict[str, node_facts.Row]:
     """Return the rows of what is read on this node's own disk."""
     names = {"local": files.LOCAL_CONF, "hosts": "/etc/hosts", "busy": runs.RUN_FILE, "undo": runs.UNDO}
-    names |= {"reached": runs.REACHED, "hostname": "/etc/hostname", "interfaces": "/etc/network/interfaces"}
-    names["interfaces.new"] = "/etc/network/interfaces.new"
+    names |= {"reached": runs.REACHED, "hostname": "/etc/hostname"}
     names["back"] = later.BACK.place()
     return {
         "time": node_facts.Row(0, repr(time.time())),
         "host": node_facts.Row(0, files.host()),
-        "interfaces.d": _folder_row("/etc/network/interfaces.d"),
         "watchdog": node_facts.Row(0 if watchdog_open() else 1),
         **{row: _file_row(name) for row, name in names.items()},
         **_key_rows(),
@@ -117,15 +119,6 @@ def _file_row(name: str) -> node_facts.Row:
     if data is None:
         return node_facts.Row(1, said=f"{path} does not exist")
     return node_facts.Row(0, data.decode("latin-1"))
-
-
-def _folder_row(name: str) -> node_facts.Row:
-    """Return the row of all files of a folder, one after the other."""
-    try:
-        names = sorted(os.listdir(files.path(name)))
-    except OSError as exc:
-        return node_facts.Row(1, said=files.why(exc))
-    return node_facts.Row(0, "\n".join(_file_row(f"{name}/{entry}").text for entry in names))
 
 
 def _key_rows() -> dict[str, node_facts.Row]:

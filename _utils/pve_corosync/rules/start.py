@@ -11,7 +11,8 @@ from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from typing import Any
 
-from pve_corosync.cluster import copies
+from pve_corosync.cluster import compat, copies
+from pve_corosync.cluster.boot_addresses import LOST, Fate
 from pve_corosync.cluster.cluster import Cluster, in_order
 from pve_corosync.cluster.node import Node
 from pve_corosync.cluster.topology import Topology
@@ -20,10 +21,14 @@ from pve_corosync.findings import Finding, found
 from pve_corosync.messages import message
 from pve_corosync.rules import nodes, totem
 from pve_corosync.rules.copies import in_file
-from pve_corosync.tools import interfaces, system
+from pve_corosync.tools import system
 
 #: the reason that stands for what nobody reported.
 UNREAD = "unread"
+#: the reason that stands for an address that will be lost.
+ADDRESS = "address"
+#: the causes of such a loss that have a message of their own.
+CAUSES = ("card", "no-port", "down", "prefix", "refused")
 #: codes of a key with which a node meets nobody, whatever its file is.
 OF_KEY = ("authkey-missing", "authkey-differs")
 #: codes of names that do not lead to an address.
@@ -128,13 +133,15 @@ def _after_boot(node: Node) -> Iterator[StartReason]:
     about = {"node": node.name, "minion": node.minion or node.name}
     units = boot.get("units") or {}
     name = boot.get("name")
-    cards = boot.get("interfaces")
+    fates = _get_fates(node)
     unread = [unit for unit in system.OF_A_MEMBER if unit not in units]
     if name is None:
         unread += ["/etc/hostname"]
-    if not (cards and any(_comes_up(node, address, cards) for address in node.own)):
-        unread.append("/etc/network/interfaces")  # or another program configures the network
-        cards = None
+    if fates is None and boot.get("unread"):
+        why, remedy = message("start-network-unread", "", {"error": boot["unread"], **about})
+        yield StartReason(UNREAD, why, remedy=remedy, known=False)
+    elif fates is None:
+        unread.append("/etc/network/interfaces")
     if unread:
         yield _because(UNREAD, parts=unread, **about)
     for unit, state in units.items():
@@ -142,10 +149,22 @@ def _after_boot(node: Node) -> Iterator[StartReason]:
             yield _because("unit", unit=unit, state=NOT_STARTED[state], **about)
     if name not in (None, node.name):
         yield _because("name", name=name, **about)
-    if cards is not None:
-        lost = [address for address in _needed(node) if not _comes_up(node, address, cards)]
-        if lost:
-            yield _because("address", addresses=lost, file=boot["file"], **about)
+    lost: dict[tuple[str, ...], list[str]] = {}
+    for address in _needed(node):
+        fate = (fates or {}).get(address)
+        if fate and fate["fate"] == LOST:
+            lost.setdefault((fate["cause"], *fate["names"]), []).append(address)
+    for (cause, *names), addresses in lost.items():
+        words = {"addresses": addresses, "names": names, "file": boot["file"], **about}
+        why, remedy = message(f"start-address-{cause}" if cause in CAUSES else "start-address", "", words)
+        yield StartReason(ADDRESS, why, remedy=remedy)
+
+
+def _get_fates(node: Node) -> dict[str, Fate] | None:
+    """Return what a reboot does to each address of a node, None if that is not known."""
+    if "addresses" in node.next_boot:
+        return node.next_boot["addresses"]
+    return compat.derive_fates(node.next_boot.get("interfaces") or {}, node.own)
 
 
 def _needed(node: Node) -> list[str]:
@@ -153,12 +172,6 @@ def _needed(node: Node) -> list[str]:
     links = [row.get(node.name) for row in (node.configured or node.running).values()]
     needed = dict.fromkeys([*links, *node.resolved(node.name)[:1]])
     return [address for address in needed if address in node.own]
-
-
-def _comes_up(node: Node, address: str, cards: dict[str, list[str]]) -> bool:
-    """Tell whether a node has an address again after a boot."""
-    card = node.own[address][0]
-    return any(address in rows for rows in cards.values()) or interfaces.DYNAMIC in cards.get(card, ())
 
 
 def _trouble(view: Topology, node: Node) -> StartReason | None:

@@ -389,7 +389,7 @@ def ip_cards(text: str) -> dict:
     try:
         rows = ip_rows(text)
         below = {row["ifname"]: {row["link"]} if row.get("link") else set() for row in rows}
-        guests = {row["ifname"] for row in rows if _GUESTS.match(row["ifname"])}
+        guests = {row["ifname"] for row in rows if GUESTS.match(row["ifname"])}
         switched = [row["ifname"] for row in rows if row.get("master") == OVS and row["ifname"] not in guests]
         for row in rows:
             if row["ifname"] != OVS and (row.get("linkinfo") or {}).get("info_kind") == "openvswitch":
@@ -417,7 +417,7 @@ def find_portless(text: str) -> list[str]:
 #: the datapath of Open vSwitch, which is the master of all its ports (kernel net/openvswitch/vport-netdev.c).
 OVS = "ovs-system"
 #: interfaces of guests: PVE names them so (PVE/Network.pm, PVE/QemuServer.pm, PVE/LXC.pm).
-_GUESTS = re.compile(r"(tap|veth|fwpr|fwln|fwbr)[0-9]+[iop][0-9]+\Z")
+GUESTS = re.compile(r"(tap|veth|fwpr|fwln|fwbr)[0-9]+[iop][0-9]+\Z")
 
 
 def _cards(name: str, below: dict[str, set[str]], above: tuple[str, ...] = ()) -> set[str]:

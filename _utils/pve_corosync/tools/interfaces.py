@@ -1,64 +1,158 @@
-"""``/etc/network/interfaces``: what ifupdown2 brings up when a node boots (interfaces(5))."""
+"""``ifquery`` of ifupdown2: how it is asked about ``/etc/network/interfaces``, and what it prints.
+
+Measured with ifupdown2 3.0.0; ``tests/contract/test_ifupdown2.py`` compares the result with ``ifup -a``.
+"""
 
 from __future__ import annotations
 
-from pve_corosync.addresses import canonical, parse
+import ipaddress
+import json
+import re
+from dataclasses import dataclass, field
+from typing import Any
+
+from pve_corosync.addresses import canonical
 from pve_corosync.texts import split_lines
-from pve_corosync.tools.corosync import ip_rows
 
-#: methods by which an interface gets its address from elsewhere.
-ELSEWHERE = ("dhcp", "auto", "ppp", "tunnel", "wvdial")
-#: what stands for such an address.
-DYNAMIC = "dynamic"
-#: lines of an interface whose addresses are not its own.
-OF_OTHERS = (
-    "gateway",
-    "netmask",
-    "pointopoint",
-    "broadcast",
-    "network",
-    "dstaddr",
-    "endpoint",
-    "dns-nameservers",
+#: A boot resolves a relative ``source`` from ``/``. The memory limit ends ``source /dev/zero``.
+_IFQUERY = ("prlimit", "--data=268435456", "env", "--chdir=/", "ifquery")
+#: Address methods that get the address from a server or a router.
+DYNAMIC_METHODS = ("dhcp", "dhcp6", "auto", "ppp")
+#: Address methods with which ifupdown2 ignores ``address`` lines.
+_IGNORING_METHODS = ("dhcp", "ppp")
+#: Beginnings of the keys that make ifupdown2 create an interface.
+_CREATING_KEYS = (
+    "bridge-ports",
+    "bond-slaves",
+    "bond-mode",
+    "vxlan-id",
+    "link-type",
+    "tunnel-",
+    "vrf-table",
+    "veth-",
 )
+#: Open vSwitch types that are created; an ``OVSPort`` is a card.
+_CREATED_OVS_TYPES = ("OVSBridge", "OVSBond", "OVSIntPort", "OVSTunnel", "OVSPatchPort")
 
 
-#: kinds of interfaces that a service of their own brings up, such as Tailscale, ZeroTier or wg-quick.
-OF_SERVICES = ("tun", "wireguard")
+@dataclass
+class Interface:
+    """All stanzas of one interface, reduced to what decides about its addresses."""
+
+    #: The static addresses, without prefix.
+    addresses: list[str] = field(default_factory=list)
+    #: The static addresses that have neither prefix nor netmask.
+    bare: list[str] = field(default_factory=list)
+    #: The IP versions that have a dynamic method.
+    dynamic: list[int] = field(default_factory=list)
+    #: Its Open vSwitch ports, which ifupdown2's dependency graph lacks.
+    ovs_ports: list[str] = field(default_factory=list)
+    is_created: bool = False
+    is_bridge: bool = False
+    is_kept_down: bool = False
 
 
-def of_services(text: str) -> dict[str, list[str]]:
-    """Return the interfaces of VPNs in the form of :func:`at_boot`.
+def build_commands(path: str) -> tuple[dict[str, list[str]], dict[str, bytes]]:
+    """Return the questions about a file, and the standard input of those that need one.
 
-    :param text: of ``ip -d -j addr``, which was understood before.
+    ``-a`` omits interfaces that only start as a part of others. Behind ``auto all`` it prints every stanza.
     """
-    kinds = {row["ifname"]: (row.get("linkinfo") or {}).get("info_kind") for row in ip_rows(text)}
-    return {name: [DYNAMIC] for name, kind in kinds.items() if kind in OF_SERVICES}
+    commands = {
+        "auto": [*_IFQUERY, "-a", "-l", "-d", "-i", path],
+        "stanzas": [*_IFQUERY, "-a", "-o", "json", "-i", "-"],
+        "graph": [*_IFQUERY, "-a", "-p", "list", "-i", "-"],
+        "applied": [*_IFQUERY, "-a", "--print-savedstate"],
+    }
+    return commands, dict.fromkeys(("stanzas", "graph"), f"auto all\nsource {path}\n".encode())
 
 
-def at_boot(text: str) -> dict[str, list[str]]:
-    """Return ``{interface: addresses}`` of those that start with the node; :data:`DYNAMIC` is one of them
-    where the address comes from elsewhere.
+def build_hotplug_command(path: str) -> list[str]:
+    """Return the question for the ``allow-hotplug`` interfaces, which a boot starts if they are cards."""
+    return [*_IFQUERY, "-l", "--allow=hotplug", "-i", path]
 
-    An interface without ``auto`` starts if one that has it is built on it. Commands (``up ip address add …``)
-    count with the addresses that they name.
+
+def parse_sources(log: str) -> list[str]:
+    """Return the files that ``ifquery -d`` opened, and the patterns of their ``source`` lines."""
+    opened = re.findall(r"processing interfaces file (.+)", log)
+    patterns = re.findall(r"processing sourced line \.\.'source\s+([^\s']+)", log)
+    folders = re.findall(r"processing source-directory line \.\.'\S+\s+([^\s']+)", log)
+    return sorted({*opened, *patterns, *(f"{folder}/*" for folder in folders)})
+
+
+def parse_refusal(log: str) -> str | None:
+    """Return why ifupdown2 gave up on a file that it had opened.
+
+    The text is empty if the file starts nothing. None means that ifupdown2 did not give up on the file.
     """
-    automatic = {"lo"}
-    interfaces: dict[str, list[str]] = {}
-    name = ""
-    for line in split_lines(text.replace("\\\n", " ")):
-        key, *words = line.split() or [""]
-        if key == "auto" or key.startswith("allow-"):
-            automatic.update(words)
-        elif key == "iface" and words:
-            name = words[0]
-            addresses = interfaces.setdefault(name, [])
-            if "." in name:  # a VLAN starts its card
-                automatic.add(name.partition(".")[0])
-            if words[-1] in ELSEWHERE:
-                addresses.append(DYNAMIC)
-        elif name and not key.startswith(("#", *OF_OTHERS)):
-            automatic.update(word for word in words if word != name)
-            hosts = [word.partition("/")[0] for word in words]
-            interfaces[name] += [canonical(host) for host in hosts if parse(host) is not None]
-    return {name: rows for name, rows in interfaces.items() if automatic & {name, "all"}}
+    match = re.search(r"processing interfaces file .*error: main exception: ([^\n]*)", log, re.DOTALL)
+    if not match:
+        return None
+    return "" if match[1].startswith("no ifaces found") else match[1]
+
+
+def parse_graph(text: str) -> dict[str, list[str]]:
+    """Return ``{interface: the interfaces that it is built on}`` from ``ifquery -p list``."""
+    rows = re.findall(r"^(\S+) : \[(.*)\]$", text, re.MULTILINE)
+    return {name: re.findall(r"'([^']+)'", lower) for name, lower in rows}
+
+
+def parse_stanzas(text: str) -> dict[str, Interface]:
+    """Return the interfaces in the output of ``ifquery -o json``.
+
+    :raises ValueError: it is not that output.
+    """
+    interfaces: dict[str, Interface] = {}
+    try:
+        for stanza in json.loads(text.strip() or "[]"):
+            interface = interfaces.setdefault(stanza["name"], Interface())
+            config = {key: _as_list(value) for key, value in stanza["config"].items()}
+            _add_method(interface, _as_list(stanza.get("addr_family")), stanza.get("addr_method"))
+            if stanza.get("addr_method") not in _IGNORING_METHODS:
+                _add_addresses(interface, config)
+            _add_link_settings(interface, config)
+    except (KeyError, TypeError, AttributeError) as error:
+        raise ValueError(f"unexpected JSON ({error!r})") from None
+    return interfaces
+
+
+def parse_applied(text: str) -> dict[str, Interface]:
+    """Return what ifupdown2 has brought up since the boot, from ``ifquery --print-savedstate``."""
+    interfaces: dict[str, Interface] = {}
+    interface = Interface()
+    for words in map(str.split, split_lines(text)):
+        if len(words) > 1 and words[0] == "iface":
+            interface = interfaces.setdefault(words[1], Interface())
+            _add_method(interface, words[2:], words[-1])
+        elif len(words) > 1 and words[0] == "address":
+            _add_addresses(interface, {"address": words[1:2]})
+    return interfaces
+
+
+def _as_list(value: Any) -> list[str]:
+    return value if isinstance(value, list) else [value or ""]
+
+
+def _add_method(interface: Interface, families: list[str], method: str | None) -> None:
+    if method in DYNAMIC_METHODS:
+        interface.dynamic += [6 if family == "inet6" else 4 for family in families if "inet" in family]
+
+
+def _add_addresses(interface: Interface, config: dict[str, list[str]]) -> None:
+    netmasks = dict(enumerate(config.get("netmask", ())))
+    for index, value in enumerate(config.get("address", ())):
+        host, _, prefix = value.partition("/")
+        try:
+            ipaddress.ip_interface(value)
+        except ValueError:
+            continue  # such as a comment behind the address, which ifupdown2 rejects
+        interface.addresses.append(canonical(host))
+        if not prefix and not netmasks.get(index):
+            interface.bare.append(canonical(host))
+
+
+def _add_link_settings(interface: Interface, config: dict[str, list[str]]) -> None:
+    interface.ovs_ports += " ".join(config.get("ovs-ports", []) + config.get("ovs-bonds", [])).split()
+    interface.is_created |= any(key.startswith(_CREATING_KEYS) for key in config)
+    interface.is_created |= any(kind in _CREATED_OVS_TYPES for kind in config.get("ovs-type", ()))
+    interface.is_bridge |= "bridge-ports" in config
+    interface.is_kept_down |= config.get("link-down") in (["yes"], ["on"], ["1"])
