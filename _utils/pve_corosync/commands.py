@@ -25,7 +25,7 @@ OF_ONE = (
     " remove replicate restart status update_certs verify watch watch_look"
 ).split()
 #: what both a shell and Salt, which reads an argument as YAML, take for the text that it is.
-_PLAIN = re.compile(r"[A-Za-z][A-Za-z0-9_.-]*(?:,[A-Za-z][A-Za-z0-9_.-]*)*|[1-9][0-9]{0,17}")
+_PLAIN = re.compile(r"[A-Za-z][A-Za-z0-9_.+-]*(?:,[A-Za-z][A-Za-z0-9_.-]*)*|[1-9][0-9]{0,17}")
 _WORDS = re.compile(r"[A-Za-z][A-Za-z0-9_.-]*(?: [A-Za-z0-9][A-Za-z0-9_.-]*)+")
 _YAML_WORDS = ("true", "false", "yes", "no", "on", "off", "null", "y", "n", "none")
 

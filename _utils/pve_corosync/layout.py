@@ -42,6 +42,9 @@ class Layout:
     #: the nodes' addresses on the networks that the pillar's layout relies on, and this one leaves
     left: list[str] = field(default_factory=list)
     keeps_certificates: bool = False  #: the pillar says ``certificates: keep``
+    #: of a derived layout: the networks that it avoids, and the one that steps in if one has to
+    avoids: tuple[str, ...] = ()
+    via: str = ""
 
     @property
     def primary_addresses(self) -> dict[str, str]:

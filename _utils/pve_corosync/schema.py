@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
+from pve_corosync import derived
 from pve_corosync.findings import Finding, errors, found, ordered
 from pve_corosync.layout import Layout, Link, Member
 from pve_corosync.messages import phrase
@@ -92,12 +93,12 @@ def resolve(cluster: dict, name: str | None = None) -> Layout:
     """Return one layout with the addresses of all nodes.
 
     :param cluster: what :func:`load` returned.
-    :param name: a layout's name; None takes the one that the pillar wants.
+    :param name: of a layout in the pillar, or of a derived one; None takes the one that the pillar wants.
     :raises LayoutError: unknown layout.
     """
     name = cluster["layout"] if name is None else name
     if name not in cluster["layouts"]:
-        raise LayoutError([found("layout-unknown", value=str(name), allowed=sorted(cluster["layouts"]))])
+        return _resolve_derived(cluster, str(name))
     layout = cluster["layouts"][name]
     networks = networks_of(cluster)
     unset = dict.fromkeys(cluster["totem"])
@@ -123,6 +124,21 @@ def resolve(cluster: dict, name: str | None = None) -> Layout:
         keeps_certificates=cluster.get("certificates") == "keep",
         left=left,
     )
+
+
+def resolve_all(cluster: dict) -> derived.Layouts:
+    """Return the layouts of the pillar by name."""
+    return derived.Layouts({name: resolve(cluster, name) for name in cluster["layouts"]}, cluster["layout"])
+
+
+def _resolve_derived(cluster: dict, name: str) -> Layout:
+    home = resolve(cluster)
+    if layout := derived.derive_named(home, name):
+        return layout
+    allowed = sorted(cluster["layouts"])
+    if name.startswith(derived.PREFIX):
+        allowed += derived.list_names(home, like=name)
+    raise LayoutError([found("layout-unknown", value=name, allowed=allowed)])
 
 
 def _left(cluster: dict, layout: dict) -> list[str]:

@@ -185,10 +185,10 @@ def test_a_link_that_proxmox_wrote_shows_its_latency_once_the_recommendation_is_
     assert "latency-hidden" not in [item["code"] for item in report["findings"]]
 
 
-def test_a_failover_layout_whose_links_run_needs_no_test():
+def test_a_derived_layout_is_rehearsed_if_that_of_the_pillar_cannot_help():
     given = pillar()
     given["layouts"]["degraded"] = {"links": {0: {"network": "vrack"}}, "primary": "public"}
-    assert "ports-untested" not in told(given, past=())[1]
+    assert told(given, past=())[1]["ports-untested"]["data"]["layout"] == "avoid-vrack-via-public"
 
 
 def test_the_screen_has_a_line_for_each_recommendation_the_urgent_first():

@@ -3,6 +3,7 @@
 import itertools
 import shlex
 from dataclasses import replace
+from unittest import mock
 
 import pytest
 import simulated_cluster
@@ -73,8 +74,14 @@ def test_two_quorate_halves_are_not_told_to_repair_the_network():
     assert on_node["text"].endswith(phrase("split/master")) and on_node["command"] == told["command"]
 
 
-def test_two_quorate_halves_that_no_layout_joins():
+def test_a_derived_layout_joins_two_quorate_halves():
     told = halves(names=["nominal"])
+    assert told["command"] == "salt-run corosync.failover avoid-vrack-via-public force=quorate-halves"
+
+
+def test_two_quorate_halves_that_no_layout_joins():
+    with mock.patch.object(simulation.Sim, "interfaces", {"vrack": "eth0", "public": "eth0"}):
+        told = halves(names=["nominal"])
     assert told["kind"] == "halves" and not told["command"]
     assert told["text"].endswith(phrase("split/none"))
 

@@ -100,15 +100,13 @@ def test_each_layout_that_is_ruled_out_has_its_reason():
     assert third in verdict["also"][1] and "corosync:nodes:pve1:addresses:third" in verdict["also"][2]
 
 
-def test_with_quorum_too_the_reason_is_named_that_keeps_replication_on_a_dead_network():
+def test_with_quorum_a_derived_layout_replaces_one_with_a_wrong_address():
     site = with_third_network(Site(TWO, BOTH, dead={"vrack"}))
     del site.pillar["layouts"]["degraded"]
     site.pillar["layouts"]["nominal"]["links"][1] = {"network": "public"}
     assert site.verdict()["command"] == "salt-run corosync.failover spare"
-    third = mistype(site, "pve2", "third")
-    verdict = site.verdict()
-    assert (verdict["kind"], verdict["command"]) == ("dead-link", "")
-    assert third in verdict["also"][0] and "corosync:nodes:pve2:addresses:third" in verdict["also"][1]
+    mistype(site, "pve2", "third")
+    assert site.verdict()["command"] == "salt-run corosync.failover avoid-vrack-via-public"
 
 
 def test_after_a_failover_the_next_failure_is_played_too():

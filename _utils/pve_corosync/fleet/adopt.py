@@ -137,7 +137,8 @@ def _add_failover(exported: dict, nominal: Cluster) -> str:
     for link in order:
         options = of_links.get(link["network"], {})
         link |= {key: value for key, value in options.items() if key not in OF_A_NUMBER}
-    exported["layouts"][FAILOVER] = {"links": dict(enumerate(order)), "primary": second}
+    primary = second if active["primary"] == first else active["primary"]  # names stay on a healthy network
+    exported["layouts"][FAILOVER] = {"links": dict(enumerate(order)), "primary": primary}
     words = {"layout": FAILOVER, "first": first, "second": second, "more": more, "cards": cards}
     if cards:
         return phrase("adopted-failover/together", **words)

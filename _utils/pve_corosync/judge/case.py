@@ -12,6 +12,7 @@ from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.node import Presence
 from pve_corosync.cluster.topology import Topology
 from pve_corosync.commands import Console
+from pve_corosync.derived import Layouts
 from pve_corosync.findings import Finding
 from pve_corosync.judge import rejoin
 from pve_corosync.judge.failover import Failover, search
@@ -56,7 +57,7 @@ class Case:
         edit: PillarEdit | None = None,
     ) -> None:
         self.observed = observed
-        self.layouts = layouts
+        self.layouts = Layouts(layouts, wanted)
         self.wanted = wanted
         self.skip = list(skip)
         self.findings = list(findings)
@@ -74,10 +75,10 @@ class Case:
         self.also: list[str] = []
         self.next_outage: Any = None  #: of ``next_outage.play``, once it was played
         self.failovers: dict[str, dict] = {}  # command of orch.failover -> its pillar
-        self.in_force = observed.in_force(layouts)
+        self.in_force = observed.in_force(self.layouts)
         #: the active layout where that is not the wanted one.
         self.other = self.in_force[0] if self.in_force and wanted not in self.in_force else ""
-        self.layout = layouts[self.other or (edit.layout if edit else wanted)]
+        self.layout = self.layouts[self.other or (edit.layout if edit else wanted)]
         self.name = self.layout.cluster_name
         gone = [item["data"]["node"] for item in self.findings if item["code"] == "node-not-in-cluster"]
         self.members = [node for node in self.layout.nodes if node not in (*self.skip, *gone, *away)]

@@ -168,7 +168,9 @@ def named(reason: Reason) -> list[str]:
 
 def _useless(plan: Plan, view: Topology, lost: set[str]) -> Reason | None:
     """Return why a plan that nothing refuses brings quorum to none of those without, None if it does."""
-    if not plan.steps:
+    # a derived layout may move names or migration, and no link
+    moves_more = view.layout.avoids and view.joined and not view.cluster.is_active(view.layout)
+    if not plan.steps and not moves_more:
         return Reason(ACTIVE)
     have = {name for name, node in view.members.items() if node.quorate}
     # who does not see all of those with quorum cannot be a member beside them

@@ -11,6 +11,7 @@ from pve_corosync.cluster.cluster import Cluster, Pair, components, in_order
 from pve_corosync.cluster.topology import Topology
 from pve_corosync.findings import Finding
 from pve_corosync.judge.case import Answer, Case, first_of
+from pve_corosync.judge.choice import choose_failover, choose_move, has_traffic_on
 from pve_corosync.judge.failover import Failover
 from pve_corosync.judge.journal import last_test
 from pve_corosync.judge.outage import obstacles
@@ -48,13 +49,12 @@ def _play(case: Case, network: str) -> NextOutage:
     how: dict[str, Any] = {"skip": case.skip, "fast": case.fast, "now": case.now, "on_node": case.on_node}
     later = Case(_without(network, case.view), case.layouts, case.wanted, **how)
     lost = [name for name in later.lost() if case.nodes[name].quorate]
-    layouts = case.layouts
-    if not lost and len(later.view.partitions) == 1:
-        if case.layout.primary != network:
-            return NextOutage(network)
-        # replication and migration have to move
-        layouts = {name: layout for name, layout in layouts.items() if layout.primary != network}
-    way = later.search(layouts, case.wanted)
+    if lost or len(later.view.partitions) > 1:
+        way = choose_failover(later, case.wanted)
+    elif has_traffic_on(later, [network]):
+        way = choose_move(later, [network])
+    else:
+        return NextOutage(network)
     hindering = [reason.finding for reason in way.price.values() if reason.finding]
     if not way.layout:
         hindering = obstacles(later, way)

@@ -11,6 +11,7 @@ from pve_corosync.cluster.node import Presence
 from pve_corosync.findings import Finding, errors
 from pve_corosync.judge import rejoin, situation
 from pve_corosync.judge.case import Answer, Case, first_of, remedy
+from pve_corosync.judge.choice import choose_failover
 from pve_corosync.judge.failover import Failover, Reason
 from pve_corosync.messages import MESSAGES, phrase
 from pve_corosync.rules import votes
@@ -34,7 +35,7 @@ def split_brain(case: Case) -> Answer:
     if not halves:
         return None
     force = [votes.HALVES]
-    way = case.search(case.layouts, case.wanted, force)
+    way = choose_failover(case, case.wanted, force)
     case.also.append(phrase("split/repair" if case.dead else "split/wait", networks=list(case.dead)))
     text = case.says("split", why=halves["text"])
     if not way.layout:
@@ -63,7 +64,7 @@ def cut_off(case: Case) -> Answer:
 
 def _way(case: Case, kind: str, state: str, there: Iterable[str] = ()) -> Answer:
     """The failover; ``there`` are layouts that quorate nodes have, so that these stay where they are."""
-    way = case.search(case.layouts, situation.reference_layout(list(there), case.wanted))
+    way = choose_failover(case, situation.reference_layout(list(there), case.wanted))
     live = way.strategy == "live"
     if not way.layout or (not live and case.hung):
         return _no_way(case, kind, state, way)

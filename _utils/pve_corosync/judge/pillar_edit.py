@@ -47,7 +47,7 @@ def find_pillar_edit(loaded: dict, observed: Cluster, skip: Iterable[str] = ()) 
 
     :param loaded: what ``schema.load`` returned.
     """
-    layouts = {name: schema.resolve(loaded, name) for name in loaded["layouts"]}
+    layouts = schema.resolve_all(loaded)
     if observed.in_force(layouts):
         return None
     held = stay.held(loaded, observed)

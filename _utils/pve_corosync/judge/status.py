@@ -10,6 +10,7 @@ from dataclasses import replace
 from typing import Any
 
 from pve_corosync import api, commands, schema
+from pve_corosync.cluster import reach
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.traffic import find_traffic_links
 from pve_corosync.conf.links import PRECISION
@@ -62,7 +63,7 @@ def judge(
     findings = ordered([*findings, *broken])
     if loaded:
         skip = list(dict.fromkeys([*skip, *loaded["skip"]]))
-        layouts = {key: schema.resolve(loaded, key) for key in loaded["layouts"]}
+        layouts = schema.resolve_all(loaded)
         wanted = rows["wanted"] = loaded["layout"]
         rows["in_force"], wrong = compare(layouts, wanted, observed, skip)
         rows["networks"] = situation.networks(observed.toward(layouts[wanted], skip))
@@ -175,7 +176,7 @@ def _second_link(cluster: Cluster) -> Iterator[Finding]:
     for network, addresses in layout.networks.items():
         if network == link.network or not set(layout.nodes) <= set(addresses):
             continue
-        if links.separate(cluster, addresses):
+        if links.separate(cluster, addresses) or not reach.can_replace(cluster, network, link.network):
             continue
         both = {number: link, other: Link(network, addresses)}
         goal = cluster.toward(replace(layout, links=both), cluster.skip)

@@ -16,19 +16,8 @@ PLANNED = ("layout", "until", "offset", "why")
 
 
 def newest(loaded: dict, cluster: Cluster) -> Reached | None:
-    """Return the newest note of all nodes that answer.
-
-    A node that was skipped, unreachable or reinstalled has an older one, or none. A version above every copy
-    is of a cluster that was made anew since.
-    """
-    notes = [
-        note
-        for node in cluster.answered.values()
-        if (note := node.reached)
-        and note.cluster == loaded["cluster_name"]
-        and note.version <= cluster.highest
-    ]
-    return max(notes, key=lambda note: (note.version, note.time), default=None)
+    """Return the newest note of all nodes that answer."""
+    return cluster.find_newest_note(loaded["cluster_name"])
 
 
 def away(loaded: dict, cluster: Cluster) -> Reached | None:
@@ -40,9 +29,11 @@ def away(loaded: dict, cluster: Cluster) -> Reached | None:
     """
     note = newest(loaded, cluster)
     wanted = loaded["layout"]
-    if not note or note.wanted != wanted or note.layout == wanted or note.layout not in loaded["layouts"]:
+    if not note or note.wanted != wanted or note.layout == wanted:
         return None
-    layouts = {name: schema.resolve(loaded, name) for name in loaded["layouts"]}
+    layouts = schema.resolve_all(loaded)
+    if not layouts.has(note.layout):
+        return None
     active = cluster.in_force(layouts)
     return note if note.layout in active or not active else None
 

@@ -15,7 +15,10 @@ from pve_corosync.cluster.node import Node
 from pve_corosync.cluster.topology import Topology
 from pve_corosync.conf.links import signatures
 from pve_corosync.findings import Finding, errors, found
+from pve_corosync.judge.case import Case
+from pve_corosync.judge.choice import list_candidates
 from pve_corosync.judge.rejoin import local_files
+from pve_corosync.layout import Layout
 from pve_corosync.masterless.on_node import NodeRequest
 from pve_corosync.messages import phrase
 from pve_corosync.plan import planner, steps
@@ -173,10 +176,18 @@ def turn_of_others(request: NodeRequest, observed: Cluster) -> dict | None:
         for network, row in request.layout.networks.items()
         if name in row and canonical(row[name]) in local - shared
     }
-    for other, layout in sorted(request.layouts().items(), key=lambda item: item[0] != commands.FAILOVER):
+    for layout in _list_failovers(request, observed):
         if added & {link.network for link in layout.links.values()}:
-            asked = request.with_layout(other).fitted(observed)
+            asked = request.with_layout(layout.name).fitted(observed)
             part = local_share(asked, observed)
             if not part.step and not errors(part.findings, request.force):
                 return asked.turn_of(asked.left(observed, part.cut), observed)
     return None
+
+
+def _list_failovers(request: NodeRequest, observed: Cluster) -> list[Layout]:
+    """Return the layouts that this node may have begun a failover to, in the order in which status names
+    them."""
+    wanted = request.loaded["layout"]
+    case = Case(observed, request.layouts(), wanted, skip=request.skip, on_node=request.console)
+    return list_candidates(case, commands.FAILOVER)

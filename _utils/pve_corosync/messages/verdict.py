@@ -100,6 +100,7 @@ read-only | {cluster} has quorum, but /etc/pve is not writable on {nodes:and}. T
 dead-link | {cluster} has quorum{place}, but {cause}{risk}. Repair {networks:and}; the link comes back by itself.
 dead-link/risk | ; some nodes have only one link left
 dead-link/home | {sentence} Then go back:
+dead-link/until-then | {sentence} Until then, fail over:
 dead-link/move | {cluster} has quorum{place}, but {cause}{risk}. Replication and migration use {network}. Move them:
 dead-link/repair | Repair {networks:and}; the link comes back by itself.
 besides | Besides, {what}.

@@ -17,7 +17,7 @@ from pve_corosync.judge import stay
 from pve_corosync.messages import phrase
 from pve_corosync.plan.plan import Plan, Step
 from pve_corosync.results import GOOD, Result
-from pve_corosync.run import probe
+from pve_corosync.run import ping, probe
 from pve_corosync.run.ha_guard import HaGuard
 from pve_corosync.run.layout_run import LayoutRun
 from pve_corosync.run.merge import Merge
@@ -63,6 +63,8 @@ def apply(
 
 def attempt(run: LayoutRun, rollback: Rollback, findings: list[Finding]) -> Result:
     """Plan from what was seen last, carry the plan out, and prove the layout; return the result."""
+    if run.observed.toward(run.request.layout).list_regained_networks():
+        run.observed = ping.add_pings(run.request, run.ports, run.observed)
     plan = run.plan(findings)
     if not plan:
         run.report_disarmed_ha(run.observed)

@@ -49,7 +49,8 @@ def choose_targets(cluster: Cluster) -> list[dict[str, str]]:
         return []
     unwatched = [usage for usage in find_usage(cluster).values() if not usage.links]
     left = set(cluster.layout.left)
-    if not any(usage.is_used or left.intersection(usage.addresses.values()) for usage in unwatched):
+    matters = any(usage.is_used or left.intersection(usage.addresses.values()) for usage in unwatched)
+    if not matters and not cluster.list_regained_networks():
         return []
     networks = [{name: at for name, at in usage.addresses.items() if name in members} for usage in unwatched]
     return [addresses for addresses in networks if len(addresses) > 1]
