@@ -56,3 +56,8 @@ def test_a_node_has_the_exit_code_of_its_report(pair, function):
     assert not pair.context.get("retcode")
     pair.quorum(False, dead=[0])
     assert pair.call(f"corosync.{function}")["retcode"] == pair.context["retcode"] == 1
+
+
+def test_every_promised_name_is_recorded():
+    unrecorded = record.find_unrecorded(record.load(), interface.today() | interface.got())
+    assert unrecorded == {}, "run: python3 tests/compat/interface.py"
