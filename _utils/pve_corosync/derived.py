@@ -11,6 +11,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import replace
+from itertools import chain
 
 from pve_corosync import addresses as ip
 from pve_corosync.layout import Layout, Link
@@ -73,7 +74,10 @@ def list_names(home: Layout, like: str = "") -> list[str]:
     """Return the names of the derived layouts that avoid the networks of a name, else any one network."""
     avoided = parse_avoided(like, home.networks)
     failures = [avoided] if avoided else [[network] for network in sorted(home.networks)]
-    return [layout.name for failure in failures for layout in derive_layouts(home, failure)]
+    names = []
+    for failure in failures:
+        names += [layout.name for layout in derive_layouts(home, failure)]
+    return names
 
 
 def _derive(home: Layout, avoided: list[str], via: str) -> Layout:
@@ -86,7 +90,7 @@ def _derive(home: Layout, avoided: list[str], via: str) -> Layout:
         name=PREFIX + AND.join(avoided) + (VIA + via if via else ""),
         links=_demote_links(dict(sorted(links.items())), avoided),
         primary=via if home.primary in avoided else home.primary,
-        left=[address for network in avoided for address in home.networks[network].values()],
+        left=list(chain.from_iterable(home.networks[network].values() for network in avoided)),
         avoids=tuple(avoided),
         via=via,
     )

@@ -55,6 +55,7 @@ class Case:
         planned: dict[str, Any] | None = None,
         away: Iterable[str] = (),
         edit: PillarEdit | None = None,
+        may_derive: bool = True,
     ) -> None:
         self.observed = observed
         self.layouts = Layouts(layouts, wanted)
@@ -66,6 +67,7 @@ class Case:
         self.now = time.time() if now is None else now
         self.on_node = on_node
         self.edit = edit
+        self.may_derive = may_derive  #: whether a failover may go to a derived layout
         #: until when and why the cluster is on another layout, if that is planned.
         self.on_purpose = ""
         if planned and self.now < planned["until"]:

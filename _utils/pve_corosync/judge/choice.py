@@ -48,8 +48,10 @@ def has_traffic_on(case: Case, networks: Collection[str]) -> bool:
 def list_candidates(case: Case, first: str) -> list[Layout]:
     """Return the layouts for the links that are down, in the order in which they are tried."""
     spelled = dict(sorted(case.layouts.items(), key=lambda item: item[0] != first))
-    groups = _Choice(case, case.dead).list_groups(spelled)
-    return [layout for group in groups for layout in group.values()]
+    layouts: list[Layout] = []
+    for group in _Choice(case, case.dead).list_groups(spelled):
+        layouts += group.values()
+    return layouts
 
 
 class _Choice:
@@ -109,6 +111,8 @@ class _Choice:
         A network that an earlier failover has left is still avoided if possible, unless it is known to be up.
         """
         case = self.case
+        if not case.may_derive:
+            return []
         left = {
             name
             for name, usage in self.usage.items()

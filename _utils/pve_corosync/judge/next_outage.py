@@ -47,7 +47,7 @@ def play(case: Case) -> NextOutage | None:
 
 def _play(case: Case, network: str) -> NextOutage:
     how: dict[str, Any] = {"skip": case.skip, "fast": case.fast, "now": case.now, "on_node": case.on_node}
-    later = Case(_without(network, case.view), case.layouts, case.wanted, **how)
+    later = Case(_without(network, case.view), case.layouts, case.wanted, may_derive=case.may_derive, **how)
     lost = [name for name in later.lost() if case.nodes[name].quorate]
     if lost or len(later.view.partitions) > 1:
         way = choose_failover(later, case.wanted)
@@ -55,6 +55,10 @@ def _play(case: Case, network: str) -> NextOutage:
         way = choose_move(later, [network])
     else:
         return NextOutage(network)
+    if lost and way.layout and way.layout not in case.layouts:
+        # by day, a derived layout must not hide a fault of the layout that the operator relies on
+        own = later.search(case.layouts, case.wanted)
+        way = own if not own.layout and obstacles(later, own) else way
     hindering = [reason.finding for reason in way.price.values() if reason.finding]
     if not way.layout:
         hindering = obstacles(later, way)

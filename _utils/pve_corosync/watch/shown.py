@@ -42,7 +42,7 @@ def _blocked(report: dict[str, Any], loaded: dict[str, Any], cluster: Cluster) -
     own = {loaded["watch"]["failover"], loaded["layout"], *report["in_force"]}
     if coming and coming["layout"] and coming["layout"] not in own:
         layouts = {name: schema.resolve(loaded, name) for name in sorted(own)}
-        how = {"skip": loaded["skip"], "fast": loaded["fast_ping"]}
+        how = {"skip": loaded["skip"], "fast": loaded["fast_ping"], "may_derive": False}
         coming = verdict.verdict(cluster, layouts, loaded["layout"], **how).get("next")
     return bool(coming and not coming["ok"] and not coming["skip"])
 
