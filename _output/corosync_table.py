@@ -44,7 +44,7 @@ def output(data: Any, **kwargs: Any) -> str:
         return show_.clean(str(data))
     if data.keys() == {"retcode"}:
         return ""  # the text was refused, and standard error has the reason
-    colours = salt.utils.color.get_colors(__opts__.get("color"), __opts__.get("color_theme"))
+    colours = salt.utils.color.get_colors(_uses_colour(), __opts__.get("color_theme"))
     parts = []
     for name, report in ({"local": data} if "do" in data else data).items():
         lines = [show_.clean(str(report))]
@@ -52,6 +52,12 @@ def output(data: Any, **kwargs: Any) -> str:
             lines = show_.coloured(show_.render(report), colours)
         parts += lines if name == "local" else [show_.clean(f"{name}:"), *lines]
     return "\n".join(parts)
+
+
+def _uses_colour() -> bool:
+    """Tell whether to colour the text: ``NO_COLOR`` (no-color.org) turns it off, ``--force-color`` on."""
+    refused = bool(os.environ.get("NO_COLOR")) and not __opts__.get("force_color")
+    return bool(__opts__.get("color")) and not refused
 
 
 def _shown() -> Any:

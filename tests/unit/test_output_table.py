@@ -33,7 +33,17 @@ def test_control_characters_are_taken_out_of_everything(monkeypatch, data, expec
     assert corosync_table.output(data) == expected
 
 
+@pytest.mark.parametrize(
+    ("variable", "forced", "coloured"), [("1", False, False), ("1", True, True), ("", False, True)]
+)
+def test_no_color_is_honoured(monkeypatch, variable, forced, coloured):
+    monkeypatch.setenv("NO_COLOR", variable)
+    monkeypatch.setattr(corosync_table, "__opts__", {"color": True, "force_color": forced}, raising=False)
+    assert ("\x1b" in corosync_table.output({"do": "x", "summary": "NO QUORUM"})) is coloured
+
+
 def test_salts_own_colours_stay(monkeypatch):
+    monkeypatch.delenv("NO_COLOR", raising=False)
     monkeypatch.setattr(corosync_table, "__opts__", {"color": True}, raising=False)
     told = corosync_table.output({"do": "x", "summary": "\x1b[2JNO QUORUM"})
     assert "\x1b[2J" not in told and "NO QUORUM" in told and told.count("\x1b") >= 2

@@ -43,7 +43,7 @@ def merged(one, two):
 
 
 def test_the_example_in_one_file_is_the_one_in_several():
-    example = yaml.safe_load((REPO / "pillar.example").read_text(encoding="utf-8"))
+    example = yaml.safe_load((REPO / "docs/pillar.example").read_text(encoding="utf-8"))
     files = [
         yaml.safe_load(path.read_text(encoding="utf-8")) for path in (REPO / "pillar/corosync").glob("*.sls")
     ]

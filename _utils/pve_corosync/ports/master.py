@@ -463,10 +463,7 @@ class ManagedCluster(base.CommonPorts):
 
         def silent(minions: list[str], slow: bool) -> None:
             nodes = [node_of[minion] for minion in minions]
-            if slow:
-                self.warn("  " + phrase("no-answer-yet/slow", nodes=nodes))
-            else:
-                self.say("  " + phrase("no-answer-yet", nodes=nodes))
+            self.warn("  " + phrase("no-answer-yet/slow" if slow else "no-answer-yet", nodes=nodes))
 
         answers: dict[str, dict] = {}
         for some, taken in compat.calls(fun, kwarg, names, self.reported):

@@ -11,13 +11,14 @@ import re
 from typing import Any
 
 from pve_corosync.progress import interrupted
-from pve_corosync.show import cluster
+from pve_corosync.show import about, cluster
 from pve_corosync.show.report import Report
 from pve_corosync.tables import WIDTH, within
 from pve_corosync.texts import clean
 
 #: function of the runner -> (what its report has if there is something to show, its screen)
 SCREENS = {
+    "about": ("version", about.format_about),
     "status": ("state", cluster.status),
     "plan": ("steps", cluster.plan),
     "apply": ("steps", cluster.apply),

@@ -90,6 +90,14 @@ class Report(Part):
     advised: Sequence[str] = ()
     runs: Rows = ()
     away: dict[str, Any] | None = None
+    # of corosync.about
+    version: str = ""
+    salt: str = ""
+    code: str = ""
+    states: str = ""
+    manual: str = ""
+    alerts: str = ""
+    example: str = ""
 
     @classmethod
     def read(cls, row: Mapping[str, Any]) -> Report:
