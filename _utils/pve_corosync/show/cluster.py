@@ -56,7 +56,7 @@ def status(report: Report) -> list[Block]:
 
 def _format_traffic(report: Report) -> Block:
     """Name the links that Corosync sends on, if it has more than one."""
-    numbers = set()
+    numbers: set[int] = set()
     for peers in filter(None, report.matrix.values()):
         numbers.update(*peers.values())
     if len(numbers) < 2 or not report.traffic:
