@@ -1,4 +1,4 @@
-# Alert rules on the metrics of corosync.metrics (docs/monitoring.md). Check them with: promtool check rules docs/alerts.yml
+# Alert rules on the metrics of corosync.metrics (monitoring.md). Check them with: promtool check rules alerts.yml
 groups:
   - name: pve-corosync
     rules:
@@ -33,7 +33,7 @@ groups:
         annotations:
           summary: 'link {{ $labels.link }} from {{ $labels.instance }} to {{ $labels.peer }} is up, and slow or unstable'
           action: 'salt-run corosync.status, then look at the network'
-      - alert: CorosyncNoFailureBorne
+      - alert: CorosyncNoRedundancy
         # two nodes without a quorum device never survive a failure: that is no alarm, a vote that is missing is one
         expr: >-
           pve_corosync_failures_borne == 0
@@ -44,7 +44,7 @@ groups:
         annotations:
           summary: 'the next node that fails takes the quorum of {{ $labels.instance }}'
           action: 'bring back what is missing: a node, or the quorum device'
-      - alert: CorosyncDeviceMute
+      - alert: CorosyncQDeviceNoVote
         # the half of a cluster that is cut off has no quorum, and is without the device's vote by design
         expr: pve_corosync_device_votes == 0 and on (instance) pve_corosync_quorate == 1
         for: 5m
@@ -110,4 +110,4 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: 'the metrics of {{ $labels.instance }} are {{ $value | humanizeDuration }} old'
-          action: 'salt the node: schedule.list, and look at its minion'
+          action: 'salt NODE schedule.list, then check its minion'

@@ -4,7 +4,7 @@
 A line of the table is a key: name | kind | range | default | what it is. A kind is one of
 ``pillar_reading.Reading.KINDS``. A default that is a number, or one word in backquotes, is a value, ``none`` is None,
 and a key that is ``needed`` has none; others are words for docs/pillar.md, which has the same rows (``python3
-docs/make_rules.py``). Beside the name of a section stands the code for a wrong value in it.
+scripts/make_rules.py``). Beside the name of a section stands the code for a wrong value in it.
 """
 
 from __future__ import annotations

@@ -7,10 +7,12 @@ import pytest
 
 pytestmark = pytest.mark.nightly
 
-DOCS = Path(__file__).resolve().parents[2] / "docs"
+REPO = Path(__file__).resolve().parents[2]
 
 
-@pytest.mark.parametrize("words", [("check", "rules", "alerts.yml"), ("test", "rules", "alerts_test.yml")])
+@pytest.mark.parametrize(
+    "words", [("check", "rules", "docs/alerts.yml"), ("test", "rules", "tests/contract/alerts_test.yml")]
+)
 def test_promtool_takes_the_alert_rules_and_their_tests(words):
-    done = subprocess.run(["promtool", *words], cwd=DOCS, capture_output=True, text=True, check=False)
+    done = subprocess.run(["promtool", *words], cwd=REPO, capture_output=True, text=True, check=False)
     assert done.returncode == 0, done.stdout + done.stderr

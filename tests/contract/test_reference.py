@@ -12,7 +12,7 @@ import pytest
 pytestmark = pytest.mark.nightly
 
 REPO = pathlib.Path(__file__).resolve().parents[2]
-SCRIPT = REPO / "docs" / "make_reference.py"
+SCRIPT = REPO / "scripts" / "make_reference.py"
 #: what Salt calls by itself, and nobody writes.
 HOOKS = {"mod_watch", "mod_init", "mod_aggregate"}
 
@@ -56,16 +56,16 @@ def test_functions_of_several_files_stand_on_one_page_under_what_is_typed(refere
 
 def test_a_warning_of_sphinx_is_an_error(tmp_path):
     """A copy with one damaged docstring is refused, and the page is named."""
-    for name in ("docs", "_modules", "_runners", "_states", "_beacons", "_wrapper", "_utils/pve_corosync"):
+    for name in ("scripts", "_modules", "_runners", "_states", "_beacons", "_wrapper", "_utils/pve_corosync"):
         (tmp_path / name).mkdir(parents=True)
-    (tmp_path / "docs/make_reference.py").write_text(SCRIPT.read_text())
+    (tmp_path / "scripts/make_reference.py").write_text(SCRIPT.read_text())
     (tmp_path / "_utils/pve_corosync/__init__.py").write_text('__version__ = "1"\n')
     for kind in ("_modules", "_runners", "_states", "_beacons", "_wrapper"):
         (tmp_path / kind / "x.py").write_text(
             '"""Good."""\n\n\ndef f():\n    """\n    Bad:\n      - a\n    b\n    """\n'
         )
     done = subprocess.run(
-        [sys.executable, "docs/make_reference.py", "out"],
+        [sys.executable, "scripts/make_reference.py", "out"],
         cwd=tmp_path,
         capture_output=True,
         text=True,

@@ -84,9 +84,9 @@ def test_each_file_that_salt_loads_looks_for_an_upgrade_first():
 
 
 def test_the_page_of_what_is_promised_is_that_of_the_code():
-    pages = interface.loaded(interface.REPO / "docs/make_reference.py")
+    pages = interface.loaded(interface.REPO / "scripts/make_reference.py")
     page = pages.PAGE.read_text()
-    assert page == pages.promise(page), "run: python3 docs/make_reference.py"
+    assert page == pages.promise(page), "run: python3 scripts/make_reference.py"
 
 
 def test_what_is_not_given_is_as_it_was():

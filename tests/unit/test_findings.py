@@ -63,12 +63,12 @@ def test_the_table_has_no_fault():
 
 
 def test_the_pages_are_what_the_code_says():
-    spec = importlib.util.spec_from_file_location("make_rules", ROOT / "docs" / "make_rules.py")
+    spec = importlib.util.spec_from_file_location("make_rules", ROOT / "scripts" / "make_rules.py")
     maker = importlib.util.module_from_spec(spec)
     spec.loader.exec_module(maker)
     for path, made in maker.PAGES.items():
         page = path.read_text(encoding="utf-8")
-        assert page == made(page), "run: python3 docs/make_rules.py"
+        assert page == made(page), "run: python3 scripts/make_rules.py"
 
 
 def test_lost_redundancy_alarms_and_an_optional_link_does_not():

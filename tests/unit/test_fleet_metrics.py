@@ -141,7 +141,7 @@ def test_the_alert_rules_name_only_metrics_that_there_are():
     used = {name for rule in rules for name in re.findall(r"pve_corosync_(\w+)", rule["expr"])}
     assert used and used <= set(metrics.HELP)
     assert all(rule["annotations"]["summary"] and rule["labels"]["severity"] for rule in rules)
-    tests = yaml.safe_load((DOCS / "alerts_test.yml").read_text())["tests"]
+    tests = yaml.safe_load((DOCS.parent / "tests/contract/alerts_test.yml").read_text())["tests"]
     series = [row["series"] for test in tests for row in test["input_series"]]
     assert {re.match(r"pve_corosync_(\w+)", name)[1] for name in series} <= set(metrics.HELP)
     tried = {row["alertname"] for test in tests for row in test["alert_rule_test"]}

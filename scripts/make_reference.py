@@ -1,7 +1,7 @@
 """
 Write the reference of modules, states, runners and beacons from the docstrings, as HTML and as man pages:
 
-    python3 docs/make_reference.py build/reference
+    python3 scripts/make_reference.py build/reference
 
 Needs Sphinx, and no Salt: the sources are read and not imported. A page is what Salt makes of several files,
 one virtual name; a function is there under the name that one types. Warnings are errors.
@@ -169,7 +169,7 @@ def build(target):
 
 if __name__ == "__main__":
     if len(sys.argv) > 2:
-        sys.exit("python3 docs/make_reference.py [FOLDER]")
+        sys.exit("python3 scripts/make_reference.py [FOLDER]")
     if len(sys.argv) == 2:
         build(sys.argv[1])
     else:

@@ -1,4 +1,4 @@
-"""Write the tables of the docs that the code has: python3 docs/make_rules.py
+"""Write the tables of the docs that the code has: python3 scripts/make_rules.py
 
 docs/rules.md is every finding code; docs/pillar.md has the keys of the pillar in its tables.
 """
@@ -7,7 +7,7 @@ import pathlib
 import re
 import sys
 
-DOCS = pathlib.Path(__file__).resolve().parent
+DOCS = pathlib.Path(__file__).resolve().parents[1] / "docs"
 sys.path.insert(0, str(DOCS.parent / "_utils"))
 
 from pve_corosync import findings, link_options, pillar_keys  # noqa: E402

@@ -1,5 +1,5 @@
-# promtool test rules docs/alerts_test.yml
-rule_files: [alerts.yml]
+# promtool test rules tests/contract/alerts_test.yml
+rule_files: [../../docs/alerts.yml]
 evaluation_interval: 1m
 tests:
   - interval: 1m
@@ -60,17 +60,17 @@ tests:
             exp_annotations:
               summary: 'link 0 from pve3 to pve2 is up, and slow or unstable'
               action: 'salt-run corosync.status, then look at the network'
-      - {eval_time: 10m, alertname: CorosyncNoFailureBorne, exp_alerts: []}  # two healthy nodes survive none
+      - {eval_time: 10m, alertname: CorosyncNoRedundancy, exp_alerts: []}  # two healthy nodes survive none
       - eval_time: 20m
-        alertname: CorosyncNoFailureBorne
+        alertname: CorosyncNoRedundancy
         exp_alerts:
           - exp_labels: {severity: warning, instance: pve3}
             exp_annotations:
               summary: 'the next node that fails takes the quorum of pve3'
               action: 'bring back what is missing: a node, or the quorum device'
-      - {eval_time: 17m, alertname: CorosyncDeviceMute, exp_alerts: []}
+      - {eval_time: 17m, alertname: CorosyncQDeviceNoVote, exp_alerts: []}
       - eval_time: 20m
-        alertname: CorosyncDeviceMute
+        alertname: CorosyncQDeviceNoVote
         exp_alerts:
           - exp_labels: {severity: warning, instance: pve3}
             exp_annotations:
@@ -127,4 +127,4 @@ tests:
           - exp_labels: {severity: warning, instance: pve1}
             exp_annotations:
               summary: 'the metrics of pve1 are 6m 0s old'
-              action: 'salt the node: schedule.list, and look at its minion'
+              action: 'salt NODE schedule.list, then check its minion'
