@@ -23,7 +23,9 @@ def test_no_message_stands_in_two_files():
 
 
 def test_a_case_belongs_to_a_code():
-    codes = {key.split("/")[0] for key in messages.MESSAGES if "/" in key}
+    """Phrases may be a group without one; they have no remedy."""
+    codes = {key.split("/")[0] for key, (_, remedy) in messages.MESSAGES.items() if "/" in key and remedy}
+    assert len(codes) > 20
     assert codes <= set(findings.CODES) | {key for key in messages.MESSAGES if "/" not in key}
 
 
