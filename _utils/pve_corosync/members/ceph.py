@@ -1,0 +1,43 @@
+"""Whether Ceph keeps its data available while a node is down. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any
+
+from pve_corosync.cluster import answers
+from pve_corosync.findings import found
+from pve_corosync.members.ready_check import Check
+from pve_corosync.messages import phrase
+
+#: what a node reports of Ceph; without Ceph it has ``configured`` alone.
+SURVEY = {
+    "configured!": answers.flag,
+    "osds noout up refusals unanswered lagging": [answers.text],
+    "steady_s": answers.number,
+}
+#: seconds after an OSD went up or down in which a yes does not count. Up to 20 were measured.
+SETTLE_S = 30
+
+
+def check_ceph(node: str, survey: Mapping[str, Any] | None, error: str = "") -> Check | None:
+    """Return the check of one node, None on a cluster without Ceph.
+
+    :param error: why there is no survey.
+    """
+    if survey is None:
+        item = found("reboot-unread", "ceph", node=node, part="Ceph", error=error)
+    elif not survey["configured"]:
+        return None
+    elif survey["refusals"]:
+        item = found("reboot-ceph", node=node, refusals=survey["refusals"])
+    elif survey["lagging"]:
+        item = found("reboot-ceph", "monitor", node=node, monitors=survey["lagging"])
+    elif survey["steady_s"] is not None and survey["steady_s"] < SETTLE_S:
+        item = found("reboot-ceph", "settling", node=node, seconds=SETTLE_S)
+    elif survey["unanswered"]:
+        item = found("reboot-unread", "ceph", node=node, part="Ceph", error="; ".join(survey["unanswered"]))
+    else:
+        key = "ready-ceph" if survey["up"] else "ready-ceph/none"
+        return Check("Ceph", phrase(key, node=node, daemons=survey["up"]))
+    return Check("Ceph", item["text"], item)

@@ -1,0 +1,95 @@
+"""Ceph around the reboot of a node: ``noout`` on its OSDs meanwhile, and the waits before and after.
+
+The node notes where the flag was set, so any later run can remove it. A flag that was there before stays.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Any
+
+from pve_corosync.cluster.answers import checked
+from pve_corosync.findings import errors
+from pve_corosync.members.ceph import SURVEY, check_ceph
+from pve_corosync.members.procedure import Procedure, Stopped
+from pve_corosync.messages import phrase
+
+#: seconds for a survey, and between two of them.
+ASK_S = 45
+PAUSE_S = 3.0
+#: seconds that the run waits for a yes although the operator has forced the objection.
+FORCED_S = 120
+
+
+def wait_until_stoppable(run: Procedure, node: str, patience: float) -> None:
+    """Wait until Ceph has recovered from the last reboot. The check that follows refuses if it has not."""
+    begun = run.ports.passed()
+    said = ""
+    while True:
+        check = check_ceph(node, *_ask(run, node))
+        if check is None or check.finding is None:
+            return
+        limit = patience if errors([check.finding], run.request.force) else min(patience, FORCED_S)
+        if run.ports.passed() - begun > limit:
+            return
+        if check.text != said:
+            said = check.text
+            run.ports.say(phrase("reboot/ceph-wait", node=node, why=said))
+        run.give_way()
+        run.ports.sleep(PAUSE_S)
+
+
+def set_noout(run: Procedure, node: str) -> list[str]:
+    """Keep Ceph from rebalancing while a node is down; return the node's daemons that are up.
+
+    :raises Stopped: Ceph does not answer, and that is not forced.
+    """
+    survey, error = _ask(run, node)
+    if survey is None:
+        text = phrase("reboot/ceph-unknown", node=node, error=error)
+        if "reboot-unread" not in run.request.force:
+            raise Stopped(text)
+        run.ports.say(text)
+        return []
+    if not survey["configured"]:
+        return []
+    if osds := [name for name in survey["osds"] if name not in survey["noout"]]:
+        run.on(node, phrase("reboot/ceph-noout", osds=osds), "corosync.ceph_noout", {"osds": osds})
+    return survey["up"]
+
+
+def wait_until_back(run: Procedure, node: str, daemons: Sequence[str], patience: float) -> None:
+    """Wait until the daemons that were up before the reboot are up again."""
+
+    def name_missing() -> str:
+        survey, error = _ask(run, node)
+        missing = error or ", ".join(name for name in daemons if name not in (survey or {}).get("up", ()))
+        if missing:
+            run.ports.sleep(PAUSE_S)
+        return missing
+
+    if not daemons:
+        return
+    text = phrase("reboot/ceph-back", node=node, daemons=daemons)
+    run.ports.say(phrase("reboot/ceph-wait", node=node, why=text))
+    if missing := run.wait_for(node, text, patience, name_missing):
+        raise Stopped(phrase("reboot/ceph-down", node=node, missing=missing))
+
+
+def unset_noout(run: Procedure, nodes: Sequence[str]) -> None:
+    """Remove the flags that this run or an interrupted one has set on some nodes."""
+    notes = run.ask(nodes, "corosync.ready_facts", {"brief": True}, ASK_S)[0] if nodes else {}
+    for node, row in notes.items():
+        if osds := row.get("noout"):
+            run.on(node, phrase("reboot/ceph-unset", osds=osds), "corosync.ceph_noout")
+
+
+def _ask(run: Procedure, node: str) -> tuple[dict[str, Any] | None, str]:
+    """Return a node's survey and "", or None and the error. A node with an earlier release reports none."""
+    good, bad = run.ask([node], "corosync.ready_facts", {}, ASK_S)
+    if bad:
+        return None, bad[node]
+    survey = good[node].get("ceph", {"configured": False})
+    if survey is None:
+        return None, good[node]["problems"]["ceph"]
+    return checked(survey, SURVEY)

@@ -1,0 +1,52 @@
+"""Ceph on this node: its state, and the flag ``noout`` on its OSDs during a reboot."""
+
+from __future__ import annotations
+
+import json
+import time
+from collections.abc import Sequence
+from typing import Any
+
+from pve_corosync.node import children, files
+from pve_corosync.tools import ceph
+
+CONF = "/etc/pve/ceph.conf"
+#: the OSDs on which a run has set ``noout``. It is a file of its own beside HA's undo note, because a master
+#: of an earlier release rejects the facts of a node that has an unknown entry in that one.
+UNDO = f"{files.STATE_DIR}/undo-ceph.json"
+#: seconds for one command; an election of the monitors delays the answer by about five.
+TIMEOUT_S = 12.0
+
+
+def survey() -> dict[str, Any]:
+    """Return the state of this node's daemons."""
+
+    def run_all(commands: dict[str, list[str]]) -> dict[str, children.Result]:
+        return children.run_all({key: _command(words) for key, words in commands.items()}, TIMEOUT_S)
+
+    return ceph.survey(files.host(), run_all, time.time())
+
+
+def read_undo_note() -> list[str]:
+    """Return the OSDs from which ``noout`` still has to be removed."""
+    try:
+        return [str(name) for name in json.loads(files.read(files.path(UNDO)) or b"{}")["noout"]]
+    except (ValueError, KeyError, TypeError):
+        return []
+
+
+def set_noout(osds: Sequence[str]) -> None:
+    """Set the flag. The note comes first: the run may be killed between the two."""
+    files.write_json(files.path(UNDO), {"noout": sorted({*read_undo_note(), *osds})})
+    children.output(_command(["osd", "set-group", "noout", *osds]), TIMEOUT_S)
+
+
+def unset_noout() -> None:
+    """Remove the flag where a run has set it, and nowhere else."""
+    if osds := read_undo_note():
+        children.output(_command(["osd", "unset-group", "noout", *osds]), TIMEOUT_S)
+    files.remove(files.path(UNDO))
+
+
+def _command(words: Sequence[str]) -> list[str]:
+    return ["ceph", "--conf", files.path(CONF), *words, "--format", "json"]

@@ -1,0 +1,78 @@
+"""What the command ``ceph`` reports about stopping the daemons of one node (measured on Ceph 18.2.7).
+
+Its answers lag. ``osd ok-to-stop`` uses the manager's statistics, which follow the OSD map by seconds, and
+hangs without a manager. ``mon ok-to-stop`` counts a stopped monitor until the next election, so each monitor
+of the quorum is asked itself.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Callable
+from datetime import datetime
+from typing import Any
+
+from pve_corosync.tools.corosync import OutputError
+
+#: runs ``ceph`` once for each value, all at once; the results have ``rc``, ``out`` and ``complaint``.
+RunAll = Callable[[dict[str, list[str]]], dict[str, Any]]
+#: the exit code of ``ok-to-stop`` for no: EBUSY, or EAGAIN while a new manager has no statistics.
+REFUSALS = (16, 11)
+
+
+def survey(node: str, run_all: RunAll, now: float) -> dict[str, Any]:
+    """Return the state of a node's daemons, in the form of ``members.ceph.SURVEY``.
+
+    :raises OutputError: Ceph gave no answer, or one that is not understood.
+    """
+    maps = run_all({"hosts": ["node", "ls"], "osds": ["osd", "dump"], "monitors": ["mon", "stat"]})
+    try:
+        hosts, dump, stat = (_read_json(maps[name]) for name in ("hosts", "osds", "monitors"))
+        ids = _list_daemons(hosts, "osd", node)
+        monitors = _list_daemons(hosts, "mon", node)
+        quorum = [row["name"] for row in stat["quorum"]]
+        osds = {f"osd.{row['osd']}": row for row in dump["osds"] if row["osd"] in ids}
+        up = [name for name, row in osds.items() if row["up"]]
+        noout = [name for name, row in osds.items() if "noout" in row["state"]]
+        changed = now
+        if osds:
+            changed = datetime.strptime(dump["last_up_change"], "%Y-%m-%dT%H:%M:%S.%f%z").timestamp()
+    except (ValueError, KeyError, TypeError) as exc:
+        raise OutputError("ceph", repr(exc), "not understood") from None
+    questions = {}
+    if osds:
+        questions["osd"] = ["osd", "ok-to-stop", *osds]
+    if monitors:
+        questions["mon"] = ["mon", "ok-to-stop", *monitors]
+        questions |= {f"mon.{name}": ["tell", f"mon.{name}", "version"] for name in quorum}
+    results = run_all(questions)
+    verdicts = {kind: results[kind] for kind in ("osd", "mon") if kind in results}
+    unanswered = [f"{kind} ok-to-stop: {row.complaint}" for kind, row in verdicts.items() if _has_failed(row)]
+    return {
+        "osds": list(osds),
+        "noout": noout,
+        "up": up + [f"mon.{name}" for name in monitors if name in quorum],
+        "refusals": [row.complaint for row in verdicts.values() if row.rc in REFUSALS],
+        "unanswered": unanswered,
+        "lagging": [name for name, row in results.items() if name not in verdicts and row.rc != 0],
+        "steady_s": now - changed if osds else None,
+    }
+
+
+def _has_failed(result: Any) -> bool:
+    return result.rc not in (0, *REFUSALS)
+
+
+def _read_json(result: Any) -> Any:
+    if result.rc != 0:
+        raise OutputError("ceph", result.complaint, "no answer")
+    return json.loads(result.out)
+
+
+def _list_daemons(hosts: dict[str, Any], kind: str, node: str) -> list:
+    """Return a node's daemons by their host name, which does not depend on the CRUSH map."""
+    daemons = []
+    for host, names in hosts.get(kind, {}).items():
+        if host.partition(".")[0] == node:
+            daemons += names
+    return daemons
