@@ -269,7 +269,7 @@ NOT_BACK = {
 def test_what_keeps_a_node_from_coming_back(path, value, remedy):
     world = changed(observed(3), f"nodes.pve2.{path}", value)
     item = against(world)["reboot-start"]
-    assert remedy in item["remedy"] and not item["forceable"]
+    assert remedy in item["remedy"] and item["forceable"] == (path == "next_boot.interfaces")
     status_ = status.judge("prod", pillar(3), as_cluster(world), [])
     assert status_["retcode"] == 1, "status says so by day"
     (row,) = checklist.checklist(as_cluster(world, layout(nodes=3)), ["next start"])
@@ -344,3 +344,17 @@ def test_what_is_forced_does_not_count():
     answers = {"pve2": answer(observed(2), nodes=2)}
     assert (ready.report(answers)["result"], ready.report(answers)["retcode"]) == ("not yet", 1)
     assert ready.report(answers, ["reboot-quorum"])["result"] == "ready"
+
+
+@pytest.mark.parametrize("cause", ["absent", "card", "no-port", "down", "prefix", "refused"])
+def test_only_a_lost_address_is_an_alarm(cause):
+    world = observed(3)
+    own = as_cluster(world).node("pve2").own
+    boot = world["nodes"]["pve2"]["next_boot"]
+    boot["addresses"] = dict.fromkeys(own, {"fate": "elsewhere", "cause": "", "names": []})
+    assert against(world) == {}
+    assert status.judge("prod", pillar(3), as_cluster(world), [])["retcode"] == 0
+    boot["addresses"] = dict.fromkeys(own, {"fate": "lost", "cause": cause, "names": ["eno7"]})
+    item = against(world)["reboot-start"]
+    assert item["forceable"] and ("eno7" in item["text"] + item["remedy"]) == (cause != "absent")
+    assert status.judge("prod", pillar(3), as_cluster(world), [])["retcode"] == 1

@@ -212,7 +212,7 @@ def test_an_operators_command_goes_first(ports):
     assert phrase("gives-way") in report["findings"][0]["text"]
 
 
-@pytest.mark.parametrize("nodes, force", [(["pve9"], []), ([], []), (["pve1"], ["reboot-start"])])
+@pytest.mark.parametrize("nodes, force", [(["pve9"], []), ([], []), (["pve1"], ["reboot-fence"])])
 def test_bad_input_is_refused_before_anything_is_asked(ports, nodes, force):
     with pytest.raises(api.RunError):
         reboot(ports, *nodes, force=force)

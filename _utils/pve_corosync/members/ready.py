@@ -20,6 +20,7 @@ from pve_corosync.cluster.topology import Topology
 from pve_corosync.cluster.usage import find_usage
 from pve_corosync.findings import Finding, errors, found, ordered
 from pve_corosync.judge.network_users import list_users
+from pve_corosync.members.ceph import SURVEY, check_ceph
 from pve_corosync.members.ready_check import Check, NodeChecks
 from pve_corosync.members.ready_guests import GUESTS, HA_ON_NODE, Guest, GuestChecks, HaOnNode
 from pve_corosync.members.replicas import JOBS, Job, ReplicaChecks
@@ -32,6 +33,7 @@ FACTS = {
     "boot!": answers.text,
     "guests": GUESTS,
     "jobs": JOBS,
+    "ceph": SURVEY,
     "ha": HA_ON_NODE,
     "tasks packages": [answers.text],
     "problems!": {answers.text: answers.text},
@@ -53,6 +55,7 @@ class Own:
     tasks: list[str] | None  #: UPIDs
     packages: list[str] | None  #: who installs some now
     problems: Mapping[str, str]
+    ceph: Mapping[str, Any] | None
 
     @classmethod
     def read(cls, row: dict[str, Any]) -> Own:
@@ -64,7 +67,8 @@ class Own:
         if jobs is not None:
             jobs = [_read(Job, job | {"name": name}) for name, job in jobs.items()]
         ha = _read(HaOnNode, row["ha"]) if row.get("ha") else None
-        return cls(row["boot"], guests, jobs, ha, row.get("tasks"), row.get("packages"), row["problems"])
+        ceph = row.get("ceph", {"configured": False})  # an earlier release does not ask Ceph
+        return cls(row["boot"], guests, jobs, ha, row.get("tasks"), row.get("packages"), row["problems"], ceph)
 
 
 def _read(kind: type[Row], row: dict[str, Any]) -> Row:
@@ -173,6 +177,8 @@ class _Case(NodeChecks):
             *guests.check_guests(),
             ReplicaChecks(self.cluster, self.node, self.problems, self.own.jobs).check_replication(),
         ]
+        if ceph := check_ceph(self.node.name, self.own.ceph, self.problems.get("ceph", "")):
+            checks.append(ceph)
         checks += [*self._comes_back(), self._links(), *self._check_networks(), self._other_work(runs)]
         by_hand = guests.list_manual_steps([check.finding for check in checks if check.finding])
         return Answer(self.node.name, tuple(checks), len(guests.list_running()), self.own.boot, by_hand)
@@ -225,9 +231,12 @@ class _Case(NodeChecks):
             if not reason.known:
                 item = found("reboot-unread", "start", remedy=reason.remedy, **about)
             elif reason.key:
-                item = found("reboot-start", "key", words=words | {"key": reason.key}, **about)
+                item = found(
+                    "reboot-start", "key", words=words | {"key": reason.key}, forceable=False, **about
+                )
             else:
-                item = found("reboot-start", remedy=reason.remedy, words=words, **about)
+                forceable = reason.reason == start.ADDRESS  # the operator may know what sets it
+                item = found("reboot-start", remedy=reason.remedy, words=words, forceable=forceable, **about)
             yield Check(subject, item["text"], item)
         if not reasons:
             yield Check(subject, phrase("ready-start"))

@@ -29,6 +29,13 @@ reboot-replication | replication of {jobs} failed or never ran: if {node} does n
     -> salt {minion} pvesr.run {jobs[0]}
 reboot-replication/old | job {jobs[0]} is behind its schedule. If {node} does not come back, its replica is {age} old
 reboot-replication/unknown | the replica of {jobs[0]} is {age} old; whether its schedule allows that is not known
+reboot-unread/ceph | not known whether Ceph can do without {node}: {error}
+    -> check its monitors and its manager, on {node}: ceph status
+reboot-ceph | Ceph cannot do without {node} now: {refusals:;}
+    -> on {node}: ceph health detail
+reboot-ceph/monitor | Ceph still counts {monitors:and}, which {monitors:does|do} not answer
+reboot-ceph/settling | an OSD went up or down in the last {seconds} s, and Ceph's answer may be out of date
+    -> wait {seconds} s, then: {salt-run:corosync.ready {node}}
 reboot-start | {node} would not come back as it is: {why}
     -> {salt-run:corosync.apply {layout}}
 reboot-start/key |
@@ -46,6 +53,8 @@ ready-quorum | {nodes:and} {nodes:keeps|keep} it with {votes} votes, {needed} ar
 ready-quorum/nobody | no other node has quorum together with {node}
 ready-replication-none | no job
 ready-replication | {job} last ran {age} ago
+ready-ceph | it can do without {daemons:and}
+ready-ceph/none | no OSD or monitor is up on {node}
 ready-start | its corosync.conf is current
 ready-links | {networks} up
 ready-links-spare | down: {networks}; every pair has another link
@@ -65,6 +74,12 @@ reboot/not-begun | {node} was not rebooted: it still answers from the same boot 
 reboot/outage | the network failed during the reboot: {status}
 reboot/no-member | {node} is not back in the membership that has quorum
 reboot/away | {node} did not come back within {minutes:g} min: look at its console
+reboot/ceph-wait | waiting for Ceph on {node}: {why}
+reboot/ceph-unknown | noout could not be set for {node}: {error}
+reboot/ceph-noout | set noout on {osds}
+reboot/ceph-unset | remove noout from {osds}
+reboot/ceph-back | {daemons:and} up again
+reboot/ceph-down | Ceph is not back on {node}, and noout is still set: {missing}
 reboot/started | {node} has started
 reboot/member | {node} is a member again
 reboot/replicate | replicate {job} to {node}

@@ -15,7 +15,7 @@ from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.loss import without
 from pve_corosync.findings import Finding, check_force, found
 from pve_corosync.judge import checklist, phases, verdict
-from pve_corosync.members import ha_reboot, ready
+from pve_corosync.members import ceph_reboot, ha_reboot, ready
 from pve_corosync.members.procedure import Procedure, Stopped, procedure
 from pve_corosync.members.ready import Answer, Own
 from pve_corosync.messages import phrase
@@ -56,6 +56,7 @@ class Before:
     wrong: dict[str, list[str]]  #: items of the exit checklist, and where each was not as it should be
     maintenance: bool = False  #: HA has moved its guests away for the reboot
     finished: bool = False  #: an interrupted run has seen it back, and gone on to the next node
+    ceph: Sequence[str] = ()  #: its daemons of Ceph that were up
 
     @classmethod
     def read(cls, noted: dict[str, Any], finished: bool) -> Before:
@@ -63,7 +64,7 @@ class Before:
         wrong = noted.get("where")
         if wrong is None:
             wrong = dict.fromkeys(noted.get("wrong") or (), ANYWHERE)
-        return cls(noted["boot"], wrong, noted.get("maintenance", False), finished)
+        return cls(noted["boot"], wrong, noted.get("maintenance", False), finished, noted.get("ceph", ()))
 
     def excuses(self, row: checklist.Item) -> bool:
         """Tell whether an item that fails was wrong before, in the same places."""
@@ -153,6 +154,8 @@ def reboot(
     maintenance = maintenance and any(node.ha.get("configured") for node in cluster.answered.values())
     guard = HaGuard(run)
     guard.inherit(cluster)
+    joined = [name for name, facts in cluster.answered.items() if not facts.fresh]
+    ceph_reboot.unset_noout(run, [name for name in joined if name not in earlier])
     still_wrong: list[str] = []
     for number, node in enumerate(nodes):
         before = earlier.get(node)
@@ -163,6 +166,8 @@ def reboot(
         outage = Outage(run, node)
         with ha_reboot.naming_maintenance(run, node):
             if not before:
+                if number:
+                    ceph_reboot.wait_until_stoppable(run, node, patience)
                 answer = _gate(run, node, maintenance)
                 if answer.against(request.force):
                     return _show(run, {node: answer}, rebooted=nodes[:number])
@@ -204,6 +209,8 @@ def _see_it_back(
     wait("reboot/member", MEMBER_S, _link_items)
     ha_reboot.put_in_service(run, node, guard, before.maintenance)
     wait("reboot/in-service", patience, _ha_item)
+    ceph_reboot.wait_until_back(run, node, before.ceph, patience)
+    ceph_reboot.unset_noout(run, [node])
     _repeat_failed_replication(run, node)
     wait("reboot/checks", VERIFY_S, _all_items)
     return sorted({row["item"] for row in failing})
@@ -281,11 +288,12 @@ def _begin(run: Procedure, node: str, patience: float, guard: HaGuard | None) ->
     """
     items = run.exit_checklist()[1]
     wrong = {row["item"]: row.get("where") or ANYWHERE for row in items if not row["ok"]}
-    before = Before(run.value(node, *WHICH_BOOT)["boot"], wrong, maintenance=guard is not None)
+    daemons = ceph_reboot.set_noout(run, node)
+    before = Before(run.value(node, *WHICH_BOOT)["boot"], wrong, maintenance=guard is not None, ceph=daemons)
     if guard:
         ha_reboot.release(run, node, patience, guard)
     about: dict[str, Any] = {"wrong": sorted(wrong), "where": wrong, "maintenance": before.maintenance}
-    run.ports.note("reboot begins", node=node, boot=before.boot, **about)
+    run.ports.note("reboot begins", node=node, boot=before.boot, ceph=daemons, **about)
     run.on(node, phrase("reboot", node=node), "corosync.reboot_node", {"boot": before.boot})
     run.ports.say(phrase("reboot/wait", node=node, minutes=patience / 60))
     return before
