@@ -43,6 +43,7 @@ def node(tmp_path, monkeypatch):
     world.tool("pvesr", "exit 0")
     world.tool("ha-manager", "exit 1")
     world.tool("corosync-cfgtool", "exit 0")
+    world.tool("systemctl", r"printf 'UnitFileState=%s\n\n' enabled masked enabled")
     world.path = tmp_path
     return world
 
@@ -77,6 +78,10 @@ def test_all_that_a_reboot_means_for_this_node(node):
     assert own["jobs"].pop("100-0") == {"target": "pve2", "failed": False, "due": 1}
     assert (own["boot"], own["tasks"], own["packages"], own["problems"]) == ("boot-1", [], [], {})
     assert (own["ha"]["policy"], own["ha"]["services"], own["ha"]["unsettled"]) == ("conditional", {}, {})
+
+
+def test_the_units_that_do_not_start_at_boot(node):
+    assert node.salt["corosync.ready_facts"]()["disabled"] == ["pve-cluster"]
 
 
 def test_a_part_that_cannot_be_read_hides_no_other(node):

@@ -100,3 +100,20 @@ def test_the_next_run_removes_the_flag_of_an_interrupted_one(ports, same_command
         ports.sleep(600)
     assert reboot(ports, "pve1" if same_command else "pve2")["result"] == "done"
     assert ports.ceph.noout == set()
+
+
+@pytest.mark.parametrize("elsewhere", [True, False])
+def test_a_node_of_an_earlier_release_is_not_known_if_another_has_ceph(ports, elsewhere):
+    with_ceph = ports.corosync_ready_facts
+
+    def mixed(name, brief=False):
+        facts = with_ceph(name, brief)
+        if name == "pve2":
+            return {key: value for key, value in facts.items() if key not in ("ceph", "noout")}
+        return facts if elsewhere else facts | {"ceph": {"configured": False}}
+
+    ports.corosync_ready_facts = mixed
+    if elsewhere:
+        (item,) = reboot(ports, "pve2")["findings"]
+        assert item["code"] == "reboot-unread" and "salt pve2 saltutil.sync_all" in item["text"]
+    assert reboot(ports, "pve2", force=["reboot-unread"] if elsewhere else [])["result"] == "done"

@@ -358,3 +358,10 @@ def test_only_a_lost_address_is_an_alarm(cause):
     item = against(world)["reboot-start"]
     assert item["forceable"] and ("eno7" in item["text"] + item["remedy"]) == (cause != "absent")
     assert status.judge("prod", pillar(3), as_cluster(world), [])["retcode"] == 1
+
+
+@pytest.mark.parametrize("nodes", [2, 3])
+def test_another_key_on_one_node_can_be_forced_on_the_others(nodes):
+    world = changed(observed(nodes), "nodes.pve1.authkey.sha256", "cd" * 32)
+    items = against(world, nodes=nodes)
+    assert "reboot-start" not in items and items["reboot-unread"]["forceable"]

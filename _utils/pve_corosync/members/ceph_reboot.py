@@ -10,15 +10,49 @@ from typing import Any
 
 from pve_corosync.cluster.answers import checked
 from pve_corosync.findings import errors
+from pve_corosync.judge import phases
 from pve_corosync.members.ceph import SURVEY, check_ceph
 from pve_corosync.members.procedure import Procedure, Stopped
 from pve_corosync.messages import phrase
+from pve_corosync.run.needs import OnMaster
+from pve_corosync.run.request import Request
 
 #: seconds for a survey, and between two of them.
 ASK_S = 45
 PAUSE_S = 3.0
 #: seconds that the run waits for a yes although the operator has forced the objection.
 FORCED_S = 120
+#: the survey of a node without Ceph.
+NO_CEPH = {"configured": False}
+
+
+def mark_unchecked(
+    request: Request, ports: OnMaster, nodes: Sequence[str], returned: dict[str, Any]
+) -> dict[str, Any]:
+    """Return answers to ``corosync.ready_facts``, with Ceph as not known on each node of an earlier release
+    if another node has Ceph.
+
+    :param nodes: all that can be asked.
+    """
+    earlier = {name: row for name, row in returned.items() if isinstance(row, dict) and "ceph" not in row}
+    if not earlier:
+        return returned
+    others = [name for name in nodes if name not in returned]
+    answers = ports.ask(others, "corosync.ready_facts", {}, ASK_S) if others else {}
+    rows = returned | phases.values(request.minions, others, answers)[0]
+    if not any(map(_has_ceph, rows.values())):
+        return returned
+    marked = dict(returned)
+    for name, row in earlier.items():
+        if isinstance(row.get("problems"), dict):
+            why = phrase("reboot/ceph-earlier", minion=request.minions[name])
+            marked[name] = row | {"ceph": None, "problems": row["problems"] | {"ceph": why}}
+    return marked
+
+
+def _has_ceph(facts: Any) -> bool:
+    """Tell whether a node reports Ceph, or an error from it."""
+    return isinstance(facts, dict) and facts.get("ceph", NO_CEPH) != NO_CEPH
 
 
 def wait_until_stoppable(run: Procedure, node: str, patience: float) -> None:
@@ -89,7 +123,7 @@ def _ask(run: Procedure, node: str) -> tuple[dict[str, Any] | None, str]:
     good, bad = run.ask([node], "corosync.ready_facts", {}, ASK_S)
     if bad:
         return None, bad[node]
-    survey = good[node].get("ceph", {"configured": False})
+    survey = good[node].get("ceph", NO_CEPH)
     if survey is None:
         return None, good[node]["problems"]["ceph"]
     return checked(survey, SURVEY)

@@ -68,7 +68,9 @@ class Own:
             jobs = [_read(Job, job | {"name": name}) for name, job in jobs.items()]
         ha = _read(HaOnNode, row["ha"]) if row.get("ha") else None
         ceph = row.get("ceph", {"configured": False})  # an earlier release does not ask Ceph
-        return cls(row["boot"], guests, jobs, ha, row.get("tasks"), row.get("packages"), row["problems"], ceph)
+        return cls(
+            row["boot"], guests, jobs, ha, row.get("tasks"), row.get("packages"), row["problems"], ceph
+        )
 
 
 def _read(kind: type[Row], row: dict[str, Any]) -> Row:

@@ -109,6 +109,8 @@ def may_reboot(
     there = [name for name in nodes if name in cluster.answered]
     answers = ports.ask(there, "corosync.ready_facts", {}, ASK_S) if there else {}
     returned, errors = phases.values(request.minions, there, answers)
+    joined = [name for name, node in cluster.answered.items() if not node.fresh]
+    returned = ceph_reboot.mark_unchecked(request, ports, joined, returned)
     owns: dict[str, Own] = {}
     for name, value in returned.items():
         facts, errors[name] = checked(value, ready.FACTS)

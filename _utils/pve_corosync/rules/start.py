@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
+from statistics import multimode
 from typing import Any
 
 from pve_corosync.cluster import compat, copies
@@ -120,11 +121,11 @@ def _of_other_rules(cluster: Cluster) -> Iterator[tuple[str, StartReason]]:
         if own_name or item["code"] == "authkey-missing":
             yield item["data"]["node"], reason
         elif item["code"] == "authkey-differs" and item["severity"] == "error":
-            # which one the daemons have in memory is not known; likely the one that those with quorum share
-            keys = {node.key for node in cluster.nodes.values() if node.quorate}
+            # which one the daemons have in memory is not known; likely the one that most with quorum share
+            keys = multimode(node.key for node in cluster.nodes.values() if node.quorate)
             for name, node in cluster.nodes.items():
                 if node.authkey:
-                    yield name, replace(reason, known=len(keys) != 1 or node.key not in keys)
+                    yield name, replace(reason, known=node.key not in keys)
 
 
 def _after_boot(node: Node) -> Iterator[StartReason]:
