@@ -62,7 +62,7 @@ class Address:
 
 
 @dataclass(frozen=True)
-class Link:
+class NetDevice:
     """A network interface that a node has now."""
 
     name: str
@@ -73,10 +73,10 @@ class Link:
     addresses: list[Address]
 
 
-def read_links(rows: Iterable[dict]) -> list[Link]:
+def read_links(rows: Iterable[dict]) -> list[NetDevice]:
     """Return the interfaces in the rows of ``ip -d -j addr``."""
     return [
-        Link(
+        NetDevice(
             name=row["ifname"],
             kind=(row.get("linkinfo") or {}).get("info_kind") or "",
             mac=_read_mac(row),
@@ -100,7 +100,7 @@ def _read_address(entry: dict) -> Address:
     return Address(canonical(entry["local"]), version, has_subnet, bool(entry.get("dynamic")))
 
 
-def predict_cards(links: Iterable[Link], link_files: Iterable[str]) -> set[str]:
+def predict_cards(links: Iterable[NetDevice], link_files: Iterable[str]) -> set[str]:
     """Return the names that the cards have after a reboot.
 
     :param link_files: the texts of the systemd.link(5) files. ``pve-network-interface-pinning`` writes one
@@ -121,7 +121,7 @@ def predict_cards(links: Iterable[Link], link_files: Iterable[str]) -> set[str]:
     return names
 
 
-def judge_addresses(config: Config, links: list[Link], cards: set[str]) -> dict[str, Fate]:
+def judge_addresses(config: Config, links: list[NetDevice], cards: set[str]) -> dict[str, Fate]:
     """Return the fate of every address that a node has now.
 
     :param cards: the result of :func:`predict_cards`.
@@ -135,7 +135,7 @@ def judge_addresses(config: Config, links: list[Link], cards: set[str]) -> dict[
     return fates
 
 
-def list_by_interface(fates: dict[str, Fate], links: list[Link]) -> dict[str, list[str]]:
+def list_by_interface(fates: dict[str, Fate], links: list[NetDevice]) -> dict[str, list[str]]:
     """Return ``{interface: its addresses that are not lost}``, the form that earlier releases read."""
     listed: dict[str, list[str]] = {}
     for link in links:
@@ -154,7 +154,7 @@ def make_fate(fate: str, cause: str = "", names: Iterable[str] = ()) -> Fate:
 class _Boot:
     """The next boot of a node."""
 
-    def __init__(self, config: Config, links: list[Link], cards: set[str]) -> None:
+    def __init__(self, config: Config, links: list[NetDevice], cards: set[str]) -> None:
         self.config = config
         self.links = {link.name: link for link in links}
         self.cards = cards
@@ -162,7 +162,7 @@ class _Boot:
         started = {name for top in first for name in self._walk_down(top, with_ovs=False)}
         self.started = {name: row for name, row in config.interfaces.items() if name in started}
 
-    def judge(self, address: Address, link: Link) -> Fate:
+    def judge(self, address: Address, link: NetDevice) -> Fate:
         """Return the fate of an address that is on an interface now."""
         holders = [name for name, row in self.started.items() if address.host in row.addresses]
         if holders:
@@ -174,7 +174,7 @@ class _Boot:
         loss = self._find_loss(link.name, address, link) if link.name in self.started else None
         return loss or make_fate(ELSEWHERE)
 
-    def _is_set_elsewhere(self, address: Address, link: Link) -> bool:
+    def _is_set_elsewhere(self, address: Address, link: NetDevice) -> bool:
         """Tell whether something else sets an address that no starting interface has in the file."""
         planned = self.started.get(link.name)
         static = [host for host in planned.addresses if _is_version(host, address.version)] if planned else []
@@ -192,7 +192,7 @@ class _Boot:
             return exists_anyway or address.is_leased
         return set(static) <= {present.host for present in link.addresses}
 
-    def _find_loss(self, name: str, address: Address, link: Link) -> Fate | None:
+    def _find_loss(self, name: str, address: Address, link: NetDevice) -> Fate | None:
         """Return why an address is of no use on a starting interface, or None."""
         stack = list(self._walk_down(name, with_ovs=True))
         missing = [lower for lower in stack if not self._will_exist(lower)]
@@ -225,7 +225,7 @@ class _Boot:
             return False
         return link.kind not in CONFIGURED_KINDS  # a script or a service creates it
 
-    def _has_card_now(self, link: Link) -> bool:
+    def _has_card_now(self, link: NetDevice) -> bool:
         """Tell whether an interface is a card, or a bridge with a port that is no guest's."""
         ports = [other.name for other in self.links.values() if other.master == link.name]
         return link.kind in CARD_KINDS or any(not GUESTS.match(port) for port in ports)

@@ -15,7 +15,7 @@ import time
 from typing import Any
 
 from pve_corosync.cluster import boot_addresses
-from pve_corosync.cluster.boot_addresses import Config, Link
+from pve_corosync.cluster.boot_addresses import Config, NetDevice
 from pve_corosync.node import children, files
 from pve_corosync.tools import corosync, interfaces
 
@@ -58,7 +58,7 @@ def report_addresses(ip_text: str, may_ask: bool, timeout: float) -> dict[str, A
     return {"file": name, "addresses": fates, "interfaces": listed, "unread": ""}
 
 
-def _load_config(path: str, links: list[Link], may_ask: bool, timeout: float) -> Config:
+def _load_config(path: str, links: list[NetDevice], may_ask: bool, timeout: float) -> Config:
     """Return the kept answer if it is current, or else a new one."""
     if not os.path.isfile(path):
         raise Unreadable(f"{path} is missing, or not a regular file")
@@ -73,7 +73,7 @@ def _load_config(path: str, links: list[Link], may_ask: bool, timeout: float) ->
     return _ask_and_keep(path, links, timeout)
 
 
-def _ask_and_keep(path: str, links: list[Link], timeout: float) -> Config:
+def _ask_and_keep(path: str, links: list[NetDevice], timeout: float) -> Config:
     begun = time.time()
     commands, inputs = interfaces.build_commands(path)
     results = children.run_all(commands, timeout, inputs)
@@ -120,7 +120,7 @@ def _keep(record: dict[str, Any]) -> None:
         files.write_json(files.path(KEPT), record)
 
 
-def _take_fingerprint(path: str, sources: list[str], links: list[Link]) -> str:
+def _take_fingerprint(path: str, sources: list[str], links: list[NetDevice]) -> str:
     """Return a digest of all that the answer depends on: ``bridge-ports regex`` depends on the cards."""
     contents = [(name, files.sha256(_read_regular_file(name))) for name in _expand(path, sources)]
     changes = [files.changed(files.path(name)) for name in IFUPDOWN2_FILES]
