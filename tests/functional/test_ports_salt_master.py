@@ -188,3 +188,17 @@ def test_commands_in_a_report_fit_what_was_typed():
     text = " ".join(verify(cluster="a", brief=True, __run={"command": orchestration})["report"].split())
     assert f"go on: {orchestration} look: salt-run corosync.status cluster=a" in text.replace("\\ ", "")
     assert """go on anyway: pillar='{"force": ["skip-between"]}'""" in text
+
+
+@pytest.mark.parametrize(
+    ("peers", "up"),
+    [({"127.0.0.1"}, {"pve1"}), ({"10.10.10.1"}, set()), ({"127.0.0.1", "192.0.2.2"}, {"pve1", "pve2"})],
+)
+def test_an_address_that_nodes_share_does_not_show_that_one_is_up(monkeypatch, peers, up):
+    """The master is on pve1, and each node has the same gateway on a NAT bridge."""
+    grains = {f"pve{number}": {"127.0.0.1", "10.10.10.1", f"192.0.2.{number}"} for number in (1, 2)}
+    monkeypatch.setattr(salt_master.system, "acknowledging", lambda _text, _port: peers)
+    monkeypatch.setattr(salt_master.salt_pillar, "addresses_of", lambda _opts, minion: grains[minion])
+    monkeypatch.setattr("salt.utils.network.ip_addrs", lambda: ["10.10.10.1", "192.0.2.1"])
+    monkeypatch.setattr("salt.utils.network.ip_addrs6", list)
+    assert salt_master._reached({"publish_port": 4505}, ["pve1", "pve2"]) == up

@@ -91,7 +91,7 @@ def test_whoever_looks_sees_the_lock_of_a_live_run_and_not_that_of_a_dead_one(tm
     """A look at the lock neither keeps a run out nor makes one of a run's death."""
     one = site(tmp_path)
     facts = {"nodes": {"pve1": {"busy": {"txn": "7"}}, "pve2": {"busy": {"txn": "of another master"}}}}
-    one.gather = lambda: (as_cluster(facts), [])
+    one.gather = lambda quick: (as_cluster(facts), [])
     assert cluster_folder.idle(one.folder) and one.see()[0].to_dict() == facts | {"silent": []}
     with one.lock():
         pathlib.Path(one.folder, "7.jsonl").touch()
@@ -371,3 +371,11 @@ def test_a_master_without_a_pillar_says_one_sentence_and_the_command_that_writes
     (item,) = report["findings"]
     text = " ".join(" ".join(show.render(report)).split())
     assert text == f"corosync.status: {item['text']} -> {item['remedy']}" and "corosync.pillar" in text
+
+
+def test_a_run_does_not_wait_for_ifquery_and_a_look_does(tmp_path):
+    one, calls = site(tmp_path), []
+    one.ask = lambda _names, _function, call, *_more: calls.append(call) or answered()
+    one.gather()
+    one.see()
+    assert [call["quick"] for call in calls] == [True, False]

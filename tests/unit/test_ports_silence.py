@@ -73,7 +73,7 @@ class Bus:
         )
         master.gives_way = lambda: self.now >= self.called
         master.stuck |= {*stuck}
-        master.reached = reached.intersection
+        master.reached = reached if callable(reached) else reached.intersection
         return master.publish(list(self.minions), fun, {}, wait, **more)
 
 
@@ -112,6 +112,13 @@ def test_a_minion_that_is_too_busy_to_say_so_is_waited_for(monkeypatch):
     bus = Bus(monkeypatch, pve1={"ends": 1}, pve2={"ends": 24, "dies": 0}, pve3={"dies": 0})
     got = bus.publish(5, "corosync.facts", reached={"pve1", "pve2"})
     assert sorted(got) == ["pve1", "pve2"] and bus.now == pytest.approx(24, abs=2)
+
+
+def test_the_addresses_of_a_silent_minion_are_compared_with_those_of_the_others(monkeypatch):
+    bus, asked = Bus(monkeypatch, pve1={"ends": 1}, pve2={"dies": 0}), []
+    got = bus.publish(5, "corosync.facts", reached=lambda minions: asked.append(minions) or {"pve1"})
+    assert list(got) == ["pve1"] and bus.now < 6
+    assert asked[0] == ["pve1", "pve2"]
 
 
 def test_a_minion_that_never_ends_is_given_up_once(monkeypatch):

@@ -54,7 +54,8 @@ class Procedure(Run):
         return self.ends("failed", phrase("stopped-after", count=self.acts), item)
 
     def cluster_now(self) -> Cluster:
-        return self.ports.gather()[0]
+        """Return the cluster with all that its nodes can tell: work on members needs their next boot."""
+        return self.ports.see()[0]
 
     def cluster_in_force(self) -> Cluster:
         """Return the cluster as its nodes report it, with the request for the layout in force there; nodes
@@ -70,8 +71,9 @@ class Procedure(Run):
         :param test: leave that to the run itself.
         :raises Stopped: a node did not let go of it.
         """
-        cluster, held, dead = situation.dead_runs(self.cluster_now(), self.ports.over)
-        self.add_findings(*dead)
+        seen, findings = self.ports.see()  # it has left the dead runs out already if nobody holds the lock
+        cluster, held, dead = situation.dead_runs(seen, self.ports.over)
+        self.add_findings(*dead, *(item for item in findings if item["code"] == "run-dead"))
         if not held or test:
             return cluster
         stop_at(self.take_over(held))

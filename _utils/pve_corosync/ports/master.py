@@ -100,9 +100,10 @@ class Master:
     #: ``([minion]) -> [those whose grains the master does not know]``
     without_grains: Callable[[list[str]], list[str]] = lambda minions: []
     served: Callable[[], list[Finding]] = list  #: findings on files that stand in place of this project's
-    #: ``([minion]) -> {those whose machines are up and reachable}``
+    #: ``([minion]) -> {those whose machines are up and reachable}``, by an address of their own
     reached: Callable[[list[str]], set[str]] = lambda minions: set()
     stuck: set[str] = field(default_factory=set)  #: minions that were given up though their machines are up
+    called: set[str] = field(default_factory=set)  #: all minions that were called so far
 
     def state_dir(self) -> str:
         """Return the directory of locks and journals on the master."""
@@ -143,6 +144,7 @@ class Master:
         If the master is started again meanwhile, it gets the same call until the minions have had the time to
         connect to it: their silence proves nothing before.
         """
+        self.called.update(ids)
         with self.bus() as bus:
             # the bus is subscribed before the publish, so that no answer is lost
             call = Call(self, fun, kwarg)
@@ -337,7 +339,8 @@ class Alive:
         say that it works on the call, but its machine takes what it is sent."""
         left = set(minions) - self.call.master.stuck
         late = self.there & left
-        late |= self.call.master.reached(sorted(left - late))
+        if unheard := left - late:
+            late |= unheard & self.call.master.reached(sorted(self.call.master.called))
         if late and self.silent and not self.said:
             self.silent(sorted(late), True)
         self.said = self.said or bool(late)
@@ -411,14 +414,17 @@ class ManagedCluster(base.CommonPorts):
 
     # -- the nodes
 
-    def gather(self) -> tuple[Cluster, list[Finding]]:
+    def gather(self, quick: bool = True) -> tuple[Cluster, list[Finding]]:
         """Return what all nodes report, and the findings on how they answered and on the cluster's pillars;
-        skipped nodes are not waited for."""
-        return base.settled(self._look)
+        skipped nodes are not waited for.
 
-    def _look(self) -> tuple[Cluster, list[Finding]]:
+        :param quick: no node waits for ``ifquery``; what it would say may be "not known" then.
+        """
+        return base.settled(lambda: self._look(quick))
+
+    def _look(self, quick: bool) -> tuple[Cluster, list[Finding]]:
         wait = self.settings["gather_timeout"]
-        call = {"timeout": api.facts_timeout(wait), "keep_pillar": True}
+        call = {"timeout": api.facts_timeout(wait), "keep_pillar": True, "quick": quick}
         begun = time.monotonic()
         late = dict[str, float]()
 
@@ -486,9 +492,12 @@ class ManagedCluster(base.CommonPorts):
         return self.master.publish([minion], function, kwarg, wait).get(minion)
 
     def see(self) -> tuple[Cluster, list[Finding]]:
-        """Return what :meth:`gather` does, without the locks of runs that are dead, for who holds no lock."""
+        """Return what :meth:`gather` does, without the locks of runs that are dead, for who holds no lock.
+
+        It waits for ``ifquery``, so it does not belong on the way to quorum.
+        """
         over = self.dead_runs()
-        cluster, findings = self.gather()
+        cluster, findings = self.gather(quick=False)
         cluster, _held, dead = situation.dead_runs(cluster, over)
         return cluster, findings + dead
 

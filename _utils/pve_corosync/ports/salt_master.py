@@ -5,6 +5,7 @@ The part of ``ports`` that needs Salt's own code; only a runner imports it.
 
 from __future__ import annotations
 
+import collections
 import contextlib
 import functools
 import logging
@@ -111,7 +112,8 @@ def _reached(opts: dict, minions: list[str]) -> set[str]:
     """Return the minions whose machines have acknowledged what the master published last.
 
     As Salt's runner ``manage.present`` does it, but for that: the connection of a node without power is there
-    for minutes.
+    for minutes. An address that several of the minions have, such as the gateway of a NAT bridge, does not
+    tell which of them is up.
     """
     peers: set[str] = set()
     for table in ("/proc/net/tcp", "/proc/net/tcp6"):
@@ -119,7 +121,9 @@ def _reached(opts: dict, minions: list[str]) -> set[str]:
             peers |= system.acknowledging(file.read(), int(opts["publish_port"]))
     if local := {peer for peer in peers if addresses.unusable(peer) == "loopback"}:
         peers = peers - local | set(salt.utils.network.ip_addrs() + salt.utils.network.ip_addrs6())
-    return {minion for minion in minions if peers & salt_pillar.addresses_of(opts, minion)}
+    own = {minion: peers & salt_pillar.addresses_of(opts, minion) for minion in minions}
+    owners = collections.Counter(address for row in own.values() for address in row)
+    return {minion for minion, row in own.items() if any(owners[address] == 1 for address in row)}
 
 
 #: seconds that the master has to take a call before it is sent again, at first and at most: it is lost with a
