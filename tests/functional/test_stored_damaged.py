@@ -1,12 +1,17 @@
 """A damaged stored file ends nothing else, is kept, and is named with its backup."""
 
+import shlex
 import shutil
+import subprocess
 
 import pytest
 from _pve_world import REPO, put
-from pve_corosync.node import data_network, stored
+from _watched import World
+from pve_corosync.node import data_network, files, last_pillar, services, stored
 from pve_corosync.ports import cluster_folder
 from salt.exceptions import CommandExecutionError
+
+from _runners import corosync, corosync_watch
 
 LEFT_BY_FAILOVER = REPO / "tests/compat/stored/05c8d87c-node"
 DAMAGED_NOTES = ['{"migration": {"lay', "", "[]", '{"migration": {"value": 1, "layout": "nominal"}}']
@@ -72,3 +77,51 @@ def test_damaged_lines_of_a_journal_are_left_out(tmp_path):
     path = tmp_path / "1.jsonl"
     path.write_bytes(b'\xff\n7\n{}\n{"event": "x", "time": "y"}\n{"event": "begun", "time": 1}\n{"ev')
     assert cluster_folder.read_journal(str(path)) == [{"event": "begun", "time": 1}]
+
+
+def damaged_in(report):
+    return [item for item in report["findings"] if item["code"] == "file-damaged"]
+
+
+def test_status_names_the_damaged_records_of_a_node_until_its_remedy_is_typed(pair):
+    texts = {
+        "run/pve-corosync/run.json": '{"txn": "run1", "by": "root", "since": 1, "until": "soon"}',
+        "run/pve-corosync/back.json": '{"txn": "run1", "layout": "nominal", "due": "soon"}',
+        "var/lib/pve-corosync/undo.json": '{"txn": "run1", "since": 1, "undo": 7}',
+        "var/lib/pve-corosync/reached.json": '{"format": 1, "lay',
+        "var/lib/pve-corosync/proof.json": "[]",
+    }
+    paths = {str(pair.one.file(name, text)): text for name, text in texts.items()}
+    assert pair.call("corosync.proved")["unproved"]
+    report = pair.call("corosync.status")
+    findings = {item["data"]["path"]: item for item in damaged_in(report)}
+    assert report["retcode"] == 0 and set(findings) == set(paths)
+    for path, item in findings.items():
+        assert files.read_text(item["data"]["backup"]) == paths[path]
+        assert item["data"]["backup"] in item["text"]
+        subprocess.run(shlex.split(item["remedy"].rpartition(": ")[2]), check=True)
+    assert damaged_in(pair.call("corosync.status")) == []
+
+
+def test_status_names_the_backup_of_a_damaged_pause_after_a_new_one(tmp_path, monkeypatch):
+    world = World(tmp_path, monkeypatch)
+    monkeypatch.setattr(corosync, "__context__", {}, raising=False)
+    monkeypatch.setattr(corosync, "__opts__", world.opts, raising=False)
+    corosync_watch.watch(pause=60)
+    (path,) = tmp_path.rglob("watch-pause.json")
+    path.write_text('{"until": "x"}')
+    (item,) = damaged_in(corosync.status())
+    assert item["text"].startswith(f"the master: {path} is damaged")
+    corosync_watch.watch(pause=60)
+    (item,) = damaged_in(corosync.status())
+    assert item["remedy"].endswith(f": rm {item['data']['backup']}"), "the new pause stays"
+
+
+@pytest.mark.parametrize(
+    "name, read", [(last_pillar.PLACE, last_pillar.kept), (services.STAMP, services.looked)]
+)
+def test_a_damaged_note_of_a_node_counts_as_missing_and_is_kept(tmp_path, monkeypatch, name, read):
+    monkeypatch.setattr(files, "root", lambda: str(tmp_path))
+    files.write_json(files.path(name), [1])
+    assert not read()
+    assert [row["path"] for row in stored.find_damaged(str(tmp_path))] == [files.path(name)]

@@ -266,6 +266,20 @@ def facts_incomplete(goal, world):
     world["nodes"]["pve2"]["problems"] = ["cmapctl: timeout"]
 
 
+UNDO = "/var/lib/pve-corosync/undo.json"
+DAMAGED_UNDO = {"path": UNDO, "backup": f"{UNDO}.damaged-0badcafe"}
+
+
+@breaks("warning file-damaged", data={"node": "pve2"} | DAMAGED_UNDO)
+def a_stored_file_is_damaged(goal, world):
+    world["nodes"]["pve2"]["damaged"] = [DAMAGED_UNDO | {"in_place": True}]
+
+
+@breaks("warning file-damaged", data={"node": "pve2"} | DAMAGED_UNDO)
+def a_damaged_file_was_replaced(goal, world):
+    world["nodes"]["pve2"]["damaged"] = [DAMAGED_UNDO | {"in_place": False}]
+
+
 @breaks("error corosync-stopped", data={"node": "pve2", "outdated": True})
 def corosync_stopped_by_its_own_file(goal, world):
     corosync_stopped(goal, world)

@@ -249,6 +249,7 @@ _FACTS = {
     "undo": {"txn!": text, "since!": number, "undo!": [ENTRY]},
     "back": {"txn! layout!": text, "due!": number},
     "servers": SERVERS,
+    "damaged": [{"path! backup!": text, "in_place!": flag}],
     "problems portless": TEXTS,
 }
 FACTS = translated(_FACTS, compat.facts)

@@ -18,7 +18,7 @@ from collections.abc import Callable
 from typing import Any, NamedTuple
 
 from pve_corosync import conf
-from pve_corosync.cluster import copies, ha, reached
+from pve_corosync.cluster import answers, copies, ha, reached
 from pve_corosync.texts import split_lines
 from pve_corosync.tools import corosync, datacenter, hosts, pve, system
 
@@ -65,6 +65,13 @@ PVE_FILES = {
     "datacenter": "datacenter.cfg",
     "resources": "ha/resources.cfg",
     "manager": "ha/manager_status",
+}
+#: rows of what this project stores on a node, with the form of the keys that are facts.
+RECORDS = {
+    "busy": {"txn! by!": answers.text, "since! until!": answers.number},
+    "undo": {"txn!": answers.text, "since!": answers.number, "undo!": [answers.ENTRY]},
+    "back": {"txn! layout!": answers.text, "due": answers.number},
+    "reached": reached.FORM,
 }
 #: what runs out of time under timeout(1).
 TIMED_OUT = (124, 137)
@@ -153,10 +160,10 @@ class _Builder:
         known = known_nodes(local, shared)
         node = own_name(running, known, addresses, self.text("host").strip().split(".")[0])
         units = dict(zip(system.OF_A_MEMBER, system.blocks(self.text("unit"))))
-        busy = self.noted("busy", "txn", "by", "since", "until")
+        busy = self.parse_record("busy")
         time = self.text("time").strip()
         now = float(time) if re.fullmatch(r"\d+\.?\d*", time) else None
-        back = self.noted("back", "txn", "layout", "due")
+        back = self.parse_record("back")
         return {
             "node": node,
             "minion": minion,
@@ -183,9 +190,10 @@ class _Builder:
             "busy": busy if busy and now and busy.pop("until") > now else None,
             "routes": [],  # asked of a node by itself only
             "database": None,  # a peer is not asked to read all of it; the rule says that it is not known
-            "undo": self.noted("undo", "txn", "since", "undo"),
-            "back": back if back and back["due"] else None,
-            "reached": self.noted("reached", *reached.KEYS, later=reached.LATER),
+            "undo": self.parse_record("undo"),
+            "back": back if back and back.get("due") else None,
+            "reached": self.parse_record("reached"),
+            "damaged": [],  # asked of a node by itself only
             "problems": self.problems,
         }
 
@@ -206,16 +214,14 @@ class _Builder:
             self.problems.append(str(exc))
         return None
 
-    def noted(self, name: str, *keys: str, later: tuple[str, ...] = ()) -> dict[str, Any] | None:
-        """Return these keys of what this project noted on the node, None if it noted nothing.
-
-        :param later: keys that an earlier release did not note.
-        """
+    def parse_record(self, name: str) -> dict[str, Any] | None:
+        """Return the facts in one of :data:`RECORDS`, None if it is missing or damaged."""
         try:
-            noted = json.loads(self.text(name))
-            return {key: noted[key] for key in (*keys, *(key for key in later if key in noted))}
-        except (ValueError, KeyError, TypeError, RecursionError):
+            record = answers.shaped(RECORDS[name], json.loads(self.text(name)))
+        except (ValueError, RecursionError):
             return None
+        keys = " ".join(RECORDS[name]).replace("!", "").split()
+        return {key: record[key] for key in keys if key in record}
 
     def pmxcfs(self) -> dict[str, Any]:
         """Return ``{"state", "mounted", "writable", "said", "members"}``; one that hangs is not "not

@@ -51,8 +51,3 @@ class Reached:
 
     def to_dict(self) -> dict[str, Any]:
         return dataclasses.asdict(self) | {"format": FORMAT}
-
-
-#: keys of every note, and those that a note of an earlier release may lack
-KEYS = ("format", *(key.name for key in dataclasses.fields(Reached) if key.default is dataclasses.MISSING))
-LATER = tuple(key.name for key in dataclasses.fields(Reached) if key.default is not dataclasses.MISSING)

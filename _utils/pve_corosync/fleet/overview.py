@@ -11,7 +11,9 @@ from pve_corosync import api
 from pve_corosync.cluster import reach
 from pve_corosync.fleet import fleet as judge_fleet
 from pve_corosync.judge import status as status_of
+from pve_corosync.node import stored
 from pve_corosync.ports import cluster_folder, lookup, master
+from pve_corosync.rules.stored_files import report_damaged
 from pve_corosync.run import checks, ping
 from pve_corosync.run.request import Request
 from pve_corosync.watch import memory, shown
@@ -31,6 +33,7 @@ def status(managed: master.ManagedCluster) -> dict:
     }
     kept = memory.known(managed.master, managed.name, managed.minions)
     findings += managed.master.served()
+    findings += report_damaged(stored.find_damaged(managed.folder))
     report = status_of.judge(managed.name, managed.pillar, observed, findings, **about)
     if report["in_force"]:
         request = Request(managed.pillar, report["in_force"][0], skip=managed.skip).fitted(observed)

@@ -17,6 +17,7 @@ from typing import Any
 
 from pve_corosync import conf
 from pve_corosync.addresses import canonical
+from pve_corosync.cluster import answers
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.node import Node
 from pve_corosync.cluster.topology import Topology
@@ -30,6 +31,12 @@ from pve_corosync.rules import every
 
 #: ``config.reload_status`` of a daemon that has its file: no reload yet, or a good one.
 RELOADED = (None, 1)
+#: of what :func:`note` returns.
+NOTE_FORM = {
+    "authkey! sha256! ring_id!": answers.maybe(answers.text),
+    "version!": answers.maybe(answers.COUNT),
+    "joined": {answers.word: answers.plain},
+}
 
 
 def proof(facts: dict, layout: Layout, own: str, noted: object = None) -> list[str]:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import grp
 import os
 import pwd
@@ -13,7 +14,17 @@ from pve_corosync import conf
 from pve_corosync.cluster import facts as node_facts
 from pve_corosync.cluster import servers
 from pve_corosync.cluster.node import Node
-from pve_corosync.node import boot_network, children, daemon, database, etc_pve_client, files, later, runs
+from pve_corosync.node import (
+    boot_network,
+    children,
+    daemon,
+    database,
+    etc_pve_client,
+    files,
+    later,
+    runs,
+    stored,
+)
 from pve_corosync.tools import system
 
 AUTHKEY = "/etc/corosync/authkey"
@@ -45,6 +56,7 @@ def facts(minion: str | None, timeout: float = daemon.TIMEOUT, quick: bool = Fal
     own["servers"] = _describe_servers(node, rows, routes) if node.mounted else None
     own["refused"] = _refused(node)
     own["disk"] = files.why_no_room(map(files.path, files.WRITTEN))
+    own["damaged"] = _find_damaged()
     return own
 
 
@@ -59,6 +71,19 @@ def watchdog_open() -> bool:
 def local_conf() -> str:
     """Return the text of the local file, "" if there is none."""
     return _file_row(files.LOCAL_CONF).text
+
+
+def _find_damaged() -> list[stored.DamagedFile]:
+    """Return the stored files that are damaged, or were; those that hold facts are checked now."""
+    for row, name in _locate_records().items():
+        with contextlib.suppress(OSError):  # one that cannot be read cannot be backed up either
+            stored.read(files.path(name), node_facts.RECORDS[row])
+    return stored.find_damaged(files.path(files.STATE_DIR), files.path(files.RUN_DIR))
+
+
+def _locate_records() -> dict[str, str]:
+    """Return the file of each of ``cluster.facts.RECORDS``."""
+    return {"busy": runs.RUN_FILE, "undo": runs.UNDO, "back": later.BACK.place(), "reached": runs.REACHED}
 
 
 def _describe_servers(node: Node, rows: dict[str, node_facts.Row], routes: str) -> servers.Servers:
@@ -98,9 +123,8 @@ def _pve_rows(result: children.Result, timeout: float) -> dict[str, node_facts.R
 
 def _file_rows() -> dict[str, node_facts.Row]:
     """Return the rows of what is read on this node's own disk."""
-    names = {"local": files.LOCAL_CONF, "hosts": "/etc/hosts", "busy": runs.RUN_FILE, "undo": runs.UNDO}
-    names |= {"reached": runs.REACHED, "hostname": "/etc/hostname"}
-    names["back"] = later.BACK.place()
+    names = {"local": files.LOCAL_CONF, "hosts": "/etc/hosts", "hostname": "/etc/hostname"}
+    names |= _locate_records()
     return {
         "time": node_facts.Row(0, repr(time.time())),
         "host": node_facts.Row(0, files.host()),

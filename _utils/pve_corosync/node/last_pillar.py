@@ -12,17 +12,22 @@ import json
 import time
 from typing import Any
 
-from pve_corosync.node import files
+from pve_corosync.cluster import answers
+from pve_corosync.node import files, stored
 
 PLACE = f"{files.STATE_DIR}/pillar.json"
 FORMAT = 1
+_FORM = {
+    "format!": answers.one_of(FORMAT),
+    "since!": answers.number,
+    "digest": answers.text,
+    "pillar!": answers.fits("a mapping", lambda value: isinstance(value, dict)),
+}
 
 
 def kept() -> dict[str, Any]:
     """Return ``{"pillar", "since", "digest"}``, empty if there is none that can be read."""
-    row = files.read_json(files.path(PLACE))
-    whole = isinstance(row, dict) and row.get("format") == FORMAT and isinstance(row.get("pillar"), dict)
-    return row if whole and isinstance(row.get("since"), (int, float)) else {}
+    return stored.read(files.path(PLACE), _FORM) or {}
 
 
 def keep(pillar: dict, digest: str) -> None:

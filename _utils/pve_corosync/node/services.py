@@ -6,7 +6,8 @@ import contextlib
 import os
 from collections.abc import Iterable
 
-from pve_corosync.node import certificate, children, cluster_file, files
+from pve_corosync.cluster import answers
+from pve_corosync.node import certificate, children, cluster_file, files, stored
 from pve_corosync.tools import system
 
 #: memoises the local network in its process (PVE/Firewall.pm local_network). Its reload executes it again and
@@ -60,7 +61,7 @@ def reload() -> dict:
 
 def looked() -> int | None:
     """Return which start of pve-cluster pve-firewall has looked at, None if that is not known."""
-    noted = files.read_json(files.path(STAMP)) or {}
+    noted = stored.read(files.path(STAMP), {"boot": answers.text, "pve_cluster": answers.number}) or {}
     return noted.get("pve_cluster") if noted.get("boot") == files.boot_id() else None
 
 

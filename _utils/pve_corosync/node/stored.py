@@ -2,15 +2,27 @@
 
 from __future__ import annotations
 
+import glob
 import json
 import logging
 import os
-from typing import Any
+from typing import Any, TypedDict
 
 from pve_corosync.cluster import answers
 from pve_corosync.node import files
 
 log = logging.getLogger(__name__)
+
+#: between the name of a damaged file and its digest, in the name of its backup.
+_MARK = ".damaged-"
+
+
+class DamagedFile(TypedDict):
+    """A stored file that was found damaged."""
+
+    path: str
+    backup: str
+    in_place: bool  #: nothing has replaced or removed it since
 
 
 class DamagedRecord(ValueError):
@@ -36,7 +48,7 @@ def parse(data: bytes | str, form: Any) -> Any:
 def read(path: str, form: Any) -> Any:
     """Return the record in a file, or None if it is missing or damaged.
 
-    A damaged file stays in place. The log names it with its backup, which outlives the next write.
+    A damaged file stays in place. Its backup outlives the next write: see :func:`find_damaged`.
     """
     data = files.read(path)
     if data is None:
@@ -48,8 +60,31 @@ def read(path: str, form: Any) -> Any:
         return None
 
 
+def find_damaged(*folders: str) -> list[DamagedFile]:
+    """Return the files below some folders that were found damaged, as long as their backup is there."""
+    damaged = []
+    for folder in folders:
+        pattern = os.path.join(glob.escape(folder), "**", f"*{_MARK}{'[0-9a-f]' * 8}")
+        for backup in sorted(glob.glob(pattern, recursive=True)):
+            path = backup.rpartition(_MARK)[0]
+            damaged.append(DamagedFile(path=path, backup=backup, in_place=_is_backup_of(path, backup)))
+    return damaged
+
+
+def _is_backup_of(path: str, backup: str) -> bool:
+    try:
+        data = files.read(path)
+    except OSError:
+        return False
+    return data is not None and _name_backup(path, data) == backup
+
+
+def _name_backup(path: str, data: bytes) -> str:
+    return f"{path}{_MARK}{files.sha256(data)[:8]}"
+
+
 def _back_up_damaged(path: str, data: bytes, error: DamagedRecord) -> None:
-    backup = f"{path}.damaged-{files.sha256(data)[:8]}"
+    backup = _name_backup(path, data)
     try:
         if not os.path.exists(backup):
             files.replace(backup, data, mode=0o600)

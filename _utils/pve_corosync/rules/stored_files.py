@@ -1,0 +1,25 @@
+"""Rules about the files that this project stores, on the nodes and on the master."""
+
+from __future__ import annotations
+
+import shlex
+from collections.abc import Iterable, Iterator, Mapping
+from typing import Any
+
+from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.findings import Finding, found
+
+
+def stored_files(cluster: Cluster) -> Iterator[Finding]:
+    """No file that this project stored on a node was found damaged."""
+    for name, node in cluster.nodes.items():
+        yield from report_damaged(node.damaged, name)
+
+
+def report_damaged(damaged: Iterable[Mapping[str, Any]], node: str | None = None) -> Iterator[Finding]:
+    """Yield a finding for each damaged file of a node, or else of the master."""
+    for file in damaged:
+        leftovers = [file["path"], file["backup"]] if file["in_place"] else [file["backup"]]
+        words = {"machine": node or "the master", "remove": shlex.join(["rm", *leftovers])}
+        case = "" if file["in_place"] else "gone"
+        yield found("file-damaged", case, node=node, path=file["path"], backup=file["backup"], words=words)
