@@ -37,13 +37,13 @@ def __virtual__() -> str:
 @public
 def fleet() -> dict:
     """
-    Show all clusters, one line each, the worst first, and what to type for those that need something.
+    Show one line for each cluster, the worst first, and the next command for those with a problem.
 
-    All nodes of all clusters are asked at once, and waited for ``gather_timeout`` seconds and 0.02 s for each
-    of them; a cluster that does not answer by then is named. The layout that is wanted comes from the pillar
-    that the nodes have.
+    All nodes are asked at once. The master waits ``gather_timeout`` seconds plus 0.02 s for each node,
+    and names any cluster that has not answered by then. Each cluster is compared with the pillar that its
+    nodes have. Nothing is changed.
 
-    Exit code 0 if every cluster is well, 1 if one is not, 2 if there is none.
+    Exit code: 0 if every cluster is healthy, 1 if not, 2 if no cluster was found.
 
     CLI Example:
 
@@ -66,31 +66,36 @@ def many(
     test: Flag = False,
 ) -> dict:
     """
-    Run an orchestration for many clusters, side by side, each in a process of its own; show one summary.
+    Fail over or fail back several clusters in parallel, and show one summary.
+
+    Each cluster has its own process, so a failure in one does not stop the others. The output of each is
+    saved beside the journals.
 
     clusters
-        A list, names with commas between, or ``needed``: all clusters of ``corosync.fleet`` whose way out is
-        ``orch.failover``, each with the layout and the ``skip`` that it says.
+        Cluster names, separated by commas, or ``needed``. ``needed`` selects every cluster for which
+        ``corosync.fleet`` recommends a failover, with the recommended layout and ``skip``.
 
     orchestration
-        ``failover`` or ``nominal``, for every cluster that is named. By default those are failed over that
-        need it, and the others are left alone.
+        ``failover`` or ``nominal`` (failback), to run it on every named cluster. By default, only the
+        clusters that need a failover get one.
 
     given
-        What else the orchestration takes from its pillar: ``layout``, ``skip``, ``force``, ``strategy``,
+        More arguments for the orchestration, as a mapping: ``layout``, ``skip``, ``force``, ``strategy``,
         ``replication_timeout``.
 
     at_once
-        How many clusters at the same time.
+        The number of clusters to work on at the same time.
 
-    progress, brief
-        As for ``corosync.apply``.
+    progress
+        Print each step to standard error while it runs.
+
+    brief
+        Return the text and the main keys instead of the full report. Orchestrations use this.
 
     test
-        Only show what each would do: the plan and the diffs. Nothing is written.
+        Show the plan and the changes to each file, and change nothing.
 
-    One that fails stops no other. Exit code 0 if all ended with 0, 1 if one did not, 2 if an argument is
-    wrong. What each printed is kept beside the journals.
+    Exit code: 0 if all runs succeeded, 1 if not, 2 for a wrong argument.
 
     CLI Example:
 
