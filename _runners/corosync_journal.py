@@ -40,13 +40,13 @@ def __virtual__() -> str:
 @public
 def journal(jid: Name | None = None, last: Count = 10) -> dict:
     """
-    Show the last runs on this master and who ran which command, or everything that one run noted.
+    List the latest runs on this master and who started them, or show the full journal of one run.
 
     jid
-        The job of a run.
+        The job ID of the run to show.
 
     last
-        How many runs.
+        The number of runs to list.
 
     CLI Example:
 
@@ -67,16 +67,18 @@ def journal(jid: Name | None = None, last: Count = 10) -> dict:
 @public
 def report(run: Name | None = None, out: Line | None = None) -> dict:
     """
-    Write the report of a run: its result, what is left to do, each node's time without quorum, every step,
-    changed files. Several runs about one outage, as a failover that is tried again, are one report.
+    Show or save the report of a run.
+
+    It has the result, what is left to do, each node's time without quorum, every step and the changed
+    files. Several runs in one outage, such as a repeated failover, share one report.
 
     run
-        The job of the run; ``salt-run corosync.journal`` lists them. The last one if it is not given.
+        The job ID of the run, as ``salt-run corosync.journal`` lists it. Default: the latest run.
 
     out
-        The file to write: ``.html`` for a page that needs nothing from outside, ``.md`` for Markdown. Without
-        it the Markdown is shown. A file that exists is replaced. The master's user writes it, which is
-        ``salt`` where Salt came as a package.
+        The file to write: ``.html`` for a self-contained page, or ``.md`` for Markdown. An existing file
+        is replaced. The master's user must be able to write there (``salt``, if Salt was installed from
+        packages). By default, the Markdown is printed.
 
     CLI Example:
 
