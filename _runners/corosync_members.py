@@ -42,26 +42,32 @@ def rebuild(
     brief: Flag = False,
 ) -> dict:
     """
-    Let a freshly installed node join its cluster again, over the links that are in force.
+    Join a reinstalled node to its cluster again, over the active links.
+
+    The run sets the node names on the new node and makes its SSH key known to the others. It then runs
+    ``pvecm add`` with the node's previous ID and votes. If Proxmox VE refuses to overwrite the old entry,
+    the run removes that entry first. At the end it checks the certificate, the host key and the whole
+    cluster, and compares the guest configurations with those from before.
+
+    Run it again to resume. Replication jobs to the node must send all data again, so they are left to
+    their schedule, with a warning. See nodes.md in the manual for how to prepare the node.
 
     node
-        The node's name in the pillar. It must be empty: no corosync.conf, no key, no guests.
+        The name of the node in the pillar. The node must have no corosync.conf, no authkey and no guests.
 
     test
-        Only tell what would be done.
+        Show what would be done, and change nothing.
 
-    cluster, progress, brief
-        As for ``corosync.apply``.
+    cluster
+        The name of the cluster. Required only if the master manages several.
 
-    The names are set on the node; its old entry is overwritten by ``pvecm add``, or taken out before where
-    PVE refuses that (``pvecm delnode``; where the others are not quorate without the node, by their local
-    files); the node's ssh key is made known by way of Salt; the node joins with the id and the votes that it
-    had; then its certificate and host key are looked at, and the whole exit checklist. Configurations of
-    guests are compared before and after. A rebuild that was cut off anywhere is gone on with by the same
-    command.
+    progress
+        Print each step to standard error while it runs.
 
-    Exit code 0 if the node is back and the checklist is true (replication jobs to it, which send everything
-    again, are left to their schedule with a warning), 1 if not, 2 if an argument is wrong.
+    brief
+        Return the text and the main keys instead of the full report. Orchestrations use this.
+
+    Exit code: 0 if the node has joined and all checks pass, 1 if not, 2 for a wrong argument.
 
     CLI Example:
 
@@ -86,27 +92,35 @@ def remove(
     brief: Flag = False,
 ) -> dict:
     """
-    Take a node that is off out of the cluster, and read back on every other node that it is gone.
+    Remove an offline node from the cluster, and check on every other node that it is gone.
+
+    The run is refused if the node still runs Corosync, has guests or is the target of replication jobs,
+    or if the cluster has no quorum. In a cluster of two, the remaining node has no quorum. Use
+    ``force=remove-no-quorum`` there, and move the guests afterwards.
+
+    The node's folder in ``/etc/pve/nodes`` is kept. The report lists the node's SSH keys that are still
+    authorized, and the command that removes them. Afterwards, remove the node from the pillar.
 
     node
-        The node's name in the pillar, or in corosync where the pillar does not have it any more.
+        The name of the node in the pillar, or in corosync.conf if the pillar no longer has it.
 
     test
-        Only tell what would be done.
+        Show what would be done, and change nothing.
 
     force
-        Codes to go on in spite of: ``remove-guests``, ``remove-replication``, ``remove-qdevice``; and
-        ``remove-no-quorum``, if the node is gone for good.
+        Error codes to override: ``remove-guests``, ``remove-replication``, ``remove-qdevice``,
+        ``remove-no-quorum``. Use the last one only if the node is gone for good.
 
-    cluster, progress, brief
-        As for ``corosync.apply``.
+    cluster
+        The name of the cluster. Required only if the master manages several.
 
-    Refused while the node runs corosync, has guests, or is the target of replication jobs, and without quorum
-    (``pvecm delnode`` needs it). If it was one of two nodes, the other has none: forced, its files change
-    first, and the guests can be moved afterwards. The folder below ``/etc/pve/nodes`` stays; keys of the node
-    that still let in are named with the command that takes them out. Then take it out of the pillar.
+    progress
+        Print each step to standard error while it runs.
 
-    Exit code 0 if the node is out, 1 if not, 2 if an argument is wrong.
+    brief
+        Return the text and the main keys instead of the full report. Orchestrations use this.
+
+    Exit code: 0 if the node is removed, 1 if not, 2 for a wrong argument.
 
     CLI Example:
 
@@ -129,24 +143,31 @@ def device(
     brief: Flag = False,
 ) -> dict:
     """
-    Give the cluster the quorum device that ``corosync:device`` of the pillar names, or take it out.
+    Set up, change or remove the quorum device (QDevice), as ``corosync:device`` in the pillar says.
+
+    The run installs the packages, sends each node its own certificate through Salt, adds the device to
+    corosync.conf and starts the service. The cluster keeps its quorum and its links. ``device: false``
+    removes the device. If the device cannot work, the run is refused before it writes anything.
+
+    Run it again to resume, or to connect a reinstalled node to the device.
 
     test
-        Only tell what would be done.
+        Show what would be done, and change nothing.
 
     force
-        Codes to go on in spite of: ``device-network``.
+        Error codes to override: ``device-network``.
 
-    cluster, progress, brief
-        As for ``corosync.apply``.
+    cluster
+        The name of the cluster. Required only if the master manages several.
 
-    The packages are installed, each node gets a certificate of its own over Salt's channel, the section goes
-    into corosync.conf by a live step, and the service starts; no quorum is lost. Again, it does only what is
-    open: a reinstalled node uses the device again. With ``device: false`` all of it is taken back. The
-    links stay as they are. Refused before anything is written where a device cannot work.
+    progress
+        Print each step to standard error while it runs.
 
-    Exit code 0 if every node has the arbiter's vote, or none is wanted and there is none, 1 if not, 2 if an
-    argument is wrong.
+    brief
+        Return the text and the main keys instead of the full report. Orchestrations use this.
+
+    Exit code: 0 if every node has the arbiter's vote, or the device is removed as requested; 1 if not; 2
+    for a wrong argument.
 
     CLI Example:
 
@@ -169,23 +190,33 @@ def ready(
     brief: Flag = False,
 ) -> dict:
     """
-    Tell whether a node may be rebooted now: the quorum of the others, HA, its guests and their replication,
-    its next start, other work. Nothing is changed.
+    Check whether a node can be rebooted now. Nothing is changed.
+
+    The checks cover the quorum of the other nodes, HA, the node's guests and their replication, whether
+    the node will rejoin after the reboot, and running tasks. If Ceph is configured, it is asked whether
+    the node's OSDs and monitor can be stopped.
 
     node
-        The node's name; without it, each node is one row, and the first one to take is named.
+        The name of the node. By default, all nodes are checked, and the report names the one to reboot
+        first.
 
-    skip, cluster
-        As for ``corosync.status``.
+    skip
+        Nodes to skip, such as ``pve3`` or ``pve3,pve4``, in addition to those that the pillar skips.
 
     force
-        Codes of findings that do not count.
+        Error codes to override, separated by commas. rules.md in the manual lists them.
 
-    Exit code 0 only if nothing stands against it, without a node for all of them; 1 if something does, 2 if
-    the cluster or an argument is wrong.
+    cluster
+        The name of the cluster. Required only if the master manages several.
 
-    To check and then reboot, use ``corosync.reboot``. A script that reboots by itself must test the report's
-    ``result``, as below: salt-run also exits with 0 if this function is not loaded.
+    brief
+        Return the text and the main keys instead of the full report. Orchestrations use this.
+
+    Exit code: 0 if the node is ready (without ``node``: if all nodes are), 1 if not, 2 for a wrong
+    argument.
+
+    To check and then reboot, use ``corosync.reboot``. A script that reboots by itself must test the
+    report's ``result``, as below: salt-run also exits with 0 if this function is not loaded.
 
     CLI Example:
 
@@ -211,34 +242,44 @@ def reboot(
     brief: Flag = False,
 ) -> dict:
     """
-    Reboot nodes, one after the other: each only if ``corosync.ready`` says yes, and the next one only when it
-    is a member again with current files, HA is in service and the exit checklist is true.
+    Reboot nodes one after the other, and check the cluster before and after each.
+
+    A node is rebooted only if it passes ``corosync.ready``. The run continues when the node has rejoined,
+    HA is in service and the checks of ``corosync.verify`` pass. With Ceph, the run sets ``noout`` on the
+    node's OSDs, removes it when they are up again, and waits until Ceph allows the next reboot.
+
+    The run stops at the first node that is not ready or does not come back. It also stops if another
+    command, such as a failover, needs the cluster. Run it again to resume. It installs no packages, and
+    refuses to reboot the machine that runs this master.
 
     nodes
-        A list, or names with commas between, in this order.
+        Node names, separated by commas, in the order of their reboots.
 
     test
-        Only show whether each may be rebooted now.
+        Show whether each node is ready, and change nothing.
 
     force
-        Codes to go on in spite of: ``reboot-quorum``, ``reboot-guests``, …
+        Error codes to override, such as ``reboot-quorum``, ``reboot-guests`` or ``reboot-ceph``.
+        ``reboot-unread`` overrides a check that got no answer.
 
     maintenance
-        Have HA move its guests off each node first, and back afterwards. If the others lose quorum meanwhile,
-        HA is disarmed for that time. A fourth positional argument other than True or False is ``cluster``,
-        and ``timeout``, ``progress`` and ``brief`` follow it.
+        Let HA move its guests off each node first, and back afterwards. If the other nodes lose quorum
+        during the reboot, HA is disarmed for that time. A fourth positional argument other than True or
+        False is read as ``cluster``, followed by ``timeout``, ``progress`` and ``brief``.
+
+    cluster
+        The name of the cluster. Required only if the master manages several.
 
     timeout
-        Seconds, at most 3600, for one node to come back.
+        Seconds to wait for one node to come back, at most 3600. Each wait for Ceph has the same limit.
 
-    cluster, progress, brief
-        As for ``corosync.apply``.
+    progress
+        Print each step to standard error while it runs.
 
-    It stops at the first node that is not ready, or does not come back. The same command goes on from there.
-    No package is installed. A node that is this master's own machine is refused. Another
-    command that needs the cluster, such as a failover, goes first: the run stops, and can be continued.
+    brief
+        Return the text and the main keys instead of the full report. Orchestrations use this.
 
-    Exit code 0 if all nodes are back, 1 if not, 2 if an argument is wrong.
+    Exit code: 0 if all nodes are back, 1 if not, 2 for a wrong argument.
 
     CLI Example:
 
