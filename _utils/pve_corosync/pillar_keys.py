@@ -12,6 +12,9 @@ from __future__ import annotations
 import re
 from dataclasses import dataclass
 
+#: the value of ``watch:failover`` that lets the watch choose.
+ANY_LAYOUT = "auto"
+
 _TEXT = """
 # corosync | option-range
 cluster_name | cluster_name | | needed | the name in `totem { cluster_name }`; a node of another cluster is refused
@@ -54,7 +57,7 @@ management | management | | ssh from others is left as it is | who may use ssh b
 ssh | choice | peers open | `peers` | `open` leaves ssh alone
 
 # corosync:watch | watch-value
-failover | layout | | none: report only | the layout to fail over to
+failover | layout | | none: report only | the layout to fail over to; `auto`: whichever fits the networks that are down
 home | choice | ask auto | `ask` | `auto` fails back, `ask` names the command
 hold | number | 1 to 40 s | 5 | how long a link must be down before the watch acts
 primary_hold | number | 5 to 3600 s | 30 | the same, if there is quorum and only the primary network is down

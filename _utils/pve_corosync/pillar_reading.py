@@ -13,7 +13,7 @@ from pve_corosync import addresses as ip
 from pve_corosync import link_options, timers
 from pve_corosync.findings import Finding, errors, found
 from pve_corosync.messages import phrase
-from pve_corosync.pillar_keys import DEVICE, FIREWALL, LAYOUT, LINK, NODE, TABLE, TOP, WATCH, Key
+from pve_corosync.pillar_keys import ANY_LAYOUT, DEVICE, FIREWALL, LAYOUT, LINK, NODE, TABLE, TOP, WATCH, Key
 
 # PVE::JSONSchema, format pve-node; a host name label has at most 63 characters.
 NODE_NAME = re.compile(r"[a-zA-Z0-9]([a-zA-Z0-9\-]{0,61}[a-zA-Z0-9])?")
@@ -191,7 +191,8 @@ class Reading:
     def _layout(self, value: Any, place: str, key: Key) -> str | None:
         names = self.cluster["layouts"]
         if key.default != "needed":
-            return None if value is None else self.one_of(names, value, place, key.code) or None
+            allowed = {*names, ANY_LAYOUT}
+            return None if value is None else self.one_of(allowed, value, place, key.code) or None
         if not self.is_there(value, place, ", ".join(sorted(names)) or "none"):
             return ""
         return self.one_of(names, value, place, "layout-unknown")

@@ -7,6 +7,7 @@ import types
 import simulation
 from pve_corosync.ports import master, salt_master
 from pve_corosync.run.request import Request
+from pve_corosync.tools import datacenter
 from pve_corosync.watch import check, memory
 from simulated_cluster import SimulatedCluster
 from simulated_cluster import pillar as plain_pillar
@@ -54,6 +55,7 @@ class World(master.Master):
         facts = self.sim.observed()["nodes"]
         for name, row in facts.items():
             row |= {} if name in self.older else {"code": {}, "reached": self.nodes.reached.get(name)}
+            row["datacenter"] = datacenter.settings(self.nodes.datacenter_cfg)
         if fun == "corosync.facts":
             return {name: {"return": facts[name]} for name in ids if name in facts}
         if fun == "corosync.fleet_facts" and kwarg.get("brief"):

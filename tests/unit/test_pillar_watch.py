@@ -29,7 +29,7 @@ def test_what_is_given_is_taken():
 @pytest.mark.parametrize(
     ("watch", "place", "code", "allowed"),
     [
-        ({"failover": "degarded"}, "failover", "watch-value", "degraded, nominal"),
+        ({"failover": "degarded"}, "failover", "watch-value", "auto, degraded, nominal"),
         ({"failover": 3}, "failover", "watch-value", "degraded, nominal"),
         ({"home": "soon"}, "home", "watch-value", "ask, auto"),
         ({"hold": 0}, "hold", "watch-value", "1 to 40"),

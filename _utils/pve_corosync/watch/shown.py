@@ -11,6 +11,7 @@ from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.findings import Finding, found, ordered
 from pve_corosync.judge import status, verdict
 from pve_corosync.messages import phrase
+from pve_corosync.watch.fitting import may_choose
 from pve_corosync.watch.state import State
 
 
@@ -40,7 +41,8 @@ def _blocked(report: dict[str, Any], loaded: dict[str, Any], cluster: Cluster) -
     """Tell whether the next outage would find no failover among the layouts that the watch takes."""
     coming = report["verdict"].get("next")
     own = {loaded["watch"]["failover"], loaded["layout"], *report["in_force"]}
-    if coming and coming["layout"] and coming["layout"] not in own:
+    is_limited = not may_choose(loaded["watch"], loaded["layouts"])
+    if is_limited and coming and coming["layout"] and coming["layout"] not in own:
         layouts = {name: schema.resolve(loaded, name) for name in sorted(own)}
         how = {"skip": loaded["skip"], "fast": loaded["fast_ping"], "may_derive": False}
         coming = verdict.verdict(cluster, layouts, loaded["layout"], **how).get("next")

@@ -19,11 +19,13 @@ from typing import Any
 
 from pve_corosync import commands
 from pve_corosync.cluster import ha
+from pve_corosync.derived import Layouts
 from pve_corosync.findings import Finding, found
 from pve_corosync.judge.network_users import list_fixed_users, list_users
 from pve_corosync.layout import Layout
 from pve_corosync.messages import phrase
 from pve_corosync.texts import on_purpose
+from pve_corosync.watch import fitting
 from pve_corosync.watch.state import DAY_S, Goal, State, Suspicion
 from pve_corosync.watch.watched import Watched, WatchedLink
 
@@ -109,8 +111,15 @@ class Situation:
         return self.seen.layout
 
     @property
+    def may_choose(self) -> bool:
+        return fitting.may_choose(self.policy, self.layouts)
+
+    @property
     def failover_layout(self) -> str | None:
-        return self.policy["failover"]
+        """The pillar's choice. If the watch may choose: the layout that fits now, else the active one."""
+        if not self.may_choose:
+            return self.policy["failover"]
+        return self.seen.fitting or (self.layout if self.layout != self.home else None)
 
     @property
     def failed_over(self) -> bool:
@@ -140,8 +149,13 @@ class Situation:
     def without_outdated(self) -> Situation:
         """Return the case without what the day or the pillar has outdated."""
         goal = self.state.goal
-        goal = goal if goal and goal.layout in (self.failover_layout, self.home) else None
+        goal = goal if goal and self._may_move_to(goal.layout) else None
         return self.keep(failovers=self.state.of_a_day(self.now), goal=goal)
+
+    def _may_move_to(self, layout: str) -> bool:
+        if self.may_choose:
+            return Layouts(self.layouts, self.home).has(layout)
+        return layout in (self.failover_layout, self.home)
 
     def noted(self) -> Situation:
         """Return the case with what a check notes that could tell everything."""
@@ -202,7 +216,8 @@ class Situation:
         """Return the kind of trouble, and the links that are down.
 
         ``quorum``: a pair has no link left; ``primary``: the primary network of the active layout is down
-        between a pair; ``backup``: another link is.
+        between a pair, or, if the watch may choose, that of migration or replication; ``backup``: another
+        link is.
         """
         down = [link for link in self.seen.links if not any(link.connected)]
         up = {link.pair for link in self.seen.links if all(link.connected)}
@@ -213,6 +228,9 @@ class Situation:
             if of_primary := [link for link in down if link.network == layout.primary]:
                 return "primary", of_primary
             down = [link for link in down if int(link.number) not in layout.optional]
+            busy = {usage.network for usage in self.seen.get_usage(down) if usage.has_movable_users}
+            if self.may_choose and busy:
+                return "primary", [link for link in down if link.network in busy]
         return ("backup" if down else None), down
 
     # -- what the cluster depends on is down
@@ -224,6 +242,8 @@ class Situation:
             cause = phrase("cause/fixed-users", cause=cause, users=dict.fromkeys(fixed))
         failover = self.failover_layout
         case = self.keep(suspect=None)
+        if failover is None and self.may_choose:
+            return case._do_nothing("watch-nothing-left", "no-layout", cause=cause)
         if failover is None:
             known = commands.FAILOVER in self.layouts
             command = commands.to_layout(commands.FAILOVER, self.home) if known else ""
@@ -476,7 +496,7 @@ def after(state: State, decision: Decision, ok: bool, links_ok: bool, now: float
         if not links_ok or tries < REST_TRIES:
             state = replace(state, goal=replace(goal, tries=tries, next=now + wait, links=links_ok))
     if links_ok and goal.kind == "failover":
-        if not state.away:  # else it only brought again what it had brought before
+        if not state.away or state.away.get("layout", decision.layout) != decision.layout:  # else a repeat
             state = replace(state, failovers=[*state.failovers, now])
         return replace(state, away={"since": now, "layout": decision.layout}, healthy=None, told=None)
     if ok and goal.kind == "home":

@@ -93,6 +93,7 @@ class Watched:
     upgraded: tuple[str, ...] = ()  #: nodes that get new code of this project now
     planned: dict[str, Any] | None = None  #: ``{"layout", "until", "why"}`` of a planned failover
     usage: dict[str, Usage] = field(default_factory=dict)  #: by network
+    fitting: str | None = None  #: the layout that fits what is down, if the watch may choose
 
     def now(self, values: dict[str, dict], locked: bool = False, over: Collection[str] = ()) -> Watched:
         """Return the cluster with its daemons as they are now; ``over``: names of runs that are dead.

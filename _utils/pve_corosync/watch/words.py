@@ -38,6 +38,8 @@ watch-only-tells | {cause}; report only, as corosync:watch:failover is not set
     -> {salt-run:corosync.status}
 watch-nothing-left | {cause}; layout {layout} is active already
     -> {salt-run:corosync.status}
+watch-nothing-left/no-layout | {cause}; no failover would help
+    -> {salt-run:corosync.status}
 watch-same-network | {cause}; layout {layout} needs the same network
     -> {salt-run:corosync.status}
 watch-too-many | {cause}; {used} failovers in 24 hours, at most {most} are allowed

@@ -1,0 +1,124 @@
+"""`watch: failover: auto`: the watch takes whichever failover fits. The simulated cluster is judged."""
+
+import contextlib
+
+import pytest
+from _designs import DESIGNS, Design, build_site
+from _watched import World
+
+from _runners import corosync_watch as runner
+
+POLICY = {"failover": "auto", "hold": 2, "primary_hold": 5, "healthy_for": 10, "home": "auto"}
+
+
+@pytest.fixture
+def watch_site(tmp_path, monkeypatch):
+    """Return a function that builds a cluster of a design, and a master that watches it."""
+    with contextlib.ExitStack() as stack:
+
+        def build(design, count=2, pillar="bare", **policy):
+            world = World(tmp_path, monkeypatch, nodes=[f"pve{n}" for n in range(1, count + 1)])
+            site = stack.enter_context(build_site(design, count, pillar))
+            world.sim, world.nodes = site.sim, site.ports
+            world.given = site.pillar | {"watch": POLICY | policy}
+            return site, world
+
+        yield build
+
+
+def look(world):
+    world.jid = str(int(world.jid) + 1)
+    return runner.watch_look(minion="pve1")
+
+
+@pytest.mark.parametrize(
+    ("design", "failed", "layout"),
+    [
+        ("guide", {"private"}, "avoid-private-via-public"),
+        ("recommended", {"ring0", "ring1"}, "avoid-ring0+ring1-via-lan"),
+        ("home lab, cable as link 1", {"cable"}, "avoid-cable"),
+    ],
+)
+def test_there_and_back(watch_site, design, failed, layout):
+    site, world = watch_site(DESIGNS[design])
+    before = site.state()
+    assert look(world)["result"] == "watch-healthy"
+    site.sim.dead = set(failed)
+    assert look(world)["retcode"] == 0
+    assert site.has_quorum() and not failed & {*site.traffic().values()}
+    assert look(world)["result"] == "watch-healing"
+    assert world.runs == [(layout, [])]
+    site.sim.dead = set()
+    assert look(world)["result"] == "watch-home"
+    assert site.state() == before
+
+
+def test_a_fitting_layout_of_the_pillar_comes_first(watch_site):
+    site, world = watch_site(DESIGNS["guide"], pillar="generated")
+    site.sim.dead = {"private"}
+    look(world)
+    assert world.runs == [("degraded", [])]
+
+
+def test_a_spare_link_moves_nothing(watch_site):
+    site, world = watch_site(DESIGNS["recommended"])
+    site.sim.dead = {"ring0"}
+    assert look(world)["result"] == "watch-backup-dead"
+
+
+def test_a_named_layout_is_the_only_one_and_migration_does_not_start_it(watch_site):
+    site, world = watch_site(DESIGNS["home lab, cable as link 1"], pillar="old", failover="degraded")
+    site.sim.dead = {"cable"}
+    assert look(world)["result"] == "watch-backup-dead"
+    assert world.runs == []
+
+
+def test_a_layout_named_auto_keeps_its_meaning(watch_site):
+    site, world = watch_site(DESIGNS["recommended"], pillar="old")
+    site.pillar["layouts"]["auto"] = site.pillar["layouts"].pop("degraded")
+    site.sim.dead = {"ring0", "ring1"}
+    assert look(world)["result"] == "watch-same-network"
+
+
+def test_no_network_is_left(watch_site):
+    site, world = watch_site(DESIGNS["minimum"])
+    site.sim.dead = {"ring0", "lan"}
+    assert look(world)["summary"].endswith("no failover would help")
+    assert world.runs == []
+
+
+@pytest.mark.parametrize(("at_most", "result"), [(1, "watch-too-many"), (2, "watch-failover")])
+def test_a_second_failure_is_a_second_failover(watch_site, at_most, result):
+    site, world = watch_site(Design(("ring0",), "lan", "bulk"), at_most=at_most)
+    for failed in ({"ring0"}, {"ring0", "lan"}):
+        site.sim.dead = failed
+        report = look(world)
+    assert report["result"] == result
+    assert site.has_quorum() == (at_most == 2)
+    assert runner.watch()["watch"]["failovers"] == at_most
+
+
+def test_an_optional_link_may_be_down(watch_site):
+    site, world = watch_site(DESIGNS["home lab, cable as link 1"])
+    site.pillar["layouts"]["nominal"]["links"][1]["optional"] = True
+    site.sim.dead = {"cable"}
+    assert look(world)["result"] == "watch-healthy"
+
+
+def test_the_others_fail_over_without_a_node_that_is_off(watch_site):
+    site, world = watch_site(DESIGNS["guide"], count=3)
+    site.sim.harm("pve3", "it is off")
+    site.sim.dead = {"private"}
+    assert look(world)["retcode"] == 0
+    assert world.runs == [("avoid-private-via-public", ["pve3"])]
+    assert ["pve1", "pve2"] in site.sim.partitions()
+
+
+def test_an_unfinished_failover_is_finished(watch_site):
+    site, world = watch_site(DESIGNS["guide"])
+    site.sim.dead = {"private"}
+    world.refuse_certificates()
+    assert look(world)["retcode"] == 1
+    world.refuse_certificates("")
+    report = look(world)
+    assert (report["result"], report["retcode"]) == ("watch-go-on", 0)
