@@ -60,47 +60,48 @@ def ring_layout(
     home: Flag = False,
 ) -> dict:
     """
-    Hold a layout of the pillar: links, options and versions, on all nodes, by the run of whichever node comes
-    first.
+    Ensure that the cluster's Corosync links and options match a layout.
+
+    The first node to run this state makes the change for all nodes, through ``/etc/pve/corosync.conf``
+    and without a restart. Each step is checked on every node. ``test=True`` shows the steps and the
+    changes to each file. If this node can see by itself that nothing needs to change, it asks no other
+    node. See highstate.md in the manual.
+
+    Highstate does not undo a failover. To fail back, use ``corosync.failback``, ``orch.nominal`` or the
+    watch with ``home: auto``. Changing ``corosync:layout`` in the pillar also ends a failover, and so
+    does ``home`` or ``layout`` in this state. These two arguments do not end a failover planned with
+    ``until``.
 
     name
-        Any text.
+        The ID of the state. It has no effect.
 
     layout
-        A layout of the pillar; default the one that a run has moved the cluster to, else the pillar's.
+        The name of a layout. Default: the layout of the last failover, or else ``corosync:layout`` in the
+        pillar.
 
     degraded
-        Without quorum the state fails and touches nothing. With this, it does this node's part of the
-        degraded path; so does a quorate node that others are cut off from.
+        Do this node's share of a failover if it has no quorum, or other nodes are cut off. By default,
+        the state fails without quorum and changes nothing.
 
-    skip, force
-        Nodes to go on without, and codes of findings to go on in spite of.
+    skip
+        Nodes to skip.
+
+    force
+        Error codes to override. rules.md in the manual lists them.
 
     wait
-        Seconds to wait while another node makes the change; this node then reports no change.
+        Seconds to wait while another node makes the change. This node then reports no changes.
 
     patience
-        Seconds to wait for the quorum after this node's part of the degraded path.
+        With ``degraded``, seconds to wait for quorum after this node has added its link.
 
     rebuild
-        A freshly installed node cannot join by itself, since the others do not know its ssh key. So it asks
-        the master by the event ``corosync/<cluster>/rebuild/<node>``, which ``states/reactor/rebuild.sls`` is
-        for, and waits this many seconds until the rebuild has ended, but 60 at most for the master to answer
-        at all.
-        0: it does not ask.
+        Seconds that a reinstalled node waits for the master to join it to the cluster. The node sends the
+        event ``corosync/<cluster>/rebuild/<node>``, which ``reactor/rebuild.sls`` handles, and gives up
+        if the master does not respond within 60 s. With 0, no event is sent.
 
     home
-        Fail back: hold the layout that the pillar wants, wherever a run has moved the cluster.
-
-    A failover stays until ``orch.nominal``, the watch with ``home: auto``, another ``layout`` in the pillar,
-    or ``home: True`` or a ``layout`` here. Until then the active layout is kept in order. One that was
-    planned with ``until`` stays in spite of what is written here, as each highstate repeats that.
-
-    Where this node can prove by itself that there is nothing to do, no other node is asked
-    (docs/highstate.md).
-
-    The change goes through the cluster file, live and step by step, and each step is read back on all nodes.
-    With ``test=True`` the same steps and diffs are reported, and nothing is touched.
+        Fail back to the pillar's layout.
 
     .. code-block:: yaml
 
@@ -131,11 +132,12 @@ def ring_layout(
 @state
 def authkey_managed(name: Path = "/etc/corosync/authkey") -> dict:
     """
-    Keep the key of the cluster private: mode 0400, owner root:root. The key itself is never touched, read or
+    Ensure that the cluster's key has mode 0400 and owner root:root. Its content is never changed or
     shown.
 
     name
-        The key file; one that does not exist is an error, since only a join brings it.
+        The path of the key. The state fails if the file is missing: a node gets it when it joins the
+        cluster.
 
     .. code-block:: yaml
 
