@@ -269,8 +269,9 @@ def checklist_table(items: Sequence[dict], only_bad: bool = False) -> list[str]:
     size = max((len(item["item"]) for item in shown), default=0)
     lines = []
     for item in shown:
-        text = f"{'ok  ' if item['ok'] else 'FAIL'}  {item['item']:<{size}}  {item['seen']}"
-        if not item["ok"]:
+        mark = "ok" if item["ok"] else "?" if item.get("unknown") else "FAIL"
+        text = f"{mark:<4}  {item['item']:<{size}}  {item['seen']}"
+        if mark == "FAIL":
             text += f"; expected: {item['expected']}"
         lines += wrapped(text, " " * (size + 8))
     if unasked:  # by the same nodes, as it is one checklist

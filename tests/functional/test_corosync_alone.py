@@ -2,6 +2,7 @@
 
 import json
 import os
+import sys
 import threading
 import time
 from dataclasses import replace
@@ -11,6 +12,7 @@ from _corosync_world import PUBLIC, VRACK, conf
 from _pve_world import put, until
 from _two_nodes import INTERFACES
 from pve_corosync import conf as corosync_conf
+from pve_corosync import tables
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.node import Node
 from pve_corosync.judge import checklist
@@ -360,6 +362,18 @@ def test_without_quorum_nothing_is_touched_and_the_command_is_named(pair):
     assert "salt-run corosync.failover" in ret["comment"]
     assert "salt-call --local corosync.apply degraded degraded=True" in ret["comment"]
     assert pair.texts() == before and not pair.one.calls("corosync-cfgtool")
+
+
+def test_a_certificate_that_cannot_be_read_is_not_known(pair, monkeypatch):
+    """Over salt-ssh, a node without python3-cryptography does not load ``pve_certs``."""
+    monkeypatch.setitem(sys.modules, "cryptography", None)
+    pair.quorum(False, dead=[0, 2])
+    pair.deaf.touch()
+    report = pair.call("corosync.apply", "degraded", degraded=True, patience=0)
+    lines = tables.checklist_table(report["checklist"])
+    (line,) = (line for line in lines if "certificate on pve1" in line)
+    assert line.startswith("? ") and "not known" in line, lines
+    assert not any("certificate on" in item["text"] for item in report["findings"])
 
 
 def test_this_nodes_part_only_adds_and_is_done_once(pair):

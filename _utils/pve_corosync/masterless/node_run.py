@@ -303,9 +303,9 @@ def _tell_own_rows(run: NodeRun, items: list[checklist.Item]) -> None:
     good, bad = run.ask([run.own], "pve_certs.facts", call, 0)
     if good:
         wrong = certificates.accept_kept(good[run.own], run.request.layout.keeps_certificates)["problems"]
+        rows, findings = own_rows(run.request, run.here, wrong)
     else:
-        wrong = [phrase("certificate-unread", error=bad[run.own])]
-    rows, findings = own_rows(run.request, run.here, wrong)
+        rows, findings = own_rows(run.request, run.here, [], bad[run.own])
     run.report.checklist = [*items, *rows]
     run.add_findings(*findings)
 
@@ -526,11 +526,12 @@ def changed(before: Cluster, after: Cluster) -> dict[str, str]:
 
 
 def own_rows(
-    request: NodeRequest, node: Node, trust: list[str]
+    request: NodeRequest, node: Node, trust: list[str], unread: str = ""
 ) -> tuple[list[checklist.Item], list[Finding]]:
     """Return what one node can see of the exit checklist beyond the links, and a finding on what is not so.
 
     :param node: this node. :param trust: what is wrong with its certificate and host keys.
+    :param unread: why these could not be read, if so.
     """
     wanted = wanted_primary(request.layout)
     own = node.name
@@ -560,6 +561,8 @@ def own_rows(
         for item, wrong, expected in items
     ]
     bad = [row["item"] for row in rows if not row["ok"]]
+    if unread:
+        rows[-1].update({"ok": False, "unknown": True, "seen": phrase("certificate-unread", error=unread)})
     if not bad:
         return rows, []
     return rows, [found("alone-to-follow", items=bad, words={"layout": request.layout.name})]
