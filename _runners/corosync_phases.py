@@ -38,14 +38,15 @@ def probe(
     progress: Flag = True,
     brief: Flag = False,
 ) -> dict:
-    """Rehearse a failover: test what a layout needs on all nodes, in some seconds. Nothing is changed.
+    """Rehearse a failover in a few seconds, without changing anything.
 
-    The port of every link that it adds, in both directions, with latency and path MTU; the files, as Corosync
-    on each node checks them; ssh over its primary network, as replication uses it. Status, fleet and metrics
-    show the result, so have Salt's schedule run it each night (docs/monitoring.md).
+    It tests the port of each new link in both directions, has Corosync check the files on each node, and
+    tries SSH over the layout's primary network. Status, fleet and metrics show the result. Schedule it every
+    night: see monitoring.md in the manual.
 
     layout
-        A layout of the pillar; default the one that the pillar wants.
+        The layout to test. Default: each failover that the loss of one network would need, up to the first
+        that fails. If the pillar's layout is not active or has a link that is down, that layout is tested.
 
     skip, force, cluster, progress, brief
         As for ``corosync.apply``.
@@ -56,9 +57,11 @@ def probe(
 
     .. code-block:: bash
 
+        salt-run corosync.probe
         salt-run corosync.probe degraded
     """
-    return _run(rehearsal.probe, progress, layout, skip, force, cluster)
+    work = rehearsal.probe if layout else rehearsal.probe_failovers
+    return _run(work, progress, layout, skip, force, cluster)
 
 
 @public
@@ -210,5 +213,6 @@ def replicate(
 def _run(work: Callable, progress: bool, *wanted: Any, **how: Any) -> dict:
     """Do what follows the links of the layout that is asked for."""
     managed, request = master.request(salt_master.of(globals()), *wanted)
-    with managed.lock(progress, gives_way=work is rehearsal.probe):  # a failover waits for its end
+    is_rehearsal = work in (rehearsal.probe, rehearsal.probe_failovers)
+    with managed.lock(progress, gives_way=is_rehearsal):  # a failover waits for its end
         return work(request, managed, **how)

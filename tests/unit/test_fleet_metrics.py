@@ -136,6 +136,11 @@ def test_a_rehearsal_is_told_until_the_cluster_is_on_its_layout(layout, told):
     assert (found.get(works), found.get(when)) == ((0, 7) if told else (None, None))
 
 
+def test_the_rehearsal_of_a_derived_layout_is_a_metric():
+    found = parsed(facts(), rehearsed={"layout": "avoid-vrack-via-public", "ok": False, "time": 7.0})
+    assert found['failover_works{layout="avoid-vrack-via-public"}'] == 0
+
+
 def test_the_alert_rules_name_only_metrics_that_there_are():
     rules = yaml.safe_load((DOCS / "alerts.yml").read_text())["groups"][0]["rules"]
     used = {name for rule in rules for name in re.findall(r"pve_corosync_(\w+)", rule["expr"])}

@@ -1,6 +1,7 @@
 """``corosync.probe`` as the rehearsal of a failover: what it finds is what the failover would meet."""
 
 import pytest
+from _designs import DESIGNS, build_site
 from pve_corosync.judge import journal
 from pve_corosync.run import rehearsal
 from pve_corosync.run.request import Request
@@ -100,3 +101,51 @@ def test_a_rehearsal_proves_nothing_of_a_layout_that_was_changed_since(change):
         given["nodes"]["pve2"]["addresses"]["public"] = "203.0.113.99"
     test = journal.last_test([past(ports)], Request(given, "degraded").layout)
     assert bool(test) == (change == "nothing")
+
+
+def probe_failovers(ports):
+    return rehearsal.probe_failovers(Request(ports.request.pillar), ports)
+
+
+def test_without_a_layout_the_failover_is_rehearsed():
+    ports = cluster(dead=())
+    report = probe_failovers(ports)
+    assert (report["result"], report["layouts"]) == ("done", ["degraded"])
+    ports.shut.add(("0 public", "pve1", "pve2"))
+    report = probe_failovers(ports)
+    assert (report["retcode"], report["layout"]) == (1, "degraded")
+    assert "port-filtered" in [item["code"] for item in report["findings"]]
+
+
+def test_without_a_layout_the_failover_of_each_network_is_rehearsed():
+    with build_site(DESIGNS["rented"], 2, "bare") as site:
+        report = probe_failovers(site.ports)
+        names = ["avoid-private-via-public", "avoid-public-via-private"]
+        assert (report["result"], report["layouts"]) == ("done", names), report
+        for name in names:
+            assert journal.last_test([past(site.ports)], Request(site.pillar, name).layout)["ok"]
+
+
+def test_the_first_rehearsal_that_fails_is_the_last():
+    with build_site(DESIGNS["rented"], 2, "bare") as site:
+        site.ports.no_ssh.add("pve2")
+        report = probe_failovers(site.ports)
+        assert (report["retcode"], report["layouts"]) == (1, ["avoid-private-via-public"])
+        assert report["next"][-1] == "not rehearsed yet: avoid-public-via-private"
+        assert not site.ports.rehearsed["pve1"]["ok"]
+
+
+def test_a_cluster_without_any_failover_does_not_pass():
+    with build_site(DESIGNS["guide"], 2, "bare") as site:
+        for node in site.pillar["nodes"].values():
+            del node["addresses"]["public"]
+        report = probe_failovers(site.ports)
+        assert (report["retcode"], report["layouts"]) == (1, ["nominal"])
+        assert "if private fails" in report["summary"]
+
+
+def test_after_a_failover_the_failback_is_tested():
+    ports = cluster()
+    run(ports)
+    report = probe_failovers(ports)
+    assert (report["result"], report["layouts"]) == ("failed", ["nominal"])

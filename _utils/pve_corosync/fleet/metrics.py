@@ -12,6 +12,7 @@ from typing import Any
 
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.node import Node
+from pve_corosync.derived import Layouts
 from pve_corosync.judge import situation
 from pve_corosync.layout import Layout
 
@@ -74,7 +75,7 @@ def text(
             ("planned_until_time_seconds", {"layout": note.layout, "why": note.why or ""}, note.until)
         )
     # on that layout, or without it, the rehearsal is over
-    if rehearsed and rehearsed["layout"] in layouts and rehearsed["layout"] not in in_force:
+    if rehearsed and _is_layout(rehearsed["layout"], layouts, wanted) and rehearsed["layout"] not in in_force:
         samples.append(("failover_works", {"layout": rehearsed["layout"]}, rehearsed["ok"]))
         samples.append(
             ("failover_rehearsed_time_seconds", {"layout": rehearsed["layout"]}, rehearsed["time"])
@@ -91,6 +92,13 @@ def text(
         if rows := [_line(*sample) for sample in samples if sample[0] == name and sample[2] is not None]:
             lines += [f"# TYPE {PREFIX}{name} gauge", f"# HELP {PREFIX}{name} {meaning}", *rows]
     return "\n".join([*lines, "# EOF", ""])
+
+
+def _is_layout(name: str, layouts: dict[str, Layout], wanted: str | None) -> bool:
+    """Tell whether a layout is in the pillar, or can be derived from it."""
+    if wanted is None or wanted not in layouts:
+        return name in layouts
+    return Layouts(layouts, wanted).has(name)
 
 
 def _of_daemon(node: Node) -> Iterator[Sample]:

@@ -99,7 +99,7 @@ def last_test(past: Iterable[dict], layout: Layout) -> dict[str, Any] | None:
     for run in past:
         for phase in reversed(run.get("phases") or ()):
             ok = TESTS.get((phase["phase"], phase.get("result")))
-            if run["layout"] != layout.name or ok is None or phase.get("active"):
+            if (phase.get("layout") or run["layout"]) != layout.name or ok is None or phase.get("active"):
                 continue
             if ok and phase.get("fingerprint") != layout.fingerprint:
                 return None
@@ -147,6 +147,7 @@ def _in_short(part: list[dict]) -> dict:
     end = next((line for line in part if line["event"] == "ended"), {})
     return {
         "phase": part[0].get("phase") or next((does for does in ON_MEMBERS if does in part[0]), LINKS),
+        "layout": part[0].get("layout") or "",
         "result": end.get("result") or "",
         "seconds": (end.get("seconds") or {}).get("total"),
         "ended_at": end.get("time"),

@@ -45,6 +45,23 @@ def play(case: Case) -> NextOutage | None:
     return min(outages, key=lambda row: (row.ok is not False, row.ok is True, not row.way), default=None)
 
 
+def list_failovers(case: Case) -> list[str]:
+    """Return the layouts that status would name if any one network failed now, the pillar's first.
+
+    If a failover is refused, the pillar's other layouts are among them: a rehearsal shows the reason.
+    """
+    with_traffic = [network for network in case.layout.networks if has_traffic_on(case, [network])]
+    names = []
+    for network in {*case.view.alive(), *with_traffic}:
+        outage = _play(case, network)
+        if outage.way and outage.way.layout:
+            names.append(outage.way.layout)
+        elif outage.obstacles:
+            names += case.layouts
+    others = {name for name in names if name not in case.in_force}
+    return sorted(others, key=lambda name: (name not in case.layouts, name))
+
+
 def _play(case: Case, network: str) -> NextOutage:
     how: dict[str, Any] = {"skip": case.skip, "fast": case.fast, "now": case.now, "on_node": case.on_node}
     later = Case(_without(network, case.view), case.layouts, case.wanted, may_derive=case.may_derive, **how)

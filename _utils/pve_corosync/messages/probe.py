@@ -26,6 +26,8 @@ ssh-refused | ssh does not reach {node} at {address} ({errors:;}): replication a
 # phrases
 rehearse | try the files and ssh
 rehearsed | ports are open, files accepted, ssh connects
+rehearsed/several | the failovers to {layouts:and} work: ports are open, files accepted, ssh connects
+not-rehearsed | not rehearsed yet: {layouts}
 rule-to-add | on {node}, allow it: salt {node} state.apply corosync.firewall; or add 'IN ACCEPT -source {source} -p udp -dport {ports}' to [RULES] in /etc/pve/firewall/cluster.fw; or, with nftables, '{version} saddr {source} udp dport {port} accept'; the provider's firewall may block it, too
 probing | testing {links}
 probing/new | testing {count} new {count:link|links}: {links}

@@ -133,19 +133,20 @@ def drop_oldest(folder: str) -> None:
 def past_runs(folder: str, most: int) -> list[dict]:
     """Return the last runs of a cluster in short, the newest first.
 
-    Of the rehearsals of a layout, one a night, the newest is there, and does not count.
+    Of the rehearsals of the same layouts, one a night, the newest is there, and does not count.
     """
     paths = journals(folder)[: most + REHEARSALS]
     runs = list[dict]()
-    rehearsed = set[str]()
+    rehearsed = set[tuple[str, ...]]()
     for path in paths:
         if not (lines := read_journal(path)):
             continue
         run = past_run(path, lines, path == paths[0])
+        layouts = tuple(phase["layout"] for phase in run["phases"])
         if run["phases"][0]["phase"] != "probe":
             runs.append(run)
-        elif run["layout"] not in rehearsed:
-            rehearsed.add(run["layout"])
+        elif layouts not in rehearsed:
+            rehearsed.add(layouts)
             runs.append(run)
         if len(runs) - len(rehearsed) == most:
             break

@@ -4,19 +4,24 @@ from __future__ import annotations
 
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.findings import errors, found
-from pve_corosync.judge import journal, phases, verdict
+from pve_corosync.judge import journal, next_outage, phases, verdict
+from pve_corosync.judge.case import Case
 from pve_corosync.messages import phrase
 from pve_corosync.plan.plan import Plan
 from pve_corosync.results import Result
 from pve_corosync.run.follow import Phase, phase
+from pve_corosync.run.needs import OnMaster
 from pve_corosync.run.probe import LinkTest, alive, dead, fresh, judge, measure
 from pve_corosync.run.request import Request
 
 
 @phase
-def probe(run: Phase) -> Result:
+def probe(run: Phase, needs_failover: bool = False) -> Result:
     """Try what a layout needs: the ports of links that it or a step to it adds, the files of the steps, and
-    ssh over its primary network."""
+    ssh over its primary network.
+
+    :param needs_failover: with nothing to test, fail unless the cluster survives the loss of any one network.
+    """
     observed, findings = run.gather()
     if run.refused(findings):
         return "refused"
@@ -31,6 +36,9 @@ def probe(run: Phase) -> Result:
     if active:
         run.ports.note(journal.ACTIVE)
     if active and not links:
+        coming = verdict.of_request(request, observed).get("next") if needs_failover else None
+        if coming and not coming["ok"]:
+            return run.ends("failed", coming["text"])
         return run.ends("already", phrase("test-links/none"))
 
     result = _test_ports(run, links, observed)
@@ -41,6 +49,50 @@ def probe(run: Phase) -> Result:
     if not active and layout.name != request.loaded["layout"]:  # the nodes' metrics are about a failover
         run.give_back(request.nodes, rehearsed={"layout": layout.name, "ok": result == "done"})
     return result
+
+
+def probe_failovers(request: Request, ports: OnMaster) -> dict:
+    """Rehearse each failover that the loss of one network would need, and return one report.
+
+    It stops at the first that fails, so that this result is the last one in the nodes' metrics.
+    """
+    names = _choose_layouts(request, ports.gather()[0])
+    reports = []
+    for number, name in enumerate(names, 1):
+        report = probe(request.with_layout(name), ports, needs_failover=True)
+        if report["retcode"]:
+            if names[number:]:
+                report["next"].append(phrase("not-rehearsed", layouts=names[number:]))
+            return report | {"layouts": names[:number]}
+        reports.append(report)
+    return _merge_reports(reports)
+
+
+def _choose_layouts(request: Request, observed: Cluster) -> list[str]:
+    """Return the layouts to rehearse.
+
+    The pillar's layout is the only one if it is not active or has a link that is down, because the next
+    change is then a failback or an edit, and if no outage needs a failover.
+    """
+    request = request.fitted(observed)
+    own = request.layout.name
+    if not _is_active(request, observed) or dead(request.layout, observed, request.away):
+        return [own]
+    case = Case(observed, request.layouts(), own, skip=request.skip, fast=request.loaded["fast_ping"])
+    return next_outage.list_failovers(case) or [own]
+
+
+def _merge_reports(reports: list[dict]) -> dict:
+    """Return the report of rehearsals that all passed."""
+    names = [report["layout"] for report in reports]
+    merged = reports[0] | {"layouts": names, "seconds": reports[-1]["seconds"]}
+    for report in reports[1:]:
+        merged["summary"] = phrase("rehearsed/several", layouts=names)
+        merged["links"] = merged["links"] | report["links"]
+        for key in ("done", "findings", "ways"):
+            known = merged.get(key, [])
+            merged[key] = known + [row for row in report.get(key, ()) if row not in known]
+    return merged
 
 
 def _is_active(request: Request, observed: Cluster) -> bool:
