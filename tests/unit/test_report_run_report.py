@@ -317,3 +317,43 @@ def test_a_secret_key_is_in_no_diff():
     new = old.replace("c2VjcmV0", "bmV3")
     text = planner.diffs(new, as_cluster({"nodes": {"pve1": {"local": {"text": old}}}}))["pve1"]
     assert "key: secret" in text and "c2VjcmV0" not in text and "bmV3" not in text
+
+
+def later(jid, lines):
+    """The same lines as those of a later run."""
+    return [line | {"jid": str(jid), "time": line["time"] + 200 * jid} for line in lines]
+
+
+def account_of(*runs):
+    """The account of several runs for one outage, as ``corosync.report`` makes it."""
+    return run_report.Account([line for lines in runs for line in lines], journal.past_run(runs[-1], True))
+
+
+def failed_failover():
+    why = {"severity": "error", "text": "pve2 has no certificate", "remedy": "renew it"}
+    lines = orchestrated(*phase("certificates", 1141.5, result="failed", findings=[why]), result="not true")
+    item = {"item": "certificates", "ok": False, "seen": "pve2: missing", "expected": "one each"}
+    return [*lines[:-1], lines[-1] | {"event": "verified", "items": [item]}, lines[-1]]
+
+
+def test_a_failure_stays_open_after_a_run_that_did_not_repair_it():
+    told = account_of(failed_failover(), later(1, notes()))
+    assert told.ok is False and "**Not done: certificates: " in run_report.markdown(told)
+    assert [item["item"] for item in told.checklist if not item["ok"]] == ["certificates"]
+    assert {"certificates: pve2: missing; expected: one each", "renew it. Why: pve2 has no certificate"} < {
+        *told.open
+    }
+
+
+def test_a_phase_without_an_end_stays_open_too():
+    broken_off = [*notes(), *phase("primary network", 1040.0)[:-1]]
+    told = account_of(broken_off, later(1, notes()))
+    assert (told.ok, told.summary) == (False, "primary network: broken off")
+
+
+def test_a_failure_is_closed_by_the_run_that_does_that_phase_and_check_well():
+    lines = orchestrated(*phase("certificates", 1141.5))
+    item = {"item": "certificates", "ok": True, "seen": "ok", "expected": "one each"}
+    repaired = [*lines[:-1], lines[-1] | {"event": "verified", "items": [item]}, lines[-1]]
+    told = account_of(failed_failover(), later(1, notes()), later(2, repaired))
+    assert told.ok and not any("certificate" in text for text in told.open)

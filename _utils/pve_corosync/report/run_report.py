@@ -106,7 +106,6 @@ class Account:
         row = short or journal.past_run(lines, True)
         first = notes[0]
         planned = [note for note in notes if note["event"] == "planned"]
-        verified: Line = next((note for note in reversed(notes) if note["event"] == "verified"), {})
         self.cluster = str(first["cluster"])
         self.layout = str(first.get("layout", ""))
         #: the names of all runs in it.
@@ -120,6 +119,10 @@ class Account:
         self.length = max(note["at"] for note in notes)
         self.result = row["result"]
         self.summary = row["summary"]
+        earlier = _list_unrepaired_phases(notes)
+        if earlier and self.result not in (UNDER_WAY, *BAD):
+            self.result = "failed"
+            self.summary = "; ".join(_describe_failure(part) for part in earlier)
         #: good news, bad news, or None while the run is at work
         self.ok = None if self.result == UNDER_WAY else self.result not in BAD
         self.phases = [_phase(part) for part in journal.parts(notes)]
@@ -135,9 +138,9 @@ class Account:
             node: {lane: spans(samples, self.length) for lane, samples in of.items()}
             for node, of in sorted(_samples(notes).items())
         }
-        self.checklist = list(verified.get("items") or ())
+        self.checklist = _merge_checklists(notes)
         #: what is left to do, a sentence each
-        self.open = _open(notes, self.checklist)
+        self.open = _open(notes, self.checklist, earlier)
         if self.result == BROKEN_OFF:
             self.open.append(GO_ON)
 
@@ -249,8 +252,44 @@ def _outcomes(note: Line) -> list[tuple[str, Line]]:
     return [(node, outcome) for node, outcome in rows if isinstance(outcome, dict)]
 
 
-def _open(notes: list[Line], items: list[Line]) -> list[str]:
-    """Return what is left to do: what failed in the last run, and what the last look found."""
+def _merge_checklists(notes: list[Line]) -> list[Line]:
+    """Return the last checklist, with the checks that failed before it and were not made again."""
+    items: dict[str, Line] = {}
+    for note in notes:
+        if note["event"] == "verified":
+            latest = {item["item"]: item for item in note.get("items") or ()}
+            items = latest | {
+                name: row for name, row in items.items() if not row["ok"] and name not in latest
+            }
+    return list(items.values())
+
+
+def _list_unrepaired_phases(notes: list[Line]) -> list[list[Line]]:
+    """Return the lines of each phase that went wrong in an earlier run, and that no run has done since.
+
+    A phase that was refused or only tested leaves the failure before it as it is.
+    """
+    failed: dict[str, list[Line]] = {}
+    for part in journal.parts(notes):
+        phase = _phase(part)
+        if phase.result in BAD or not phase.result:
+            if phase.result != "refused" or phase.title not in failed:
+                failed[phase.title] = part
+        elif phase.result not in ("test", journal.WITHDRAWN):
+            failed.pop(phase.title, None)
+    return [part for part in failed.values() if part[0].get("jid") != notes[-1].get("jid")]
+
+
+def _describe_failure(part: list[Line]) -> str:
+    phase = _phase(part)
+    return f"{phase.title}: {phase.summary or phase.result or BROKEN_OFF}"
+
+
+def _open(notes: list[Line], items: list[Line], earlier: list[list[Line]]) -> list[str]:
+    """Return what is left to do: what failed and was not repaired, and what the last look found.
+
+    :param earlier: the phases of earlier runs that are still open.
+    """
     ends = [note for note in notes if note["event"] == "ended" and note.get("jid") == notes[-1].get("jid")]
     bad = [note for note in ends if note.get("result") in BAD]
     left = [
@@ -258,7 +297,9 @@ def _open(notes: list[Line], items: list[Line]) -> list[str]:
         for item in items
         if not item["ok"]
     ]
-    for note in bad or ends[-1:]:
+    left += [f"Run {part[0].get('jid')} left open: {_describe_failure(part)}" for part in earlier]
+    before = [note for part in earlier for note in part if note["event"] == "ended"]
+    for note in [*before, *(bad or ends[-1:])]:
         left += [
             f"{item['remedy']}. Why: {item['text']}" if item.get("remedy") else item["text"]
             for item in note["findings"]
