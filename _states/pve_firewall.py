@@ -36,26 +36,26 @@ def managed(
     confirm: Seconds | None = None,
 ) -> dict:
     """
-    Hold corosync's UDP ports and ssh open to the peers and closed to everyone else; ssh only with management.
+    Ensure that only the cluster's nodes can reach Corosync's UDP ports, and optionally restrict SSH.
 
     name
-        Any text.
+        The ID of the state. It has no effect.
 
     networks
-        ``{network: {node: IP address}}``: every network in use. Default: all of the pillar ``corosync``, and
-        its ``firewall: {management, ssh}`` with them.
+        Every network in use, as ``{network: {node: IP address}}``. Default: all networks in the pillar.
+        ``corosync:firewall`` then supplies the defaults of ``management`` and ``ssh``.
 
     management
-        Addresses and CIDRs from which ssh stays possible besides the nodes, ``[]`` for none. Without it ssh
-        from others is left as it is, and the comment says so.
+        Addresses and CIDRs that may use SSH in addition to the nodes. ``[]`` allows only the nodes.
+        Without this argument, SSH is not restricted.
 
     ssh
-        ``peers`` or ``open``.
+        ``peers`` (default) restricts SSH if ``management`` is set. ``open`` never restricts it.
 
     confirm
-        Seconds after which a table of nftables that was changed goes back to what it was, unless someone
-        calls ``pve_firewall.confirm``; default the pillar ``corosync_confirm``. Without either an answer of
-        the master is enough.
+        Seconds after which a change to the nftables table is rolled back, unless you call
+        ``pve_firewall.confirm``. Default: the pillar key ``corosync_confirm``. Without either, the change
+        is kept if the master can still be reached.
 
     .. code-block:: yaml
 
@@ -82,10 +82,10 @@ def managed(
 @state
 def absent(name: Name) -> dict:
     """
-    Take out everything that ``pve_firewall.managed`` put in; what others wrote stays.
+    Remove everything that ``pve_firewall.managed`` added. Other firewall rules are kept.
 
     name
-        Any text.
+        The ID of the state. It has no effect.
 
     .. code-block:: yaml
 
