@@ -33,17 +33,18 @@ def __virtual__() -> str | tuple[bool, str]:
 @state
 def primary(name: Name, layout: Name | None = None, wait: Seconds = 300) -> dict:
     """
-    Hold a layout's primary network: the cluster's names in ``/etc/hosts``, this node's address in PVE, and
-    the network of replication and migration.
+    Ensure that the node names, replication and migration use a layout's primary network.
+
+    The state updates ``/etc/hosts``, and restarts pve-cluster if this node's address has changed.
 
     name
-        Any text.
+        The ID of the state. It has no effect.
 
     layout
-        A layout of the pillar; default the one that ``corosync.ring_layout`` holds.
+        The name of a layout. Default: the same as for ``corosync.ring_layout``.
 
     wait
-        Seconds to wait for other nodes, since only one restarts its pve-cluster at a time.
+        Seconds to wait for other nodes. Only one node restarts pve-cluster at a time.
 
     .. code-block:: yaml
 
@@ -68,17 +69,19 @@ def primary(name: Name, layout: Name | None = None, wait: Seconds = 300) -> dict
 @state
 def trusted(name: Name, layout: Name | None = None) -> dict:
     """
-    Have this node's certificate cover its name and address, and its host key be known to the others.
+    Ensure that this node's certificate covers its name and address, and that its host key is known.
+
+    The state runs ``pvecm updatecerts`` only if something is missing, and on one node at a time. A new
+    certificate has a new fingerprint, and the services are reloaded to use it. A certificate that the
+    cluster's CA did not issue is kept, with a warning. ``certificates: keep`` in the pillar keeps any
+    valid certificate.
 
     name
-        Any text.
+        The ID of the state. It has no effect.
 
     layout
-        As for ``pve_node.primary``: ``test=True`` expects the address that it gives.
-
-    ``pvecm updatecerts`` writes both, only if something is missing, and on one node at a time. A new
-    certificate has a new fingerprint, and the services are reloaded for it. A certificate that the cluster's
-    CA did not issue is left alone with a warning, and ``certificates: keep`` in the pillar keeps a valid one.
+        The layout whose primary address ``test=True`` expects. Default: the same as for
+        ``pve_node.primary``.
 
     .. code-block:: yaml
 
