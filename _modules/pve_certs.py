@@ -59,21 +59,21 @@ def __virtual__() -> str | tuple[bool, str]:
 @public
 def facts(address: Line | None = None) -> dict:
     """
-    Return what this node's certificate and the cluster's host key files hold, and what is wrong with them.
+    Return this node's certificate and the cluster's host keys, and any problems with them.
 
     address
-        The address that the certificate is to cover; default the one in ``/etc/pve/.members``.
+        The address that the certificate must cover. Default: the node's address in ``/etc/pve/.members``.
 
     Returns ``{"node", "address", "certificate": {"subject", "sans": [text], "not_after":
-    "2027-11-18T10:00:00Z", "days_left": int, "fingerprint": "AA:BB:…", "covers_name": bool, "covers_address":
-    bool} | None, "damaged": text, "foreign": bool, "kept": {"reason", "faults"} | None, "host_key": {"type",
-    "fingerprint"} | None, "known_hosts": {node: {"present", "ok", "fingerprints", "why"}}, "faults": [text],
-    "to_update": [text], "problems": [text]}``.
+    "2027-11-18T10:00:00Z", "days_left": int, "fingerprint": "AA:BB:…", "covers_name": bool,
+    "covers_address": bool} | None, "damaged": text, "foreign": bool, "kept": {"reason", "faults"} | None,
+    "host_key": {"type", "fingerprint"} | None, "known_hosts": {node: {"present", "ok", "fingerprints",
+    "why"}}, "faults": [text], "to_update": [text], "problems": [text]}``.
 
-    ``damaged`` says why the file is not a certificate, and ``faults`` what is wrong with the certificate.
-    ``to_update`` lists what ``pve_certs.update`` can repair, and ``problems`` everything that is wrong. A
-    certificate is ``foreign`` if the cluster's CA did not issue it. It is left alone, so its faults are
-    listed under ``kept`` instead. The fingerprint is the SHA-256 one that Proxmox VE shows.
+    ``damaged`` is the reason why the file is not a certificate. ``faults`` lists the problems of the
+    certificate, ``to_update`` those that ``pve_certs.update`` can repair, and ``problems`` all of them. A
+    certificate is ``foreign`` if the cluster's CA did not issue it. It is never replaced by default, so
+    its faults are listed under ``kept``. The fingerprint is the SHA-256 one that Proxmox VE shows.
 
     CLI Example:
 
@@ -121,17 +121,17 @@ def facts(address: Line | None = None) -> dict:
 @public
 def update(force: Flag | None = None) -> dict:
     """
-    Have Proxmox VE write this node's host key file and, if needed, a new certificate; read both back.
+    Update this node's host key file, renew its certificate if necessary, and verify both.
+
+    The nodes take turns. The old certificate is backed up, and restored if the renewal fails. pveproxy
+    uses a new certificate after its next reload, and API clients that pin it need the new fingerprint.
+    Without quorum the call is refused at once, because ``pvecm updatecerts`` would block for 80 s.
 
     force
-        True makes a new certificate in any case, and False never replaces one. By default it is replaced if
-        it is damaged or expired, or lacks the node's name or its address in ``/etc/pve/.members``. The
-        default keeps a certificate that the cluster's CA did not issue, and obeys ``certificates: keep`` in
-        the pillar.
-
-    A new certificate has a new fingerprint, which API clients that pin it must be told. pveproxy uses it
-    after its next reload. The nodes take turns, and the old certificate is backed up and restored on failure.
-    Refused at once without quorum, where the tool would block for 80 s.
+        True always renews the certificate, and False never replaces it. By default, it is renewed if it
+        is damaged or expired, or lacks the node's name or its address in ``/etc/pve/.members``. The
+        default keeps a certificate that the cluster's CA did not issue, and obeys ``certificates: keep``
+        in the pillar.
 
     Returns ``{"changed", "forced", "before": fingerprint|None, "after": fingerprint, "backup": path|None,
     "facts": …}``. Raises CommandExecutionError if the files still have a problem afterwards.
