@@ -42,10 +42,10 @@ def __virtual__() -> str | tuple[bool, str]:
 @public
 def list_() -> dict:
     """
-    Return the guests of this node: ``{"100": {"kind": "vm" or "ct", "name", "runs": bool, "onboot": bool}}``.
+    List the guests on this node. It works without quorum.
 
-    ``/etc/pve/.vmlist`` says which there are; ``qm`` and ``pct`` are only asked if they have any. It works
-    without quorum.
+    Returns ``{"100": {"kind": "vm" or "ct", "name", "runs": bool, "onboot": bool}}``, from
+    ``/etc/pve/.vmlist``, ``qm`` and ``pct``.
 
     CLI Example:
 
