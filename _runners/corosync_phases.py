@@ -75,27 +75,39 @@ def move_primary(
     progress: Flag = True,
     brief: Flag = False,
 ) -> dict:
-    """Have all node names resolve to the layout's primary network, and PVE use it: replication and
-    migration follow.
+    """
+    Move the node names to the primary network of a layout. Replication and migration follow the names.
 
-    Names first, on all nodes. Then pve-cluster is restarted on the nodes whose own address moved, one at a
-    time, the next one only when ``/etc/pve`` is back, quorate, and ``.members`` shows the new address on
-    every node. Then the services that hold on to addresses are reloaded. Where nothing is to do, nothing is
-    restarted.
+    This is one phase of ``corosync.failover``. It rewrites ``/etc/hosts`` on all nodes, and restarts
+    pve-cluster on each node whose address changed, one at a time. It continues when ``/etc/pve`` is back
+    with quorum and every node sees the new address. Then it reloads the services that cache addresses. If
+    the names are already correct, nothing is restarted.
 
     layout
-        A layout of the pillar; default the one that the pillar wants.
+        The name of a layout. Default: ``corosync:layout`` in the pillar.
 
     test
-        Only tell what would be done.
+        Show what would be done, and change nothing.
 
     services
-        False leaves the services for ``corosync.reload_services``.
+        False skips the reload of the services. Run ``corosync.reload_services`` later.
 
-    skip, force, cluster, progress, brief
-        As for ``corosync.apply``.
+    skip
+        Nodes to skip, such as ``pve3`` or ``pve3,pve4``, in addition to those that the pillar skips.
 
-    Exit code 0 if the primary network is the layout's, 1 if not, 2 if the cluster or an argument is wrong.
+    force
+        Error codes to override, separated by commas. rules.md in the manual lists them.
+
+    cluster
+        The name of the cluster. Required only if the master manages several.
+
+    progress
+        Print each step to standard error while it runs.
+
+    brief
+        Return the text and the main keys instead of the full report. Orchestrations use this.
+
+    Exit code: 0 if the layout's primary network is in use, 1 if not, 2 for a wrong argument.
 
     CLI Example:
 
@@ -117,23 +129,35 @@ def update_certs(
     progress: Flag = True,
     brief: Flag = False,
 ) -> dict:
-    """Renew the certificates and host key files that need it, one node at a time, and read them back
-    everywhere.
+    """
+    Renew the node certificates and host key files that need it, one node at a time, and verify them.
 
-    Each old certificate is backed up on its node, and restored if the renewal fails.
+    This is one phase of ``corosync.failover``. Each old certificate is backed up on its node, and
+    restored if the renewal fails. API clients that pin a certificate need its new fingerprint.
 
     layout
-        The layout whose primary addresses the certificates are to cover; default the one that the pillar
-        wants.
+        The layout whose primary addresses the certificates must cover. Default: ``corosync:layout`` in
+        the pillar.
 
     renew
-        True makes new certificates in any case. By default one is renewed if it is damaged or expired, or
-        lacks the node's name or address. The default keeps a certificate that the cluster's CA did not issue,
-        and obeys ``certificates: keep`` in the pillar. API clients that pin a certificate need its new
-        fingerprint.
+        True renews every certificate. By default, a certificate is renewed if it is damaged or expired,
+        or lacks the node's name or address. The default keeps a certificate that the cluster's CA did not
+        issue, and obeys ``certificates: keep`` in the pillar.
 
-    skip, force, cluster, progress, brief
-        As for ``corosync.apply``.
+    skip
+        Nodes to skip, such as ``pve3`` or ``pve3,pve4``, in addition to those that the pillar skips.
+
+    force
+        Error codes to override, separated by commas. rules.md in the manual lists them.
+
+    cluster
+        The name of the cluster. Required only if the master manages several.
+
+    progress
+        Print each step to standard error while it runs.
+
+    brief
+        Return the text and the main keys instead of the full report. Orchestrations use this.
 
     CLI Example:
 
@@ -155,16 +179,31 @@ def reload_services(
     brief: Flag = False,
 ) -> dict:
     """
-    Reload the services that hold on to addresses, unless that was done since pve-cluster was started.
+    Reload the services that cache node addresses: pve-firewall, pvestatd, pvedaemon and pveproxy.
+
+    This is one phase of ``corosync.failover``. It does nothing on a node where they were reloaded after
+    the last start of pve-cluster.
 
     layout
-        For the report and its command only.
+        The layout to name in the report. It does not affect what is reloaded.
 
     always
-        Also if it was.
+        Reload the services even if that was done already.
 
-    skip, force, cluster, progress, brief
-        As for ``corosync.apply``.
+    skip
+        Nodes to skip, such as ``pve3`` or ``pve3,pve4``, in addition to those that the pillar skips.
+
+    force
+        Error codes to override, separated by commas. rules.md in the manual lists them.
+
+    cluster
+        The name of the cluster. Required only if the master manages several.
+
+    progress
+        Print each step to standard error while it runs.
+
+    brief
+        Return the text and the main keys instead of the full report. Orchestrations use this.
 
     CLI Example:
 
@@ -186,20 +225,33 @@ def replicate(
     brief: Flag = False,
 ) -> dict:
     """
-    Run every enabled replication job of the cluster now, and prove which address each took.
+    Run every enabled replication job now, and check which address it uses.
 
-    The proof is ``.members``, and a test connection to the job's target.
-    A job that fails is named with its error; a dead address is reported after 5 s.
+    This is one phase of ``corosync.failover``. The address is read from ``/etc/pve/.members``, and
+    checked with a test connection to the job's target. The report shows the error of each failed job. An
+    unreachable address is reported after 5 s.
 
     layout
-        The layout whose primary addresses the jobs must take; default the one that the pillar wants.
+        The layout whose primary addresses the jobs must use. Default: ``corosync:layout`` in the pillar.
 
     timeout
-        Seconds to wait for one job, at most 3600; default the setting ``replication_timeout``. A job that is
-        at work then is left running and reported so; that is no failure of this phase.
+        Seconds to wait for one job, at most 3600. A slower job keeps running, and does not count as
+        failed. Default: the master's setting ``replication_timeout``.
 
-    skip, force, cluster, progress, brief
-        As for ``corosync.apply``.
+    skip
+        Nodes to skip, such as ``pve3`` or ``pve3,pve4``, in addition to those that the pillar skips.
+
+    force
+        Error codes to override, separated by commas. rules.md in the manual lists them.
+
+    cluster
+        The name of the cluster. Required only if the master manages several.
+
+    progress
+        Print each step to standard error while it runs.
+
+    brief
+        Return the text and the main keys instead of the full report. Orchestrations use this.
 
     CLI Example:
 
