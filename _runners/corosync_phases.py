@@ -38,20 +38,37 @@ def probe(
     progress: Flag = True,
     brief: Flag = False,
 ) -> dict:
-    """Rehearse a failover in a few seconds, without changing anything.
+    """
+    Rehearse a failover: test on all nodes what a layout needs. Nothing is changed.
 
-    It tests the port of each new link in both directions, has Corosync check the files on each node, and
-    tries SSH over the layout's primary network. Status, fleet and metrics show the result. Schedule it every
-    night: see monitoring.md in the manual.
+    The test takes a few seconds. It covers the UDP port of each new link in both directions, with latency
+    and path MTU. It also has Corosync check the new files, and tries SSH over the layout's primary
+    network, as replication would. For a blocked port, the report shows the firewall rule to add.
+
+    Status, fleet and metrics show the latest result. To run it every night, see monitoring.md in the
+    manual.
 
     layout
-        The layout to test. Default: each failover that the loss of one network would need, up to the first
-        that fails. If the pillar's layout is not active or has a link that is down, that layout is tested.
+        The layout to test. By default, each failover that the loss of one network would need is tested,
+        up to the first that fails. If the pillar's layout is not active or has a link that is down, that
+        layout is tested instead.
 
-    skip, force, cluster, progress, brief
-        As for ``corosync.apply``.
+    skip
+        Nodes to skip, such as ``pve3`` or ``pve3,pve4``, in addition to those that the pillar skips.
 
-    Exit code 0 if all of it works. A filtered port is named with the rule to add.
+    force
+        Error codes to override, separated by commas. rules.md in the manual lists them.
+
+    cluster
+        The name of the cluster. Required only if the master manages several.
+
+    progress
+        Print each step to standard error while it runs.
+
+    brief
+        Return the text and the main keys instead of the full report. Orchestrations use this.
+
+    Exit code: 0 if all tests pass, 1 if not, 2 for a wrong argument.
 
     CLI Example:
 
