@@ -60,6 +60,7 @@ PILLAR = {
     "reboot": ("nodes", "force", "maintenance", "cluster", "timeout"),
 }
 Orchestration = Annotated[str, one_of(*PILLAR)]
+PhaseTitle = Annotated[str, one_of(*phases.PHASES.values())]
 #: arguments of the runner that no pillar takes: who writes one there means it.
 NO_KEYS = {"test", "confirm", "back"}
 #: how alike a key and one of these are that are taken for the same, of 1: "skpi" and "skip".
@@ -67,8 +68,10 @@ NEAR = 0.75
 #: functions that can tell what they would do; the checklist only asks.
 DRY = "apply failover failback move_primary restart rebuild remove device reboot many".split()
 ASKS = ("verify", "probe")
-#: in ``__context__``: the report of a failover, and whether a test run has found something to do.
+#: in ``__context__``: the report of a failover, what the runner keeps from one of its phases to the next, and
+#: whether a test run has found something to do.
 FAILOVER = "corosync_run.failover"
+SHARED = "corosync_run.shared"
 OPEN = "corosync_run.open"
 
 
@@ -85,6 +88,7 @@ def phase(
     orchestration: Orchestration,
     arguments: Data | None = None,
     shows: Line | None = None,
+    carries_out: PhaseTitle | None = None,
 ) -> dict:
     """
     Call a function of the runner ``corosync``, on the master.
@@ -106,6 +110,11 @@ def phase(
         With the functions ``failover`` and ``failback``: the phase that this state shows. The state of the
         first phase, ``links``, carries out all of them, with what the pillar of the orchestration has.
 
+    carries_out
+        Instead of ``shows``: the one phase that this state carries out. It is one of ``links``, ``primary
+        network``, ``certificates``, ``services``, ``replication`` and ``exit checklist``. If a failed state
+        keeps a phase from running, the later phases do not run either.
+
     With ``test=True`` the plan and the diffs are shown, and nothing is written. Phases that could not be
     planned before those in front of them are done say so.
 
@@ -118,7 +127,9 @@ def phase(
             - orchestration: failover
     """
     given = arguments or {}
-    if shows:
+    if carries_out:
+        ret = _carry_out(carries_out, function, orchestration, _of_pillar(orchestration) | given)
+    elif shows:
         if shows == phases.PHASES["apply"]:
             __context__[FAILOVER] = _report(function, orchestration, _of_pillar(orchestration) | given)
         ret = states.of_phase(__context__.get(FAILOVER), shows)
@@ -137,6 +148,39 @@ def phase(
     return ret
 
 
+def _carry_out(title: str, function: str, orchestration: str, arguments: dict) -> dict:
+    """Carry out one phase of a failover; in a test run the first state previews them all."""
+    if title == phases.PHASES["apply"] or SHARED not in __context__:
+        __context__[SHARED] = {}
+        __context__[FAILOVER] = {}
+    if blocked := _find_blocked_phase(title):
+        return states.of_stopped_phase(blocked)
+    if not (__opts__["test"] and __context__[FAILOVER]):
+        more = {"phase": title, "shared": __context__[SHARED]}
+        report = _report(function, orchestration, arguments, **more)
+        if not report.get("phases"):  # refused before it began
+            return states.of_work(report, title)
+        __context__[FAILOVER] = report
+    return states.of_phase(__context__[FAILOVER], title)
+
+
+def _find_blocked_phase(title: str) -> str:
+    """Return an earlier phase whose state failed without carrying it out; "" if there is none.
+
+    A phase that the operator left out, with ``exclude`` or ``unless``, has no failed state.
+    """
+    results = globals().get("__running__") or {}
+    ours = {tag: row for tag, row in results.items() if tag.startswith(f"{__virtualname__}_|-")}
+    failed = [tag.split("_|-")[1] for tag, row in ours.items() if row.get("result") is False]
+    begun = {row["phase"] for row in __context__[FAILOVER].get("phases", ())}
+    for number, earlier in enumerate(phases.PHASES.values(), 1):
+        if earlier == title:
+            break
+        if earlier not in begun and f"{number} {earlier}" in failed:
+            return earlier
+    return ""
+
+
 def _of_pillar(orchestration: str) -> dict:
     """Return what the pillar has of the arguments of a failover."""
     given = {}
@@ -147,8 +191,11 @@ def _of_pillar(orchestration: str) -> dict:
     return given
 
 
-def _report(function: str, orchestration: str, arguments: dict) -> dict:
-    """Call a function of the runner, and return its report in short."""
+def _report(function: str, orchestration: str, arguments: dict, **more: object) -> dict:
+    """Call a function of the runner, and return its report in short.
+
+    :param more: for the runner's ``__run``.
+    """
     given = salt_caller.restore_typed(__opts__, _given())
     test = bool(__opts__["test"])
     # a key of the operator's own is for states of his own; one that is nearly ours is a typing error
@@ -162,7 +209,7 @@ def _report(function: str, orchestration: str, arguments: dict) -> dict:
         text = f"orch.{orchestration} knows no pillar key {keys}; allowed: {allowed}. Nothing was done"
         return {"retcode": 1, "result": "refused", "report": states.for_state(text)}
     run = _run(orchestration, given, test)
-    call = arguments | {"brief": True, "__run": run}
+    call = arguments | {"brief": True, "__run": run | more}
     if test and function in DRY:
         call["test"] = True
     if "fun" in __opts__:  # typed, and no process of the master's own

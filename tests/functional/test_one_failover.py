@@ -68,8 +68,7 @@ def the_operator(world, given):
     return not report["retcode"], "\n".join(show.render(report))
 
 
-def states_of(world, given, test=False):
-    """What the states of ``orch.failover`` return."""
+def load_states(world, given, test=False):
     spec = importlib.util.spec_from_file_location("corosync_orch", REPO / "_states/corosync_orch.py")
     module = importlib.util.module_from_spec(spec)
     spec.loader.exec_module(module)
@@ -78,16 +77,32 @@ def states_of(world, given, test=False):
     module.__opts__ = {"test": test, "master_job_cache": ""}
     module.__pillar__, module.__context__ = given, {"corosync_run.given": given}
     module.__orchestration_jid__ = world.jid
+    return module
+
+
+def run_states(module, key="carries_out"):
     rows = []
     for number, phase in enumerate(phases.PHASES.values()):
-        rows.append(module.phase(phase, "failover", "failover", shows=phase))
+        rows.append(module.phase(phase, "failover", "failover", **{key: phase}))
         if number < 2 and rows[-1]["result"] is False:  # failhard
             break
     return rows
 
 
+def states_of(world, given, test=False):
+    """What the states of ``orch.failover`` return."""
+    return run_states(load_states(world, given, test))
+
+
 def the_orchestration(world, given):
-    rows = states_of(world, given)
+    module = load_states(world, given)
+    rows = run_states(module)
+    whole = module.__context__[module.FAILOVER]
+    return all(row["result"] for row in rows), whole.get("report") or rows[0]["comment"]
+
+
+def states_that_only_show(world, given):
+    rows = run_states(load_states(world, given), "shows")
     told = next((row for row in rows if not row["result"]), rows[-1])
     return all(row["result"] for row in rows), told["comment"]
 
@@ -105,7 +120,7 @@ def one_of_many(world, given):
     return the_operator(world, call["given"])
 
 
-CALLERS = (the_operator, the_orchestration, one_of_many)
+CALLERS = (the_operator, the_orchestration, states_that_only_show, one_of_many)
 
 
 # ---- what is compared
@@ -203,3 +218,24 @@ def test_a_test_run_shows_the_first_phase_that_has_work(tmp_path):
         assert states_of(world, {})[0]["changes"]["steps"]
         for test in (True, False):
             assert [(row["result"], row["changes"]) for row in states_of(world, {}, test)] == [(True, {})] * 6
+
+
+def test_a_state_carries_out_its_own_phase_only(tmp_path):
+    with cut(tmp_path) as world:
+        module = load_states(world, {})
+        assert module.phase("1 links", "failover", "failover", carries_out="links")["changes"]["steps"]
+        assert "corosync.step" in world.ran() and "pve_node.names" not in world.ran()
+        last_word = " ".join(module.__context__[module.FAILOVER]["end"])
+        assert "STOPPED HALF-WAY, not carried out: primary network, certificates" in last_word
+
+
+@pytest.mark.parametrize("result", [False, True], ids=["a requisite failed", "left out by unless"])
+def test_a_phase_that_was_blocked_stops_the_later_ones(tmp_path, result):
+    with cut(tmp_path) as world:
+        module = load_states(world, {})
+        for phase in ("links", "primary network"):
+            assert module.phase(phase, "failover", "failover", carries_out=phase)["result"]
+        module.__running__ = {"corosync_run_|-3 certificates_|-3 certificates_|-phase": {"result": result}}
+        row = module.phase("5 replication", "failover", "failover", carries_out="replication")
+        assert row["result"] == ("pvesr.run_all" in world.ran()) == result
+        assert result or row["comment"] == 'not carried out, because the phase "certificates" was not'

@@ -1,5 +1,7 @@
 """The orchestrations as states of the master: the whole way and back, test runs, failures, the journal."""
 
+import pathlib
+
 import pytest
 from conftest import PUBLIC
 
@@ -57,3 +59,50 @@ def test_a_failure_is_the_report_and_stands_once(site):
     assert "prod has NO QUORUM" in ret.stdout and "salt-run corosync.failover" in ret.stdout, ret
     (row, *_) = site.run("corosync.journal", "last=1").data["runs"]
     assert (row["result"], row["layout"]) == ("failed", "degraded")
+
+
+GUARDED = """
+include: [orch.failover]
+my guard:
+  test.fail_without_changes:
+    - require: [{{corosync_run: {after}}}]
+    - require_in: [{{corosync_run: {before}}}]
+"""
+
+
+def write_guard(site, after, before):
+    folder = pathlib.Path(site.config["file_roots"]["base"][0])
+    (folder / "guarded.sls").write_text(GUARDED.format(after=after, before=before))
+
+
+def list_phases(site):
+    return [row["phase"] for row in site.run("corosync.journal").data["runs"][0]["phases"]]
+
+
+@pytest.mark.nightly
+def test_a_failing_state_between_two_phases_stops_the_later_ones(site):
+    site.cut("vrack")
+    write_guard(site, "1 links", "2 primary network")
+    ret = site.run("state.orchestrate", "guarded")
+    results = {name: row["result"] for name, row in states(ret).items()}
+    assert results == {"1 links": True, "my guard": False, "2 primary network": False}, ret
+    assert ret.returncode == 1 and list_phases(site) == ["links"]
+    assert "STOPPED HALF-WAY, not carried out: primary network, certificates" in ret.stderr
+    write_guard(site, "2 primary network", "3 certificates")
+    ret = site.run("state.orchestrate", "guarded")
+    assert states(ret)["5 replication"]["comment"].startswith("not carried out"), ret
+    assert list_phases(site) == ["links", "primary network"]
+    assert "STOPPED HALF-WAY, not carried out: certificates, services" in ret.stderr
+
+
+@pytest.mark.nightly
+def test_a_webhook_gets_three_sentences(site):
+    site.cut("vrack")
+    with site.heard() as event:
+        assert site.run("state.orchestrate", "orch.failover").returncode == 0
+        events = [event("corosync/prod/run/")]
+        while not events[-1].get("summary", "").endswith("checks passed"):
+            events.append(event("corosync/prod/run/"))
+    begun, quorum, ended = (data["message"] for data in events if data["notify"])
+    assert begun.startswith("prod: a change to layout degraded has begun")
+    assert quorum == "prod: the cluster has quorum on layout degraded" and ended.endswith("checks passed")

@@ -1,13 +1,14 @@
 """A failover, or a failback, as one run: the links of a layout, and everything that follows them.
 
-``corosync.failover`` and ``failback`` call :func:`carry_out`, and through them ``orch.failover``,
-``orch.nominal`` and ``corosync.many``; the watch calls it itself. An operator sees a line for each phase, and
-the moment at which quorum is back.
+``corosync.failover`` and ``failback`` carry out all phases at once, and so do ``corosync.many`` and the
+watch. ``orch.failover`` and ``orch.nominal`` carry out one phase in each state. An operator sees a line for
+each phase, and the moment at which quorum is back.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
+from functools import partial
 from typing import Any
 
 from pve_corosync import api, progress
@@ -24,6 +25,8 @@ from pve_corosync.run.screen import OnScreen, Screen
 KEPT = ("cluster", "layout", "skip", "force", "summary", "verdict", "checklist", "done")
 #: phases that change no configuration.
 ONLY_ASK = ("replicate", "verify")
+#: phases without which nothing can follow. The others do as much as they can.
+ESSENTIAL = ("apply", "move_primary")
 
 
 def carry_out(
@@ -37,24 +40,12 @@ def carry_out(
 ) -> dict:
     """Take a cluster to a layout with everything that follows its links, and return the report.
 
-    Without the links nothing can follow, and without the primary network nothing else. What comes then does
-    as much as it can, and the exit checklist has the last word.
-
     :param command: the command line that goes on with the run if it stops.
     :param replication_timeout: seconds to wait for one replication job.
     :param seen: what ``ports.gather`` returned a moment ago, if that is known: the run begins from this.
     :param about: more for the first line of the journal.
     """
-    run = Phases(request, ports, screen, command)
-    if not run.phase("apply", apply, seen=seen, command=command, **about):
-        return run.report()
-    if not run.phase("move_primary", follow.move_primary, services=False):
-        return run.report()
-    run.phase("update_certs", follow.update_certs)
-    run.phase("reload_services", follow.reload_services)
-    run.phase("replicate", follow.replicate, timeout=replication_timeout)
-    run.phase("verify", checks.noted_exit_checklist)
-    return run.report()
+    return Phases(request, ports, screen, command, replication_timeout, seen, **about).carry_out_all()
 
 
 def preview(request: Request, ports: OnMaster) -> dict:
@@ -83,17 +74,48 @@ def _preview_first_phase(request: Request, ports: OnMaster) -> dict:
 
 
 class Phases:
-    """The phases of a run, and what became of each."""
+    """The phases of a run, and what became of each; the arguments are those of :func:`carry_out`."""
 
-    def __init__(self, request: Request, ports: OnMaster, screen: Screen, command: str):
+    def __init__(
+        self,
+        request: Request,
+        ports: OnMaster,
+        screen: Screen,
+        command: str,
+        replication_timeout: float | None = None,
+        seen: Seen | None = None,
+        **about: Any,
+    ):
         self.request = request
         self.screen = screen
         self.command = command
         self.ports = OnScreen(ports, screen)
+        self.work: dict[str, Callable[..., dict]] = {
+            "apply": partial(apply, seen=seen, command=command, **about),
+            "move_primary": partial(follow.move_primary, services=False),
+            "update_certs": follow.update_certs,
+            "reload_services": follow.reload_services,
+            "replicate": partial(follow.replicate, timeout=replication_timeout),
+            "verify": checks.noted_exit_checklist,
+        }
         #: ``{function of the runner: its report}``.
         self.reports: dict[str, dict] = {}
 
-    def phase(self, do: str, work: Callable[..., dict], **how: Any) -> bool:
+    def carry_out_all(self) -> dict:
+        """Carry out the phases in their order, and return the report."""
+        for do in phases.PHASES:
+            if not self._carry_out(do) and do in ESSENTIAL:
+                break
+        return self.report()
+
+    def carry_out_one(self, title: str) -> dict:
+        """Carry out one phase, and return the report so far; ``open`` lists the phases that are to come."""
+        do = next(do for do, name in phases.PHASES.items() if name == title)
+        went_well = self._carry_out(do)
+        later = phases.after(do)[1:]
+        return self.report(later if went_well or do not in ESSENTIAL else ())
+
+    def _carry_out(self, do: str) -> bool:
         """Carry out one phase; tell whether it went well."""
         title = phases.PHASES[do]
         request = self.request
@@ -101,16 +123,20 @@ class Phases:
             title += f" to {request.layout.name}{progress.given_up(request.skip, request.force)}"
         self.ports.begin_phase(title)
         try:
-            report = self.reports[do] = work(request, self.ports, **how)
+            report = self.reports[do] = self.work[do](request, self.ports)
         except BaseException:
             self.screen.end()
             raise
         self.ports.end_phase(report)
         return not report["retcode"]
 
-    def report(self) -> dict:
-        """Return where the cluster is now, and what became of each phase."""
-        self.screen.write("\n")  # the report follows
+    def report(self, later: Sequence[str] = ()) -> dict:
+        """Return where the cluster is now, and what became of each phase.
+
+        :param later: the phases that are to come; there is no verdict on the cluster before them.
+        """
+        if not later:
+            self.screen.write("\n")  # the report follows
         ports = self.ports
         rows = list(self.reports.values())
         findings: list[Finding] = []
@@ -122,9 +148,11 @@ class Phases:
         last_word = self.reports[failed] if failed else rows[-1]
         report = {key: value for key, value in last_word.items() if key in KEPT}
         observed = ports.observed
+        if later:
+            report["open"] = list(later)
         if failed:
             report |= {"failed": phases.PHASES[failed], "again": self.command}
-        else:
+        elif not later:
             request = self.request.fitted(ports.observed)
             observed = ping.add_pings(request, ports, observed)
             report["verdict"] = verdict.of_request(request, observed, findings)

@@ -16,7 +16,7 @@ from pve_corosync.texts import clean
 #: Salt puts a comment of a state behind so many letters.
 IN_STATE = WIDTH - 14
 #: keys of a report that its short form has, too.
-KEPT = ("cluster", "layout", "jid", "result", "retcode", "phases")
+KEPT = ("cluster", "layout", "jid", "result", "retcode", "phases", "open")
 #: what leaves everything as it was; a replication that ran is no change of the configuration.
 SAME = ("already", "true", "planned")
 NO_CHANGE = ("replicate", "verify", "probe")
@@ -119,7 +119,7 @@ def of_phase(report: dict[str, Any] | None, phase: str) -> dict[str, Any]:
 
     The whole report stands in the first phase that failed, or else in the last one.
 
-    :param report: of :func:`brief`, on the whole failover; None if the state that carries it out did not run.
+    :param report: of :func:`brief`, on the failover so far; None if no state has carried it out.
     """
     if report is None:
         return {"comment": "the failover was not carried out", "result": False}
@@ -133,11 +133,17 @@ def of_phase(report: dict[str, Any] | None, phase: str) -> dict[str, Any]:
     told = next((name for name, row in rows.items() if row["retcode"]), [*rows][-1])
     if phase == told and report["result"] == "test":
         return of_work(report, phase)
-    ret = {"comment": report["report"] if phase == told else for_state(row["summary"])}
+    is_told = phase == told and (row["retcode"] or not report.get("open"))
+    ret = {"comment": report["report"] if is_told else for_state(row["summary"])}
     return ret | {
         "result": not row["retcode"],
         "changes": {"steps": row["changed"]} if row["changed"] else {},
     }
+
+
+def of_stopped_phase(blocked: str) -> dict[str, Any]:
+    """Return what the state of a phase returns after an earlier phase was kept from running."""
+    return {"comment": for_state(f'not carried out, because the phase "{blocked}" was not'), "result": False}
 
 
 def ending(report: Report) -> list[str]:
@@ -145,6 +151,9 @@ def ending(report: Report) -> list[str]:
 
     :param report: ``command`` does the rest of the orchestration.
     """
+    if report.open and not report.retcode:  # it stands last only if no later state runs
+        stopped = f"{report.cluster}: STOPPED HALF-WAY, not carried out: {', '.join(report.open)}"
+        return parts.still_open(stopped, report, report.command)
     if report.verdict:
         return parts.verdict_of(report, report.command)
     if report.result == "test":
