@@ -150,7 +150,9 @@ def after(world):
         for name, daemon in world.sim.daemons.items()
     }
     calls = itertools.dropwhile(lambda call: call[0] != "corosync.stage", world.calls)
-    return {"journal": plain(journal), "nodes": nodes, "calls": [*calls]}
+    # each state of an orchestration looks again, since anything may have happened before it
+    work = [call for call in calls if call[0] != "corosync.facts"]
+    return {"journal": plain(journal), "nodes": nodes, "calls": work}
 
 
 class Clock:
@@ -239,3 +241,14 @@ def test_a_phase_that_was_blocked_stops_the_later_ones(tmp_path, result):
         row = module.phase("5 replication", "failover", "failover", carries_out="replication")
         assert row["result"] == ("pvesr.run_all" in world.ran()) == result
         assert result or row["comment"] == 'not carried out, because the phase "certificates" was not'
+
+
+def test_phases_without_work_share_a_look_but_states_do_not(tmp_path):
+    with cut(tmp_path) as world:
+        assert the_operator(world, {})[0]
+        looks = []
+        for caller in (the_operator, the_orchestration):
+            world.calls.clear()
+            assert caller(world, {})[0]
+            looks.append(sum(call[0] == "corosync.facts" for call in world.calls))
+        assert looks == [2, len(phases.PHASES)]

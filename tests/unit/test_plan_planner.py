@@ -51,6 +51,11 @@ def test_the_planned_way(degraded):
     assert ["knet_ping_interval" in s.conf for s in plan.steps] == [True, True, True, False]
 
 
+def test_a_link_that_nothing_depends_on_yet_connects_during_the_next_step(degraded):
+    plan = plan_to(degraded, simulation.Sim(NOMINAL, TWO))
+    assert [sorted(step.wait.connected) for step in plan.steps] == [[0, 2], [2], [0, 1, 2], [0, 1]]
+
+
 def test_the_degraded_way(degraded):
     plan = plan_to(degraded, simulation.Sim(NOMINAL, TWO, ["vrack"]))
     assert ways(plan) == ["0v 2p", "0v 2p", "1v 2p", "0p 1v 2p", "0p 1v"]

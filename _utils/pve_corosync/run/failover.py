@@ -27,6 +27,8 @@ KEPT = ("cluster", "layout", "skip", "force", "summary", "verdict", "checklist",
 ONLY_ASK = ("replicate", "verify")
 #: phases without which nothing can follow. The others do as much as they can.
 ESSENTIAL = ("apply", "move_primary")
+#: results of a phase that changed nothing, or that ended with a look at the nodes.
+LOOK_IS_CURRENT = ("already", "reached")
 
 
 def carry_out(
@@ -102,10 +104,15 @@ class Phases:
         self.reports: dict[str, dict] = {}
 
     def carry_out_all(self) -> dict:
-        """Carry out the phases in their order, and return the report."""
+        """Carry out the phases in their order, and return the report.
+
+        A phase begins with the last look of the one before it, if that changed nothing after its look. The
+        exit checklist always looks for itself.
+        """
         for do in phases.PHASES:
             if not self._carry_out(do) and do in ESSENTIAL:
                 break
+            self.ports.reuses_look = self.reports[do]["result"] in LOOK_IS_CURRENT
         return self.report()
 
     def carry_out_one(self, title: str) -> dict:

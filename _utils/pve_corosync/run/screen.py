@@ -7,6 +7,7 @@ from typing import Any
 
 from pve_corosync import progress
 from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.findings import Finding
 from pve_corosync.messages import phrase
 from pve_corosync.run.needs import OnMaster, Seen
 
@@ -66,6 +67,9 @@ class OnScreen:
         self.ended = False
         #: what the nodes reported last.
         self.observed = Cluster()
+        self.findings: list[Finding] = []
+        #: whether the next look is answered from that, because nothing was changed since.
+        self.reuses_look = False
         #: whether progress was shown since the line of the phase began: its result needs a line of its own.
         self.slow = False
         #: whether no node had quorum before; after how many seconds it was back, and /etc/pve took a write.
@@ -103,8 +107,10 @@ class OnScreen:
         return round(self.ports.passed() - self.begun, 2)
 
     def gather(self) -> Seen:
-        self.observed, findings = self.ports.gather()
-        return self.observed, findings
+        if not self.reuses_look:
+            self.observed, self.findings = self.ports.gather()
+        self.reuses_look = False
+        return self.observed, list(self.findings)
 
     def see(self) -> Seen:
         self.observed, findings = self.ports.see()
