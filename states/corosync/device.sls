@@ -1,6 +1,6 @@
-{#- The service of a quorum device, on a node that has a certificate for it: `orch.device` brings that, and takes it away.
-    It comes before the links, whose state asks for all votes. Starting it would start Corosync, with whatever file there is.
-    A node whose code is older than this file has no such function. #}
+{#- Keep the service of the quorum device running on a node that has its certificate. orch.device sets the device up.
+    This state comes before the links, which need all votes. It never runs while Corosync is stopped, because starting
+    the service would also start Corosync. A node with an earlier release has no function corosync.device. #}
 {%- if 'corosync.device' in salt and salt['corosync.device']()['cluster'] %}
 service of the quorum device:
   service.running:

@@ -1,8 +1,11 @@
-# Corosync's UDP ports and ssh: open between the nodes on every network of the pillar, closed to everyone else; through
-# cluster.fw where PVE's firewall guards the node, else by a table of nftables of our own.
-# Optional in the pillar: corosync:firewall: {management: [CIDR, …], ssh: peers|open}. `management` is from where ssh
-# stays possible besides the nodes, [] for them alone; without it, ssh from others is left as it is.
-# A table that was changed goes back by itself if the master does not answer after it; with the pillar
-# `corosync_confirm: 120`, unless someone says  salt 'pve*' pve_firewall.confirm  within that many seconds.
+# Allow Corosync's UDP ports only between the nodes, on every network in the pillar. The rules go into cluster.fw if the
+# Proxmox VE firewall protects the node, otherwise into an nftables table.
+#
+# Optional in the pillar:
+#   corosync:firewall:management  CIDRs that may use SSH in addition to the nodes. Without it, SSH is not restricted.
+#   corosync:firewall:ssh         `open` never restricts SSH. Default: `peers`.
+#   corosync_confirm              Seconds after which a change to the table is rolled back, unless you run
+#                                 salt 'pve*' pve_firewall.confirm
+# Without corosync_confirm, a change to the table is rolled back if the master can no longer be reached.
 corosync-firewall:
   pve_firewall.managed: []

@@ -1,5 +1,5 @@
-# Everything that a node needs, in this order: packages, the firewall, the service of a quorum device, the links of the layout,
-# the key that a join brings, and only then the names that replication and migration follow.
+# Everything that a node needs, in this order: packages, firewall, quorum device, links, authkey, node names and
+# certificate. corosync.watch and corosync.metrics are optional, and not included.
 include:
   - corosync.packages
   - corosync.firewall

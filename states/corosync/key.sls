@@ -1,3 +1,3 @@
-# The key of the cluster is for root's eyes only. Its content is never touched here: a join brings it.
+# Only root may read the cluster's key. Its content is never changed here. A node gets the key when it joins.
 /etc/corosync/authkey:
   corosync.authkey_managed: []

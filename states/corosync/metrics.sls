@@ -1,5 +1,6 @@
-{#- Metrics of this node as a file for the textfile collector of prometheus-node-exporter, rewritten each minute by the minion's
-    own schedule. Pillar, optional: corosync_metrics: the file; `false` takes it out. docs/monitoring.md has the names. -#}
+{#- Write this node's metrics every minute, for the textfile collector of prometheus-node-exporter.
+    Optional in the pillar: `corosync_metrics` is the path of the file, or `false` to remove the file and its schedule.
+    monitoring.md in the manual lists the metrics. -#}
 {%- set path = salt['pillar.get']('corosync_metrics', '/var/lib/prometheus/node-exporter/corosync.prom') %}
 {%- set job = salt['schedule.list'](return_yaml=false).get('pve-corosync-metrics', {}) %}
 {%- if path %}

@@ -1,4 +1,4 @@
-# Names, PVE's own address and keys follow the primary network, once the links are there.
+# After the links, move the node names to the primary network, and update the certificate and the host key.
 include:
   - corosync.links
 

@@ -1,4 +1,4 @@
-# On a Proxmox VE node all of them are there; nothing is installed or refreshed then.
+# Proxmox VE already has these packages, so this state normally changes nothing.
 corosync packages:
   pkg.installed:
     - pkgs: [corosync, iproute2, openssh-client]

@@ -1,7 +1,7 @@
-{#- The beacon `corosync`, where the pillar has `corosync:watch` (a mapping, `{}` for events only; `false` takes it out). It stays
-    where the value is wrong: its events have the master tell so.
-    It is kept in the minion's own configuration: a beacon from the pillar would need two refreshes on Salt 3006 before it
-    runs. It runs at once, and again after a restart of the minion; docs/watch.md says what it tells. -#}
+{#- Run the beacon of the watch if the pillar has `corosync:watch`. `{}` only reports, and `false` removes the beacon.
+    An invalid value keeps the beacon, so that the master reports the error. See watch.md in the manual.
+    The beacon starts at once, and again after a restart of the minion. It is saved in the minion's configuration,
+    because a beacon in the pillar needs two refreshes on Salt 3006. -#}
 {%- set watch = salt['pillar.get']('corosync:watch', false) %}
 watch of corosync:
 {%- if watch is not none and watch is not false %}

@@ -1,13 +1,13 @@
-{#- Of pve-corosync, for the reactor of the master. A reinstalled node asks, from its highstate, to be brought back into its cluster.
-    On the master:
+{#- Reactor of pve-corosync: join a reinstalled node to its cluster when its highstate requests that.
+    In the master's configuration:
 
         reactor:
           - 'corosync/*/rebuild/*':
             - /srv/pve-corosync/states/reactor/rebuild.sls
 
-    `data['id']` names the sender, and proves nothing: any accepted minion can name any. So the runner asks that minion
-    first whether it wants this. It rebuilds the node that the pillar gives to that minion, and no other; and nothing but an
-    empty node. A sender without an accepted key costs the master no runner: 0.1 s or more, and others would wait for it. #}
+    Any accepted minion can put any name into `data['id']`, so the runner first asks that minion to confirm the request.
+    It rebuilds only that minion's own node, and only if the node is empty. Events that name no accepted minion are
+    dropped here, because each runner call blocks the reactor for 0.1 s or more. #}
 {%- set minion = data.get('id') %}
 {%- set asked = data.get('data') %}
 {%- if minion is string and minion and '/' not in minion and asked is mapping and asked.get('node') %}

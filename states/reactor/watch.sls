@@ -1,15 +1,15 @@
 #!py
-"""Of pve-corosync, for the reactor of the master. The watch: an event of the beacon `corosync` starts a look at the cluster.
-On the master:
+"""Reactor of pve-corosync: an event from the beacon `corosync` starts a check of the watch.
+In the master's configuration:
 
     reactor:
       - 'salt/beacon/*/corosync/*':
         - /srv/pve-corosync/states/reactor/watch.sls
 
-The event is a hint and proves nothing; it is dropped where a look is under way or nothing calls for one. docs/watch.md.
+The event is only a trigger, and the check asks the nodes itself. See watch.md in the manual.
 
-Any accepted minion can send such events, thousands a second, with names of others or of nobody. Each call of a runner takes the
-master 0.1 s or more, and a real change would wait behind them. So what can start nothing new is dropped here.
+Any accepted minion can send thousands of such events a second, under any name. Each runner call blocks the reactor for
+0.1 s or more, which would delay a real event. So repeated events and those of unknown minions are dropped here.
 """
 
 import contextlib

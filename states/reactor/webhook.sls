@@ -1,14 +1,14 @@
-{#- Of pve-corosync, for the reactor of the master. An example: what the watch says goes to a webhook, as JSON.
-    On the master:
+{#- Example reactor of pve-corosync: send notifications to a webhook, as JSON.
+    In the master's configuration:
 
         reactor:
           - 'corosync/*/watch/*':
             - /srv/pve-corosync/states/reactor/webhook.sls
         pve_corosync_webhook: https://chat.example/hooks/…
 
-    For mail, call `runner.salt.cmd` in place of `runner.http.query`, with `fun: smtp.send_msg` (Salt 3006) and its arguments.
-    Only events with `notify` are sent on: that a run began, that the cluster has quorum, how it ended, and what needs a person.
-    Any accepted minion can send any event. So only a message with the proof that this master wrote it is sent on. #}
+    Only events with `notify` are forwarded: a run has started, quorum is back, a run has ended, or an operator is needed.
+    Any accepted minion can send any event, so a message is forwarded only if this master has signed it.
+    For mail, replace `runner.http.query` with `runner.salt.cmd`, `fun: smtp.send_msg` (Salt 3006) and its arguments. #}
 {%- set url = opts.get('pve_corosync_webhook') %}
 {%- if url and data.get('notify', true) and data.get('proof') %}
 {%- set secret = (opts['pki_dir'] ~ '/master.pem') | file_hashsum('sha256') %}

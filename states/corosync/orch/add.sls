@@ -1,8 +1,8 @@
-{#- Let a new node of the pillar join:  salt-run state.orchestrate orch.add pillar='{"node": "pve4"}'
+{#- Add a new node to the cluster:  salt-run state.orchestrate orch.add pillar='{"node": "pve4"}'
 
-    The node must be freshly installed, with its name, its addresses and its Salt minion; docs/nodes.md has what to do
-    before. `cluster` is optional. With test=True it tells what it would do, and does nothing. A new node joins as one
-    that comes back: the function is the same. #}
+    The node must be in the pillar and freshly installed, with its name, its addresses and a Salt minion.
+    See nodes.md in the manual. The steps are those of corosync.rebuild.
+    Optional in the pillar: cluster. test=True shows what would be done, and changes nothing. #}
 {%- set node = salt['pillar.get']('node', '') %}
 {%- set given = {'node': node} %}
 {%- if pillar.get('cluster') %}{% do given.update({'cluster': pillar['cluster']}) %}{% endif %}

@@ -1,7 +1,7 @@
-{#- The quorum device of the pillar, `corosync:device`:  salt-run state.orchestrate orch.device
+{#- Set up, change or remove the quorum device in `corosync:device`:  salt-run state.orchestrate orch.device
 
-    Sets it up, changes it, has a node take part in it again, or takes it out (`device: false`). `cluster` and `force` are
-    optional. With test=True it tells what it would do, and does nothing. #}
+    It also connects a reinstalled node to the device. `device: false` removes the device.
+    Optional in the pillar: cluster, force. test=True shows what would be done, and changes nothing. #}
 {%- set given = {} %}
 {%- for key in ('cluster', 'force') if pillar.get(key) %}{% do given.update({key: pillar[key]}) %}{% endfor %}
 quorum device:

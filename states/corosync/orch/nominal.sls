@@ -1,8 +1,9 @@
-{#- Back to the layout that the pillar of the nodes wants:  salt-run state.orchestrate orch.nominal
+{#- Fail back to the pillar's layout:  salt-run state.orchestrate orch.nominal
 
-    Pillar, all optional: layout, skip, force, strategy, cluster, replication_timeout. Refused while the network to return to is not
-    healthy on every pair of nodes; the output shows which. With test=True it shows the plan, and writes nothing.
-    `cluster` may be a list: those go side by side (docs/fleet.md). #}
+    It is refused until the network is up between all nodes. test=True shows what would be done, and changes nothing.
+    Optional in the pillar: layout, skip, force, strategy, cluster, replication_timeout.
+    `salt-run -d corosync.failback` explains them.
+    To fail back several clusters in parallel, set `cluster` to a list. See fleet.md in the manual. #}
 {%- set cluster = salt['pillar.get']('cluster', none) %}
 {%- if cluster == 'needed' or (cluster is sequence and cluster is not string) %}
 {%-   from 'corosync/orch/many.jinja' import many with context %}

@@ -1,8 +1,8 @@
-{#- Reboot nodes, one after the other:  salt-run state.orchestrate orch.reboot pillar='{"nodes": ["pve1", "pve2"]}'
+{#- Reboot nodes one after the other:  salt-run state.orchestrate orch.reboot pillar='{"nodes": ["pve1", "pve2"]}'
 
-    Each only if `salt-run corosync.ready NODE` says yes; the next one when it is a whole member again. It installs nothing.
-    `cluster`, `force`, `maintenance`, with which HA moves its guests away first, and `timeout`, the seconds for one node to
-    come back, are optional. With test=True it shows whether each may be rebooted now, and does nothing. #}
+    Each node must pass corosync.ready first, and must have rejoined before the next one. No packages are installed.
+    Optional in the pillar: cluster, force, maintenance, timeout. `salt-run -d corosync.reboot` explains them.
+    test=True shows whether each node is ready, and changes nothing. #}
 {%- set given = {} %}
 {%- for key in ('nodes', 'force', 'maintenance', 'cluster', 'timeout') if pillar.get(key) %}{% do given.update({key: pillar[key]}) %}{% endfor %}
 reboot the nodes:

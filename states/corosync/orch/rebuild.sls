@@ -1,7 +1,7 @@
-{#- Bring a reinstalled node back:  salt-run state.orchestrate orch.rebuild pillar='{"node": "pve2"}'
+{#- Join a reinstalled node to its cluster again:  salt-run state.orchestrate orch.rebuild pillar='{"node": "pve2"}'
 
-    The node must be freshly installed, with its name, its addresses and its Salt minion; docs/nodes.md has what to do
-    before. `cluster` is optional. With test=True it tells what it would do, and does nothing. #}
+    The node must be freshly installed, with its name, its addresses and a Salt minion. See nodes.md in the manual.
+    Optional in the pillar: cluster. test=True shows what would be done, and changes nothing. #}
 {%- set node = salt['pillar.get']('node', '') %}
 {%- set given = {'node': node} %}
 {%- if pillar.get('cluster') %}{% do given.update({'cluster': pillar['cluster']}) %}{% endif %}

@@ -1,6 +1,7 @@
-{#- Take a node out for good:  salt-run state.orchestrate orch.remove pillar='{"node": "pve3"}'
+{#- Remove a node from the cluster:  salt-run state.orchestrate orch.remove pillar='{"node": "pve3"}'
 
-    The node must be off. `cluster` and `force` are optional. With test=True it tells what it would do, and does nothing. #}
+    The node must be offline.
+    Optional in the pillar: cluster, force. test=True shows what would be done, and changes nothing. #}
 {%- set node = salt['pillar.get']('node', '') %}
 {%- set given = {'node': node} %}
 {%- for key in ('cluster', 'force') if pillar.get(key) %}{% do given.update({key: pillar[key]}) %}{% endfor %}

@@ -1,6 +1,6 @@
-{#- Restart corosync on all nodes, the layout stays:  salt-run state.orchestrate orch.restart
+{#- Restart Corosync on all nodes, by default with the active layout:  salt-run state.orchestrate orch.restart
 
-    Pillar, all optional: layout, skip, force, cluster. With test=True it shows the plan, and writes nothing. #}
+    Optional in the pillar: layout, skip, force, cluster. test=True shows what would be done, and changes nothing. #}
 {%- set given = {} %}
 {%- for key in ('layout', 'skip', 'force', 'cluster') %}
 {%-   set value = salt['pillar.get'](key, none) %}
