@@ -1,5 +1,5 @@
-# From where ssh to the nodes stays possible, besides the nodes themselves: here the machine of the Salt master. Without
-# `management`, ssh is left as it is; [] is for the nodes only.
+# SSH is allowed from the nodes and from these addresses, here the Salt master. [] allows only the nodes.
+# Without `management`, SSH is not restricted.
 corosync:
   firewall:
     management: [198.51.100.10]

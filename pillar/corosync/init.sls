@@ -1,4 +1,4 @@
-# The cluster, and the layout of its links that highstate holds and that `salt-run corosync.failback` returns to.
+# The name of the cluster and its normal layout. Highstate applies it, and `salt-run corosync.failback` returns to it.
 include:
   - corosync.nodes
   - corosync.nominal

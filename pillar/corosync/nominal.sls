@@ -1,4 +1,4 @@
-# All is well: the private network carries the cluster, its names and its replication.
+# The normal layout: Corosync, the node names and replication use the private network.
 corosync:
   layouts:
     nominal:
