@@ -253,3 +253,8 @@ def test_a_key_that_nodes_with_an_earlier_release_report_is_in_all_copies():
         assert row.text("local") == row.text("cluster_file") == text
     answers = {"pve2": answers["pve2"]}
     assert situation.observe(minions, answers)[0].answered["pve2"].text("local") == conf.hide(text)
+
+
+def test_a_type_error_on_a_minion_is_told_without_the_help_that_salt_appends():
+    error = "Passed invalid arguments to corosync.stage: '<' not supported"
+    assert situation.answer_error({"return": f"{error}\nCheck the files.\n\n    More help."}) == error

@@ -279,6 +279,8 @@ def read_json(path: str) -> Any:
 def write_json(path: str, record: Any) -> None:
     """Replace a JSON file in one step; a folder that is missing is made."""
     ensure_folder(os.path.dirname(path))
+    # only keys of one type can be sorted, and a pillar merged from YAML and JSON has the links 0 and "1"
+    record = json.loads(json.dumps(record))
     replace(path, (json.dumps(record, sort_keys=True) + "\n").encode(), mode=0o600)
 
 

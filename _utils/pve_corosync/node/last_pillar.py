@@ -8,7 +8,6 @@ refreshed then has nothing left in its memory. A master's question for the facts
 
 from __future__ import annotations
 
-import json
 import time
 from typing import Any
 
@@ -32,8 +31,6 @@ def kept() -> dict[str, Any]:
 
 def keep(pillar: dict, digest: str) -> None:
     """Keep a pillar; ``digest`` tells the next one apart."""
-    # keys are sorted when they are written, and a pillar merged from YAML and JSON has the links 0 and "1"
-    pillar = json.loads(json.dumps(pillar))
     files.write_json(
         files.path(PLACE), {"format": FORMAT, "since": time.time(), "digest": digest, "pillar": pillar}
     )
