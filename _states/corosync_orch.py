@@ -91,32 +91,32 @@ def phase(
     carries_out: PhaseTitle | None = None,
 ) -> dict:
     """
-    Call a function of the runner ``corosync``, on the master.
+    Call a function of the ``corosync`` runner from an orchestration on the master.
+
+    ``test=True`` shows the plan and the changes to each file, and changes nothing.
 
     name
-        Any text.
+        The ID of the state. It has no effect.
 
     function
-        The function's name, without ``corosync.``.
+        The name of the function, without ``corosync.``.
 
     orchestration
-        ``failover``, ``nominal``, ``restart``, ``rebuild``, ``add``, ``remove``, ``device`` or ``reboot``:
-        for the keys that its pillar may have, and the command that does the rest.
+        ``failover``, ``nominal``, ``restart``, ``rebuild``, ``add``, ``remove``, ``device`` or
+        ``reboot``. It determines which pillar keys are allowed, and which command the report suggests to
+        resume.
 
     arguments
-        What the function is given.
+        The arguments of the function, as a mapping.
 
     shows
-        With the functions ``failover`` and ``failback``: the phase that this state shows. The state of the
-        first phase, ``links``, carries out all of them, with what the pillar of the orchestration has.
+        For the functions ``failover`` and ``failback``: the phase that this state reports. The state of
+        the first phase, ``links``, runs all phases with the arguments in the orchestration's pillar.
 
     carries_out
-        Instead of ``shows``: the one phase that this state carries out. It is one of ``links``, ``primary
-        network``, ``certificates``, ``services``, ``replication`` and ``exit checklist``. If a failed state
-        keeps a phase from running, the later phases do not run either.
-
-    With ``test=True`` the plan and the diffs are shown, and nothing is written. Phases that could not be
-    planned before those in front of them are done say so.
+        Instead of ``shows``: the one phase that this state runs. It is ``links``, ``primary network``,
+        ``certificates``, ``services``, ``replication`` or ``exit checklist``. If a failed state keeps a
+        phase from running, the later phases do not run either.
 
     .. code-block:: yaml
 
