@@ -543,3 +543,22 @@ def test_without_a_timer_nothing_is_changed(mastered):
 def test_odd_seconds_are_refused(node, confirm):
     with pytest.raises(SaltInvocationError, match="allowed: seconds"):
         apply(node, confirm=confirm)
+
+
+def test_the_ports_that_ssh_would_use_are_guarded(node, tmp_path):
+    """The real ssh reads a Host line that has the addresses of one network only."""
+    config = tmp_path / "ssh_config"
+    config.write_text("Host 10.66.0.*\n Port 2222\n")
+    node.tool("ssh", f'exec /usr/bin/ssh -F {config} "$@"')
+    seen = apply(node)["seen"]
+    assert (seen["ssh"], seen["ssh_ports"]) == ("peers", [22, 2222]) and not apply(node)["changed"]
+    config.write_text("Port 2222\n")
+    assert apply(node)["seen"]["ssh_ports"] == [2222]
+    config.write_text("Port none\n")
+    with pytest.raises(CommandExecutionError, match="ssh does not tell its port"):
+        apply(node)
+    config.write_text("Port 2222\n")
+    cluster_fw = turn_on(node)
+    apply(node)
+    text = cluster_fw.read_text()
+    assert "IN DROP -p tcp -dport 2222 " in text and "-dport 22 " not in text

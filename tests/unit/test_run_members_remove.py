@@ -163,6 +163,9 @@ def test_of_two_nodes_the_one_that_is_left_gets_quorum_by_force_alone():
     ports.open = {(simulation.address("vrack", 2), 22)}
     report = remove(ports, force=["remove-no-quorum"], **how)
     assert (report["result"], codes(report), step_calls(ports)) == ("refused", ["remove-alive"], [])
+    ports.open = {(simulation.address("vrack", 2), 2222)}
+    ports.pvesr_find_ssh_ports = lambda *_name, **_call: {"port": 2222, "current": 2222}
+    assert codes(remove(ports, force=["remove-no-quorum"], **how)) == ["remove-alive"]
     ports.open = set()
     report = remove(ports, force=["remove-no-quorum"], **how)
     acts = [call["step"]["act"] for _function, _nodes, call in step_calls(ports)]

@@ -149,3 +149,15 @@ def test_after_a_failover_the_failback_is_tested():
     run(ports)
     report = probe_failovers(ports)
     assert (report["result"], report["layouts"]) == ("failed", ["nominal"])
+
+
+@pytest.mark.parametrize(
+    ("port", "remedy"),
+    [(2222, "open TCP 2222 for"), (22, "add 198.51.100.2 to the Host line with 'Port 2222'")],
+)
+def test_the_remedy_for_ssh_goes_by_the_port_that_ssh_would_use(port, remedy):
+    ports = cluster(dead=())
+    ports.no_ssh.add("pve2")
+    ports.pvesr_find_ssh_ports = lambda *_name, **_call: {"port": port, "current": 2222}
+    (refused,) = [row for row in probe(ports)[0]["findings"] if row["code"] == "ssh-refused"]
+    assert remedy in refused["remedy"]

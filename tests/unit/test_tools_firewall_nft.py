@@ -68,6 +68,7 @@ def test_removal_works_with_and_without_a_table():
 
 def test_wanted_merges_and_orders():
     assert firewall.nft_wanted(PEERS, MANAGEMENT) == {
+        "ssh_ports": [22],
         "peers": ["10.66.0.1", "10.66.0.2/31", "198.51.100.10", "2001:db8::1"],
         "management": ["192.0.2.0/24", "2001:db8:1::/48"],
         "ssh": "peers",

@@ -88,6 +88,8 @@ def test_findings_of_a_test_of_ports(written):
     closed = cluster(dead=())
     closed.no_ssh.add("pve2")
     found["no ssh"] = rehearsal.probe(closed.request, closed)["findings"]
+    closed.pvesr_find_ssh_ports = lambda *_name, **_call: {"port": 22, "current": 2222}
+    found["ssh on another port"] = rehearsal.probe(closed.request, closed)["findings"]
     keep(messages.probe, found, written)
 
 

@@ -20,9 +20,9 @@ from pve_corosync.messages import phrase
 from pve_corosync.results import Result
 from pve_corosync.rules.every import yielding
 from pve_corosync.rules.nodes import busy
+from pve_corosync.run.ssh_ports import ask_ssh_ports
 
-#: port of sshd, and how long an address may take to answer there, in seconds.
-SSH = 22
+#: how long an address may take to answer on the port of ssh, in seconds.
 CONNECT_S = 3
 
 #: seconds after which an answer that refuses the removal is asked for again: the others may have answered
@@ -79,7 +79,8 @@ def _only_cut_off(run: Procedure, node: str, member: str) -> list[Finding]:
     """Return a finding if the node answers on any network: it is cut off then, and its guests run."""
     networks = run.request.layout.networks.values()
     for address in sorted({row[node] for row in networks if node in row}):
-        call = {"host": address, "port": SSH, "timeout": CONNECT_S}
+        port = ask_ssh_ports(run, member, node, address)["port"]
+        call = {"host": address, "port": port, "timeout": CONNECT_S}
         if run.ask([member], "network.connect", call, WAIT)[0].get(member, {}).get("result"):
             return [found("remove-alive", "ssh", node=node, address=address)]
     return []

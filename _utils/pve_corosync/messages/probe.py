@@ -21,7 +21,9 @@ probe-silent/apart | {nodes:and} did not test at the same time, so the path betw
     -> repeat the command: one of their minions began late
 link-probed | {summary}
 ssh-refused | ssh does not reach {node} at {address} ({errors:;}): replication and migration would fail
-    -> on {node}: ss -ltn 'sport = 22', then open TCP 22 for the other nodes: salt {minion} state.apply corosync.firewall
+    -> on {node}: ss -ltn 'sport = {port}', then open TCP {port} for the other nodes: salt {minion} state.apply corosync.firewall
+ssh-refused/port |
+    -> on {source}, ssh uses port {port} for {address}, but {current} for the address that {node} has now. On each node, add {address} to the Host line with 'Port {current}' in ssh's configuration
 
 # phrases
 rehearse | try the files and ssh

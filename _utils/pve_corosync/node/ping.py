@@ -16,12 +16,12 @@ from concurrent.futures import ThreadPoolExecutor
 
 from pve_corosync import addresses as ip
 from pve_corosync.cluster.node import Node
+from pve_corosync.node import ssh_ports
 
 #: seconds for the requests to a neighbour, between two of them, and for the ssh port after them.
 NEIGHBOUR_S = 0.3
 AGAIN_S = 0.1
 SSH_S = 0.3
-SSH_PORT = 22
 
 ETH_P_ARP = 0x0806
 ARPHRD_ETHER = 1
@@ -40,11 +40,11 @@ def ping_all(node: Node, networks: list[dict[str, str]]) -> dict[str, bool | Non
     paths = []
     for addresses in networks:
         if own := addresses.get(node.name):
-            paths += [(own, address) for peer, address in addresses.items() if peer != node.name]
+            paths += [(own, address, peer) for peer, address in addresses.items() if peer != node.name]
     if not paths or not node.own:
         return {}
     with ThreadPoolExecutor(len(paths)) as pool:
-        started = {peer: pool.submit(_ping, node, own, peer) for own, peer in paths}
+        started = {peer: pool.submit(_ping, node, own, peer, name) for own, peer, name in paths}
     results = {}
     for peer, result in started.items():
         with contextlib.suppress(OSError):  # it could not be tried
@@ -52,7 +52,7 @@ def ping_all(node: Node, networks: list[dict[str, str]]) -> dict[str, bool | Non
     return results
 
 
-def _ping(node: Node, own: str, peer: str) -> bool | None:
+def _ping(node: Node, own: str, peer: str, name: str) -> bool | None:
     if node.lacks(own):
         return False
     interface, subnet = node.own[own]
@@ -67,7 +67,7 @@ def _ping(node: Node, own: str, peer: str) -> bool | None:
         if answered:
             return True
         connection.settimeout(SSH_S if answered is False else NEIGHBOUR_S + SSH_S)
-        error = connection.connect_ex((peer, SSH_PORT))
+        error = connection.connect_ex((peer, ssh_ports.find_port(name, peer, SSH_S)))
     if error in (0, errno.ECONNREFUSED):
         return True
     return False if error in (errno.ENETUNREACH, errno.ENETDOWN) else answered

@@ -13,6 +13,7 @@ from pve_corosync.run.follow import Phase, phase
 from pve_corosync.run.needs import OnMaster
 from pve_corosync.run.probe import LinkTest, alive, dead, fresh, judge, measure
 from pve_corosync.run.request import Request
+from pve_corosync.run.ssh_ports import ask_ssh_ports
 
 
 @phase
@@ -120,8 +121,11 @@ def _try_nodes(run: Phase, plan: Plan, observed: Cluster) -> Result:
     for peer, address in addresses.items():
         refusals = {node: (row.get("ssh") or {}).get(peer) for node, row in staged.items()}
         if texts := [f"{node}: {error}" for node, error in refusals.items() if error]:
-            words = {"minion": minions[peer], "errors": texts}
-            problems.append(found("ssh-refused", node=peer, address=address, words=words))
+            source = next(node for node, error in refusals.items() if error)
+            ports = ask_ssh_ports(run, source, peer, address)
+            words = {"minion": minions[peer], "errors": texts, "source": source, **ports}
+            case = "" if ports["port"] == ports["current"] else "port"
+            problems.append(found("ssh-refused", case, node=peer, address=address, words=words))
     if run.add_problems(problems):
         return run.ends("failed", errors(problems, run.request.force)[0]["text"])
     known = verdict.of_request(run.request, observed).get("next") or {}

@@ -24,10 +24,10 @@ from typing import Any
 from pve_corosync import addresses as ip
 from pve_corosync import link_options
 from pve_corosync.findings import Finding, found
+from pve_corosync.tools.ssh import DEFAULT_PORT
 
 #: one port a link (corosync totemconfig.c), lowest and highest.
 PORTS = (5405, 5412)
-SSH = 22
 SET = "pve-corosync"
 #: who may use ssh besides the nodes. The set ``management`` would not do: PVE puts the whole network in which
 #: the node's name lies into it (PVE/Firewall.pm local_network).
@@ -134,6 +134,7 @@ def cluster_fw(
     management: Iterable[str] = (),
     ports: Iterable[int] = (),
     close_ssh: bool = False,
+    ssh_ports: Iterable[int] = (DEFAULT_PORT,),
 ) -> bytes:
     """Return the file with the nodes let in: corosync's UDP ports and ssh; that UDP dropped for all others.
 
@@ -143,6 +144,7 @@ def cluster_fw(
     :param management: further addresses or CIDRs for the set ``management``.
     :param close_ssh: drop ssh from everyone but the nodes and ``management``, ahead of the file's own rules;
         else it is left to those and to the policy.
+    :param ssh_ports: the TCP ports on which the nodes reach each other by ssh.
     :raises FirewallError: text before the first section; a bad address.
     """
     sections = _theirs(data)
@@ -161,7 +163,7 @@ def cluster_fw(
         )
     admins = {network(item): "management" for item in management}
     have = [entry for line in _lines(sections, "ipset", "management") if (entry := _listed(line))]
-    _put(sections, "RULES", (f"{rule} {MARK}" for rule in rules(ports, close_ssh, bool(admins))))
+    _put(sections, "RULES", (f"{rule} {MARK}" for rule in rules(ports, close_ssh, bool(admins), ssh_ports)))
     missing = {item: why for item, why in {**nodes, **admins}.items() if not _covered(item, have)}
     for name, rows in (("management", missing), (SET, nodes), (SSH_SET, admins if close_ssh else {})):
         if rows:
@@ -245,7 +247,12 @@ def host_options(data: bytes) -> dict[str, bool]:
     return {"enabled": values.get("enable", "1") != "0", "nftables": values.get("nftables") == "1"}
 
 
-def rules(ports: Iterable[int] = (), close_ssh: bool = False, admins: bool = False) -> list[str]:
+def rules(
+    ports: Iterable[int] = (),
+    close_ssh: bool = False,
+    admins: bool = False,
+    ssh_ports: Iterable[int] = (DEFAULT_PORT,),
+) -> list[str]:
     """Return the rules as they stand in ``[RULES]``, without the mark; what is let in stands first.
 
     :param ports: UDP ports of links besides 5405 to 5412.
@@ -254,12 +261,13 @@ def rules(ports: Iterable[int] = (), close_ssh: bool = False, admins: bool = Fal
     """
     low, high = PORTS
     udp = ",".join([f"{low}:{high}", *map(str, more_ports(ports))])
-    lines = [f"IN ACCEPT -source +{SET} -p udp -dport {udp}", f"IN ACCEPT -source +{SET} -p tcp -dport {SSH}"]
+    tcp = ",".join(map(str, sorted(set(ssh_ports))))
+    lines = [f"IN ACCEPT -source +{SET} -p udp -dport {udp}", f"IN ACCEPT -source +{SET} -p tcp -dport {tcp}"]
     if close_ssh and admins:
-        lines.append(f"IN ACCEPT -source +{SSH_SET} -p tcp -dport {SSH}")
+        lines.append(f"IN ACCEPT -source +{SSH_SET} -p tcp -dport {tcp}")
     lines.append(f"IN DROP -p udp -dport {udp}")
     if close_ssh:
-        lines.append(f"IN DROP -p tcp -dport {SSH}")
+        lines.append(f"IN DROP -p tcp -dport {tcp}")
     return [f"{line} -log nolog" for line in lines]
 
 
@@ -321,12 +329,15 @@ def nft_text(wanted: dict[str, Any]) -> str:
             elements += f"        elements = {{ {', '.join(members)} }}\n" if members else ""
             elements += "    }\n"
     udp = ", ".join(f"{low}-{high}" if low != high else str(low) for low, high in wanted["ports"])
+    tcp = ", ".join(map(str, wanted["ssh_ports"]))
+    if len(wanted["ssh_ports"]) > 1:
+        tcp = f"{{ {tcp} }}"
     # only what opens a connection is dropped: if nothing used connection tracking before, it does not know a
     # session that runs, and "ct state established" would cut that (measured)
     others = f"""\
-        tcp dport {SSH} ip saddr @management4 counter accept
-        tcp dport {SSH} ip6 saddr @management6 counter accept
-        tcp dport {SSH} tcp flags & (fin|syn|rst|ack) == syn counter drop comment "ssh from strangers"
+        tcp dport {tcp} ip saddr @management4 counter accept
+        tcp dport {tcp} ip6 saddr @management6 counter accept
+        tcp dport {tcp} tcp flags & (fin|syn|rst|ack) == syn counter drop comment "ssh from strangers"
 """
     return f"""\
 # written by pve-corosync; edit the pillar instead
@@ -339,8 +350,8 @@ table {FAMILY} {TABLE} {{
         udp dport {{ {udp} }} ip saddr @peers4 counter accept
         udp dport {{ {udp} }} ip6 saddr @peers6 counter accept
         udp dport {{ {udp} }} counter drop comment "corosync from strangers"
-        tcp dport {SSH} ip saddr @peers4 counter accept
-        tcp dport {SSH} ip6 saddr @peers6 counter accept
+        tcp dport {tcp} ip saddr @peers4 counter accept
+        tcp dport {tcp} ip6 saddr @peers6 counter accept
 {others if wanted["ssh"] == "peers" else ""}    }}
 }}
 """
@@ -352,7 +363,11 @@ def removal() -> str:
 
 
 def nft_wanted(
-    peers: Iterable[str], management: Iterable[str] = (), ssh: str = "peers", ports: Iterable[int] = ()
+    peers: Iterable[str],
+    management: Iterable[str] = (),
+    ssh: str = "peers",
+    ports: Iterable[int] = (),
+    ssh_ports: Iterable[int] = (DEFAULT_PORT,),
 ) -> dict[str, Any]:
     """Return what the table is to hold, in the shape of :func:`listed`.
 
@@ -368,6 +383,7 @@ def nft_wanted(
         "peers": _networks(peers),
         "management": _networks(management),
         "ssh": ssh,
+        "ssh_ports": sorted(set(ssh_ports)),
         "ports": _merged([list(PORTS), *[[port, port] for port in more_ports(ports)]]),
     }
     if not table["peers"]:
@@ -376,8 +392,8 @@ def nft_wanted(
 
 
 def listed(output: str) -> dict | None:
-    """Return what the loaded table holds: ``{"peers": [ip], "management": [cidr], "ssh", "ports":
-    [[low, high]]}``.
+    """Return what the loaded table holds: ``{"peers": [ip], "management": [cidr], "ssh", "ssh_ports": [port],
+    "ports": [[low, high]]}``.
 
     :param output: of ``nft -j list table inet pve_corosync``; None is returned if it holds no table with our
     chain.
@@ -387,13 +403,13 @@ def listed(output: str) -> dict | None:
     chains = [row["chain"] for row in rows if "chain" in row]
     if not any(chain.get("hook") == "input" for chain in chains):
         return None
-    dropped = [port for row in rows if "rule" in row and (port := _port(row["rule"]))]
-    udp = next((_ranges(port) for port in dropped if port != SSH), None)
+    tcp = _find_ports(rows, "tcp", "accept") or []
     return {
         "peers": _elements(sets.get("peers4", []) + sets.get("peers6", [])),
         "management": _elements(sets.get("management4", []) + sets.get("management6", [])),
-        "ssh": "peers" if SSH in dropped else "open",
-        "ports": udp,
+        "ssh": "peers" if _find_ports(rows, "tcp", "drop") else "open",
+        "ssh_ports": [port for low, high in tcp for port in range(low, high + 1)],
+        "ports": _find_ports(rows, "udp", "drop"),
     }
 
 
@@ -476,11 +492,12 @@ def _merged(ranges: Iterable[list[int]]) -> list[list[int]]:
     return merged
 
 
-def _port(rule: dict) -> Any:
-    """Return the port that a rule drops, None if it is another one."""
-    parts = rule.get("expr", [])
-    if not any("drop" in part for part in parts):
-        return None
-    matches = [part["match"] for part in parts if "match" in part]
-    ports = (match["right"] for match in matches if match["left"].get("payload", {}).get("field") == "dport")
-    return next(ports, None)
+def _find_ports(rows: list[dict], protocol: str, verdict: str) -> list[list[int]] | None:
+    """Return the port ranges of the first rule with a protocol and a verdict, None if there is none."""
+    field = {"payload": {"protocol": protocol, "field": "dport"}}
+    for row in rows:
+        parts = row.get("rule", {}).get("expr", [])
+        ports = [part["match"]["right"] for part in parts if part.get("match", {}).get("left") == field]
+        if ports and any(verdict in part for part in parts):
+            return _ranges(ports[0])
+    return None
