@@ -70,7 +70,7 @@ def typed(site, pillar, line):
 
 def test_the_page_leads_from_nothing_to_a_failover(master):
     site, srv, pillar = master
-    for line in commands("3. Send the code out"):
+    for line in commands("3. Sync the modules"):
         typed(site, pillar, line)
     describe, *send = commands("4. Describe the cluster")
     typed(site, pillar, describe)
