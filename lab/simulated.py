@@ -29,8 +29,8 @@ from lab.simulated_node import programs
 from lab.simulated_node import world as cluster
 from lab.state import MASTER, node_names
 
-#: no newer one than the tests have run with; the project itself takes any Salt from 3006 on.
-SALT = "salt>=3008,<3008.4"
+#: the newest series that the tests run with; the project itself takes any Salt from 3006 on.
+SALT = "salt>=3008,<3009"
 #: Salt needs it for times such as "tomorrow" only, and it would have to be built with a compiler.
 LEFT_OUT = "timelib"
 #: what the nodes share of /etc/pve.
