@@ -1,5 +1,6 @@
 """Every command that is printed can be typed: a shell reads it, and its function takes the arguments."""
 
+import collections
 import copy
 import importlib
 import inspect
@@ -107,33 +108,49 @@ def typed(line):
     return given
 
 
-def in_sentence(text):
-    """Type each command of a text; words that go on with the sentence may follow it."""
-    wrong = []
+def find_commands(text):
+    """Yield each command of a text that can be tried: its words, and the index of its function."""
     for match in IN_TEXT.finditer(text):
         words = tables.words(match[0].strip(" .:"))
         first = 1 if words[0] in ("salt-run", "salt-call") else 2
         first += sum(word.startswith("-") for word in words)
         if len(words) <= first or not re.fullmatch(r"[a-z_]+\.[a-z_]+", words[first]):
             continue  # the function is put in: the verdicts show it
-        if words[first].partition(".")[0] in ALONE:
-            continue
+        if words[first].partition(".")[0] not in ALONE:
+            yield words, first
+
+
+def in_sentence(text):
+    """Type each command of a text; words that go on with the sentence may follow it."""
+    wrong = []
+    for words, first in find_commands(text):
         why = ""
         for end in range(len(words), first, -1):
             try:
                 typed(" ".join(words[:end]))
                 break
             except (TypeError, ValueError, AssertionError, KeyError, AttributeError, ImportError) as exc:
-                why = why or f"{match[0]!r}: {exc}"
+                why = why or f"{words}: {exc}"
         else:
             wrong.append(why)
     return wrong
 
 
+def read_texts(path):
+    """Return the texts of a file, with :data:`VALUE` where something is put in."""
+    return [re.sub(r"\0|(?<==)\{[\w[\]]+\}|(?<= )\{[\w[\]]+\}", VALUE, text) for text in sources.texts(path)]
+
+
+def test_the_commands_of_help_texts_and_messages_are_found():
+    counts = collections.Counter(
+        path.parent.name for path in sources.FILES for text in read_texts(path) for _ in find_commands(text)
+    )
+    assert min(counts[folder] for folder in ("_modules", "_runners", "messages", "members")) > 30, counts
+
+
 @pytest.mark.parametrize("path", sources.FILES, ids=lambda path: f"{path.parent.name}/{path.name}")
 def test_a_command_in_the_source_has_the_arguments_of_its_function(path):
-    texts = [re.sub(r"\0|(?<==)\{[\w[\]]+\}|(?<= )\{[\w[\]]+\}", VALUE, text) for text in sources.texts(path)]
-    assert [row for text in texts for row in in_sentence(text)] == []
+    assert [row for text in read_texts(path) for row in in_sentence(text)] == []
 
 
 def renamed(outage, names):

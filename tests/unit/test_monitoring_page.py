@@ -40,7 +40,9 @@ def fired():
 
 def test_every_event_of_a_run_is_on_the_page():
     table = PAGE.split("### Of a run", 1)[1].split("\n### ", 1)[0]
-    assert set(re.findall(r"^\| `([^`]+)` \|", table, re.MULTILINE)) - {"event"} == set(fired())
+    events = set(fired())
+    assert len(events) > 10, "the calls were found"
+    assert set(re.findall(r"^\| `([^`]+)` \|", table, re.MULTILINE)) - {"event"} == events
 
 
 @pytest.mark.parametrize("page", ["monitoring.md", "nodes.md", "watch.md"])
