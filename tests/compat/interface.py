@@ -22,7 +22,7 @@ import yaml
 HERE = pathlib.Path(__file__).resolve().parent
 REPO = HERE.parents[1]
 #: files of the runner that an operator types
-RUNNERS = tuple(f"corosync{part}" for part in ("", "_fleet", "_journal", "_members", "_phases", "_watch"))
+RUNNERS = sorted(path.stem for path in REPO.glob("_runners/corosync*.py") if path.stem != "corosync_heard")
 KINDS = {
     "_modules": "execution",
     "_runners": "runner",
@@ -36,11 +36,6 @@ if __name__ == "__main__":
 
 from pve_corosync import api, findings, link_options, pillar_keys, schema  # noqa: E402
 from pve_corosync.fleet import metrics
-
-
-def released():
-    """What the releases have promised, in the shape of :func:`today`."""
-    return record.load()
 
 
 def today():
@@ -199,19 +194,26 @@ def states():
 def got(played=False):
     """What programs get, as ``situations`` has it: ``{part: {name: [key]}}``.
 
-    :param played: also of simulated nodes, which takes a quarter of a minute.
+    :param played: also of simulated nodes, which takes half a minute.
     """
-    import pytest
     import situations
 
-    runners = [loaded(REPO / f"_runners/{name}.py") for name in RUNNERS]
-    found, names = {}, today()["names"]["events of a run"]
+    found = {}
     for source in (situations.modelled, situations.played)[: 1 + played]:
-        with tempfile.TemporaryDirectory() as folder, pytest.MonkeyPatch.context() as patch:
-            for part, rows in source(pathlib.Path(folder), patch, runners, names).parts.items():
-                for name, keys in rows.items():
-                    found.setdefault(part, {}).setdefault(name, set()).update(keys)
+        for part, rows in collect(source).items():
+            for name, keys in rows.items():
+                found.setdefault(part, {}).setdefault(name, set()).update(keys)
     return {part: {name: sorted(keys) for name, keys in rows.items()} for part, rows in found.items()}
+
+
+@functools.cache
+def collect(source):
+    """Return the parts that a function of ``situations`` gets; it runs once in a process."""
+    import pytest
+
+    runners = [loaded(REPO / f"_runners/{name}.py") for name in RUNNERS]
+    with tempfile.TemporaryDirectory() as folder, pytest.MonkeyPatch.context() as patch:
+        return source(pathlib.Path(folder), patch, runners, today()["names"]["events of a run"]).parts
 
 
 def main():

@@ -18,6 +18,14 @@ def load():
     return json.loads(PATH.read_text())
 
 
+def load_binding():
+    """Return the rows of the record that the code is held to: all but the corrected ones."""
+    return {
+        part: {name: row for name, row in rows.items() if (part, name) not in CORRECTED}
+        for part, rows in load().items()
+    }
+
+
 def save(record):
     """Write the record, a line for each name."""
     parts = []

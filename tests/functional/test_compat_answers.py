@@ -18,10 +18,10 @@ def gone(now, of_nodes=False):
 
     :param of_nodes: of simulated nodes, too.
     """
-    found = {}
+    found, promised = {}, record.load_binding()
     for part, rows in now.items():
-        for name, old in interface.released()[part].items():
-            if name.startswith(situations.NODES) and not of_nodes or (part, name) in record.CORRECTED:
+        for name, old in promised[part].items():
+            if name.startswith(situations.NODES) and not of_nodes:
                 continue
             if lost := lacking(part, old, rows.get(name)):
                 found[f"{part}, {name}"] = lost

@@ -23,7 +23,7 @@ from pve_corosync.run import probe  # noqa: E402
 from pve_corosync.run.request import Request  # noqa: E402
 from simulated_cluster import pillar  # noqa: E402
 
-PROMISED = interface.released()
+PROMISED = record.load_binding()
 #: kinds of files that only commands load, which end.
 SHORT_LIVED = ("_output", "_wrapper")
 TODAY = interface.today()
@@ -45,7 +45,8 @@ def test_every_function_and_pillar_key_takes_what_it_took(part):
 
 
 def test_the_record_has_lost_nothing_since_the_last_release():
-    lost = {commit: record.find_lost(old, PROMISED) for commit, old in record.load_history().items()}
+    now = record.load()
+    lost = {commit: record.find_lost(old, now) for commit, old in record.load_history().items()}
     assert {commit: rows for commit, rows in lost.items() if rows} == {}
 
 
@@ -64,6 +65,13 @@ def test_recording_does_not_hide_a_break(part, old, new):
     before, broken = {part: {"name": old}}, {part: {"name": new}}
     assert record.find_lost(before, broken) == record.find_lost(before, {}) == [f"{part}, name"]
     assert record.find_lost(before, record.extend(before, broken)) == []
+
+
+def test_a_corrected_row_binds_no_more_and_is_recorded_anew(monkeypatch):
+    monkeypatch.setattr(record, "CORRECTED", {("exit codes", "status"): "the reason"})
+    before, corrected = {"exit codes": {"status": ["0"]}}, {"exit codes": {"status": ["1"]}}
+    assert set(record.load()["exit codes"]) - set(record.load_binding()["exit codes"]) == {"status"}
+    assert record.find_lost(before, corrected) == [] and record.extend(before, corrected) == corrected
 
 
 def test_an_earlier_order_of_arguments_is_still_translated():
