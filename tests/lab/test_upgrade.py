@@ -6,8 +6,9 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-from links import DEGRADED
-from watching import acted, brought, forgotten, in_force, restart_master
+from links import DEGRADED, NOMINAL, addresses
+from phases import PUBLIC, VRACK, failing, heal, members, run, starts
+from watching import acted, brought, forgotten, in_force, policy, restart_master, runs, said, watch
 
 from lab.host import REPO
 from lab.seed import MASTER, SOURCE
@@ -21,11 +22,11 @@ ROOTS = "/etc/salt/master.d/roots.conf"
 
 
 @pytest.fixture
-def earlier(booted_lab):
+def earlier(booted_lab, request):
     """A cluster that an earlier release watches, with metrics; its minions have never had another one."""
-    lab, folder = booted_lab, f"/srv/{OLD}"
+    lab, folder = booted_lab, f"/srv/{request.param}"
     lab.exec(MASTER, ["mkdir", "-p", folder, "/etc/salt/master.d"], check=True)
-    lab.exec(MASTER, ["tar", "x", "-C", folder], stdin=releases.archive(OLD).decode(), check=True)
+    lab.exec(MASTER, ["tar", "x", "-C", folder], stdin=releases.archive(request.param).decode(), check=True)
     synced(lab, folder)
     restart_minions(lab)
     with brought(lab):
@@ -33,7 +34,7 @@ def earlier(booted_lab):
         yield lab, folder
         synced(lab, SOURCE)
         restart_minions(lab)
-    lab.exec(MASTER, ["rm", ROOTS])
+    lab.exec(MASTER, ["rm", "-r", ROOTS, folder])
     restart_master(lab)
 
 
@@ -44,11 +45,23 @@ def restart_minions(lab):
 
 
 def synced(lab, folder):
-    """Bring the code in a folder to master and nodes; return ``{node: [(seconds, what it said)]}``."""
+    """Serve the code in a folder, and bring it to master and nodes."""
     lab.write(MASTER, ROOTS, json.dumps({"file_roots": {"base": ["/srv/salt", f"{folder}/states"]}}))
     restart_master(lab)
+    sync(lab)
+
+
+def pull(lab, folder):
+    """Put today's code in place of the release in a folder, as `git pull` does."""
+    names = ["states", *(f"_{kind}" for kind in releases.KINDS)]
+    lab.exec(MASTER, ["rm", "-r", *(f"{folder}/{name}" for name in names)], check=True)
+    lab.exec(MASTER, ["cp", "-dr", *(f"{SOURCE}/{name}" for name in names), folder], check=True)
+
+
+def sync(lab):
+    """Bring the code that the master serves to itself and the nodes; print what they answer meanwhile."""
     lab.salt_run("fileserver.clear_file_list_cache", check=True)  # as docs/install.md says
-    said, begun = {node: [] for node in lab.nodes}, time.monotonic()
+    answers, begun = {node: [] for node in lab.nodes}, time.monotonic()
     with ThreadPoolExecutor() as pool:
         syncs = [
             pool.submit(lab.salt, "pve*", "saltutil.sync_all", timeout=300, check=True),
@@ -56,26 +69,26 @@ def synced(lab, folder):
         ]
         over = False
         while not over:
-            over = all(sync.done() for sync in syncs)
+            over = all(job.done() for job in syncs)
             for node, text in asked(lab).items():
-                if [text] != [last for _at, last in said[node][-1:]]:
-                    said[node].append((round(time.monotonic() - begun), text))
-    print(folder, json.dumps(said, indent=1))
-    return said
+                if [text] != [last for _at, last in answers[node][-1:]]:
+                    answers[node].append((round(time.monotonic() - begun), text))
+    print(json.dumps(answers, indent=1))
 
 
 def asked(lab):
     """Return what each node answers now: "quorate", or why it does not."""
     words = ["--out=json", "--static", "-L", ",".join(lab.nodes), "corosync.facts"]
     answers = json.loads(lab.salt(*words).stdout or "{}")
-    said = {}
+    states = {}
     for node, answer in answers.items():
         quorum = answer.get("quorum") if isinstance(answer, dict) else None
-        said[node] = "quorate" if quorum and quorum["quorate"] else str(answer).strip().splitlines()[-1]
-    return said
+        states[node] = "quorate" if quorum and quorum["quorate"] else str(answer).strip().splitlines()[-1]
+    return states
 
 
 @pytest.mark.nightly
+@pytest.mark.parametrize("earlier", [OLD], indirect=True)
 def test_up_the_way_back_and_up_again(earlier):
     lab, old = earlier
     synced(lab, SOURCE)
@@ -88,3 +101,43 @@ def test_up_the_way_back_and_up_again(earlier):
     lab.cut("vrack")
     in_force(lab, DEGRADED, 180)
     acted(lab, "failover")
+
+
+def code_digest(lab):
+    """Return the digest of the code that pve1 runs."""
+    return json.loads(lab.salt("--out=json", "pve1", "corosync.facts", check=True).stdout)["pve1"]["code"]
+
+
+def daemons(lab):
+    """Return when Salt's daemons and Corosync were started."""
+    ask = ["systemctl", "show", "-p", "ActiveEnterTimestampMonotonic", "salt-master"]
+    return starts(lab, "salt-minion", "corosync") | {MASTER: lab.exec(MASTER, ask, check=True).stdout}
+
+
+@pytest.mark.nightly
+@pytest.mark.parametrize("earlier", [releases.LAST], indirect=True)
+def test_an_upgrade_in_an_outage_needs_no_restart_and_the_failback_follows(earlier):
+    lab, checkout = earlier
+    forgotten(lab)
+    policy(lab, home="ask")
+    lab.cut("vrack")
+    in_force(lab, DEGRADED, 180)
+    acted(lab, "failover")
+    started, failovers = daemons(lab), [row["jid"] for row in runs(lab, "degraded")]
+    old_code = code_digest(lab)
+
+    pull(lab, checkout)
+    sync(lab)
+    assert code_digest(lab) != old_code
+    assert set(asked(lab).values()) == {"quorate"}
+    assert watch(lab)["failovers"] == 1, "the watch knows what the earlier release did"
+    assert [row["jid"] for row in runs(lab, "degraded")] == failovers
+
+    heal(lab)
+    assert said(lab, "watch-home-ready")["remedy"] == "salt-run corosync.failback"
+    assert addresses(lab) == DEGRADED and members(lab, "pve1") == PUBLIC
+    code, report = run(lab, "corosync.failback")
+    assert code == 0 and report["checklist"] and not failing(report), report
+    assert addresses(lab) == NOMINAL and members(lab, "pve1") == VRACK
+    said(lab, "watch-healthy")
+    assert daemons(lab) == started
