@@ -61,6 +61,8 @@ def test_a_node_has_the_same_facts_whoever_asks(pair, monkeypatch, state):
     assert "package" in here and "package" not in there, "advice is the master's"
     del here["package"]
     del here["servers"]  # storage.cfg and ceph.conf are never sent over ssh
+    # only a node's own minion asks ifupdown2
+    here["next_boot"] = {key: here["next_boot"][key] for key in there["next_boot"]}
     for local in ("refused", "disk", "gateway"):
         assert not here.pop(local) and local not in there, "a peer is not asked to test its file or its disk"
     for facts in (here, there):
