@@ -65,6 +65,8 @@ def test_facts_need_no_perl(node):
     assert node.salt["ha_manager.facts"]() == {
         "configured": True,
         "armed": True,
+        "watchdog": True,
+        "witnesses": ["the watchdog is open (/run/watchdog-mux.active)"],
         "lrm": "active",
         "crm": "active",
         "disarm_supported": True,
