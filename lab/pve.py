@@ -15,6 +15,7 @@ PROGRAMS = {
     "pvesr": "usr/bin/pvesr",
     "ha-manager": "usr/sbin/ha-manager",
     "qm": "usr/sbin/qm",
+    "pvesh": "usr/bin/pvesh",
 }
 UNITS = ("pve-cluster", "pve-firewall", "pvestatd", "pvedaemon", "pveproxy", "pve-ha-lrm", "pve-ha-crm")
 #: Started where the folder has it; the stand-ins of HA hold a watchdog of their own.

@@ -64,7 +64,7 @@ def test_a_folder_with_programs_is_laid_over_the_nodes(lab_prefix, folder):
             check=False,
         )
         assert up.returncode == 0, up.stderr
-        real = "pmxcfs, pvecm, pvesr, ha-manager, pve-cluster.service, pve-ha-lrm.service, pve-ha-crm.service"
+        real = ", ".join([*pve.PROGRAMS, "pve-cluster.service", "pve-ha-lrm.service", "pve-ha-crm.service"])
         assert f"real: {real}; stand-ins: none\n" in up.stdout
         lab = Lab(name)
         for node in lab.nodes:
