@@ -231,6 +231,8 @@ def test_ha_is_configured_and_armed(node):
     node.file("etc/pve/ha/manager_status", '{"disarm": {"mode": "freeze"}}')
     (node.root / "run/watchdog-mux.active").mkdir(parents=True)
     assert node.salt["corosync.facts"]()["ha"] == {
+        "maintenance": [],
+        "written": None,
         "armed": True,
         "configured": True,
         "resources": ["vm:100"],

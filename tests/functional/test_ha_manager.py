@@ -274,6 +274,8 @@ def test_what_ha_does_at_a_reboot(node, text, policy):
         "services": {"vm:100": "started"},
         "stuck": [],
         "unsettled": {},
+        "attempts": {},
+        "staying": {},
     }
     assert node.salt["ha_manager.at_reboot"]() == own
     assert node.calls("ha-manager") == []
@@ -356,3 +358,93 @@ def test_a_node_that_is_off_cannot_be_emptied(node):
     manager(node, states={"pve2": "unknown"}, vm100={"node": "pve2"})
     with pytest.raises(CommandExecutionError, match=r"HA does not reach pve2 \(unknown\)"):
         node.salt["ha_manager.maintenance"]("pve2")
+
+
+def test_a_node_is_armed_before_its_watchdog_opens(node):
+    node.watchdog.rmdir()
+    manager(node, vm100={"node": "pve1", "state": "freeze"})
+    facts = node.salt["ha_manager.facts"]()
+    assert (facts["armed"], facts["watchdog"]) == (True, False) and "about to open" in facts["state"]
+    node.mount(writable=False)
+    assert node.salt["ha_manager.facts"]()["armed"] is False, "no watchdog opens without quorum"
+
+
+@pytest.mark.parametrize(
+    "queued, now, call, sent",
+    [
+        ("disarm-ha freeze", ARMED, ["arm"], "arm-ha"),
+        ("arm-ha", DISARMED, ["disarm"], "disarm-ha freeze"),
+        (
+            "enable-node-maintenance pve1",
+            ARMED,
+            ["maintenance", "pve1", False],
+            "node-maintenance disable pve1",
+        ),
+    ],
+)
+def test_a_command_follows_its_queued_opposite_and_waits_for_the_manager(node, queued, now, call, sent):
+    manager(node)
+    (node.path / "now").write_text(now)
+    node.watchdog.rmdir()
+    node.file("etc/pve/ha/crm_commands", f"{queued}\n")
+    node.tool("ha-manager", '[ "$1" != status ] || cat "$WORLD/now"')
+    with pytest.raises(CommandExecutionError, match="has not (taken|ended)"):
+        node.salt[f"ha_manager.{call[0]}"](*call[1:], timeout=0.01)
+    assert node.calls("ha-manager crm-command") == [f"ha-manager crm-command {sent}"]
+
+
+@pytest.mark.parametrize(
+    "change", [("pve1 (active, watch", "pve1 (disarm mode, watch"), ("started", "freeze")]
+)
+def test_arm_waits_until_the_services_are_managed_again(node, change):
+    manager(node)
+    (node.path / "now").write_text(DISARMED)
+    (node.path / "armed").write_text(ARMED.replace(*change))
+    with pytest.raises(CommandExecutionError, match="has not resumed its work on pve1"):
+        node.salt["ha_manager.arm"](timeout=0.01)
+
+
+def bar_pve2(service, cause):
+    return {"not_allowed_nodes": {"pve2": {"blocking-ha-resources": [{"sid": service, "cause": cause}]}}}
+
+
+@pytest.mark.parametrize(
+    "answer, obstacles, barred",
+    [
+        ({"local_resources": ["hostpci0"]}, ["hostpci0"], False),
+        ({"local_disks": [{"volid": "local:iso/a.iso", "cdrom": 1}]}, ["local:iso/a.iso"], False),
+        ({"local_disks": [{"volid": "zfs:vm-100-cloudinit", "cdrom": 1}]}, [], False),
+        ({"local_disks": [{"volid": "zfs:vm-100-disk-0", "cdrom": 0}]}, [], False),
+        ({"mapped-resource-info": {"usb0": {}, "hostpci0": {"live-migration": 1}}}, ["usb0"], False),
+        ({"not_allowed_nodes": {"pve2": {"unavailable_storages": ["fast"]}}}, ["fast"], False),
+        (bar_pve2("vm:101", "resource-affinity"), [], True),
+        (bar_pve2("vm:102", "resource-affinity"), [], False),  # a stopped guest bars no node
+        ({"dependent-ha-resources": ["vm:102"]}, [], True),  # it inherits the rule of that one
+    ],
+)
+def test_proxmox_ve_is_asked_whether_a_guest_can_migrate(node, answer, obstacles, barred):
+    manager(node, vm100={"node": "pve1"}, vm101={"node": "pve2"}, vm102={"node": "pve2", "state": "stopped"})
+    node.file("etc/pve/ha/rules.cfg", "node-affinity: home\n\tnodes pve1\n\tresources vm:102\n\tstrict 1\n")
+    node.tool("pvesh", f"echo '{json.dumps(answer)}'")
+    report = node.salt["ha_manager.at_reboot"](preconditions=True)
+    assert (report["obstacles"].get("vm:100", []), bool(report["barred"])) == (obstacles, barred)
+    assert node.calls("pvesh") == ["pvesh get /nodes/pve1/qemu/100/migrate --output-format json"]
+
+
+def test_a_guest_of_which_proxmox_ve_says_nothing_is_unchecked(node):
+    manager(node, vm100={"node": "pve1"})
+    node.tool("pvesh", "echo 'VM is locked (backup)' >&2; exit 255")
+    assert node.salt["ha_manager.at_reboot"](preconditions=True)["unchecked"] == ["vm:100"]
+
+
+def test_the_cause_of_a_failed_migration_comes_from_the_log_of_its_task(node):
+    cause = "can't migrate local disk 'local:iso/a.iso': local cdrom image"
+    lines = ["starting migration of VM 100", f"2025-11-18 10:00:00 {cause}", "ERROR: migration aborted"]
+    (node.path / "log").write_text(json.dumps([{"t": line} for line in lines]))
+    (node.path / "tasks").write_text(json.dumps([{"upid": "UPID:pve1:1", "status": "migration aborted"}]))
+    node.tool("pvesh", 'cat "$WORLD/${2##*/}"')
+    assert node.salt["ha_manager.migration_error"]("vm:100") == {"cause": cause}
+    (node.path / "tasks").write_text("[]")
+    assert node.salt["ha_manager.migration_error"]("vm:100") == {"cause": ""}
+    with pytest.raises(SaltInvocationError, match="vm:ID, ct:ID"):
+        node.salt["ha_manager.migration_error"]("100")

@@ -18,13 +18,14 @@ RESOURCES = "vm: 101\n\tstate started\n\nvm: 103\n\tstate started\n"
 def services(row, nodes=ONLINE, asked=None, disarm=None, resources=RESOURCES, rules="", groups="", now=100):
     status = {
         "timestamp": 100,
+        "master_node": "pve1",
         "node_status": nodes,
         "node_request": asked or {"pve3": {}},
         "service_status": {"vm:101": {"state": "started", "running": 1, "node": "pve1"}, "vm:103": row},
     }
     if disarm:
         status["disarm"] = {"mode": disarm, "state": "disarmed"}
-    texts = dict(zip(ha_services.FILES, (json.dumps(status), resources, rules, groups)))
+    texts = dict(zip(ha_services.FILES, ("", json.dumps(status), resources, rules, groups)))
     return Services.read(texts, now)
 
 
@@ -37,8 +38,9 @@ def test_an_unused_ha_has_no_services():
     [
         (ON_PVE3, {}, {"vm:103": "started"}, {}),
         (LEFT, {"nodes": FREE, "asked": ASKED}, {}, {}),
-        # the mode has ended, and HA moves it back after some seconds: till then it is listed elsewhere
-        (LEFT, {}, {}, {"vm:103": "on pve1"}),
+        # the end of the mode is asked for; HA decides in the round in which the node is online
+        (LEFT, {"nodes": FREE}, {}, {"vm:103": "on pve1"}),
+        (LEFT | {"state": "freeze"}, {}, {}, {"vm:103": "on pve1"}),
         (GOING_BACK, {}, {"vm:103": "migrate"}, {"vm:103": "migrate"}),
         ({"state": "started", "node": "pve3"}, {}, {"vm:103": "starting"}, {"vm:103": "starting"}),
         ({"state": "freeze", "node": "pve3"}, {}, {"vm:103": "freeze"}, {"vm:103": "freeze"}),
@@ -59,19 +61,44 @@ def test_a_stopped_service_is_frozen_as_well_and_runs_nowhere():
     assert services(frozen, disarm="freeze", resources=stopped).on("pve3") == {}
 
 
+@pytest.mark.parametrize("state", ["started", "stopped"])
+def test_a_service_that_ha_has_not_begun_to_move_back_stays(state):
+    seen = services(LEFT | {"state": state})
+    assert (seen.unsettled("pve3"), seen.list_staying("pve3")) == ({}, {"vm:103": "pve1"})
+    assert services(LEFT, nodes=FREE).list_staying("pve3") == {}
+
+
 @pytest.mark.parametrize(
-    "kept",
+    ("row", "kept", "armed"),
     [
-        {"resources": RESOURCES + "\tfailback 0\n"},
-        {"resources": RESOURCES + "\tgroup a\n", "groups": "group: a\n\tnodes pve1\n\tnofailback 1\n"},
+        (ON_PVE3, {}, ["pve1", "pve3"]),
+        (ON_PVE3 | {"state": "freeze"}, {}, ["pve1", "pve3"]),
+        (ON_PVE3 | {"state": "freeze"}, {"disarm": "freeze"}, []),
+        (ON_PVE3 | {"state": "freeze"}, {"now": 200}, ["pve1"]),  # HA's daemons were stopped
+        (ON_PVE3 | {"state": "stopped"}, {}, ["pve1"]),
     ],
 )
-def test_a_service_that_does_not_fail_back_stays_where_it_went(kept):
-    assert services(LEFT, **kept).unsettled("pve3") == {}
+def test_which_nodes_open_their_watchdog(row, kept, armed):
+    assert list(filter(services(row, **kept).needs_watchdog, ONLINE)) == armed
 
 
 STRICT = "node-affinity: a\n\tnodes pve3:2\n\tresources vm:103\n\tstrict 1\n"
-APART = "resource-affinity: b\n\tresources vm:101,vm:103\n\taffinity negative\n"
+IN_GROUP = RESOURCES + "\tgroup a\n"
+
+
+@pytest.mark.parametrize(
+    ("kept", "bound"),
+    [
+        ({"rules": STRICT}, True),
+        ({"rules": STRICT.replace("\tstrict 1\n", "")}, False),
+        ({"rules": STRICT + "\tdisable 1\n"}, False),
+        ({"resources": IN_GROUP, "groups": "group: a\n\tnodes pve3\n\trestricted 1\n"}, True),
+        ({"resources": IN_GROUP, "groups": "group: a\n\tnodes pve3\n"}, False),
+    ],
+)
+def test_a_strict_rule_is_noticed_and_never_taken_for_proof(kept, bound):
+    seen = services(ON_PVE3, **kept)
+    assert (seen.bound, seen.stuck("pve3")) == ({"vm:103"} if bound else set(), [])
 
 
 @pytest.mark.parametrize(
@@ -83,16 +110,6 @@ APART = "resource-affinity: b\n\tresources vm:101,vm:103\n\taffinity negative\n"
         ({"disarm": "freeze"}, True),
         ({"disarm": "ignore"}, True),
         ({"now": 200}, True),  # no manager is at work
-        ({"rules": STRICT}, True),
-        ({"rules": STRICT.replace("\tstrict 1\n", "")}, False),
-        ({"rules": STRICT + "\tdisable 1\n"}, False),
-        ({"rules": STRICT.replace("pve3:2", "pve3:2,pve2")}, False),
-        ({"rules": APART}, False),
-        ({"rules": APART, "nodes": ONLINE | {"pve2": "unknown"}}, True),
-        (
-            {"resources": RESOURCES + "\tgroup a\n", "groups": "group: a\n\tnodes pve3\n\trestricted 1\n"},
-            True,
-        ),
     ],
 )
 def test_which_services_could_not_leave(kept, stuck):

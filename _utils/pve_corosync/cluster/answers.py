@@ -208,7 +208,13 @@ MEMBERS = {
     "cluster": {"name": text, "version nodes": COUNT, "quorate": flag},
     "nodelist!": {text: {"id": NODEID, "online": flag, "ip": text}},
 }
-HA = {"armed!": maybe(flag), "configured": flag, "resources": TEXTS, "disarm": {"mode": text}}
+HA = {
+    "armed!": maybe(flag),
+    "configured": flag,
+    "resources maintenance": TEXTS,
+    "disarm": {"mode": text},
+    "written": number,
+}
 #: what a node may have others called with: it notes what a run has to undo, and the next run calls that.
 UNDO = one_of("ha_manager.arm", "ha_manager.start_crm", "ha_manager.start_lrm")
 ENTRY = {"function!": UNDO, "nodes!": TEXTS, "kwargs!": one_of({}), "text!": text}

@@ -18,7 +18,7 @@ from collections.abc import Callable
 from typing import Any, NamedTuple
 
 from pve_corosync import conf
-from pve_corosync.cluster import answers, copies, ha, reached
+from pve_corosync.cluster import answers, copies, ha, ha_services, reached
 from pve_corosync.texts import split_lines
 from pve_corosync.tools import corosync, datacenter, hosts, pve, system
 
@@ -185,7 +185,7 @@ class _Builder:
             "names": self.names(sorted({node, *known, *(running["nodes"] if running else ())})),
             "authkey": self.key(),
             "next_boot": self.next_boot(units),
-            "ha": self.ha(mounted),
+            "ha": self.ha(node, pmxcfs, now or 0.0),
             "datacenter": datacenter.settings(self.text("datacenter")) if mounted else None,
             "busy": busy if busy and now and busy.pop("until") > now else None,
             "routes": [],  # asked of a node by itself only
@@ -288,21 +288,32 @@ class _Builder:
             "interfaces": None,
         }
 
-    def ha(self, mounted: bool) -> dict[str, Any]:
-        """Return whether the HA watchdog is open here, and whether HA has something to do in the cluster."""
+    def ha(self, node: str, pmxcfs: dict[str, Any], now: float) -> dict[str, Any]:
+        """Return whether HA is armed here, and whether it has something to do in the cluster.
+
+        Where a manager has been at work, ``written`` is the time of its status, and ``maintenance`` has the
+        nodes in that mode.
+        """
+        mounted = pmxcfs["mounted"]
         resources = sorted(ha.resources(self.text("resources"))) if mounted else None
-        disarm = None
-        if mounted and self.text("manager").strip():
-            try:
-                disarm = json.loads(self.text("manager")).get("disarm")
-            except (ValueError, AttributeError, RecursionError):
-                self.problems.append("/etc/pve/ha/manager_status is not JSON of the HA manager")
-        return {
+        own: dict[str, Any] = {
             "armed": self.rows["watchdog"].code == 0,
             "configured": bool(resources) if mounted else None,
             "resources": resources,
-            "disarm": disarm,
+            "disarm": None,
         }
+        if not mounted or not self.text("manager").strip():
+            return own
+        texts = {ha_services.MANAGER: self.text("manager"), ha_services.RESOURCES: self.text("resources")}
+        try:
+            own["disarm"] = json.loads(self.text("manager")).get("disarm")
+            services = ha_services.Services.read(texts, now)
+        except (ValueError, AttributeError, RecursionError):
+            self.problems.append("/etc/pve/ha/manager_status is not JSON of the HA manager")
+            return own
+        if resources and pmxcfs["writable"] and services.needs_watchdog(node):
+            own["armed"] = True
+        return own | {"written": services.written, "maintenance": sorted(services.kept_free)}
 
 
 def _runs(cmap: dict[str, Any], local: dict[str, Any] | None) -> bool:

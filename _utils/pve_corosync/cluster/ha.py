@@ -86,7 +86,9 @@ def describe(state: dict) -> str:
     """
     units = f"(LRM {state['lrm']}, CRM {state['crm']})"
     if state["armed"]:
-        return f"armed: the watchdog is open {units}"
+        return (
+            f"armed: the watchdog {'is open' if state.get('watchdog', True) else 'is about to open'} {units}"
+        )
     if state["configured"]:
         return f"standby: resources are configured, the watchdog is closed {units}"
     if state["configured"] is None:

@@ -10,6 +10,7 @@ import contextlib
 from collections.abc import Iterable, Iterator
 
 from pve_corosync import commands
+from pve_corosync.cluster.ha_evacuation import MAX_FAILURES, STALL_S, Evacuation, is_in_maintenance
 from pve_corosync.cluster.loss import without
 from pve_corosync.findings import found
 from pve_corosync.judge import situation
@@ -21,6 +22,8 @@ from pve_corosync.run.ha_guard import HaGuard
 MOVE_S = 3600
 #: seconds for HA to end a maintenance: two rounds, after a new manager has waited 120 s for its lock.
 END_S = 180
+#: seconds for a node to read the log of a failed migration.
+ERROR_S = 30
 
 
 def by_hand(node: str, member: str, disarms: bool, force: Iterable[str]) -> list[str]:
@@ -43,17 +46,47 @@ def empty(run: Procedure, node: str) -> None:
     :raises Stopped: one stays there.
     """
     _tell_ha(run, node, enable=True)
-    if here := run.wait_for(node, phrase("reboot/empty", node=node), MOVE_S, lambda: _still_there(run, node)):
+    evacuation = Evacuation(run.ports.passed())
+    announced: set[str] = set()
+
+    def missing() -> str:
+        good, bad = run.ask([node], "ha_manager.at_reboot")
+        if bad:
+            return bad[node]
+        evacuation.observe(good[node], run.ports.passed())
+        left = _describe_rest(good[node])
+        if evacuation.failing:
+            raise Stopped(_explain_failure(run, node, evacuation), _format_end(run, node))
+        if evacuation.is_stalled:
+            text = phrase("reboot/stalled", node=node, services=left, seconds=STALL_S)
+            raise Stopped(text, _format_end(run, node))
+        if left and left not in announced:
+            announced.add(left)
+            run.ports.say(phrase("reboot/until-empty", node=node, services=left))
+        return left
+
+    if here := run.wait_for(node, phrase("reboot/empty", node=node), MOVE_S, missing):
         raise Stopped(phrase("reboot/not-empty", node=node, services=here))
 
 
-def _still_there(run: Procedure, node: str) -> str:
-    good, bad = run.ask([node], "ha_manager.at_reboot")
-    if bad:
-        return bad[node]
-    if services := good[node]["services"]:
+def _describe_rest(report: dict) -> str:
+    """Return what keeps a node from being empty and in maintenance mode, by ``ha_manager.at_reboot``."""
+    if services := report["services"]:
         return ", ".join(f"{name} ({state})" for name, state in services.items())
-    return "" if good[node]["maintenance"] else phrase("reboot/not-clear")
+    return "" if is_in_maintenance(report) else phrase("reboot/not-clear")
+
+
+def _explain_failure(run: Procedure, node: str, evacuation: Evacuation) -> str:
+    service = evacuation.failing[0]
+    question = {"service": service, "seconds": min(run.ports.passed() - evacuation.begun, MOVE_S)}
+    error = run.ask([node], "ha_manager.migration_error", question, ERROR_S)[0].get(node, {}).get("cause")
+    key = "reboot/migration-failed" if error else "reboot/migration-failed/no-task"
+    return phrase(key, node=node, service=service, count=MAX_FAILURES, error=error)
+
+
+def _format_end(run: Procedure, node: str) -> str:
+    """Return the command that ends the maintenance of a node."""
+    return f"salt {run.request.minions[node]} ha_manager.maintenance {node} enable=False"
 
 
 def release(run: Procedure, node: str, outage: float, guard: HaGuard) -> None:
@@ -104,7 +137,7 @@ def _tell_ha(run: Procedure, node: str, enable: bool) -> None:
 
 @contextlib.contextmanager
 def naming_maintenance(run: Procedure, node: str) -> Iterator[None]:
-    """Report at the end of a block, also if the work stops in it, that HA keeps a node free still."""
+    """Report at the end of a block, also if the work stops in it, which guests stay away from a node."""
     try:
         yield
     except Stopped:
@@ -115,9 +148,11 @@ def naming_maintenance(run: Procedure, node: str) -> Iterator[None]:
 
 def _warn_of_maintenance(run: Procedure, node: str) -> None:
     good = run.ask([node], "ha_manager.at_reboot", {}, run.settings["gather_timeout"])[0]
-    if good.get(node, {}).get("maintenance"):
-        command = f"salt {run.request.minions[node]} ha_manager.maintenance {node} enable=False"
-        run.add_findings(found("reboot-maintenance", node=node, command=command))
+    report = good.get(node, {})
+    if report.get("maintenance"):
+        run.add_findings(found("reboot-maintenance", node=node, command=_format_end(run, node)))
+    for service, place in (report.get("staying") or {}).items():
+        run.add_findings(found("reboot-stays", node=node, service=service, place=place))
 
 
 def arm_command(run: Procedure) -> str:

@@ -15,7 +15,12 @@ reboot-ha/freeze | HA is disarmed: nobody would shut down {guests}, and the rebo
 reboot-ha/ignore | HA is disarmed and has {guests} on {node}: the shutdown would not end before HA is armed
     -> salt {minion} ha_manager.arm; then: {salt-run:corosync.ready {node}}
 reboot-ha/stuck | HA can move {guests} to no other node now: the shutdown of {node} would not end
-    -> stop {guests:it|them}: ha-manager set {guests[0]} --state stopped
+    -> wait until HA has a manager and another node online: salt {minion} ha_manager.status
+reboot-unmovable | Proxmox VE reports that {guests} cannot migrate, because of {obstacles:and}. HA would try for ever
+    -> eject the image, detach the device, or provide it on another node; then: {salt-run:corosync.ready {node}}
+reboot-unmovable/rules | HA's rules may leave {guests} no other node, and then the shutdown of {node} would not end
+    -> have HA empty {node} first, which shows it: {salt-run:corosync.reboot {node} maintenance=True}
+reboot-stays | {service} stays on {place}: HA does not move it back to {node}
 reboot-busy/moving | HA is moving {services}
     -> wait for its end: salt {minion} ha_manager.status
 ready-ha-armed | armed; {nodes:and} {nodes:keeps|keep} quorum, so it resets nobody
@@ -24,9 +29,14 @@ ready-ha-idle | no watchdog is open on the other nodes
 ready-guests-none | none runs on {node}
 ready-guests-maintenance | none runs on {node}, and HA keeps it free (maintenance mode)
 ready-guests-migrate | HA moves {guests} away, and back afterwards
+ready-guests-migrate/unchecked | HA will try to move {guests} away; whether {unchecked:and} can migrate is not known
 reboot/in-service | HA is in service on {node}
 reboot/clear | have HA move its guests off {node}
 reboot/empty | HA has no guests on {node}
+reboot/until-empty | waiting for HA to empty {node}: {services}
+reboot/stalled | HA has moved nothing off {node} for {seconds} s: {services}. Its rules may allow no other node
+reboot/migration-failed | the migration of {service} off {node} failed {count} times: {error}
+reboot/migration-failed/no-task | the migration of {service} off {node} failed {count} times: see journalctl -u pve-ha-lrm there
 reboot/not-clear | HA has not begun
 reboot/not-empty | HA still has guests on {node}: {services}
 reboot/until-online | waiting for HA to end the maintenance of {node}

@@ -25,7 +25,8 @@ HA_ON_NODE = {
     "policy! disarmed": answers.text,
     "maintenance!": answers.flag,
     "services! unsettled": {answers.text: answers.text},
-    "stuck": [answers.text],
+    "stuck barred unchecked": [answers.text],
+    "obstacles": {answers.text: [answers.text]},
 }
 #: with which HA moves its guests away before a shutdown.
 MIGRATE = "migrate"
@@ -59,6 +60,9 @@ class HaOnNode:
     unsettled: Mapping[str, str] | None  #: those that HA still has to bring there
     stuck: Sequence[str] | None  #: those that it can move to no other node
     disarmed: str | None  #: the mode in which HA is disarmed
+    obstacles: Mapping[str, Sequence[str]] | None  #: devices and images that keep each from migrating
+    barred: Sequence[str] | None  #: those that HA's rules may leave no other node
+    unchecked: Sequence[str] | None  #: those of which Proxmox VE did not say whether they can migrate
 
 
 @dataclass(frozen=True)
@@ -142,7 +146,13 @@ class GuestChecks(NodeChecks):
             return self._found("guests", "reboot-guests", "ha", guests=names)
         if ha.stuck:
             return self._found("guests", "reboot-ha", "stuck", guests=list(ha.stuck))
-        return Check("guests", phrase("ready-guests-migrate", guests=names))
+        if ha.obstacles:
+            obstacles = sorted({name for names in ha.obstacles.values() for name in names})
+            return self._found("guests", "reboot-unmovable", guests=list(ha.obstacles), obstacles=obstacles)
+        if ha.barred and not self.maintenance:  # a run with maintenance sees whether the node empties
+            return self._found("guests", "reboot-unmovable", "rules", guests=list(ha.barred))
+        key = "ready-guests-migrate/unchecked" if ha.unchecked else "ready-guests-migrate"
+        return Check("guests", phrase(key, guests=names, unchecked=ha.unchecked or ()))
 
     def _moves(self, guests: list[Guest]) -> list[str]:
         """Return what moves guests, each to the node that has its replica if there is one."""

@@ -1,0 +1,45 @@
+"""Whether HA is emptying a node, judged by watching it. Pure.
+
+HA never gives up (pve-ha-manager Manager.pm): it repeats a failed migration at once, under a new uid, and it
+leaves a guest where it is, without a word, if its rules allow no other node.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Mapping
+from typing import Any
+
+from pve_corosync.cluster.ha_services import MOVING
+
+#: failed migrations of one guest after which waiting is useless.
+MAX_FAILURES = 3
+#: seconds in maintenance mode without any move. HA decides in the first of these six rounds.
+STALL_S = 60
+
+
+def is_in_maintenance(report: Mapping[str, Any]) -> bool:
+    """Tell whether the maintenance of a node has begun, by its answer to ``ha_manager.at_reboot``."""
+    return bool(report["maintenance"]) and report.get("state", "maintenance") == "maintenance"
+
+
+class Evacuation:
+    """The progress of one node, from successive answers of ``ha_manager.at_reboot``."""
+
+    def __init__(self, now: float) -> None:
+        self.begun = now
+        self.failing: list[str] = []  #: services whose migration has failed too often
+        self.is_stalled = False  #: services remain, and HA moves none of them
+        self._attempts: dict[str, set[str]] = defaultdict(set)
+        self._last_move = now
+
+    def observe(self, report: Mapping[str, Any], now: float) -> None:
+        """Take the next answer. That of an earlier release has no ``attempts`` and no ``state``."""
+        attempts = report.get("attempts") or {}
+        for service, uid in attempts.items():
+            self._attempts[service].add(uid)
+        self.failing = [service for service in attempts if len(self._attempts[service]) > MAX_FAILURES]
+        states = report["services"].values()
+        if not is_in_maintenance(report) or not states or any(state in MOVING for state in states):
+            self._last_move = now
+        self.is_stalled = now - self._last_move > STALL_S

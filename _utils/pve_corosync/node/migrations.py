@@ -1,0 +1,77 @@
+"""Questions to Proxmox VE about the migrations of this node's guests."""
+
+from __future__ import annotations
+
+import json
+import logging
+import time
+from concurrent.futures import ThreadPoolExecutor
+from typing import Any
+
+from pve_corosync.cluster.ha_services import AT_REST, Services
+from pve_corosync.node import children, files
+from pve_corosync.tools import migration
+
+log = logging.getLogger(__name__)
+
+#: seconds for the questions about all guests, and how many are asked at once: each loads the whole API.
+BUDGET_S = 25.0
+WORKERS = 4
+TASK_TIMEOUT = 10.0
+LOG_LINES = 5000
+
+
+def ask_preconditions(services: Services, node: str) -> dict[str, Any]:
+    """Return what may keep HA's guests on this node: ``{"obstacles", "barred", "unchecked"}``.
+
+    ``obstacles`` has ``{"vm:100": ["hostpci0"]}``. HA's rules may leave the ``barred`` ones no other node.
+    Proxmox VE gave no answer for the ``unchecked`` ones.
+    """
+    names = [row.name for row in services.rows if row.node == node and row.state in ("started", "starting")]
+    targets = services.list_targets(node)
+    idle = [row.name for row in services.rows if row.state in AT_REST]
+    deadline = time.monotonic() + BUDGET_S
+
+    def ask(service: str) -> Any:
+        kind, _, vmid = service.partition(":")
+        return _get(f"/nodes/{node}/{migration.PATHS[kind]}/{vmid}/migrate", deadline - time.monotonic())
+
+    with ThreadPoolExecutor(WORKERS) as pool:
+        answers = dict(zip(names, pool.map(ask, names)))
+    obstacles = {}
+    barred = []
+    for name, answer in answers.items():
+        answer = answer or {}
+        if found := migration.list_obstacles(answer, targets):
+            obstacles[name] = found
+        together = {name, *answer.get("dependent-ha-resources", ())}
+        if together & services.bound or migration.is_barred(answer, name, targets, idle):
+            barred.append(name)
+    unchecked = [name for name, answer in answers.items() if answer is None]
+    return {"obstacles": obstacles, "barred": barred, "unchecked": unchecked}
+
+
+def read_last_error(service: str, seconds: float) -> str:
+    """Return why a guest's last migration within so many seconds failed, "" if no task tells it."""
+    kind, _, vmid = service.partition(":")
+    tasks = f"/nodes/{files.host()}/tasks"
+    since = str(int(time.time() - seconds))
+    only = ["--vmid", vmid, "--typefilter", migration.TASKS[kind], "--since", since, "--limit", "1"]
+    last = _get(tasks, TASK_TIMEOUT, *only)
+    if not last or last[0].get("status") == "OK":
+        return ""
+    lines = _get(f"{tasks}/{last[0]['upid']}/log", TASK_TIMEOUT, "--limit", str(LOG_LINES))
+    return migration.find_cause(lines or ()) or last[0].get("status", "")
+
+
+def _get(path: str, timeout: float, *options: str) -> Any:
+    """Return the API's answer, None if it gives none in time."""
+    if timeout <= 0:
+        return None
+    try:
+        return json.loads(
+            children.output(["pvesh", "get", path, *options, "--output-format", "json"], timeout)
+        )
+    except (files.Failed, ValueError) as exc:
+        log.info("pvesh get %s: %s", path, exc)
+        return None
