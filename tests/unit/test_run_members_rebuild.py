@@ -276,13 +276,15 @@ def test_of_two_fresh_nodes_one_joins_and_the_other_one_is_named(kind):
     assert rebuild(ports)["result"] == "rebuilt" and ports.whole()
 
 
-def test_a_node_that_would_not_come_back_from_a_reboot_is_not_rebuilt_yet():
+def test_a_node_that_would_not_come_back_from_a_reboot_is_rebuilt_with_a_warning():
     ports = Joining("quorum")
     units = {"corosync": "enabled", "pve-cluster": "enabled", "networking": "disabled"}
     ports.sim.daemons[ports.node].next_boot = {"units": units}
     report = rebuild(ports)
-    assert report["result"] == "failed"
+    assert report["result"] == "rebuilt"
     assert [row["item"] for row in report["checklist"] if not row["ok"]] == ["next start"]
+    (warning,) = [row for row in report["findings"] if row["code"] == "check-by-hand"]
+    assert warning["remedy"] == f"salt {ports.node} service.enable networking"
 
 
 def test_a_join_with_another_id_is_not_gone_on_with():

@@ -7,7 +7,7 @@ from typing import Any
 from pve_corosync import commands
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.findings import Finding, errors, found
-from pve_corosync.judge import checklist, phases
+from pve_corosync.judge import checklist, phases, repairs
 from pve_corosync.members import device
 from pve_corosync.members.entry import with_device
 from pve_corosync.members.join import Join, check_join, guests_changed, half_joined, old_entry, plan_join
@@ -189,6 +189,10 @@ def _verify(run: Procedure, node: str, result: Result) -> Result:
     run.report.update(run.request.head() | {"checklist": items})
     if checklist.passed(items):
         return run.ends("failed" if errors(accepted) else result, phrase("join/true", node=node))
+    by_hand = repairs.find_manual_repairs(cluster.toward(run.request.layout, run.request.away), items)
+    if by_hand and not errors(accepted):
+        run.add_findings(*by_hand)
+        return run.ends(result, repairs.summarize(items))
     run.report_state(cluster)
     look = phrase("next-look", command=run.request.command_again("verify"))
     run.report.next = [phrase("next-work", command=commands.command("rebuild", node)), look]

@@ -21,6 +21,7 @@ back-failed | {lost:and} lost quorum, and the rollback to {layout} failed: {why}
 layout-not-reached | failed checks: {items}
     -> compare what is seen and expected in the checklist
 layout-not-reached/unasked | no check could be made
+check-by-hand | no run can repair the check '{item}': {seen}
 
 # its summaries
 broken-off | broken off
@@ -71,6 +72,11 @@ still-at-work | still working: {nodes}
 
 # the exit checklist, and what to type next
 checks | all {count} checks passed
+checks/by-hand | {good} of {count} checks are true; left to you: {items}
+by-hand/key | correct or remove {key} {in_file}
+by-hand/ha-unit | salt {minion} service.start {unit}
+by-hand/ha-arm | unless somebody is working on HA: salt {minion} ha_manager.arm
+by-hand/migration | correct the network in /etc/pve/datacenter.cfg: each node needs exactly one address in it
 checks/failed | {bad} of {count} checks failed
 checks/unknown | {unknown} of {count} checks are unknown
 checks/both | {bad} of {count} checks failed, {unknown} are unknown

@@ -70,7 +70,7 @@ def _preview_first_phase(request: Request, ports: OnMaster) -> dict:
         report = follow.move_primary(request, ports, test=True)
     rows.append(_in_short("move_primary", report))
     if not report["retcode"] and not any(report["changes"].values()):
-        report = checks.exit_checklist(request, ports) | {"do": "verify"}
+        report = checks.exit_checklist(request, ports, of_run=True) | {"do": "verify"}
         rows.append(_in_short("verify", report))
     return report | {"phases": rows}
 

@@ -167,7 +167,9 @@ def ending(report: Report) -> list[str]:
     if not report.checklist or report.do not in ("apply", "restart", "verify"):
         return wrapped(f"{name}: {text}.")
     left = [item["remedy"] for item in report.findings if item["severity"] == "warning" and item["remedy"]]
-    lines = wrapped(f"{name} is on {report.layout}, all {len(report.checklist)} checks passed")
+    if all(item["ok"] for item in report.checklist):
+        text = f"all {len(report.checklist)} checks passed"
+    lines = wrapped(f"{name} is on {report.layout}, {text}")
     if left:
         lines += wrapped(f"Open: {left[0]}")
     return lines
