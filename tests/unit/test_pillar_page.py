@@ -1,4 +1,4 @@
-"""The example of docs/pillar.md has no fault, nor has that of docs/watch.md; test_findings has the tables."""
+"""docs/pillar.example and the example of docs/watch.md have no fault; test_findings has the tables."""
 
 import functools
 import pathlib
@@ -30,10 +30,6 @@ def test_the_page_on_installing_has_every_setting_of_the_master():
     text = (DOCS / "install.md").read_text(encoding="utf-8").split("## Settings of the master")[1]
     rows = re.findall(r"^\| `(\w+)` \| `?([*\d]+)`? \|", text.split("\n## ")[0], re.M)
     assert dict(rows) == {name: str(value) for name, value in api.SETTINGS.items()}
-
-
-def test_the_example_is_a_pillar():
-    assert set(schema.load(examples("pillar.md")[0]["corosync"])["layouts"]) == {"nominal", "degraded"}
 
 
 def merged(one, two):
