@@ -122,3 +122,9 @@ def test_a_node_is_rebooted_once_however_often_the_call_arrives(node):
     assert len(node.calls("systemd-run")) == 1
     with pytest.raises(SaltInvocationError):
         node.salt["corosync.reboot_node"]("")
+
+
+def test_a_migration_to_this_node_is_seen_by_its_tunnel(node):
+    assert node.salt["corosync.ready_facts"]()["incoming"] is False
+    node.file("proc/4711/cmdline", "\0".join(["/usr/bin/perl", "/usr/sbin/qm", "mtunnel", ""]))
+    assert node.salt["corosync.ready_facts"]()["incoming"] is True

@@ -296,6 +296,7 @@ def test_what_a_node_does_not_report_of_its_next_boot_is_not_known():
     "own, runs",
     [
         ({}, ["20261222"]),
+        ({"incoming": True}, []),
         ({"tasks": ["UPID:pve2:1:vzdump:100:root@pam:"]}, []),
         ({"ha": {"policy": "migrate", "maintenance": False, "services": {"vm:101": "migrate"}}}, []),
         ({"ha": QUIET["ha"] | {"unsettled": {"vm:101": "on pve1"}}}, []),  # it is about to come back

@@ -23,6 +23,8 @@ reboot-unmovable/rules | HA's rules may leave {guests} no other node, and then t
 reboot-stays | {service} stays on {place}: HA does not move it back to {node}
 reboot-busy/moving | HA is moving {services}
     -> wait for its end: salt {minion} ha_manager.status
+reboot-busy/incoming | a guest is migrating to {node}
+    -> wait for its end; then: {salt-run:corosync.ready {node}}
 ready-ha-armed | armed; {nodes:and} {nodes:keeps|keep} quorum, so it resets nobody
 ready-ha-disarmed | it is out of service while {node} is down
 ready-ha-idle | no watchdog is open on the other nodes

@@ -36,6 +36,7 @@ FACTS = {
     "ceph": SURVEY,
     "ha": HA_ON_NODE,
     "tasks packages": [answers.text],
+    "incoming": answers.flag,
     "problems!": {answers.text: answers.text},
 }
 #: tasks that show a console: they end with it.
@@ -56,6 +57,7 @@ class Own:
     packages: list[str] | None  #: who installs some now
     problems: Mapping[str, str]
     ceph: Mapping[str, Any] | None
+    incoming: bool | None = None  #: a guest is migrating to it
 
     @classmethod
     def read(cls, row: dict[str, Any]) -> Own:
@@ -69,7 +71,15 @@ class Own:
         ha = _read(HaOnNode, row["ha"]) if row.get("ha") else None
         ceph = row.get("ceph", {"configured": False})  # an earlier release does not ask Ceph
         return cls(
-            row["boot"], guests, jobs, ha, row.get("tasks"), row.get("packages"), row["problems"], ceph
+            row["boot"],
+            guests,
+            jobs,
+            ha,
+            row.get("tasks"),
+            row.get("packages"),
+            row["problems"],
+            ceph,
+            row.get("incoming"),
         )
 
 
@@ -274,6 +284,8 @@ class _Case(NodeChecks):
             return self._found(subject, "reboot-busy", "packages", programs=self.own.packages)
         if tasks := [task for task in tasks if not any(f":{name}:" in task for name in CONSOLES)]:
             return self._found(subject, "reboot-busy", "tasks", tasks=tasks)
+        if self.own.incoming:
+            return self._found(subject, "reboot-busy", "incoming")
         if moving := self.guest_checks.list_moving():
             return self._found(subject, "reboot-busy", "moving", services=moving)
         return Check(subject, phrase("ready-work"))

@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import contextlib
 import json
 import logging
+import os
 import time
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any
@@ -62,6 +64,16 @@ def read_last_error(service: str, seconds: float) -> str:
         return ""
     lines = _get(f"{tasks}/{last[0]['upid']}/log", TASK_TIMEOUT, "--limit", str(LOG_LINES))
     return migration.find_cause(lines or ()) or last[0].get("status", "")
+
+
+def has_incoming() -> bool:
+    """Tell whether a VM is migrating to this node: it has no task here, only a tunnel (QemuMigrate.pm)."""
+    for pid in filter(str.isdigit, os.listdir(files.path("/proc"))):
+        with contextlib.suppress(OSError):  # it ended between the listing and now
+            words = (files.read(files.path(f"/proc/{pid}/cmdline")) or b"").rstrip(b"\0").split(b"\0")
+            if words[-2:] == [b"/usr/sbin/qm", b"mtunnel"]:
+                return True
+    return False
 
 
 def _get(path: str, timeout: float, *options: str) -> Any:
