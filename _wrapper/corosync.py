@@ -1,9 +1,9 @@
 """
-``corosync.status``, ``plan`` and ``apply`` over salt-ssh: the second door, when no minion answers.
+``corosync.status``, ``plan`` and ``apply`` over salt-ssh, for when no minion answers.
 
 salt-ssh compiles the pillar on the master and gives a node none of it. These wrappers run on the master and
 bring its key ``corosync`` along as an argument, and have the node name commands for salt-ssh. Needs this
-project installed on the master as a Salt extension; ``docs/salt-ssh.md`` has the whole way.
+project installed on the master as a Salt extension; see salt-ssh.md in the manual.
 
 .. versionadded:: 0.2.0
 """
@@ -22,11 +22,9 @@ __virtualname__ = "corosync"
 #: what a node says that got the modules without the package that they import: Salt 3006 packs it if it is
 #: told to.
 NO_PACKAGE = ("No module named 'pve_corosync'", "is not available")
-PACK = (
-    "the node got no code of this project over salt-ssh. Salt 3006 packs it with this\n"
-    "line in the master's configuration:\n  thin_extra_mods: pve_corosync\n"
-    "After it, and after each upgrade:\n  salt-ssh -t {id} test.ping"
-)
+NOT_SENT = "salt-ssh did not send pve-corosync to the node."
+ADD_SETTING = "On Salt 3006, add this line to the master's configuration:\n  thin_extra_mods: pve_corosync"
+SEND_AGAIN = "Send the code again:\n  salt-ssh -t {id} corosync.status"
 
 
 def __virtual__() -> str:
@@ -35,7 +33,7 @@ def __virtual__() -> str:
 
 def status() -> dict:
     """
-    Show a node, and what it can see of the others, with the master's pillar.
+    Show the status of a node and its view of the other nodes, using the master's pillar.
 
     CLI Example:
 
@@ -62,9 +60,9 @@ def plan(layout: Any = None, degraded: Any = False, skip: Any = None, force: Any
 
 def apply(layout: Any = None, **more: Any) -> dict:
     """
-    Take the cluster to a layout from a node. The arguments are those of the execution module.
+    Change the cluster to a layout from a node. The arguments are those of the execution module.
 
-    Without quorum, each node does its own part, all at once: the command for all nodes.
+    Without quorum, each node changes only itself. Send the command to all nodes at once.
 
     CLI Example:
 
@@ -100,5 +98,12 @@ def _asked(function: str, **given: Any) -> dict:
         answer = {"return": lines[-1].strip(), "retcode": retcode or 1}
     __context__["retcode"] = answer.get("retcode") or 0
     if isinstance(answer["return"], str) and any(words in answer["return"] for words in NO_PACKAGE):
-        answer["return"] += "\n" + PACK.format(id=__opts__["id"])
+        answer["return"] += "\n" + _explain_missing_code()
     return {"local": answer}
+
+
+def _explain_missing_code() -> str:
+    """Return what to do about a node that lacks the code; a setting that the master has is not asked for."""
+    has_setting = "pve_corosync" in (__opts__.get("thin_extra_mods") or "")
+    lines = [NOT_SENT, SEND_AGAIN] if has_setting else [NOT_SENT, ADD_SETTING, SEND_AGAIN]
+    return "\n".join(lines).format(id=__opts__["id"])

@@ -1,5 +1,6 @@
 """Salt extension: keep the Corosync quorum of a Proxmox VE cluster."""
 
+import os
 import sys
 from importlib import import_module
 from importlib.abc import MetaPathFinder
@@ -33,4 +34,14 @@ def loader_dirs():
     folders = {kind: str(Path(import_module(f"{__name__}.{kind}").__file__).parent) for kind in KINDS}
     if not any(isinstance(finder, Core) for finder in sys.meta_path):
         sys.meta_path.append(Core(folders["utils"]))
-    return {kind: [folder] for kind, folder in folders.items()}
+    return {kind: [_set_apart_from_salt(folder)] for kind, folder in folders.items()}
+
+
+def _set_apart_from_salt(folder: str) -> str:
+    """Return a path of the same folder that does not begin with the path of Salt's own package.
+
+    salt-ssh of Salt 3006 does not send modules whose path begins with ``…/site-packages/salt``
+    (``mod_data`` in salt/client/ssh/__init__.py), and ``…/site-packages/saltext`` does.
+    """
+    before, saltext, after = folder.rpartition(f"{os.sep}saltext{os.sep}")
+    return f"{before}{os.sep}{os.curdir}{saltext}{after}" if saltext else folder

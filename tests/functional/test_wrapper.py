@@ -20,7 +20,7 @@ WITHOUT = "/x.py:27: DeprecationWarning: 'crypt'\n  import crypt\n'corosync.stat
 @pytest.fixture
 def door(monkeypatch):
     """``call(function, pillar, **kwargs)``; ``answer``: what a node prints, ``asked``: what it was asked."""
-    it = types.SimpleNamespace(asked=[], answer=("", "", 0), context={"fileclient": None})
+    it = types.SimpleNamespace(asked=[], answer=("", "", 0), context={"fileclient": None}, master={})
 
     class Single:
         def __init__(self, opts, argv, minion_opts, **_more):
@@ -33,7 +33,7 @@ def door(monkeypatch):
     monkeypatch.setattr(salt.client.ssh, "Single", Single)
 
     def call(function, pillar=PILLAR, **kwargs):
-        opts = salt.config.DEFAULT_MASTER_OPTS.copy()
+        opts = salt.config.DEFAULT_MASTER_OPTS.copy() | it.master
         opts.update(
             wrapper_dirs=[str(REPO / "_wrapper")],
             id="pve1",
@@ -79,9 +79,17 @@ def test_a_node_that_got_no_code_says_which_line_is_missing(door):
     assert told["return"].splitlines()[0] == "'corosync.status' is not available."
     assert (
         "  thin_extra_mods: pve_corosync\n" in told["return"]
-        and "salt-ssh -t pve1 test.ping" in told["return"]
+        and "salt-ssh -t pve1 corosync.status" in told["return"]
     )
     assert max(map(len, told["return"].splitlines())) <= 80 and door.context["retcode"] == 1
+
+
+def test_a_line_that_the_master_has_is_not_asked_for(door):
+    door.answer = ("", WITHOUT, 1)
+    door.master = {"thin_extra_mods": "yaml,pve_corosync"}
+    text = door.call("corosync.status")["local"]["return"]
+    assert "thin_extra_mods" not in text
+    assert "salt-ssh -t pve1 corosync.status" in text
 
 
 @pytest.mark.parametrize(

@@ -220,11 +220,25 @@ class Done:
 
 
 @pytest.fixture(scope="session")
-def installed(tmp_path_factory):
+def wheel(tmp_path_factory):
+    return _wheel(tmp_path_factory.mktemp("wheel"))
+
+
+@pytest.fixture(scope="session")
+def installed(tmp_path_factory, wheel):
     """A Python with this Salt and with this project installed by pip: ``(python, site-packages)``."""
     python, site = python_with_salt(tmp_path_factory.mktemp("installed"))
-    _pip("--python", python, "install", "--no-deps", _wheel(tmp_path_factory.mktemp("wheel")))
+    _pip("--python", python, "install", "--no-deps", wheel)
     return python, site
+
+
+@pytest.fixture(scope="session")
+def installed_beside_salt(tmp_path_factory, wheel):
+    """A Python with Salt and this project in one ``site-packages``, as after ``salt-pip install``."""
+    python, site = python_with_salt(tmp_path_factory.mktemp("beside-salt"))
+    shutil.copytree(pathlib.Path(salt.__file__).parent, site / "salt")  # Salt would resolve a link
+    _pip("--python", python, "install", "--no-deps", wheel)
+    return python
 
 
 @pytest.fixture(scope="session")

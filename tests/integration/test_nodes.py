@@ -8,6 +8,14 @@ from conftest import PUBLIC, TREE
 
 STATE = "corosync_|-links of the cluster_|-links of the cluster_|-ring_layout"
 CODE = {f"_{kind}" for kind in ("modules", "states", "runners", "utils", "output", "beacons")}
+#: what a master does with a runner call of salt-api (salt/client/mixins.py).
+RUNNER_CLIENT = """
+import json, sys
+import salt.config, salt.runner
+client = salt.runner.RunnerClient(salt.config.master_config(sys.argv[1]))
+low = {"arg": [sys.argv[2]], "kwarg": {}}
+print(json.dumps(client.low("corosync.pillar", low, print_event=False, full_return=True)))
+"""
 
 
 def states(site, target, *words):
@@ -83,6 +91,15 @@ def test_the_pillar_of_the_cluster_is_what_its_first_plan_leaves_empty(site):
     plan = site.run("corosync.plan")
     assert (plan.returncode, plan.data["steps"], plan.data["layout"]) == (0, [], "nominal"), plan
     assert site.run("corosync.pillar", "nobody*").returncode == 1
+
+
+@pytest.mark.nightly
+@pytest.mark.parametrize(("target", "success"), [("pve*", True), ("nobody*", False)])
+def test_salt_api_learns_whether_the_pillar_was_generated(site, target, success):
+    call = [site.python, "-c", RUNNER_CLIENT, site.folder / "master/master", target]
+    job = json.loads(site.exec("master", call, check=True).stdout.splitlines()[-1])
+    assert job["success"] is success, job
+    assert ("cluster_name: prod" in str(job["return"])) is success, job
 
 
 def test_a_rebuild_is_told_and_refused_before_anything_is_changed(site):

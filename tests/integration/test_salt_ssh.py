@@ -76,7 +76,7 @@ class Door:
 
 
 @pytest.fixture
-def door(site, installed, tmp_path):
+def door(site, installed_beside_salt, tmp_path):
     keygen = ["ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f"]
     for name in ("key", "host"):
         subprocess.run([*keygen, str(tmp_path / name)], check=True)
@@ -101,7 +101,7 @@ def door(site, installed, tmp_path):
 
     try:
         wait_for(answers, 5, what="sshd")
-        yield Door(tmp_path, installed[0], site, port)
+        yield Door(tmp_path, installed_beside_salt, site, port)
     finally:
         sshd.terminate()
         sshd.wait()
@@ -111,9 +111,11 @@ def test_the_page_is_followed_from_no_quorum_to_the_way_out(door):
     """Each command of docs/salt-ssh.md, as it stands there; the first screen names the one that helps."""
     lines = [shlex.split(line) for line in re.findall(r"^ {4,}salt-ssh (.*)$", PAGE, re.M)]
     page = {next(word for word in words if re.fullmatch(r"[a-z]+\.[a-z]+", word)): words for words in lines}
-    assert set(page) == {"test.ping", "corosync.status", "corosync.plan", "corosync.apply", "state.apply"}
+    assert set(page) == {"corosync.status", "corosync.plan", "corosync.apply", "state.apply"}
     door.site.cut("vrack")
-    seen = door.run(*page["corosync.status"], code=AGGREGATE)
+    check, in_outage = (words for words in lines if "corosync.status" in words)
+    assert check == ["-i", "-t", *in_outage], "the check before an outage runs our code on the node"
+    seen = door.run(*check, code=AGGREGATE)
     assert "prod has NO QUORUM: vrack is down between pve1 and pve2." in seen, seen
     way = "salt-ssh " + shlex.join(page["corosync.apply"])
     assert f"Fail over to public, on every node: {way}" in " ".join(seen.split()), seen
