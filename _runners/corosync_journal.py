@@ -106,9 +106,9 @@ def report(run: Name | None = None, out: Line | None = None) -> dict:
             file.write(page)
     except OSError as exc:
         why = (
-            f": {exc.strerror}; it is written by the user {salt.utils.user.get_user()}, as the master is run"
+            f": {exc.strerror}; the master runs as user {salt.utils.user.get_user()}, who cannot write there"
         )
-        remedy = "name a folder to which this user may write: out=/tmp/run.html"
+        remedy = "choose a folder that this user can write to: out=/tmp/run.html"
         raise api.RunError(bad_argument("out", out, why, remedy)) from exc
     return {
         "run": jid,

@@ -34,6 +34,7 @@ __virtualname__ = "corosync"
 REBUILD_WAIT = 240
 #: how long an unanswered question waits before it is asked again, in seconds.
 ASK_AGAIN = 15.0
+CHECK_REACTOR = "is its reactor configured (highstate.md in the manual)?"
 #: seconds for the master to answer at all: its reactor starts a runner, which looks for the pillar.
 ANSWER_WAIT = 60
 
@@ -112,7 +113,7 @@ def ring_layout(
     how |= {"hold": not (layout and degraded), "home": home}  # a failover that is typed as a state stays, too
     known = {} if degraded or skip else __salt__["corosync.proved"](layout, hold=True, home=home)
     if known and not known["unproved"]:
-        text = f"reached already, version {known['version']}"
+        text = f"already active (config_version {known['version']})"
         return {"comment": "\n".join([*states.away(known["away"]), text])}
     report = __salt__["corosync.apply"](layout, test=__opts__["test"], **how)
     if known and report["result"] == "already" and not __opts__["test"]:
@@ -197,7 +198,7 @@ def _not_joined(node: str, since: float, seconds: float, ask: Callable) -> str:
         if answer and answer["result"] in ("failed", "refused"):
             return f"it says: {answer['result']}\n{answer['text']}"
         if not answer and passed >= ANSWER_WAIT:
-            return f"nothing answered within {ANSWER_WAIT} s: is its reactor configured (docs/highstate.md)?"
+            return f"nothing answered within {ANSWER_WAIT} s: {CHECK_REACTOR}"
         if not answer and time.monotonic() - last >= ASK_AGAIN:
             last = time.monotonic()
             ask()
@@ -205,8 +206,8 @@ def _not_joined(node: str, since: float, seconds: float, ask: Callable) -> str:
     if joined:
         return ""
     return (
-        f"{node} did not join within {seconds:g} s: is its reactor configured (docs/highstate.md)? salt-run"
-        " corosync.journal shows what it did"
+        f"{node} did not join within {seconds:g} s: {CHECK_REACTOR}"
+        " salt-run corosync.journal shows what it did"
     )
 
 

@@ -14,6 +14,13 @@ WIDTH = 80
 _ROOM = contextvars.ContextVar("room", default=WIDTH)
 #: no column of a table becomes narrower than this.
 NARROW = 6
+#: what a screen calls some checks; programs rely on their ``item``.
+CHECK_LABELS = {
+    "links exact": "no extra links",
+    "one ring": "same ring ID",
+    "same bytes": "identical files",
+    "next start": "survives a reboot",
+}
 #: a short command, which stays in one line of any text, be it a node's or an older release's.
 _COMMAND = re.compile(
     r"pillar='[^']*'|systemctl \w+ \S+|salt (?:-L )?\S+ \w+\.\w+"
@@ -204,8 +211,9 @@ def steps_table(steps: Sequence[dict]) -> list[str]:
     for step in steps:
         wait = waits(step["wait"])
         most = f"{step['deadline_s']:g} s"
-        rows.append((step["number"], step["act"], step["version"], step["text"], wait, most))
-    return table(("step", "act", "version", "what", "waits for", "at most"), rows)
+        place = "/etc/pve" if step["act"] in ("cluster", "publish") else "each node"
+        rows.append((step["number"], place, step["version"], step["text"], wait, most))
+    return table(("step", "written to", "version", "what", "waits for", "timeout"), rows)
 
 
 def waits(wait: dict) -> str:
@@ -256,6 +264,11 @@ def ways_table(ways: Iterable[dict]) -> list[str]:
     return table(("link", "network", "UDP", "directions", "latency", "MTU"), rows)
 
 
+def label_check(row: dict) -> str:
+    """Return the name of a row of the checklist, as a screen shows it."""
+    return CHECK_LABELS.get(row["item"], row["item"])
+
+
 def checklist_table(items: Sequence[dict], only_bad: bool = False) -> list[str]:
     """Return the exit checklist, what is not true first; what is true may be folded into one line."""
     bad = [item for item in items if not item["ok"]]
@@ -266,17 +279,17 @@ def checklist_table(items: Sequence[dict], only_bad: bool = False) -> list[str]:
         return [f"exit checklist: all {len(items)} items ok"]
     unasked = [item for item in bad if only_bad and item.get("unasked")]
     shown = [item for item in bad if item not in unasked] if only_bad else bad + good
-    size = max((len(item["item"]) for item in shown), default=0)
+    size = max((len(label_check(item)) for item in shown), default=0)
     lines = []
     for item in shown:
         mark = "ok" if item["ok"] else "?" if item.get("unknown") else "FAIL"
-        text = f"{mark:<4}  {item['item']:<{size}}  {item['seen']}"
+        text = f"{mark:<4}  {label_check(item):<{size}}  {item['seen']}"
         if mark == "FAIL":
             text += f"; expected: {item['expected']}"
         lines += wrapped(text, " " * (size + 8))
     if unasked:  # by the same nodes, as it is one checklist
-        what = ", ".join(item["item"] for item in unasked)
+        what = ", ".join(map(label_check, unasked))
         lines += wrapped(f"?     {', '.join(unasked[0]['unasked'])} could not be asked: {what}", " " * 6)
     if only_bad and good:
-        lines += wrapped(f"ok    {', '.join(item['item'] for item in good)}", " " * 6)
+        lines += wrapped(f"ok    {', '.join(map(label_check, good))}", " " * 6)
     return lines

@@ -49,7 +49,8 @@ def test_a_key_that_changed_is_compared_again(quiet):
 @pytest.mark.parametrize("test", [False, True])
 def test_nobody_is_asked_where_nothing_is_to_do(quiet, test):
     ret = quiet.state("corosync.ring_layout", "links", test=test)
-    assert ret == {"name": "links", "changes": {}, "result": True, "comment": "reached already, version 5"}
+    comment = "already active (config_version 5)"
+    assert ret == {"name": "links", "changes": {}, "result": True, "comment": comment}
     assert not asked(quiet)
 
 

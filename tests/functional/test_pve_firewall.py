@@ -116,7 +116,7 @@ def test_rules_that_nft_refuses_leave_the_old_ones(node):
 
 def test_nobody_is_locked_out_who_was_not_meant_to_be(node):
     done = apply(node, management=None)
-    assert done["ssh"] == "open" and done["seen"]["ssh"] == "open" and "left as it is" in done["notes"][0]
+    assert done["ssh"] == "open" and done["seen"]["ssh"] == "open" and "not restricted" in done["notes"][0]
     # what was once named is not remembered: only the pillar closes ssh
     assert apply(node)["seen"]["ssh"] == "peers"
     subprocess.run([node.bin / "nft", "flush", "ruleset"], check=True)
@@ -161,7 +161,7 @@ def test_cluster_fw_is_used_where_pve_firewall_runs(node):
     assert apply(node)["changed"] is False
     # without management ssh is up to the file's own rules and its policy
     done = apply(node, management=None)
-    assert done["ssh"] == "policy DROP of cluster.fw" and "left as it is" in done["notes"][0]
+    assert done["ssh"] == "policy DROP of cluster.fw" and "not restricted" in done["notes"][0]
     assert "IN DROP -p tcp" not in (node.pve / "firewall/cluster.fw").read_text()
     assert os.listdir(node.pve / "firewall") == ["cluster.fw"] and os.listdir(node.pve / "priv/lock") == []
     assert node.salt["pve_firewall.remove"](test=True)["removed"] == ["firewall/cluster.fw"]
@@ -334,7 +334,7 @@ def test_the_sls_takes_networks_and_firewall_from_the_pillar(node):
 def test_without_management_in_the_pillar_the_sls_leaves_ssh_alone_and_says_so(node):
     give_pillar(node, {})
     ret = run_sls(node)
-    assert ret["result"] is True and "ssh from others is left as it is" in ret["comment"], ret
+    assert ret["result"] is True and "SSH is not restricted" in ret["comment"], ret
     assert node.salt["pve_firewall.state"]()["nft"] == firewall.nft_wanted(PEERS, ssh="open")
     give_pillar(node, {"management": []})
     ret = run_sls(node)

@@ -1,7 +1,8 @@
 """show: what an operator reads."""
 
+import pytest
 from pve_corosync import commands, progress, show, tables
-from pve_corosync.findings import finding
+from pve_corosync.findings import finding, found, refusal
 from pve_corosync.watch import shown
 from pve_corosync.watch.state import State
 
@@ -190,7 +191,7 @@ def test_journal():
     def cells(**more):
         return show.render({"do": "journal", "runs": [row | more]})[2].split()
 
-    assert cells() == ["2026", "12-22", "15:08", "?", "to", "x", "reached", "?"], "an earlier release's"
+    assert cells() == ["2026", "12-22", "15:08", "?", "to", "x", "ok", "?"], "an earlier release's"
     orchestrated = "salt-run state.orchestrate corosync.orch.failover pillar='{}'"
     assert cells(by="watch", command=orchestrated)[3:5] == ["watch", "orch.failover"]
     assert cells(by="root", command="salt-run corosync.apply skip=pve3")[3:6] == ["root", "apply", "x"]
@@ -303,3 +304,13 @@ def test_colours_are_added_after_that():
     colours = {"LIGHT_RED": "\x1b[1;31m", "YELLOW": "", "GREEN": "", "CYAN": "", "ENDC": "\x1b[0m"}
     report = {"do": "x", "summary": "\x1b[32mNO QUORUM"}
     assert show.coloured(show.render(report), colours) == ["\x1b[1;31mcorosync.x: NO QUORUM\x1b[0m"]
+
+
+@pytest.mark.parametrize("cluster", ["prod", ""])
+@pytest.mark.parametrize("reason", ["the reason", "the reason" + " is long" * 30])
+def test_a_refusal_gives_its_reason_once(cluster, reason):
+    item = found("device-failed", words={"error": reason, "again": "x"})
+    report = {"do": "device", "cluster": cluster, "result": "refused", "findings": [item]}
+    text = " ".join(show.render(report | {"summary": refusal([item])}))
+    assert "refused, nothing was changed" in text
+    assert text.count("the reason") == 1

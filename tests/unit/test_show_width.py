@@ -167,7 +167,7 @@ def test_a_state_that_leaves_the_cluster_where_it_is_says_why_and_how_it_ends():
     known = {"unproved": [], "version": 9, "away": note | {"command": ORCHESTRATION}}
     module.__opts__, module.__salt__ = {"test": False}, {"corosync.proved": lambda *_, **__: known}
     lines = module.ring_layout("links")["comment"].splitlines()
-    assert max(map(len, lines)) <= 66 and lines[-1] == "reached already, version 9"
+    assert max(map(len, lines)) <= 66 and lines[-1] == "already active (config_version 9)"
     assert " ".join(lines).startswith(
         "prod stays on degraded: the watch moved it there on 2026-12-22 at 23:00 (OVH ticket 4711; until"
         " 2026-12-23 01:30 UTC; run 20261222230000000000). To fail back to nominal:   salt-run"

@@ -24,15 +24,15 @@ adopt-cluster | {cluster}: {minions}
 adopt-correct | correct it in /etc/pve/corosync.conf, with config_version {version}; then repeat the command
 
 # comments above the pillar
-adopted | The cluster {cluster} as it is, from the facts of its nodes. Networks are named after their interfaces; rename them as you like, everywhere at once.
+adopted | Cluster {cluster}, as its nodes report it. Networks are named after their interfaces. If you rename one, rename it everywhere.
 adopted-layout | `{layout}` is the active layout.
 adopted-failover | `{layout}` is the layout to fail over to when {first} is down: {second} takes over. Test its ports: {salt-run:corosync.probe {layout}}
 adopted-failover/more | `{layout}` is the layout to fail over to when {first} is down: {second} takes over. {more:and} could, too: choose the network that does not fail with {first}. Test its ports: {salt-run:corosync.probe {layout}}
 adopted-failover/together | `{layout}` is the layout to fail over to when {first} is down: {second} takes over. It is on the same cards ({cards:and}), so both can fail together: no network on other cards connects all nodes. Test its ports: {salt-run:corosync.probe {layout}}
 adopted-failover/none | There is no layout to fail over to: no second network beside {first} connects all nodes.
-first-plan | Its first plan would: {steps:;}.
-first-plan/refused | Its first plan is refused now:
-first-plan/empty | Its first plan is empty.
+first-plan | Applying it would: {steps:;}.
+first-plan/refused | Applying it would be refused now:
+first-plan/empty | Applying it changes nothing.
 note-no-link-0 | corosync.conf has no link 0 (ring0_addr), by which corosync counts the votes: link {link} becomes it
 note-down | link {link} ({network}) is down. Repair it; or, if it is connected only at times, add `optional: true` to it in each layout
 note-device | device: add `minion`, the id of the Salt minion on the arbiter's machine, for corosync.device

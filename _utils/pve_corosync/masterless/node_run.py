@@ -12,7 +12,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any
 
-from pve_corosync import api
+from pve_corosync import api, commands
 from pve_corosync.cluster import certificates
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.node import Node
@@ -565,4 +565,6 @@ def own_rows(
         rows[-1].update({"ok": False, "unknown": True, "seen": phrase("certificate-unread", error=unread)})
     if not bad:
         return rows, []
-    return rows, [found("alone-to-follow", items=bad, words={"layout": request.layout.name})]
+    layout = request.layout.name
+    words = {"layout": layout, "finish": commands.to_layout(layout, request.loaded["layout"])}
+    return rows, [found("alone-to-follow", items=bad, words=words)]

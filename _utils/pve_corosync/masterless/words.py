@@ -14,7 +14,7 @@ alone-needs-all | every node has to write its own file: {which:;}
 alone-no-quorum | {node} has no quorum ({total} of {expected} votes)
 alone-no-quorum/stopped | {node} has no quorum (Corosync does not run)
 alone-to-follow | not yet as layout {layout} needs it: {items}
-    -> with quorum: highstate on this node (salt-call state.apply, without a master --local)
+    -> when quorum and the minions are back: {finish}; without a master, on each node: salt-call --local state.apply
 alone-not-started | {node}: Corosync is stopped, and it is not safe to start it: {why:;}
     -> by hand: put the same /etc/corosync/corosync.conf, with config_version {version}, on every node; then on every node: systemctl start corosync
 runtime-unreadable/alone | {node}: Corosync is {state}, but does not report its state, so it is not started again
@@ -59,7 +59,7 @@ alone-joined | Corosync runs here with version {version}, the file of the other 
 alone-member | Corosync runs here with version {version} and has quorum; nothing was changed
 alone-started | Corosync was started, but there is no quorum yet
 alone-not-quorate | no quorum; nothing was changed
-alone-already | reached already, version {version}
+alone-already | already active (config_version {version})
 alone-reached | reached, and verified as far as one node can see, version {version}
 alone-open | nothing to change, but some checks failed
 alone-no-cluster | in no cluster; nothing was changed

@@ -16,7 +16,7 @@ reboot-unread/start | {why}
 reboot-quorum | {nodes:and} would lose quorum while {node} is down: {votes} of {needed} votes
     -> {salt-run:corosync.status}
 reboot-quorum/two | {nodes:and} would lose quorum while {node} is down: {votes} of {needed} votes
-    -> add corosync:device to the pillar (docs/nodes.md), then: {salt-run:corosync.device}
+    -> add corosync:device to the pillar (nodes.md in the manual), then: {salt-run:corosync.device}
 reboot-quorum/device | {nodes:and} would lose quorum while {node} is down: {votes} of {needed} votes
     -> {salt-run:corosync.device}
 reboot-quorum/away | {away:and} {away:is|are} away; without {node}, too, {nodes:and} would lose quorum: {votes} of {needed} votes

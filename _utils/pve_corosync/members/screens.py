@@ -26,7 +26,7 @@ def ready(report: Report) -> list[Block]:
             lines += wrapped(f"-> {check['remedy']}", indent + "   ", indent)
     blocks = [wrapped(report.summary), done_table(report.done), lines]
     if codes := [item["code"] for item in errors(report.findings) if item["forceable"]]:
-        blocks.append(wrapped(f"To reboot it all the same: {commands.argument('force', *codes)}"))
+        blocks.append(wrapped(f"To reboot anyway: {commands.argument('force', *codes)}"))
     if by_hand := [f"  {number}. {line}" for number, line in enumerate(node.get("by_hand", ()), 1)]:
         blocks.append(["With HA, by hand, in this order:", *by_hand])
     return blocks

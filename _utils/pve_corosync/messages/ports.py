@@ -7,13 +7,13 @@ argument-unknown | {function} has no argument {given}; allowed: {allowed}
 argument-unknown/call | {function}: {error}
     -> nothing was done
 argument-bad | {argument}={given}{why}
-    -> write {argument}= as allowed; nothing was done
+    -> nothing was done; correct {argument}= and run the command again
 argument-bad/no-key | minion={value!r} has no accepted key: nothing was done
     -> name a node's minion: salt-key -l acc
 argument-bad/no-node | minion={value!r} is not a node of any cluster: nothing was done
     -> name a node's minion: salt-key -l acc
 argument-bad/rebuild | {why}
-    -> if it is to be done all the same: {salt-run:corosync.rebuild NODE}
+    -> to do it anyway: {salt-run:corosync.rebuild NODE}
 skip-unknown/argument | skip={given}: no such node; nodes: {allowed}
     -> correct skip=
 setting-bad | pve_corosync:{key}: {given}; allowed: seconds, above 0 to 600
@@ -24,7 +24,7 @@ setting-bad/no-mapping | pve_corosync: {given} is not a mapping; allowed: {known
 
 # which cluster
 cluster-none | no accepted minion that matches {glob!r} has the pillar `corosync` yet
-    -> {salt-run:corosync.pillar 'pve*'} > /srv/pillar/corosync.sls writes it from the running cluster; then name it in /srv/pillar/top.sls (if it is there: salt-key -L)
+    -> generate it: {salt-run:corosync.pillar 'pve*'} > /srv/pillar/corosync.sls, then add it to /srv/pillar/top.sls. If the pillar exists already, check the keys: salt-key -L
 cluster-several | more than one cluster: {allowed}
     -> name one: {add:cluster={first}}; to see all: salt-run corosync.fleet
 cluster-unknown | cluster {value!r} is in no pillar; known: {allowed}
@@ -52,7 +52,7 @@ master-failed/watch | the watch stopped its check: {error}
 orch-other | {names:and} on this master {names:is|are} not this project's; use the full names
     -> type the full name: {command}
 highstate-none | no top.sls assigns the state `corosync` to the nodes: highstate does not enforce the layout
-    -> add it to your own top.sls: docs/install.md, Upgrade
+    -> add it to your own top.sls; see highstate.md in the manual
 watch-pillar | {why}
 watch-refused | the move to layout {layout} failed: {why}
     -> see salt-run corosync.journal; the watch tries again by itself

@@ -25,6 +25,7 @@ from pve_corosync.messages import verb
 from pve_corosync.report.screens import in_one_time
 from pve_corosync.results import BAD, BROKEN_OFF, UNDER_WAY
 from pve_corosync.show.parts import alike
+from pve_corosync.tables import label_check
 
 Line = dict[str, Any]
 #: (from, to, state) in seconds since the start of the run; the state is None if it is not known.
@@ -293,7 +294,7 @@ def _open(notes: list[Line], items: list[Line], earlier: list[list[Line]]) -> li
     ends = [note for note in notes if note["event"] == "ended" and note.get("jid") == notes[-1].get("jid")]
     bad = [note for note in ends if note.get("result") in BAD]
     left = [
-        f"{item['item']}: {item.get('seen')}; expected: {item.get('expected')}"
+        f"{label_check(item)}: {item.get('seen')}; expected: {item.get('expected')}"
         for item in items
         if not item["ok"]
     ]
@@ -416,8 +417,8 @@ def _tables(account: Account) -> list[Table]:
     ]
     lanes = [(node, *(_without(account, node, lane) for lane in LANES.values())) for node in account.lanes]
     before = [(row.get("severity", ""), row.get("text", "")) for row in account.found]
-    checks = [(item["item"], f"NO: {item.get('seen')}") for item in account.checklist if not item["ok"]]
-    if good := [item["item"] for item in account.checklist if item["ok"]]:
+    checks = [(label_check(item), f"NO: {item.get('seen')}") for item in account.checklist if not item["ok"]]
+    if good := [label_check(item) for item in account.checklist if item["ok"]]:
         checks.append((", ".join(good), "yes"))
     steps = [(clock(deed.begun), _lasted(deed), deed.text, _where(deed)) for deed in account.deeds]
     tables: list[Table] = [

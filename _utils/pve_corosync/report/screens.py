@@ -11,6 +11,9 @@ from pve_corosync.show.parts import Block
 from pve_corosync.show.report import Part, Report, Rows
 from pve_corosync.tables import seconds, table, wrapped
 
+#: what a screen calls some results; programs rely on their values.
+OUTCOMES = {"already": "no change", "reached": "ok", "done": "ok", "true": "ok", "not true": "check failed"}
+
 
 @dataclass(frozen=True)
 class PastRun(Part):
@@ -25,6 +28,11 @@ class PastRun(Part):
     by: str = ""
     command: str = ""
     notes: Rows | None = None  #: its journal, if that was asked for
+
+    @property
+    def outcome(self) -> str:
+        """Its result, as a screen shows it."""
+        return OUTCOMES.get(self.result, self.result)
 
     @property
     def in_short(self) -> str:
@@ -46,7 +54,7 @@ def journal(report: Report) -> list[Block]:
         "begun": [run.begun.partition("-")[2][:11] or run.begun for run in runs],
         "by": [run.by or "?" for run in runs],
         "command": [run.in_short for run in runs],
-        "result": [run.result for run in runs],
+        "result": [run.outcome for run in runs],
         "took": [seconds(run.seconds) for run in runs],
     }
     if len(set(rows["cluster"])) == 1:  # the line has room for one of a usual name
@@ -57,7 +65,7 @@ def journal(report: Report) -> list[Block]:
 
 def _in_full(run: PastRun, notes: Rows) -> list[Block]:
     """Everything that a run noted, one line a note, and what it says in a text of its own below."""
-    head = f"run {run.jid} of {run.cluster} to {run.layout}: {run.result}, {run.begun}"
+    head = f"run {run.jid} of {run.cluster} to {run.layout}: {run.outcome}, {run.begun}"
     if run.command:
         head += f", by {run.by}: {run.command}"
     lines = []

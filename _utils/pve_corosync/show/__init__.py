@@ -40,7 +40,7 @@ OF_ROOMS = {
 COLOURS = {
     "LIGHT_RED": r"\bNO [A-Z]{4,}|\bERROR\b|\bFAIL(ED)?\b|\bDOWN\b|CLOSED|READ-ONLY|DISARMED|cannot reach",
     "YELLOW": r"\bWARNING\b|one more failure|, but if |does not answer|DRIFT|WITHOUT|SILENT|BLOCKED",
-    "GREEN": r"is healthy on|reached and verified|reached already|items ok",
+    "GREEN": r"is healthy on|reached and verified|reached already|already active|items ok",
     "CYAN": r"^ +(salt-run|salt-call|salt) |^(go on|do it): ",
 }
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 
 from pve_corosync import commands
-from pve_corosync.findings import SEVERITIES, VERDICTS, errors
+from pve_corosync.findings import SEVERITIES, VERDICTS, errors, refusal
 from pve_corosync.progress import given_up
 from pve_corosync.show.report import Report, Verdict
 from pve_corosync.tables import checklist_table, command_lines, matrix_table, state_table, wrapped
@@ -49,7 +49,19 @@ def head(report: Report) -> Block:
         who += f", layout {report.layout}"
     who += given_up(report.skip, report.force)
     phase = f"{report.phase}: " if "phase" in report.keys else ""
-    return wrapped(f"{who}: {phase}{report.summary}")
+    return wrapped(f"{who}: {phase}{format_summary(report)}")
+
+
+def format_summary(report: Report) -> str:
+    """Return the summary; that of a refusal without its reason, if the findings below show that."""
+    if report.summary != refusal(report.findings, report.force) or _is_only_in_head(report):
+        return report.summary
+    return refusal([])
+
+
+def _is_only_in_head(report: Report) -> bool:
+    """Tell whether the first line has all that is wrong, as it does before any cluster was asked."""
+    return not report.cluster and len(report.findings) == 1 and report.findings[0]["text"] in report.summary
 
 
 def _said_above(report: Report) -> set[str]:
@@ -67,8 +79,6 @@ def _said_above(report: Report) -> set[str]:
 def findings(report: Report, severities: Sequence[str] = SEVERITIES) -> Block:
     """Return what is wrong, and below it what to do."""
     above = _said_above(report)
-    # before any cluster was asked, the first line has all that is wrong
-    told = "" if report.cluster or len(report.findings) > 1 else report.summary
     lines = []
     for item in report.findings:
         error = item["severity"] == "error"
@@ -76,7 +86,7 @@ def findings(report: Report, severities: Sequence[str] = SEVERITIES) -> Block:
             continue
         forced = item["data"].get("forced")
         kind = item["severity"].upper() + (" (forced)" if forced else "")
-        if item["text"] not in told:
+        if not _is_only_in_head(report):
             lines += wrapped(f"{kind} {item['code']}: {item['text']}", "    ")
         remedy = item["remedy"]
         if error and item["forceable"] and not forced:
