@@ -26,8 +26,8 @@ def time_command(lab, *words):
     return seconds, [row | {"at": row["time"] - typed} for row in rows]
 
 
-def set_pillar(lab, text):
-    lab.write(MASTER, MORE_PILLAR, text)
+def set_pillar(lab, pillar):
+    lab.write(MASTER, MORE_PILLAR, json.dumps(pillar))
     lab.salt("pve*", "saltutil.refresh_pillar", "wait=True", check=True)
 
 
@@ -52,11 +52,12 @@ def lose_migration(lab):
 
 
 def lose_dedicated_link(lab):
-    set_pillar(lab, "corosync: {layouts: {nominal: {links: {0: {network: third}}}}}")
+    layout = {"links": {0: {"network": "third"}}, "primary": "vrack"}
+    set_pillar(lab, {"corosync": {"layout": "dedicated", "layouts": {"dedicated": layout}}})
     lab.salt_run("corosync.apply", check=True)
     cut_only_link(lab, "third")
     timed = time_command(lab, "corosync.failover", "avoid-third-via-vrack")
-    set_pillar(lab, "{}")
+    set_pillar(lab, {})
     return timed
 
 
