@@ -67,7 +67,7 @@ PVE_FILES = {
     "manager": "ha/manager_status",
 }
 #: rows of what this project stores on a node, with the form of the keys that are facts.
-RECORDS = {
+RECORDS: dict[str, dict[str, Any]] = {
     "busy": {"txn! by!": answers.text, "since! until!": answers.number},
     "undo": {"txn!": answers.text, "since!": answers.number, "undo!": [answers.ENTRY]},
     "back": {"txn! layout!": answers.text, "due": answers.number},
