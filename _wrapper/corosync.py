@@ -46,8 +46,19 @@ def status() -> dict:
 
 def plan(layout: Any = None, degraded: Any = False, skip: Any = None, force: Any = None) -> dict:
     """
-    Show what ``corosync.apply`` would do from a node; nothing is changed. The arguments are those of the
-    execution module.
+    Show what ``corosync.apply`` would do from a node, over SSH. Nothing is changed.
+
+    layout
+        The name of a layout. Default: ``corosync:layout`` in the pillar.
+
+    degraded
+        Plan the node's share of a failover. Use it if the node has no quorum, or other nodes are cut off.
+
+    skip
+        Nodes to skip, separated by commas.
+
+    force
+        Error codes to override, separated by commas. rules.md in the manual lists them.
 
     CLI Example:
 
