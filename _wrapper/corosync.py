@@ -71,9 +71,16 @@ def plan(layout: Any = None, degraded: Any = False, skip: Any = None, force: Any
 
 def apply(layout: Any = None, **more: Any) -> dict:
     """
-    Change the cluster to a layout from a node. The arguments are those of the execution module.
+    Change the Corosync links to a layout from a node, over SSH and with the master's pillar.
 
-    Without quorum, each node changes only itself. Send the command to all nodes at once.
+    Without quorum, target all nodes at once and add ``degraded=True``. Each node then changes its own
+    file.
+
+    layout
+        The name of a layout. Default: ``corosync:layout`` in the pillar.
+
+    The other arguments, such as ``test``, ``degraded``, ``skip`` and ``force``, are those of the
+    execution module: ``salt-call --local sys.doc corosync.apply``.
 
     CLI Example:
 
