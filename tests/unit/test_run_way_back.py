@@ -107,9 +107,9 @@ def test_a_return_whose_network_a_part_loses_ends_with_quorum_and_names_where_it
 
 
 def test_a_second_plan_that_is_refused_does_not_hide_the_steps_of_the_first():
-    """The vRack dies in step 2; then the port test finds a firewall on the other network."""
+    """The vRack dies in step 1; then the port test finds a firewall on the other network."""
     ports = cluster("degraded", dead=())
-    ports.cuts, note = {2: "vrack"}, ports.note
+    ports.cuts, note = {1: "vrack"}, ports.note
 
     def noted(event, tag="run", **data):
         if event == "planning again":
