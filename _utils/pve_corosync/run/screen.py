@@ -7,7 +7,6 @@ from typing import Any
 
 from pve_corosync import progress
 from pve_corosync.cluster.cluster import Cluster
-from pve_corosync.findings import Finding
 from pve_corosync.messages import phrase
 from pve_corosync.run.needs import OnMaster, Seen
 
@@ -67,8 +66,8 @@ class OnScreen:
         self.ended = False
         #: what the nodes reported last.
         self.observed = Cluster()
-        self.findings: list[Finding] = []
-        #: whether the next look is answered from that, because nothing was changed since.
+        #: what :meth:`gather` returned last; whether the next call does so again, as nothing was changed.
+        self.last_look: Seen | None = None
         self.reuses_look = False
         #: whether progress was shown since the line of the phase began: its result needs a line of its own.
         self.slow = False
@@ -107,10 +106,11 @@ class OnScreen:
         return round(self.ports.passed() - self.begun, 2)
 
     def gather(self) -> Seen:
-        if not self.reuses_look:
-            self.observed, self.findings = self.ports.gather()
+        if self.last_look is None or not self.reuses_look:
+            self.last_look = self.ports.gather()
         self.reuses_look = False
-        return self.observed, list(self.findings)
+        self.observed, findings = self.last_look
+        return self.observed, list(findings)
 
     def see(self) -> Seen:
         self.observed, findings = self.ports.see()
