@@ -1,7 +1,7 @@
 """What a program gets of this project, in many situations: reports with exit codes, answers of nodes, events,
 lines of journals, metrics. :class:`Got` keeps the keys; values, and names that come from a cluster, are none.
 
-``modelled`` asks nodes that are a model, in a second. ``played`` fails a cluster over whose nodes have
+``modelled`` asks nodes that are a model, in seconds. ``played`` fails a cluster over whose nodes have
 simulated programs (``lab.simulated_node``), with the real functions of a node, each in a process of its own.
 """
 
@@ -12,6 +12,7 @@ import pathlib
 import re
 import stat
 import sys
+import time
 import traceback
 import types
 
@@ -52,11 +53,13 @@ class Got:
         self.parts.setdefault(part, {}).setdefault(self.whose + name, set()).update(found)
 
     def report(self, name, report):
-        """A report: its keys, its exit code, and the data of its findings."""
+        """A report: its keys, its result, its exit code, and the data of its findings."""
         shown = {key: value for key, value in report.items() if key != "diffs"}
         if "observed" in shown:  # its nodes are answers
             shown["observed"] = shown["observed"] | {"nodes": dict.fromkeys(shown["observed"]["nodes"])}
         self.add("reports", name, [*report, *(key for key in keys(shown, depth=5) if ".data." not in key)])
+        if "result" in report:
+            self.add("reports", name, [f"result={report['result']}"])
         if "retcode" in report:
             self.add("exit codes", name, [str(report["retcode"])])
             assert report.get("findings") or not report["retcode"], f"{name} fails, and no finding says why"
@@ -139,6 +142,7 @@ MODELLED = {
     "ready_nosuch": (HOME, (), "ready", {"node": "nosuch"}),
     "reboot_none": (HOME, (), "reboot", {}),
     "reboot_test": (HOME, (), "reboot", {"nodes": "pve2", "test": True}),
+    "reboot_test_forced": (HOME, (), "reboot", {"nodes": "pve2", "test": True, "force": "reboot-quorum"}),
     "reboot_refused": (HOME, (), "reboot", QUIET | {"nodes": "pve2"}),
     "reboot_forced": (HOME, (), "reboot", QUIET | {"nodes": "pve2", "force": "reboot-quorum"}),
 }
@@ -156,6 +160,7 @@ def modelled(folder, patch, runners, names):
     from simulated_cluster import SimulatedCluster
 
     got = Got()
+    _skip_waits(patch)
     for name, (links, dead, function, given) in MODELLED.items():
         world = _watched.World(folder, patch, _watched.POLICY if function.startswith("watch") else None)
         if name.endswith("_token"):  # the pillar has changed, and nothing was applied yet
@@ -175,6 +180,16 @@ def modelled(folder, patch, runners, names):
     _broken_rules(got)
     _beacon(got, folder)
     return got
+
+
+def _skip_waits(patch):
+    """Give runs a clock that a wait moves at once: a reboot alone would sleep for half a minute."""
+    from pve_corosync.ports import base
+
+    waits = []
+    clock = types.SimpleNamespace(monotonic=lambda: time.monotonic() + sum(waits), sleep=waits.append)
+    patch.setattr(base, "time", clock)
+    patch.setattr(base.CommonPorts, "sleep", staticmethod(clock.sleep))
 
 
 def _members(got):
