@@ -123,6 +123,9 @@ def ssh(node: Node, words: list[str]) -> int:
 
     place = next(number for number, word in enumerate(words) if word.startswith("root@"))
     address, state = words[place].removeprefix("root@"), node.world.read()
+    if "-G" in words[:place]:  # ssh(1): print the settings, and connect to nothing
+        print(f"user root\nhostname {address}\nport 22")
+        return 0
     peer = next((name for name, rows in state["addresses"].items() if address in rows.values()), None)
     if not peer or not cluster.reaches(state, node.name, peer, address):
         return fail(f"ssh: connect to host {address} port 22: No route to host", 255)
