@@ -56,7 +56,7 @@ def said(value, retcode=0):
 def test_a_node_that_the_pillar_skips_is_not_waited_for(confirm):
     two = dict.fromkeys(NODES[:2], said("degraded"))
     report = confirm(two, given={"skip": ["pve3"]})
-    assert (report["retcode"], report["summary"]) == (0, "no node goes back to degraded any more"), report
+    assert (report["retcode"], report["summary"]) == (0, "the rollback to degraded is cancelled"), report
     report = confirm(two)
     assert report["retcode"] == 1 and [item["data"]["node"] for item in report["findings"]] == ["pve3"]
 
@@ -64,6 +64,6 @@ def test_a_node_that_the_pillar_skips_is_not_waited_for(confirm):
 def test_a_confirmation_that_comes_too_late_for_one_node_fails(confirm):
     late = said("ERROR: it is too late: this node is going back now", 1)
     report = confirm({"pve1": said("degraded"), "pve2": said(None), "pve3": late})
-    assert report["retcode"] == 1 and "takes the cluster along" in report["summary"]
+    assert report["retcode"] == 1 and "the whole cluster does" in report["summary"]
     (item,) = report["findings"]
     assert item["data"] == {"node": "pve3", "error": "it is too late: this node is going back now"}

@@ -338,7 +338,7 @@ def test_without_management_in_the_pillar_the_sls_leaves_ssh_alone_and_says_so(n
     assert node.salt["pve_firewall.state"]()["nft"] == firewall.nft_wanted(PEERS, ssh="open")
     give_pillar(node, {"management": []})
     ret = run_sls(node)
-    assert "left as it is" not in ret["comment"]
+    assert "not restricted" not in ret["comment"]
     assert node.salt["pve_firewall.state"]()["nft"] == firewall.nft_wanted(PEERS, [])
 
 

@@ -233,7 +233,10 @@ def test_the_watch_shows_what_it_did_last_and_whether_it_has_looked_at_all():
     state = State(said=said, last={"do": "failover", "layout": "degraded", "ok": True, "time": 5.0})
     screen = show.render(report | {"watch": shown.shown(policy, state, 9.0)})
     assert any(line.startswith("last move: failover to degraded, done ") for line in screen), screen
+    assert "last check: 2 s ago: all is well" in screen
     assert "no check yet" not in " ".join(screen)
+    paused = shown.shown(policy, State(said=said, paused_until=600.0), 9.0)
+    assert paused["text"].startswith("paused until ") and not paused["last_check"]
     off = shown.shown(None, State(), 9.0)
     assert show.render(report | {"summary": off["text"], "watch": off}) == [f"prod: {off['text']}"]
 

@@ -340,7 +340,7 @@ def test_home_may_be_asked_for_with_the_command():
     assert (decision["do"], decision["code"]) == ("nothing", "watch-home-ready")
     assert decision["remedy"] == "salt-run corosync.failback"
     kept = State.read(made.state | {"said": decision | {"time": 7}})
-    told = shown.shown(made.policy, kept, 10)["text"]
+    told = shown.shown(made.policy, kept, 10)["last_check"]
     assert told.endswith(f"{decision['text']} -> salt-run corosync.failback"), told
 
 

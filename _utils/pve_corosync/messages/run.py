@@ -37,11 +37,11 @@ also-went-back | {summary}; rolled back to {layout}
 way-back-failed | {lost:and} lost quorum, and the rollback to {layout} failed
 steps-done-not-true | all steps are done, but some checks failed
 unchanged-not-true | nothing was changed, but some checks failed
-reached-already | reached already, nothing was changed, version {version}
+reached-already | already active (config_version {version}), nothing was changed
 goes-on | compare what is seen and expected in the checklist; the same command continues
-confirmed | no node goes back to {layouts} any more
+confirmed | the rollback to {layouts} is cancelled
 confirmed/none | no rollback is pending; the active layout: {salt-run:corosync.status}
-confirmed/not | not every node took the confirmation, and one that goes back takes the cluster along
+confirmed/not | not every node received the confirmation; if one node rolls back, the whole cluster does
 
 # any run
 layout-not-in-force | a restart keeps the active layout, but no layout of the pillar is active on all running nodes; there are: {allowed}

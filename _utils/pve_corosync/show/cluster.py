@@ -85,6 +85,8 @@ def watch(report: Report) -> list[Block]:
 def _watch_more(watch: WatchRow) -> Block:
     """What the watch did last, and whether anything has ever had it look."""
     lines = []
+    if watch.last_check:
+        lines += wrapped(f"last check: {watch.last_check}", "    ")
     if last := watch.last:
         when = time.strftime("%Y-%m-%d %H:%M", time.localtime(last["time"]))
         done = word(last["ok"], "done", "FAILED")

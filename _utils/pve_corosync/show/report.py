@@ -45,6 +45,7 @@ class WatchRow(Part):
     paused_s: float = 0
     last: dict[str, Any] | None = None  #: its last move
     said: dict[str, Any] | None = None  #: its last answer
+    last_check: str = ""  #: that answer as text, with its age
 
 
 @dataclass(frozen=True)

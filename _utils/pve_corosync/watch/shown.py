@@ -6,11 +6,12 @@ import shlex
 import time
 from typing import Any
 
-from pve_corosync import schema
+from pve_corosync import moments, schema
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.findings import Finding, found, ordered
 from pve_corosync.judge import status, verdict
 from pve_corosync.messages import phrase
+from pve_corosync.texts import lasting
 from pve_corosync.watch.fitting import may_choose
 from pve_corosync.watch.state import State
 
@@ -71,19 +72,20 @@ def shown(policy: dict | None, state: State, now: float, unheard: Finding | None
         text = phrase("watch/silent", text=unheard["text"], remedy=unheard["remedy"])
     elif paused:
         kind = "paused"
-        text = phrase("watch/paused", seconds=paused)
+        text = phrase("watch/paused", time=moments.short(state.paused_until, now))
     elif not policy["failover"]:
         text = phrase("watch/no-failover")
     else:
         text = phrase("watch/armed" if armed else "watch", used=used, most=policy["at_most"])
-    if said and kind not in ("off", "silent"):
+    last_check = ""
+    if said and kind not in ("off", "silent", "paused"):
         remedy = phrase("watch/remedy", remedy=said["remedy"]) if said.get("remedy") else ""
-        last = {"ago": round(now - said["time"]), "code": said["code"], "why": said["text"]}
-        text = phrase("watch/last", text=text, remedy=remedy, **last)
+        last_check = phrase("watch/last", ago=lasting(now - said["time"]), why=said["text"], remedy=remedy)
     return {
         "state": kind,
         "armed": armed,
         "text": text,
+        "last_check": last_check,
         "policy": policy,
         "paused_s": paused,
         "failovers": used,

@@ -31,7 +31,7 @@ watch-back-off | {cause}; next try in {seconds:.0f} s
 # it moves the cluster
 watch-failover | {cause}; failing over to {layout}
 watch-go-on | {cause}; moving to layout {layout}
-watch-home | {cause}; going back to {layout}
+watch-home | {cause}; failing back to {layout}
 
 # it leaves that to the operator
 watch-only-tells | {cause}; report only, as corosync:watch:failover is not set
@@ -46,7 +46,7 @@ watch-too-many | {cause}; {used} failovers in 24 hours, at most {most} are allow
 watch-between | no layout of the pillar is active
     -> {salt-run:corosync.plan}
 watch-by-hand | layout {layout} was set manually; the watch leaves it
-    -> to go back: {salt-run:corosync.failback}
+    -> to fail back: {salt-run:corosync.failback}
 watch-unseen | cannot see when {networks:and} {networks:is|are} repaired: layout {layout} has no link there
     -> add a link over {networks:and} to corosync:layouts:{layout}:links
 watch-home-ready | {networks:and} {networks:is|are} up again
@@ -61,7 +61,7 @@ watch-backup-dead/used | {cause}; this stops {users:and}
     -> {salt-run:corosync.status}
 watch-backup-dead | {cause}; the cluster does not need it
     -> repair the network; the link comes back by itself
-watch-healing | {networks:and} {networks:is|are} up again; the cluster can go back in {seconds:.0f} s if that lasts
+watch-healing | {networks:and} {networks:is|are} up again; the cluster can fail back in {seconds:.0f} s if that lasts
 watch-healing/dead | {networks:and} {networks:is|are} still down between some nodes; layout {layout} stays
 
 # the watch itself
@@ -69,10 +69,10 @@ watch | report only: {used} of {most} failovers in 24 hours
 watch/armed | armed: {used} of {most} failovers in 24 hours
 watch/blocked | BLOCKED: a failover would not work now
 watch/no-failover | report only; to arm it, set corosync:watch:failover
-watch/paused | paused for {seconds} s more; to end the pause: {salt-run:corosync.watch resume=True}
+watch/paused | paused until {time}. Resume: {salt-run:corosync.watch resume=True}
 watch/off | off: the pillar has no corosync:watch
 watch/silent | SILENT: {text} -> {remedy}
-watch/last | {text}; {ago} s ago: {code}, {why}{remedy}
+watch/last | {ago} ago: {why}{remedy}
 watch/remedy |  -> {remedy}
 watch-unheard | no beacon events received from {nodes:and}{time}
     -> have {nodes:and} report to the watch: salt -L {minions} state.apply corosync.watch
