@@ -5,7 +5,8 @@ import re
 import shlex
 
 import pytest
-from phases import flat, run, texts
+from highstates import all_unmet, changes, highstate
+from phases import flat, heal, run, texts
 
 from lab.cluster import MASTER, Lab, wait_for
 from lab.seed import MORE_PILLAR
@@ -81,4 +82,36 @@ def test_a_second_ring_is_added_by_following_the_screen(site):
     assert follow_status(site)[0] == "salt-run corosync.apply"
     for node in site.nodes:
         assert f"ring{number}_addr" in site.read(node, "/etc/corosync/corosync.conf") and site.connected(node)
+    assert show_status(site)[0] == 0
+
+
+@pytest.mark.parametrize(
+    ("links", "primary", "down"),
+    [
+        pytest.param({}, "vrack", ["third"], id="migration without a link"),
+        pytest.param({1: {"network": "third"}}, "vrack", ["third"], id="migration with a link"),
+        pytest.param({1: {"network": "fourth"}}, "public", ["vrack", "fourth"], id="both dedicated links"),
+    ],
+)
+def test_there_and_back_with_a_highstate_in_between(site, links, primary, down):
+    edit_nominal(site, links=links, primary=primary)
+    assert run(site, "corosync.failback")[0] == 0
+    assert all_unmet(highstate(site)) == {}
+    hosts = site.read("pve1", "/etc/hosts")
+    for network in down:
+        site.cut(network)
+    if links:
+        wait_for(lambda: not any(map(site.connected, site.nodes)), 40, what="the links to go down")
+    if "vrack" in down:
+        wait_for(lambda: not any(map(site.quorate, site.nodes)), 40, what="the nodes to lose quorum")
+    said = follow_status(site)[1]
+    assert ("the storage nas uses third, which is down" in said) == ("third" in down)
+    for rows in highstate(site).values():
+        assert changes(rows) == {}
+    assert all(map(site.healthy, site.nodes))
+    assert site.read("pve1", "/etc/hosts") == hosts
+    assert (site.read("pve1", DATACENTER) == MIGRATION) == ("third" not in down)
+    heal(site)
+    assert follow_status(site)[0] == "salt-run corosync.failback"
+    assert (site.read("pve1", DATACENTER), site.read("pve1", "/etc/hosts")) == (MIGRATION, hosts)
     assert show_status(site)[0] == 0
