@@ -155,12 +155,24 @@ def _no_way(case: Case, kind: str, state: str, way: Failover) -> Answer:
     if case.keyless:
         return kind, f"{state} {phrase('blocked/key')}", case.accept()
     if case.silent:
-        key = "blocked/runs-all" if case.on_node else "blocked/runs"
-        case.also.append(phrase(key, nodes=case.silent))
-        return kind, f"{state} {phrase('blocked/off', nodes=case.silent)}", ""
+        return _ask_for_silent(case, kind, state)
     if case.dead:
         return kind, f"{state} {_repair(case)}", ""
     return kind, f"{state} {phrase('repair/votes')}", ""
+
+
+def _ask_for_silent(case: Case, kind: str, state: str) -> Answer:
+    """Say what to do about silent nodes. A member of Corosync to which a link is up is not off."""
+    cluster = case.view.cluster
+    ids = set[int]().union(*(node.members for node in case.nodes.values()))
+    running = [
+        name for name in case.silent if case.layout.nodes[name].nodeid in ids and cluster.may_run(name)
+    ]
+    if unknown := [name for name in case.silent if name not in running]:
+        case.also.append(phrase("blocked/runs-all" if case.on_node else "blocked/runs", nodes=case.silent))
+        return kind, f"{state} {phrase('blocked/off', nodes=unknown)}", ""
+    command = f"ssh {running[0]} true" if case.on_node else case.on(running, "test.ping")
+    return kind, f"{state} {phrase('blocked/member', nodes=running)}", command
 
 
 def _repair(case: Case) -> str:

@@ -15,6 +15,7 @@ from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.traffic import find_traffic_links
 from pve_corosync.conf.links import PRECISION
 from pve_corosync.conf.start import switched_on
+from pve_corosync.derived import Layouts
 from pve_corosync.findings import Finding, alarms, errors, found, ordered
 from pve_corosync.judge import outcomes, situation, stay, verdict
 from pve_corosync.judge.pillar_edit import find_pillar_edit
@@ -89,8 +90,19 @@ def compare(
 ) -> tuple[list[str], list[Finding]]:
     """Return the names of the layouts in force, and what is wrong on the way to the one that counts."""
     in_force = cluster.in_force(layouts)
-    held = layouts[situation.reference_layout(in_force, wanted)]
+    held = layouts[situation.reference_layout(in_force or _list_noted(layouts, wanted, cluster), wanted)]
     return in_force, [*every.check(cluster.toward(held, skip)), *outcomes.released(held, cluster)]
+
+
+def _list_noted(layouts: dict[str, Layout], wanted: str, cluster: Cluster) -> list[str]:
+    """Return the layout that the last run reached, if any.
+
+    After a failover without some node the links keep their numbers, so no layout is active once it is back.
+    """
+    note = cluster.find_newest_note(layouts[wanted].cluster_name)
+    return (
+        [note.layout] if note and note.wanted == wanted and Layouts(layouts, wanted).has(note.layout) else []
+    )
 
 
 def ending(

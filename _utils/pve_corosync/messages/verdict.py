@@ -86,6 +86,7 @@ blocked/start | Start Corosync on {nodes:and} first:
 blocked/code | Give {nodes:and} the code first:
 blocked/key | Accept its key first:
 blocked/off | Look at the console of {nodes:and}. If {nodes:it|one} is off, boot it, and change nothing before.
+blocked/member | Corosync runs on {nodes:and}, so do not reboot {nodes:it|them}. Make {nodes:it|them} answer again:
 blocked/runs | If {nodes:it|one} runs, type there: salt-call --local corosync.status
 blocked/runs-all | If all nodes run, and only ssh between them fails: "Master cut off" in docs/runbook.md.
 repair | No layout helps now: repair {networks:and}.
