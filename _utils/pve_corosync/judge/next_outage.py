@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from pve_corosync import commands
+from pve_corosync.cluster import reach
 from pve_corosync.cluster.cluster import Cluster, Pair, components, in_order
 from pve_corosync.cluster.topology import Topology
 from pve_corosync.findings import Finding
@@ -15,6 +16,7 @@ from pve_corosync.judge.choice import choose_failover, choose_move, has_traffic_
 from pve_corosync.judge.failover import Failover
 from pve_corosync.judge.journal import last_test
 from pve_corosync.judge.outage import obstacles
+from pve_corosync.layout import Layout
 from pve_corosync.messages import phrase
 from pve_corosync.texts import lasting
 
@@ -64,17 +66,21 @@ def list_failovers(case: Case) -> list[str]:
 
 def _play(case: Case, network: str) -> NextOutage:
     how: dict[str, Any] = {"skip": case.skip, "fast": case.fast, "now": case.now, "on_node": case.on_node}
-    later = Case(_without(network, case.view), case.layouts, case.wanted, may_derive=case.may_derive, **how)
+    cluster = case.view.cluster
+    twins = [name for name in case.view.alive() if reach.is_same_interface(cluster, name, network)]
+    failed = sorted({network, *twins})
+    layouts = _select_layouts(case, network)
+    later = Case(_without(failed, case.view), layouts, case.wanted, may_derive=case.may_derive, **how)
     lost = [name for name in later.lost() if case.nodes[name].quorate]
     if lost or len(later.view.partitions) > 1:
         way = choose_failover(later, case.wanted)
-    elif has_traffic_on(later, [network]):
-        way = choose_move(later, [network])
+    elif has_traffic_on(later, failed):
+        way = choose_move(later, failed)
     else:
         return NextOutage(network)
     if lost and way.layout and way.layout not in case.layouts:
         # by day, a derived layout must not hide a fault of the layout that the operator relies on
-        own = later.search(case.layouts, case.wanted)
+        own = later.search(layouts, case.wanted)
         way = own if not own.layout and obstacles(later, own) else way
     hindering = [reason.finding for reason in way.price.values() if reason.finding]
     if not way.layout:
@@ -86,12 +92,25 @@ def _play(case: Case, network: str) -> NextOutage:
     return NextOutage(network, tuple(lost), way, tuple(hindering), test, up)
 
 
-def _without(network: str, view: Topology) -> Cluster:
-    """Return the cluster as its nodes will report it after a network has failed."""
+def _select_layouts(case: Case, failed: str) -> dict[str, Layout]:
+    """Return the pillar's layouts but those that need a bridge without a port, or the failed card."""
+    others = case.layout.networks.keys() - {failed}
+    useless = {network for network in others if not reach.can_replace(case.view.cluster, network, failed)}
+    selected = {}
+    for name, layout in case.layouts.items():
+        spares = {link.network for link in layout.links.values()} - {failed}
+        is_useless = layout.primary in useless or (spares and spares <= useless)
+        if not is_useless or name in (case.wanted, *case.in_force):
+            selected[name] = layout
+    return selected
+
+
+def _without(failed: list[str], view: Topology) -> Cluster:
+    """Return the cluster as its nodes will report it after some networks have failed."""
     left: dict[Pair, set[int]] = {}
     for pair, connected in view.connected.items():
         addresses = {number: view.current[pair[0]][number][0] for number in connected}
-        left[pair] = {number for number in connected if view.network_of(addresses[number]) != network}
+        left[pair] = {number for number in connected if view.network_of(addresses[number]) not in failed}
     running = sorted([*view.running, *view.unseen_members])
     groups = components(running, lambda one, two: bool(left.get((one, two))))
     votes = {tuple(group): sum(view.votes[name] for name in group) for group in groups}
