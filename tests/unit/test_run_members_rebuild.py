@@ -434,3 +434,10 @@ def test_a_number_of_votes_in_the_file_does_not_outlast_a_join(kind, new):
     assert rebuild(ports)["result"] == "rebuilt"
     assert "expected_votes" not in ports.file()
     assert check(ports) == (1 if new else VOTES)
+
+
+def test_a_node_joins_the_derived_layout_that_the_others_have_noted():
+    ports = Joining("quorum")
+    note = {"format": 1, "cluster": "prod", "layout": "avoid-public", "wanted": "nominal", "version": 5}
+    ports.reached["pve1"] = note | {"by": "root", "run": "1", "time": 1.0, "since": 1.0}
+    assert rebuilds.rebuild(ports.request, ports, ports.node, test=True)["layout"] == "avoid-public"

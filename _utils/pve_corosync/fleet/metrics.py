@@ -66,7 +66,8 @@ def text(
     in_force = Cluster({"": node}).in_force(layouts)
     goal = layouts[situation.reference_layout(in_force, wanted or "")] if in_force else Layout()
     samples = [*_of_daemon(node), *_of_links(node, goal), ("written_time_seconds", {}, now)]
-    samples += [("layout_in_force", {"layout": name}, name in in_force) for name in sorted(layouts)]
+    names = sorted({*layouts, *in_force})  # a derived layout has a sample only while it is active
+    samples += [("layout_in_force", {"layout": name}, name in in_force) for name in names]
     if wanted:
         samples.append(("layout_wanted", {"layout": wanted}, 1))
     note = node.reached

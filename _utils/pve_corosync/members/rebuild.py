@@ -48,7 +48,9 @@ def rebuild(run: Procedure, node: str, test: bool = False) -> Result:
         return "refused"
     others = [name for name in request.nodes if name != node]
     join = plan_join(request.layout, node, others, fresh, cluster)
-    in_force = [name for name, row in request.layouts().items() if join.fits(row)]
+    layouts = request.layouts()
+    derived = [name for name in cluster.in_force(layouts) if name not in layouts]
+    in_force = [name for name in derived or layouts if join.fits(layouts[name])]
     request = run.request = request.for_layout_in_force(in_force)
     run.report.update(request.head() | {"links": join.links})
     links = [f"{number}: {address}" for number, address in join.links.items()]
