@@ -130,6 +130,14 @@ def test_for_how_long_links_have_been_alive_is_what_the_beacon_noted_lately(node
     assert node.salt["corosync.facts"]()["alive_for"] == {}, "a beacon that was taken away tells nothing"
 
 
+def test_the_osds_on_which_a_reboot_has_set_noout(node):
+    assert node.salt["corosync.facts"]()["noout"] == []
+    note = node.root / "var/lib/pve-corosync/undo-ceph.json"
+    note.parent.mkdir(parents=True, exist_ok=True)
+    note.write_text('{"noout": ["osd.1"]}')
+    assert node.salt["corosync.facts"]()["noout"] == ["osd.1"]
+
+
 def test_a_stopped_daemon_is_told_and_does_not_fail(node):
     node.daemon(running=False)
     told = node.salt["corosync.facts"]()

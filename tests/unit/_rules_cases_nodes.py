@@ -280,6 +280,11 @@ def a_damaged_file_was_replaced(goal, world):
     world["nodes"]["pve2"]["damaged"] = [DAMAGED_UNDO | {"in_place": False}]
 
 
+@breaks("warning ceph-noout", data={"node": "pve2", "osds": ["osd.1"]})
+def an_interrupted_reboot_left_noout(goal, world):
+    world["nodes"]["pve2"]["noout"] = ["osd.1"]
+
+
 @breaks("error corosync-stopped", data={"node": "pve2", "outdated": True})
 def corosync_stopped_by_its_own_file(goal, world):
     corosync_stopped(goal, world)

@@ -256,7 +256,7 @@ _FACTS = {
     "back": {"txn! layout!": text, "due!": number},
     "servers": SERVERS,
     "damaged": [{"path! backup!": text, "in_place!": flag}],
-    "problems portless": TEXTS,
+    "problems portless noout": TEXTS,
 }
 FACTS = translated(_FACTS, compat.facts)
 #: as ``corosync_look.look`` returns it.

@@ -193,6 +193,7 @@ class _Builder:
             "undo": self.parse_record("undo"),
             "back": back if back and back.get("due") else None,
             "reached": self.parse_record("reached"),
+            "noout": [],  # asked of a node by itself only
             "damaged": [],  # asked of a node by itself only
             "problems": self.problems,
         }

@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-import json
 import time
 from collections.abc import Sequence
 from typing import Any
 
-from pve_corosync.node import children, files
+from pve_corosync.cluster import answers
+from pve_corosync.node import children, files, stored
 from pve_corosync.tools import ceph
 
 CONF = "/etc/pve/ceph.conf"
@@ -30,9 +30,10 @@ def survey() -> dict[str, Any]:
 def read_undo_note() -> list[str]:
     """Return the OSDs from which ``noout`` still has to be removed."""
     try:
-        return [str(name) for name in json.loads(files.read(files.path(UNDO)) or b"{}")["noout"]]
-    except (ValueError, KeyError, TypeError):
+        note = stored.read(files.path(UNDO), {"noout!": [answers.text]})
+    except OSError:  # it must not keep the node from reporting its facts
         return []
+    return note["noout"] if note else []
 
 
 def set_noout(osds: Sequence[str]) -> None:

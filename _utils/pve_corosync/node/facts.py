@@ -16,6 +16,7 @@ from pve_corosync.cluster import servers
 from pve_corosync.cluster.node import Node
 from pve_corosync.node import (
     boot_network,
+    ceph,
     children,
     daemon,
     database,
@@ -56,6 +57,7 @@ def facts(minion: str | None, timeout: float = daemon.TIMEOUT, quick: bool = Fal
     own["servers"] = _describe_servers(node, rows, routes) if node.mounted else None
     own["refused"] = _refused(node)
     own["disk"] = files.why_no_room(map(files.path, files.WRITTEN))
+    own["noout"] = ceph.read_undo_note()
     own["damaged"] = _find_damaged()
     return own
 

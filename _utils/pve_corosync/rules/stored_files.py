@@ -16,6 +16,13 @@ def stored_files(cluster: Cluster) -> Iterator[Finding]:
         yield from report_damaged(node.damaged, name)
 
 
+def check_noout(cluster: Cluster) -> Iterator[Finding]:
+    """No node has a note that a reboot has set Ceph's flag ``noout``."""
+    for name, node in cluster.nodes.items():
+        if node.noout:
+            yield found("ceph-noout", node=name, osds=node.noout, words={"minion": node.minion or name})
+
+
 def report_damaged(damaged: Iterable[Mapping[str, Any]], node: str | None = None) -> Iterator[Finding]:
     """Yield a finding for each damaged file of a node, or else of the master."""
     for file in damaged:
