@@ -58,7 +58,10 @@ def rules(_page: str = "") -> str:
 def pillar(page: str) -> str:
     """Return the page of the pillar with the tables as the schema has them."""
     for section, keys in pillar_keys.TABLE.items():
-        rows = [f"| `{key.name}` | {takes(key)} | {key.default} | {what(key)} |" for key in keys.values()]
+        rows = []
+        for key in keys.values():
+            default = "required" if key.default == "needed" else key.default
+            rows.append(f"| `{key.name}` | {takes(key)} | {default} | {what(key)} |")
         lines = "\n".join([*table("key", "type", "default", "what it is"), *rows])
         head, rest = page.split(f"\n## `{section}`\n", 1)
         page = f"{head}\n## `{section}`\n" + re.sub(r"(?m)(^\|.*\n)+", lambda _: f"{lines}\n", rest, count=1)
