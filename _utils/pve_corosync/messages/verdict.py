@@ -18,26 +18,26 @@ unheard | {nodes:and} {nodes:does|do} not answer
 unheard/ssh | {nodes:and} {nodes:does|do} not answer over ssh
 unheard/off | {nodes:and} {nodes:does|do} not answer, and no link reaches {nodes:it|them}
 unheard/key | the master has no accepted key of {nodes:and}
-unheard/code | {nodes:and} {nodes:answers|answer} without this project's code
+unheard/code | {nodes:and} {nodes:answers|answer} but {nodes:lacks|lack} the pve-corosync modules
 unheard/facts | {nodes:and} {nodes:responds|respond}, but {nodes:does|do} not report {nodes:its|their} state
 
 # who answers
 unreachable | {cluster}: the master cannot reach {nodes:and}. Is it cut off itself?
-unreachable/ssh | If ssh works, ask over that, and change nothing before:
-unreachable/console | Else on a node's console:
+unreachable/ssh | If SSH works, check with salt-ssh before you change anything:
+unreachable/console | Otherwise, on a node's console:
 unknown | {cluster}: {unheard}. Nothing else is known.
 code | {cluster} {quorum}, but {nodes:and} {nodes:runs|run} another version of this project than the master. No run starts until this is fixed:
 code/master | {cluster} {quorum}, but the master runs another version of this project than the nodes. No run starts until this is fixed:
 code/again | If that changes nothing, the master has the older version: salt-run saltutil.sync_all
 code/installed | If the project is installed as a package: the same version on both sides, then restart salt-minion.
-upgrade | {cluster}: an upgrade of this project is under way on {nodes:and}. Look again in some seconds:
+upgrade | {cluster}: an upgrade of this project is under way on {nodes:and}. Check again in a few seconds:
 silent | {cluster} has quorum, but {unheard}.
 silent/off | {cluster} has quorum, but {unheard}. Look at the console: is {nodes:it|one} off, or cut off?
 silent/without | No run starts meanwhile; to go on without {nodes:it|them}: {how}
 accept | Or its minion has another id now: correct corosync:nodes:{node}:minion
 
 # quorum
-busy | {cluster} {quorum}, and run {run} has been at work{since}: wait for its end. What it has done so far:
+busy | {cluster} {quorum}, and run {run} has been running{since}. Wait for it to finish. Its progress:
 fresh | {cluster} {quorum}, but {installed}. Let {node} join:
 fresh/all | {cluster} does not exist yet: {installed}. Create it, then let the others join:
 fresh/here | {installed}: it has neither corosync.conf nor the key of {cluster}. On the master, let it join:
@@ -53,7 +53,7 @@ split/merge | Stop the guests that run on both sides. Then merge them:
 split/master | Stop the guests that run on both sides. Then merge them, on the master:
 split/none | No layout of the pillar joins them now.
 split/repair | Repair {networks:and} only after that: when the sides meet, only one keeps its changes.
-split/wait | Repair nothing before that: when the sides meet, only one keeps its changes.
+split/wait | Do not repair the network before that: when the sides meet, only one keeps its changes.
 two | The pillar of {cluster} has the nodes of two clusters: {groups}. Give each cluster a pillar of its own.
 lost | {cluster} has NO QUORUM: {cause}.
 lost/seen | {cluster}: {seen:and} {seen:has|have} NO QUORUM, the others may have it: {cause}.
@@ -85,10 +85,10 @@ blocked/differ | First make corosync.conf equal on {nodes:and}:
 blocked/start | Start Corosync on {nodes:and} first:
 blocked/code | Give {nodes:and} the code first:
 blocked/key | Accept its key first:
-blocked/off | Look at the console of {nodes:and}. If {nodes:it|one} is off, boot it, and change nothing before.
+blocked/off | Look at the console of {nodes:and}. If {nodes:it|one} is off, boot it before you change anything.
 blocked/member | Corosync runs on {nodes:and}, so do not reboot {nodes:it|them}. Make {nodes:it|them} answer again:
 blocked/runs | If {nodes:it|one} runs, type there: salt-call --local corosync.status
-blocked/runs-all | If all nodes run, and only ssh between them fails: "Master cut off" in docs/runbook.md.
+blocked/runs-all | If all nodes run, and only ssh between them fails: see "Master cut off" in runbook.md in the manual.
 repair | No layout helps now: repair {networks:and}.
 repair/one | No layout helps now: repair {networks:or}. One of them is enough.
 repair/votes | No layout helps now.
@@ -100,7 +100,7 @@ read-only/off | {cluster} has quorum, but /etc/pve is not mounted on {nodes:and}
 read-only | {cluster} has quorum, but /etc/pve is not writable on {nodes:and}. That can take some seconds after a loss of quorum; if it lasts, check its service:
 dead-link | {cluster} has quorum{place}, but {cause}{risk}. Repair {networks:and}; the link comes back by itself.
 dead-link/risk | ; some nodes have only one link left
-dead-link/home | {sentence} Then go back:
+dead-link/home | {sentence} Then fail back:
 dead-link/until-then | {sentence} Until then, fail over:
 dead-link/move | {cluster} has quorum{place}, but {cause}{risk}. Replication and migration use {network}. Move them:
 dead-link/repair | Repair {networks:and}; the link comes back by itself.
@@ -115,7 +115,7 @@ ha/run | {cluster} has quorum, but the last run ({run}) could not re-arm HA. Che
 run | {cluster} has quorum, but {ended}. Go on:
 run/past | Note: {ended}: {show}
 run/again | To go on with it:
-run/home | Or go back to {layout}:
+run/home | Or fail back to {layout}:
 run/show | What it did: {show}
 next | {cluster} works until the next start of Corosync: on {nodes:and} {why}.
 next/reboot | {cluster} works until the next reboot of {nodes:and}: {why}.
@@ -128,9 +128,9 @@ edit/add | adds link {link} on {new}
 edit/remove | removes link {link} on {old}
 edit/move | moves link {link} from {old} to {new}
 changed/what | Not as in the pillar: {what}
-open | {cluster} has quorum, but its checklist fails: {why}. The same run again does what is open:
-away | {cluster} has quorum{place}, and {networks:and} {networks:is|are} up on every pair{time}. Go back to {layout}:
-away/unseen | {cluster} has quorum{place}. Nothing shows whether {networks:and} {networks:is|are} repaired. Test it: {probe}; if it passes, go back to {layout}:
+open | {cluster} has quorum, but its checklist fails: {why}. Run the same command again to finish:
+away | {cluster} has quorum{place}, and {networks:and} {networks:is|are} up between all nodes{time}. Fail back to {layout}:
+away/unseen | {cluster} has quorum{place}. Nothing shows whether {networks:and} {networks:is|are} repaired. Test it: {probe}; if it passes, fail back to {layout}:
 away/refused | {cluster} has quorum{place}, but a failback to {layout} would be refused: {why}.
 on-purpose | {cluster} is on {layout} {planned}. {networks:and}: up.
 on-purpose/unseen | {cluster} is on {layout} {planned}.
@@ -140,12 +140,12 @@ place/none | , but its links match no layout of the pillar
 healthy | {cluster} is healthy on {layout}: {count} nodes, quorum, {networks:and} up.
 healthy/alone | {cluster} is healthy on {layout}: {node} alone has quorum, {skipped:and} {skipped:is|are} skipped.
 
-away/time |  for at least {time}
+away/time |  (for {time})
 
 # what a run was that did not end well
 ended | the last run ({what}, {when}) {how}
 ended/failed | failed
-ended/not-true | ended with an open checklist
+ended/not-true | ended with a failed check
 ended/interrupted | was interrupted
 ended/broken-off | was broken off
 ended/apply | to {layout}
