@@ -27,7 +27,7 @@ import time
 from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
-    from pve_corosync.ports.loaded import __opts__, __salt__
+    from pve_corosync.adapters.salt_globals import __opts__, __salt__
 
 log = logging.getLogger(__name__)
 

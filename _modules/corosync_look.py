@@ -25,7 +25,7 @@ from typing import TYPE_CHECKING, Any
 from salt.exceptions import SaltInvocationError
 
 if TYPE_CHECKING:
-    from pve_corosync.ports.loaded import __opts__
+    from pve_corosync.adapters.salt_globals import __opts__
 
 __virtualname__ = "corosync_look"
 

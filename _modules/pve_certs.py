@@ -19,8 +19,8 @@ from pve_corosync.node.upgrade import renew
 renew(globals())
 
 import salt.utils.path
+from pve_corosync.adapters.salt_module import public
 from pve_corosync.api import Flag, Line
-from pve_corosync.ports.salt_module import public
 from salt.exceptions import CommandExecutionError
 
 try:
@@ -37,7 +37,7 @@ from pve_corosync.node import files as node_files
 from pve_corosync.tools import ssh
 
 if TYPE_CHECKING:
-    from pve_corosync.ports.loaded import __pillar__, __salt__
+    from pve_corosync.adapters.salt_globals import __pillar__, __salt__
 
 log = logging.getLogger(__name__)
 

@@ -13,14 +13,14 @@ from pve_corosync.node.upgrade import renew
 
 renew(globals())
 
+from pve_corosync.adapters import salt_module as shell
+from pve_corosync.adapters.salt_module import public
 from pve_corosync.node import files
-from pve_corosync.ports import salt_module as shell
-from pve_corosync.ports.salt_module import public
 from pve_corosync.tools import guests
 from pve_corosync.tools.corosync import OutputError
 
 if TYPE_CHECKING:
-    from pve_corosync.ports.loaded import __salt__
+    from pve_corosync.adapters.salt_globals import __salt__
 
 __virtualname__ = "pve_guests"
 

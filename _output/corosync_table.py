@@ -12,12 +12,12 @@ from typing import TYPE_CHECKING, Any
 import salt.utils.color
 
 try:
-    from pve_corosync import show
+    from pve_corosync import render as show
 except ImportError:  # Salt's loader of outputters does not have the folder of synced utils on the path
     show = None  # type: ignore[assignment]
 
 if TYPE_CHECKING:
-    from pve_corosync.ports.loaded import __opts__
+    from pve_corosync.adapters.salt_globals import __opts__
 
 __virtualname__ = "corosync_table"
 
@@ -49,7 +49,7 @@ def output(data: Any, **kwargs: Any) -> str:
     for name, report in ({"local": data} if "do" in data else data).items():
         lines = [show_.clean(str(report))]
         if isinstance(report, dict) and "do" in report:
-            lines = show_.coloured(show_.render(report), colours)
+            lines = show_.coloured(show_.format_report(report), colours)
         parts += lines if name == "local" else [show_.clean(f"{name}:"), *lines]
     return "\n".join(parts)
 
@@ -66,6 +66,6 @@ def _shown() -> Any:
     folder = os.path.join(__opts__["extension_modules"], "utils")
     sys.path.append(folder)
     try:
-        return importlib.import_module("pve_corosync.show")
+        return importlib.import_module("pve_corosync.render")
     finally:
         sys.path.remove(folder)

@@ -12,8 +12,8 @@ renew(globals())
 
 import salt.version
 from pve_corosync import api
-from pve_corosync.ports import installation, salt_master
-from pve_corosync.ports.salt_master import public
+from pve_corosync.adapters import installation, salt_master
+from pve_corosync.adapters.salt_master import public
 from salt.exceptions import SaltException
 
 __virtualname__ = "corosync"

@@ -14,12 +14,12 @@ from pve_corosync.node.upgrade import renew
 
 renew(globals())
 
-from pve_corosync import api, moments
+from pve_corosync import api, timespec
+from pve_corosync.adapters import salt_caller, salt_master, terminal
+from pve_corosync.adapters.salt_master import public
 from pve_corosync.api import Count, Data, Flag, Names, one_of
 from pve_corosync.fleet import many as orchestrations
 from pve_corosync.fleet import overview
-from pve_corosync.ports import salt_caller, salt_master, terminal
-from pve_corosync.ports.salt_master import public
 from pve_corosync.run.run import at_work
 
 __virtualname__ = "corosync"
@@ -107,7 +107,7 @@ def many(
     here = salt_master.of(globals())
     given = salt_caller.restore_typed(here.opts, given or {})
     if "until" in given:  # each cluster's process takes it for typed
-        given["until"] = moments.restore_clock(given["until"])
+        given["until"] = timespec.restore_clock(given["until"])
     api.refuse_unknown(f"orch.{orchestration}", given, (*orchestrations.GIVEN, "cluster"))
     rows = functools.cache(lambda: overview.fleet(here)["clusters"])
     pillars = orchestrations.chosen(clusters, orchestration, given, rows)

@@ -24,7 +24,7 @@ from typing import TYPE_CHECKING, Any
 import salt.utils.minions
 
 if TYPE_CHECKING:
-    from pve_corosync.ports.loaded import __opts__
+    from pve_corosync.adapters.salt_globals import __opts__
 
 log = logging.getLogger(__name__)
 
@@ -54,7 +54,7 @@ report = runner["corosync.watch_look"](minion=sys.argv[2])
 print(report.get("summary", report["result"]))
 sys.exit(report["retcode"])
 """
-#: as ``pve_corosync.pillar_reading`` has it.
+#: as ``pve_corosync.pillar.validation`` has it.
 MINION = re.compile(r"(?!-)[^\s\x00-\x1f\x7f/\\,*?\[\]'\"`$;&|<>]{1,250}")
 
 #: when a look was started for a cluster; Salt reloads this file each minute, and it is empty then.

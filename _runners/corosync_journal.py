@@ -18,14 +18,14 @@ renew(globals())
 import salt.utils.atomicfile
 import salt.utils.user
 from pve_corosync import api
+from pve_corosync.adapters import cluster_store
+from pve_corosync.adapters.salt_master import public
 from pve_corosync.api import Count, Line, Name, bad_argument
-from pve_corosync.judge import journal as judge_journal
-from pve_corosync.ports import cluster_folder
-from pve_corosync.ports.salt_master import public
-from pve_corosync.report import run_report
+from pve_corosync.diagnosis import journal as judge_journal
+from pve_corosync.history import run_report
 
 if TYPE_CHECKING:
-    from pve_corosync.ports.loaded import __opts__
+    from pve_corosync.adapters.salt_globals import __opts__
 
 __virtualname__ = "corosync"
 
@@ -58,9 +58,7 @@ def journal(jid: Name | None = None, last: Count = 10) -> dict:
     journals = _journals(jid, last)
     if jid is not None and not journals:
         raise _no_run("jid", jid)
-    runs = [
-        cluster_folder.past_run(*journal) | ({"notes": journal[1]} if jid else {}) for journal in journals
-    ]
+    runs = [cluster_store.past_run(*journal) | ({"notes": journal[1]} if jid else {}) for journal in journals]
     return {"runs": runs, "findings": [], "result": "ok", "retcode": api.OK}
 
 
@@ -98,7 +96,7 @@ def report(run: Name | None = None, out: Line | None = None) -> dict:
     lines = []
     for _path, of_run, _newest in journals:
         lines += of_run
-    page = FORMS[form](run_report.Account(lines, cluster_folder.past_run(*journals[-1])))
+    page = FORMS[form](run_report.Account(lines, cluster_store.past_run(*journals[-1])))
     if out is None:
         return {"text": page, "run": jid, "findings": [], "result": "ok", "retcode": api.OK}
     try:
@@ -124,27 +122,27 @@ def _journals(run: str | None, last: int) -> list[tuple[str, list[dict], bool]]:
     """Return the journals of the last runs, or of one, as ``cluster_folder.past_run`` takes them."""
     paths = []
     for folder in pathlib.Path(_state_dir()).glob("*/"):
-        paths += [(path, place == 0) for place, path in enumerate(cluster_folder.journals(str(folder)))]
+        paths += [(path, place == 0) for place, path in enumerate(cluster_store.journals(str(folder)))]
     if run is not None:
         paths = [row for row in paths if os.path.basename(row[0]) == f"{run}.jsonl"]
     paths.sort(key=lambda row: os.path.basename(row[0]), reverse=True)
-    found = ((path, lines, newest) for path, newest in paths if (lines := cluster_folder.read_journal(path)))
+    found = ((path, lines, newest) for path, newest in paths if (lines := cluster_store.read_journal(path)))
     return list(itertools.islice(found, last))
 
 
 def _outage(journal: tuple[str, list[dict], bool]) -> list[tuple[str, list[dict], bool]]:
     """Return the journals of all runs that dealt with the outage of one: those that it continued, itself, and
     those that continued it."""
-    paths = cluster_folder.journals(os.path.dirname(journal[0]))
+    paths = cluster_store.journals(os.path.dirname(journal[0]))
     found = [journal]
     at = paths.index(journal[0])
     for path in paths[at + 1 :]:
-        lines = cluster_folder.read_journal(path)
+        lines = cluster_store.read_journal(path)
         if not lines or not judge_journal.continues(found[0][1], lines):
             break
         found.insert(0, (path, lines, False))
     for path in reversed(paths[:at]):
-        lines = cluster_folder.read_journal(path)
+        lines = cluster_store.read_journal(path)
         if not lines or not judge_journal.continues(lines, found[-1][1]):
             break
         found.append((path, lines, path == paths[0]))

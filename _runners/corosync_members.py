@@ -12,17 +12,17 @@ from pve_corosync.node.upgrade import renew
 
 renew(globals())
 
+from pve_corosync.adapters import master, salt_master
+from pve_corosync.adapters.salt_master import public
 from pve_corosync.api import Flag, Name, Names, SomeNames, inserted_argument, up_to
 from pve_corosync.members import device as device_run
 from pve_corosync.members import reboot as reboot_run
 from pve_corosync.members import rebuild as rebuild_run
 from pve_corosync.members import remove as remove_run
-from pve_corosync.ports import master, salt_master
-from pve_corosync.ports.salt_master import public
 from pve_corosync.run.request import Request
 
 if TYPE_CHECKING:
-    from pve_corosync.ports.loaded import __context__
+    from pve_corosync.adapters.salt_globals import __context__
 
 __virtualname__ = "corosync"
 

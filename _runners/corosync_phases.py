@@ -15,9 +15,9 @@ from pve_corosync.node.upgrade import renew
 
 renew(globals())
 
+from pve_corosync.adapters import master, salt_master
+from pve_corosync.adapters.salt_master import public
 from pve_corosync.api import Flag, Name, SomeNames, up_to
-from pve_corosync.ports import master, salt_master
-from pve_corosync.ports.salt_master import public
 from pve_corosync.run import follow, rehearsal
 
 __virtualname__ = "corosync"

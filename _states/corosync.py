@@ -20,13 +20,13 @@ from pve_corosync.node.upgrade import renew
 
 renew(globals())
 
+from pve_corosync.adapters.salt_module import state
 from pve_corosync.api import Flag, Name, Path, Seconds, SomeNames
 from pve_corosync.cluster.node import Node
-from pve_corosync.ports.salt_module import state
-from pve_corosync.show import states
+from pve_corosync.render import states
 
 if TYPE_CHECKING:
-    from pve_corosync.ports.loaded import __opts__, __salt__
+    from pve_corosync.adapters.salt_globals import __opts__, __salt__
 
 __virtualname__ = "corosync"
 

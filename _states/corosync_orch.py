@@ -35,15 +35,15 @@ import salt.config
 import salt.loader
 import salt.pillar
 from pve_corosync import commands
+from pve_corosync.adapters import salt_caller, terminal
+from pve_corosync.adapters.salt_module import state
 from pve_corosync.api import Data, Line, Name, one_of
-from pve_corosync.judge import phases
-from pve_corosync.ports import salt_caller, terminal
-from pve_corosync.ports.salt_module import state
-from pve_corosync.show import states
+from pve_corosync.diagnosis import phases
+from pve_corosync.render import states
 from salt.exceptions import CommandExecutionError
 
 if TYPE_CHECKING:
-    from pve_corosync.ports.loaded import __context__, __grains__, __opts__, __pillar__, __salt__
+    from pve_corosync.adapters.salt_globals import __context__, __grains__, __opts__, __pillar__, __salt__
 
 __virtualname__ = "corosync_run"
 

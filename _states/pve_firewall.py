@@ -10,11 +10,11 @@ from pve_corosync.node.upgrade import renew
 
 renew(globals())
 
+from pve_corosync.adapters.salt_module import state
 from pve_corosync.api import Data, Name, Names, Seconds, one_of
-from pve_corosync.ports.salt_module import state
 
 if TYPE_CHECKING:
-    from pve_corosync.ports.loaded import __opts__, __pillar__, __salt__
+    from pve_corosync.adapters.salt_globals import __opts__, __pillar__, __salt__
 
 __virtualname__ = "pve_firewall"
 

@@ -12,10 +12,10 @@ import json
 from typing import TYPE_CHECKING, Any
 
 import salt.client.ssh
-from pve_corosync import schema
+from pve_corosync.pillar import schema
 
 if TYPE_CHECKING:
-    from pve_corosync.ports.loaded import __context__, __opts__, __pillar__, __salt__
+    from pve_corosync.adapters.salt_globals import __context__, __opts__, __pillar__, __salt__
 
 __virtualname__ = "corosync"
 

@@ -10,7 +10,9 @@ import sys
 DOCS = pathlib.Path(__file__).resolve().parents[1] / "docs"
 sys.path.insert(0, str(DOCS.parent / "_utils"))
 
-from pve_corosync import findings, link_options, pillar_keys  # noqa: E402
+from pve_corosync import findings
+from pve_corosync.pillar import keys as pillar_keys
+from pve_corosync.pillar import link_options  # noqa: E402
 
 #: what a key takes, by its kind.
 KINDS = {

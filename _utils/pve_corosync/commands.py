@@ -11,7 +11,7 @@ from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from typing import Any
 
-from pve_corosync import moments
+from pve_corosync import timespec
 
 #: the layout that ``corosync.failover`` goes to if it is given none.
 FAILOVER = "degraded"
@@ -131,7 +131,7 @@ def call(
     if strategy != "live":
         words.append(f"strategy={strategy}")
     if until:
-        words.append(f"until={moments.typed(until)}")
+        words.append(f"until={timespec.typed(until)}")
     if why:
         words.append(f"why={typed(why)}")
     return " ".join(words)

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from typing import Any
 
-from pve_corosync import moments
+from pve_corosync import timespec
 
 _CONTROL = re.compile(
     r"\x1b(?:\[[0-9;?]*[ -/]*[@-~]|\][^\x07\x1b\n]*(?:\x07|\x1b\\)?|[@-_])"
@@ -41,7 +41,7 @@ def lasting(seconds: float) -> str:
 def on_purpose(planned: dict[str, Any], now: float) -> str:
     """Return until when a planned failover lasts, with its reason.
 
-    :param planned: of ``judge.stay.planned``.
+    :param planned: of ``diagnosis.pinned_layout.planned``.
     """
-    until = moments.zoned(planned["until"], planned.get("offset"), now)
+    until = timespec.zoned(planned["until"], planned.get("offset"), now)
     return f"on purpose until {until}" + (f" ({planned['why']})" if planned["why"] else "")

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from pve_corosync.link_options import whole
+from pve_corosync.pillar.link_options import whole
 
 DEFAULT_TOKEN = 3000  # corosync >= 3.1.0
 DEFAULT_COEFFICIENT = 650  # for each node above two

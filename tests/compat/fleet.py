@@ -13,7 +13,10 @@ import sys
 
 def main(folder, tree, *nodes, force=None):
     """Cut the only link, and have a runner of the master's release move the cluster."""
-    from pve_corosync.ports import master, salt_master
+    if (tree / "_utils/pve_corosync/adapters").is_dir():
+        from pve_corosync.adapters import master, salt_master
+    else:  # before 0.4.0
+        from pve_corosync.ports import master, salt_master
     from situations import Cluster
 
     cluster = Cluster(folder, dict(zip(("pve1", "pve2"), nodes)))

@@ -34,8 +34,10 @@ KINDS = {
 if __name__ == "__main__":
     sys.path[:0] = [str(REPO / folder) for folder in ("_utils", ".", "tests/unit", "tests/functional")]
 
-from pve_corosync import api, findings, link_options, pillar_keys, schema  # noqa: E402
+from pve_corosync import api, findings
 from pve_corosync.fleet import metrics
+from pve_corosync.pillar import keys as pillar_keys
+from pve_corosync.pillar import link_options, schema  # noqa: E402
 
 
 def today():

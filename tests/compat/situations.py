@@ -184,12 +184,12 @@ def modelled(folder, patch, runners, names):
 
 def _skip_waits(patch):
     """Give runs a clock that a wait moves at once: a reboot alone would sleep for half a minute."""
-    from pve_corosync.ports import base
+    from pve_corosync.adapters import base
 
     waits = []
     clock = types.SimpleNamespace(monotonic=lambda: time.monotonic() + sum(waits), sleep=waits.append)
     patch.setattr(base, "time", clock)
-    patch.setattr(base.CommonPorts, "sleep", staticmethod(clock.sleep))
+    patch.setattr(base.BaseBackend, "sleep", staticmethod(clock.sleep))
 
 
 def _members(got):
@@ -411,9 +411,9 @@ class Cluster:
 def played(folder, patch, runners, names):
     """Return what the runner and the nodes say on the way of a failover."""
     from pve_corosync import api
+    from pve_corosync.adapters import master, salt_master
     from pve_corosync.fleet import many
     from pve_corosync.node import files
-    from pve_corosync.ports import master, salt_master
 
     got, cluster, fired = Got(NODES), Cluster(folder), []
     nodes = set(cluster.pillar["nodes"])

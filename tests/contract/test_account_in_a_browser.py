@@ -11,7 +11,7 @@ import pytest
 
 sys.path[:0] = [str(pathlib.Path(__file__).resolve().parents[1] / "unit")]
 
-from pve_corosync.report import run_report
+from pve_corosync.history import run_report
 from test_report_run_report import notes
 
 pytestmark = pytest.mark.nightly

@@ -5,10 +5,10 @@ import pathlib
 import types
 
 import simulation
-from pve_corosync.ports import master, salt_master
+from pve_corosync.adapters import master, salt_master
 from pve_corosync.run.request import Request
 from pve_corosync.tools import datacenter
-from pve_corosync.watch import check, memory
+from pve_corosync.watch import check, store
 from simulated_cluster import SimulatedCluster
 from simulated_cluster import pillar as plain_pillar
 
@@ -43,7 +43,7 @@ class World(master.Master):
         monkeypatch.setattr(corosync_watch, "__context__", {}, raising=False)
         monkeypatch.setattr(salt_master, "of", lambda _globals: self)
         clock = types.SimpleNamespace(time=lambda: self.clock, monotonic=lambda: self.clock, sleep=self.sleep)
-        for module in (corosync_watch, check, memory):
+        for module in (corosync_watch, check, store):
             monkeypatch.setattr(module, "time", clock)
 
     def sleep(self, seconds):

@@ -1,7 +1,7 @@
 import pytest
 from _corosync_world import Node
 from _two_nodes import Pair
-from pve_corosync.ports import base
+from pve_corosync.adapters import base
 
 
 @pytest.fixture

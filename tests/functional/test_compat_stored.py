@@ -11,8 +11,8 @@ from _pve_world import REPO, put
 from _two_nodes import members
 from _watched import World
 from pve_corosync import conf
+from pve_corosync.adapters import lookup
 from pve_corosync.node import files, runs
-from pve_corosync.ports import lookup
 
 from _runners import corosync, corosync_journal, corosync_watch
 

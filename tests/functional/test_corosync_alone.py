@@ -12,12 +12,12 @@ from _corosync_world import PUBLIC, VRACK, conf
 from _pve_world import put, until
 from _two_nodes import INTERFACES
 from pve_corosync import conf as corosync_conf
-from pve_corosync import tables
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.node import Node
-from pve_corosync.judge import checklist
-from pve_corosync.masterless import node_ports, on_node, share
+from pve_corosync.diagnosis import checklist
+from pve_corosync.masterless import backend, local_step, on_node
 from pve_corosync.node import etc_pve_lock
+from pve_corosync.render import tables
 from salt.exceptions import CommandExecutionError, SaltInvocationError
 
 pytestmark = pytest.mark.slow
@@ -276,7 +276,7 @@ def test_a_daemon_that_cannot_be_asked_is_left_alone(pair, state):
 def test_the_other_nodes_are_asked_again_just_before_the_start(pair, monkeypatch):
     stop(pair, conf(4, extra=INTERFACES))
     pair.one.mount(writable=True)
-    gather, looks = node_ports.Sight.gather, []
+    gather, looks = backend.Sight.gather, []
 
     def later(self, own=None):
         looks.append(pair.one.daemon()["running"])
@@ -288,7 +288,7 @@ def test_the_other_nodes_are_asked_again_just_before_the_start(pair, monkeypatch
             pair.two.daemon(version=6)
         return gather(self, own)
 
-    monkeypatch.setattr(node_ports.Sight, "gather", later)
+    monkeypatch.setattr(backend.Sight, "gather", later)
     ret = pair.state("corosync.ring_layout", "links")
     assert ret["result"] is True, ret
     assert pair.one.daemon()["version"] == 6 and looks[:3] == [False, False, False]
@@ -409,7 +409,7 @@ def test_both_nodes_come_to_the_same_bytes_without_seeing_each_other(pair):
     pair.quorum(False, dead=[0])
     facts = {"pve1": pair.call("corosync.facts"), "pve2": pair.call("corosync.observe")["nodes"]["pve2"]}
     parts = [
-        share.local_share(
+        local_step.local_share(
             on_node.NodeRequest(pair.pillar, name, name, "degraded"),
             Cluster({name: Node(name, facts[name])}, (other,)),
         )

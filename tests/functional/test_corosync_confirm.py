@@ -4,7 +4,7 @@ import importlib.util
 import pathlib
 
 import pytest
-from pve_corosync.ports import master
+from pve_corosync.adapters import master
 from simulated_cluster import pillar
 
 REPO = pathlib.Path(__file__).resolve().parents[2]

@@ -15,10 +15,10 @@ import salt.config
 import salt.loader
 import salt.template
 from _pve_world import REPO
+from pve_corosync.adapters import salt_master
 from pve_corosync.node import files
-from pve_corosync.pillar_reading import ODD_MINION_ID
-from pve_corosync.ports import salt_master
-from pve_corosync.watch import memory
+from pve_corosync.pillar.validation import ODD_MINION_ID
+from pve_corosync.watch import store
 
 from _runners import corosync_heard as heard
 from lab.patience import patient
@@ -109,7 +109,7 @@ def test_every_sign_of_life_is_kept_of_nodes_that_there_are(opts, started):
     opts["pidfile"] = f"{opts['cachedir']}/none"
 
     def age(node):
-        return time.time() - memory.known(master, "prod", {node: node})["heard"][node]
+        return time.time() - store.known(master, "prod", {node: node})["heard"][node]
 
     assert age("pve1") > 1e9
     assert heard.event("pve1", "begin") == "started" and age("pve1") < 60
@@ -230,7 +230,7 @@ def test_a_sign_of_life_starts_only_what_is_due(opts, started):
 def test_every_minion_that_a_pillar_may_name_is_heard(opts, started, minion):
     assert ODD_MINION_ID.fullmatch(minion)
     master = types.SimpleNamespace(state_dir=lambda: f"{opts['cachedir']}/pve-corosync")
-    memory.Kept(master, "prod").note([minion], None, time.time())
+    store.WatchStore(master, "prod").note([minion], None, time.time())
     assert heard.event(minion, "alive") == "nothing to do"
     assert heard.event(minion, "change", True) == "started"
 

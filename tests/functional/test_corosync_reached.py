@@ -8,7 +8,7 @@ from _corosync_world import PUBLIC, VRACK
 from _pve_world import put
 from _two_nodes import Pair, members
 from pve_corosync import conf as corosync_conf
-from pve_corosync import show
+from pve_corosync import render
 from salt.exceptions import SaltInvocationError
 
 pytestmark = pytest.mark.slow
@@ -198,7 +198,7 @@ def test_a_typed_apply_means_the_pillars_layout(moved):
 def test_a_rejoin_leaves_a_node_with_quorum_where_it_is(moved):
     told = moved.call("corosync.apply", rejoin=True)
     assert (told["result"], told["layout"]) == ("already", "degraded") and len(links(moved)) == 2
-    assert "degraded" in show.render(told)[0]
+    assert "degraded" in render.format_report(told)[0]
     told = moved.call("corosync.apply", "nominal", rejoin=True)
     assert (told["retcode"], told["findings"][0]["code"]) == (2, "argument-bad")
 

@@ -10,7 +10,7 @@ import salt.loader
 import salt.template
 from _pve_world import REPO
 from _two_nodes import PILLAR
-from pve_corosync.ports import master
+from pve_corosync.adapters import master
 
 pytestmark = pytest.mark.releases
 

@@ -4,11 +4,11 @@ import subprocess
 import time
 
 import pytest
-from pve_corosync import show
+from pve_corosync import render
 from pve_corosync.cluster import facts as node_facts
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.node import Node
-from pve_corosync.judge import status
+from pve_corosync.diagnosis import status
 
 
 def test_another_nodes_facts_have_the_shape_of_its_own(pair):
@@ -197,5 +197,5 @@ def test_status_without_a_pillar_shows_this_node_and_asks_nobody(pair):
         "pve1 has quorum, and it has no pillar `corosync`, so nothing can be planned."
     )
     assert "/srv/pillar" in told["verdict"]["also"][0]
-    screen = "\n".join(show.render(told))
+    screen = "\n".join(render.format_report(told))
     assert screen.startswith("pve1 has quorum") and "active layout: unknown" in screen

@@ -8,13 +8,13 @@ import pathlib
 
 import pytest
 from _watched import POLICY, World, plain_pillar
+from pve_corosync.adapters import salt_master
 from pve_corosync.cluster.node import UNDER_WAY
-from pve_corosync.messages import message, phrase
-from pve_corosync.ports import salt_master
+from pve_corosync.messages import format_message, message
 from pve_corosync.run import failover
 from pve_corosync.run.request import Request
 from pve_corosync.watch import check
-from pve_corosync.watch.memory import Kept
+from pve_corosync.watch.store import WatchStore
 
 from _runners import corosync, corosync_fleet
 from _runners import corosync_watch as runner
@@ -338,7 +338,7 @@ def test_where_the_master_has_other_clusters_the_commands_name_this_one(world, m
 
 
 def test_while_one_process_looks_another_one_ends_at_once(world):
-    kept = Kept(world, "prod")
+    kept = WatchStore(world, "prod")
     with kept.lock() as free:
         assert free
         assert runner.watch_look(minion="pve1")["result"] == "already"
@@ -430,7 +430,7 @@ def test_a_run_that_began_after_the_look_makes_it_ask_again(world, monkeypatch):
 def test_a_run_that_was_killed_holds_its_nodes_and_is_gone_on_with(world):
     """The watch's own process died in a run: the nodes' locks of it are no run that is under way."""
     world.sim.dead.add("vrack")
-    site, kept = world.site(), Kept(world, "prod")
+    site, kept = world.site(), WatchStore(world, "prod")
     kept.pause(0.0)
     site.jid = "20261125"
     site.note("begun")
@@ -478,7 +478,7 @@ def test_a_pillar_that_is_wrong_is_told_by_an_event_once(tmp_path, monkeypatch):
     told = world.fired[0][1]
     assert (
         "degarded" in told["text"]
-        and told["text"].endswith(phrase("more", text="", count=1))
+        and told["text"].endswith(format_message("more", text="", count=1))
         and told["cluster"] == "prod"
     )
     assert world.due("pve1") == world.clock + 600, "no process for each sign of life"

@@ -13,7 +13,7 @@ RUN = "from salt.scripts import salt_run; salt_run()"
 RUNNER = '''
 import os, signal
 from pve_corosync.api import Flag, Name
-from pve_corosync.ports.salt_master import public
+from pve_corosync.adapters.salt_master import public
 from pve_corosync.run.run import at_work
 
 @public

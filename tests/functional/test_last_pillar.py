@@ -4,7 +4,7 @@ import json
 import time
 
 import pytest
-from pve_corosync import show
+from pve_corosync import render
 
 PLACE = "var/lib/pve-corosync/pillar.json"
 ERRORS = {"_errors": ["Rendering SLS 'corosync' failed: found character '\\t', line 5"]}
@@ -88,7 +88,7 @@ def test_a_node_without_a_master_works_with_the_copy_and_says_how_old_it_is(mini
         (item,) = [item for item in told["findings"] if item["code"] == "pillar-last"]
         assert item["severity"] == "warning" and day in item["text"] and "3 days" in item["text"]
     assert minion.call("corosync.status")["wanted"] == "nominal"
-    assert day in " ".join(show.render(minion.call("corosync.status")))
+    assert day in " ".join(render.format_report(minion.call("corosync.status")))
 
 
 def test_a_pillar_that_does_not_compile_is_named_and_the_copy_is_used(minion):

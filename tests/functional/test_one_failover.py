@@ -11,11 +11,11 @@ import pytest
 import simulation
 from _pve_world import REPO
 from _watched import World, plain_pillar
-from pve_corosync import show, tables
+from pve_corosync import render
+from pve_corosync.adapters import base, master
+from pve_corosync.diagnosis import phases
 from pve_corosync.fleet import many
-from pve_corosync.judge import phases
-from pve_corosync.ports import base, master
-from pve_corosync.show import states
+from pve_corosync.render import states, tables
 
 from _runners import corosync, corosync_watch
 
@@ -65,7 +65,7 @@ FAULTS = {name: _harmed(name) for name in simulation.FAULTS} | {
 
 def the_operator(world, given):
     report = corosync.failover(**given)
-    return not report["retcode"], "\n".join(show.render(report))
+    return not report["retcode"], "\n".join(render.format_report(report))
 
 
 def load_states(world, given, test=False):

@@ -8,8 +8,8 @@ import sys
 import pytest
 import salt.config
 from _pve_world import REPO
+from pve_corosync.adapters import salt_master, salt_pillar
 from pve_corosync.fleet import many
-from pve_corosync.ports import salt_master, salt_pillar
 
 OWN = """
 include: [orch.failover]

@@ -1,7 +1,7 @@
 """The events that reach a webhook."""
 
 from _watched import World
-from pve_corosync.ports.notices import Notices
+from pve_corosync.adapters.notices import Notices
 
 from _runners import corosync, corosync_watch
 

@@ -5,8 +5,8 @@ import pwd
 
 import pytest
 import salt.utils.args
-from pve_corosync import moments
-from pve_corosync.ports import salt_caller
+from pve_corosync import timespec
+from pve_corosync.adapters import salt_caller
 
 
 def parsed(word):
@@ -20,7 +20,7 @@ def test_until_is_read_as_it_was_typed(form):
         assert parsed(form % clock) == clock
     for number in ("900", "90", "1:30:00"):
         with pytest.raises(ValueError, match=number):
-            moments.read(parsed(form % number))
+            timespec.read(parsed(form % number))
 
 
 def test_the_login_is_named_in_place_of_the_masters_user(tmp_path, monkeypatch):

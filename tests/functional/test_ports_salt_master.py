@@ -8,9 +8,9 @@ import salt.client
 import salt.config
 import salt.utils.minions
 from pve_corosync import commands
+from pve_corosync.adapters import master, salt_master
 from pve_corosync.api import Flag, Name
 from pve_corosync.findings import found
-from pve_corosync.ports import master, salt_master
 from salt.exceptions import AuthenticationError, SaltClientError, SaltReqTimeoutError
 
 

@@ -7,7 +7,7 @@ import salt.cache
 import salt.config
 import salt.loader.lazy
 import salt.runner
-from pve_corosync.ports import salt_pillar
+from pve_corosync.adapters import salt_pillar
 
 pytestmark = pytest.mark.releases
 

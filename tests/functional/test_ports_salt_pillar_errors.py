@@ -1,7 +1,7 @@
 """What Salt says of a pillar that it cannot render: captured from Salt 3006 and 3008."""
 
 import pytest
-from pve_corosync.ports import salt_pillar
+from pve_corosync.adapters import salt_pillar
 
 INDENT = """Rendering SLS 'corosync' failed, render error:
 while parsing a block mapping

@@ -4,8 +4,8 @@ import os
 import pytest
 from _pve_world import World
 from _two_nodes import members
+from pve_corosync.adapters import salt_module
 from pve_corosync.node import data_network
-from pve_corosync.ports import salt_module
 from salt.exceptions import CommandExecutionError, SaltInvocationError
 
 HOSTS = """\

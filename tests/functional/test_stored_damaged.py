@@ -7,8 +7,8 @@ import subprocess
 import pytest
 from _pve_world import REPO, put
 from _watched import World
+from pve_corosync.adapters import cluster_store
 from pve_corosync.node import data_network, files, last_pillar, services, stored
-from pve_corosync.ports import cluster_folder
 from salt.exceptions import CommandExecutionError
 
 from _runners import corosync, corosync_watch
@@ -76,7 +76,7 @@ def test_the_log_names_a_damaged_file_and_its_backup(tmp_path, caplog, data):
 def test_damaged_lines_of_a_journal_are_left_out(tmp_path):
     path = tmp_path / "1.jsonl"
     path.write_bytes(b'\xff\n7\n{}\n{"event": "x", "time": "y"}\n{"event": "begun", "time": 1}\n{"ev')
-    assert cluster_folder.read_journal(str(path)) == [{"event": "begun", "time": 1}]
+    assert cluster_store.read_journal(str(path)) == [{"event": "begun", "time": 1}]
 
 
 def damaged_in(report):

@@ -12,7 +12,7 @@ import types
 import _outages
 import pytest
 from _watched import POLICY, World
-from pve_corosync.ports import base, master
+from pve_corosync.adapters import base, master
 from pve_corosync.run.request import Request
 from simulated_cluster import SimulatedCluster, TwoSides
 

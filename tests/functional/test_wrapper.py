@@ -8,7 +8,7 @@ import salt.client.ssh
 import salt.config
 import salt.loader
 from _pve_world import REPO
-from pve_corosync.ports import salt_module
+from pve_corosync.adapters import salt_module
 
 pytestmark = pytest.mark.releases
 

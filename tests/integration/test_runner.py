@@ -6,7 +6,7 @@ import subprocess
 
 import pytest
 from conftest import PUBLIC, REPO
-from pve_corosync.ports import salt_master
+from pve_corosync.adapters import salt_master
 
 from lab.patience import patient
 from lab.shell import wait_for

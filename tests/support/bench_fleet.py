@@ -80,7 +80,7 @@ def child(config, function, *words):
     """Call a function of the runner, and print the seconds of its own and how it ended."""
     import salt.config
     import salt.runner
-    from pve_corosync.ports import master
+    from pve_corosync.adapters import master
 
     spent = []
 

@@ -16,9 +16,9 @@ sys.path[:0] = [str(REPO), str(REPO / "_utils"), str(REPO / "tests/unit")]
 
 import simulation  # noqa: E402
 from clusters import as_cluster  # noqa: E402
-from pve_corosync import schema  # noqa: E402
-from pve_corosync.judge import checklist  # noqa: E402
+from pve_corosync.diagnosis import checklist  # noqa: E402
 from pve_corosync.masterless import on_node, proof
+from pve_corosync.pillar import schema  # noqa: E402
 from simulated_cluster import pillar  # noqa: E402
 
 

@@ -3,7 +3,8 @@
 import pathlib
 
 from _rules_world import facts
-from pve_corosync import conf, schema
+from pve_corosync import conf
+from pve_corosync.pillar import schema
 
 CASES = pathlib.Path(__file__).parents[1] / "captures" / "cases"
 

@@ -7,9 +7,8 @@ import shlex
 from unittest import mock
 
 import simulation
-from pve_corosync.fleet import adopt
-from pve_corosync.judge import status, verdict
-from pve_corosync.masterless import on_node, share
+from pve_corosync.diagnosis import pillar_generator, status, verdict
+from pve_corosync.masterless import local_step, on_node
 from pve_corosync.run import failover, ping
 from pve_corosync.run.request import Request
 from pve_corosync.run.screen import Screen
@@ -96,7 +95,7 @@ class Site:
         hosts = {name: simulation.address(design.names, n) for n, name in enumerate(self.nodes, 1)}
         for name, daemon in self.sim.daemons.items():
             daemon.hosts, daemon.published = dict(hosts), hosts[name]
-        self.pillar = adopt.adopt(self.sim.observed()["nodes"], "pve*")[0]
+        self.pillar = pillar_generator.adopt(self.sim.observed()["nodes"], "pve*")[0]
         self.ports = SimulatedCluster(Request(self.pillar), self.sim)
         self.ports.datacenter_cfg = design.datacenter_cfg
         if pillar != "generated":
@@ -133,7 +132,7 @@ class Site:
         request = self._node_request(name)
         observed = self._ports_for(request).gather()[0]
         findings = status.compare(request.layouts(), request.layout.name, observed, request.skip)[1]
-        turn = share.turn_of_others(request, observed)
+        turn = local_step.turn_of_others(request, observed)
         return turn or verdict.of_request(request, observed, findings, on_node=request.console)
 
     def type(self, command):

@@ -14,8 +14,9 @@ import shlex
 import simulation
 from clusters import as_cluster
 from pve_corosync import commands
-from pve_corosync.judge import status, verdict
-from pve_corosync.masterless import on_node, share
+from pve_corosync.diagnosis import status, verdict
+from pve_corosync.masterless import local_step as share
+from pve_corosync.masterless import on_node
 from pve_corosync.run.request import Request
 from simulated_cluster import SimulatedCluster, member, pillar, run
 

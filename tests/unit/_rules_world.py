@@ -5,7 +5,7 @@ import dataclasses
 import hashlib
 
 from pve_corosync import conf as corosync_conf
-from pve_corosync import schema
+from pve_corosync.pillar import schema
 from simulation import next_boot
 
 from tests.support import pve_form

@@ -6,8 +6,8 @@ import json
 
 import simulation
 from pve_corosync.watch import watch
+from pve_corosync.watch.snapshot import ClusterSnapshot, Daemon
 from pve_corosync.watch.state import State
-from pve_corosync.watch.watched import Daemon, Watched
 
 POLICY = {
     "failover": "degraded",
@@ -59,7 +59,7 @@ def seen(layout="nominal", nodes=("pve1", "pve2"), dead=(), age=1e6, locked=Fals
 def as_watched(found):
     """What the watch decides on, of such plain data."""
     nodes = {name: row and Daemon(**copy.deepcopy(row)) for name, row in found["nodes"].items()}
-    return Watched(**(found | {"nodes": nodes}))
+    return ClusterSnapshot(**(found | {"nodes": nodes}))
 
 
 class Watch:

@@ -5,7 +5,7 @@ import dataclasses
 import simulation
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.node import Node
-from pve_corosync.layout import Layout, Link, Member
+from pve_corosync.pillar.layout import Layout, Link, Member
 from pve_corosync.plan import planner
 from pve_corosync.rules import every
 from pve_corosync.run.request import Request

@@ -18,7 +18,7 @@ import itertools
 import re
 
 from pve_corosync.cluster.servers import describe_servers
-from pve_corosync.layout import Layout, Link, Member
+from pve_corosync.pillar.layout import Layout, Link, Member
 
 TEMPLATE = """logging {{
   debug: off

@@ -5,9 +5,9 @@ import pathlib
 from types import SimpleNamespace
 
 import pve_corosync
-from pve_corosync import show, tables
-from pve_corosync.ports import installation, lookup
-from pve_corosync.show import about
+from pve_corosync import render
+from pve_corosync.adapters import installation, lookup
+from pve_corosync.render import about, tables
 
 REPO = pathlib.Path(__file__).resolve().parents[2]
 ANSWERS = {
@@ -57,6 +57,6 @@ def test_each_node_has_a_version_or_a_reason_and_all_fits_one_screen(tmp_path):
         "alerts": "/a",
         "example": "/e",
     }
-    lines = show.render({"do": "about", "salt": "3008.6", "nodes": nodes} | folders)
+    lines = render.format_report({"do": "about", "salt": "3008.6", "nodes": nodes} | folders)
     assert any(line.endswith("pve1, pve2: 0.4.0") for line in lines)
     assert len(lines) <= 24 and max(map(len, lines)) <= tables.WIDTH

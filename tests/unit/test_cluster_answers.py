@@ -9,7 +9,7 @@ from clusters import as_cluster
 from pve_corosync.cluster import answers
 from pve_corosync.cluster import facts as node_facts
 from pve_corosync.cluster.facts import Row
-from pve_corosync.judge import outcomes, situation
+from pve_corosync.diagnosis import outcomes, situation
 from pve_corosync.plan import planner
 from pve_corosync.rules import every
 

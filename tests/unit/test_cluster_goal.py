@@ -3,7 +3,7 @@
 import pytest
 import simulation
 from clusters import as_cluster, layouts_of, plan_to
-from pve_corosync.cluster import goal
+from pve_corosync.cluster import effective_layout
 from simulated_cluster import pillar
 from simulation import Sim
 
@@ -16,7 +16,7 @@ def layouts(nodes=THREE):
 
 def fitted(sim, nodes=THREE, name="degraded", skip=()):
     layout = layouts(nodes)[name]
-    return goal.fitted(as_cluster(sim.observed(), layout, skip=skip), layout)
+    return effective_layout.fitted(as_cluster(sim.observed(), layout, skip=skip), layout)
 
 
 def networks(layout):
@@ -42,7 +42,7 @@ def test_nobody_is_taken_out_of_the_nodelist():
     sim = Sim({0: "vrack"}, THREE, dead={"vrack"})
     alone = simulation.conf({0: "vrack"}, ["pve1"], 9)
     sim.daemons["pve1"].start(alone)
-    assert goal.not_joined(as_cluster(sim.observed()), layouts()["degraded"]) == []
+    assert effective_layout.not_joined(as_cluster(sim.observed()), layouts()["degraded"]) == []
 
 
 def test_a_node_that_only_the_nodelist_has_keeps_its_vote_and_gets_an_address():

@@ -16,8 +16,10 @@ pytest.importorskip("salt")
 
 import test_commands_exist as sources
 from _outages import Outage
-from pve_corosync import api, commands, schema, tables
-from pve_corosync.judge import status, verdict
+from pve_corosync import api, commands
+from pve_corosync.diagnosis import status, verdict
+from pve_corosync.pillar import schema
+from pve_corosync.render import tables
 from salt.utils import args as salt_args
 from test_public_arguments import ALONE, functions
 

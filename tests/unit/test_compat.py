@@ -15,10 +15,8 @@ import interface  # noqa: E402
 import pve_corosync  # noqa: E402
 import record  # noqa: E402
 import simulation  # noqa: E402
-from pve_corosync import (
-    api,  # noqa: E402
-    schema,  # noqa: E402
-)
+from pve_corosync import api
+from pve_corosync.pillar import schema
 from pve_corosync.run import probe  # noqa: E402
 from pve_corosync.run.request import Request  # noqa: E402
 from simulated_cluster import pillar  # noqa: E402

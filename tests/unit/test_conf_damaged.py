@@ -6,10 +6,10 @@ import resource
 import _rules_world
 import pytest
 from clusters import as_cluster
-from pve_corosync import conf, show
+from pve_corosync import conf, render
 from pve_corosync.cluster import copies, facts
-from pve_corosync.judge import status
-from pve_corosync.watch import shown
+from pve_corosync.diagnosis import status
+from pve_corosync.watch import summary
 from pve_corosync.watch.state import State
 
 RANDOM = random.Random(29)
@@ -32,8 +32,8 @@ def screen(text):
     seen["nodes"]["pve1"]["local"] = facts.described(text, "local file", [])
     kept = {"state": State(), "heard": {}, "minions": {}, "now": 0}
     report = status.judge("prod", _rules_world.pillar(), as_cluster(seen), [])
-    report = shown.with_watch(report, _rules_world.pillar(), kept, as_cluster(seen))
-    return show.render({"do": "status"} | report)
+    report = summary.with_watch(report, _rules_world.pillar(), kept, as_cluster(seen))
+    return render.format_report({"do": "status"} | report)
 
 
 @pytest.mark.parametrize("name", [*DAMAGED, *ODD])

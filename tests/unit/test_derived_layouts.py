@@ -2,8 +2,8 @@
 
 import pytest
 from _designs import DESIGNS, Design, build_site
-from pve_corosync import schema
 from pve_corosync.fleet import metrics
+from pve_corosync.pillar import schema
 
 
 def test_the_consoles_of_two_nodes_lead_to_a_derived_layout_that_lasts():

@@ -6,9 +6,9 @@ import pytest
 from _rules_world import conf, observed, pillar, problems
 from clusters import as_cluster, plan_to
 from pve_corosync import conf as corosync_conf
-from pve_corosync import schema
-from pve_corosync.fleet import adopt
-from pve_corosync.messages import phrase
+from pve_corosync.diagnosis import pillar_generator
+from pve_corosync.messages import format_message
+from pve_corosync.pillar import schema
 
 HOST = "192.0.2.7"
 SECTION = {"quorum.device.model": "net", "quorum.device.votes": "1", "quorum.device.net.host": HOST}
@@ -63,13 +63,13 @@ def test_a_layout_neither_adds_nor_drops_a_device():
 def test_the_planner_sets_and_drops_a_device_in_one_live_step():
     goal = schema.resolve(schema.load(pillar()))
     (step,) = plan_to(replace(goal, settings=SECTION), observed()).steps
-    assert (step.act, step.text) == ("cluster", phrase("step/device"))
+    assert (step.act, step.text) == ("cluster", format_message("step/device"))
     made = corosync_conf.parse(step.conf)
     assert {path: made.get(path) for path in SECTION} == SECTION
     seen = observed(text=step.conf)
     assert plan_to(replace(goal, settings=SECTION), seen).steps == []
     (step,) = plan_to(replace(goal, settings={"quorum.device": None}), seen).steps
-    assert step.text == phrase("step/no-device") and "device" not in step.conf
+    assert step.text == format_message("step/no-device") and "device" not in step.conf
     assert plan_to(replace(goal, settings={"quorum.device": None}), observed()).steps == []
 
 
@@ -80,7 +80,7 @@ def test_the_pillar_of_a_living_cluster_has_its_device(line, prefer):
     net = f"    net {{\n      host: {HOST}\n      {line}\n    }}\n"
     text = conf().replace("quorum {\n", f"quorum {{\n  device {{\n    model: net\n{net}  }}\n")
     notes = []
-    made = adopt.export(as_cluster(observed(text=text)), notes)
+    made = pillar_generator.export(as_cluster(observed(text=text)), notes)
     assert made["device"] == {"host": HOST} | ({"prefer": prefer} if prefer else {})
     assert any("`minion`" in note for note in notes)
 
@@ -88,7 +88,7 @@ def test_the_pillar_of_a_living_cluster_has_its_device(line, prefer):
 def test_a_device_by_name_is_left_as_it_is():
     device = "quorum {\n  device {\n    model: net\n    net {\n      host: arbiter\n    }\n  }\n"
     notes = []
-    assert "device" not in adopt.export(
+    assert "device" not in pillar_generator.export(
         as_cluster(observed(text=conf().replace("quorum {\n", device))), notes
     )
-    assert phrase("note-device/host", host="arbiter") in notes
+    assert format_message("note-device/host", host="arbiter") in notes

@@ -9,11 +9,11 @@ from _rules_world import PUBLIC, VRACK, changed, conf, observed, problems, rewri
 from clusters import as_cluster, plan_to
 from hypothesis import given, settings
 from hypothesis import strategies as st
-from pve_corosync import api, schema
+from pve_corosync import api
 from pve_corosync.cluster.node import Node
-from pve_corosync.fleet import adopt
-from pve_corosync.judge import checklist
-from pve_corosync.messages import phrase
+from pve_corosync.diagnosis import checklist, pillar_generator
+from pve_corosync.messages import format_message
+from pve_corosync.pillar import schema
 from pve_corosync.rules import every
 
 
@@ -23,7 +23,7 @@ def answers(seen):
 
 def adopted(seen):
     """The pillar that is made, and what stands above it."""
-    pillar, head = adopt.adopt(answers(seen), "pve*")
+    pillar, head = pillar_generator.adopt(answers(seen), "pve*")
     schema.load(pillar)
     return pillar, " ".join(line.removeprefix("# ") for line in head)
 
@@ -36,15 +36,15 @@ def told():
 def refusal(told, target="*"):
     """``{code: finding}`` of an adoption that is refused."""
     with pytest.raises(api.RunError) as error:
-        adopt.adopt(told, target)
+        pillar_generator.adopt(told, target)
     return {item["code"]: item for item in error.value.findings}
 
 
 def test_a_whole_cluster_gives_a_pillar(told):
-    pillar, head = adopt.adopt(told, "pve*")
+    pillar, head = pillar_generator.adopt(told, "pve*")
     assert set(pillar["nodes"]) == {facts["node"] for facts in told.values()}
     assert pillar["layout"] == "nominal"
-    assert f"# {phrase('first-plan/empty')}" in head and all(line.startswith("# ") for line in head)
+    assert f"# {format_message('first-plan/empty')}" in head and all(line.startswith("# ") for line in head)
 
 
 # ---- the layout to fail over to ----------------------------------------------------------------------------
@@ -65,12 +65,12 @@ def test_the_second_network_takes_over_and_the_first_stays_as_a_backup():
         "links": {0: {"network": "eno1"}, 1: {"network": "eno2"}},
         "primary": "eno1",
     }
-    assert phrase("adopted-failover", layout="degraded", first="eno2", second="eno1") in head
+    assert format_message("adopted-failover", layout="degraded", first="eno2", second="eno1") in head
 
 
 def test_without_a_second_network_there_is_no_such_layout():
     layout, head = failover({name: {"eno2": [f"{VRACK[name]}/24"]} for name in ("pve1", "pve2")})
-    assert layout is None and phrase("adopted-failover/none", first="eno2") in head
+    assert layout is None and format_message("adopted-failover/none", first="eno2") in head
 
 
 def test_of_several_networks_a_public_one_is_taken_and_the_others_are_named():
@@ -81,7 +81,7 @@ def test_of_several_networks_a_public_one_is_taken_and_the_others_are_named():
     layout, head = failover(cards)
     assert layout["primary"] == "vmbr0"
     about = {"layout": "degraded", "first": "eno2", "second": "vmbr0", "more": ["eno3"]}
-    assert phrase("adopted-failover/more", **about) in head
+    assert format_message("adopted-failover/more", **about) in head
 
 
 def test_a_network_on_the_same_card_is_the_last_choice():
@@ -128,17 +128,20 @@ def test_the_head_tells_what_the_first_plan_would_do(kind):
     assert problems(pillar) == []
     assert set(pillar["layouts"]["nominal"]["links"][0]) == {"network"}
     if said is None:
-        assert phrase("first-plan/empty") in text
+        assert format_message("first-plan/empty") in text
     else:
-        assert phrase("first-plan", steps=[phrase("step/options", links=[0])]) in text and said in text
+        assert (
+            format_message("first-plan", steps=[format_message("step/options", links=[0])]) in text
+            and said in text
+        )
 
 
 def test_a_host_name_in_force_is_told():
     text = conf().replace("ring0_addr: 10.66.0.1", "ring0_addr: pve1")
     assert "ring0_addr: pve1" in text
     said = adopted(observed(text=text))[1]
-    assert phrase("first-plan", steps=[phrase("step/options", links=[0])]) in said
-    assert phrase("ring-host-name", where="corosync.conf", link=0, node="pve1", value="pve1") in said
+    assert format_message("first-plan", steps=[format_message("step/options", links=[0])]) in said
+    assert format_message("ring-host-name", where="corosync.conf", link=0, node="pve1", value="pve1") in said
 
 
 def test_a_node_that_is_missing_is_named(told):
@@ -150,7 +153,10 @@ def test_nodes_that_are_in_no_cluster_have_nothing_to_look_for_in_its_service(to
     nothing = dict.fromkeys(("runtime", "quorum", "links", "local", "cluster_file", "authkey"))
     told = {name: facts | nothing | {"corosync": {"state": "inactive"}} for name, facts in told.items()}
     (item,) = refusal(told).values()
-    assert item["text"] == phrase("adopt-stopped/fresh", node="pve2") and "pvecm create" in item["remedy"]
+    assert (
+        item["text"] == format_message("adopt-stopped/fresh", node="pve2")
+        and "pvecm create" in item["remedy"]
+    )
 
 
 def test_everything_in_the_way_is_told_at_once(told):
@@ -181,7 +187,7 @@ def test_two_clusters_of_one_name_are_two(addresses):
     (item,) = refusal(clusters("paris", "lyon", addresses=addresses)).values()
     assert item["code"] == "adopt-several"
     which = ["prod: lyon-pve1, lyon-pve2", "prod: paris-pve1, paris-pve2"]
-    assert item["text"] == phrase("adopt-several", which=which)
+    assert item["text"] == format_message("adopt-several", which=which)
     assert "salt-run corosync.pillar 'lyon-pve1,lyon-pve2' tgt_type=list" in item["remedy"]
     assert len(set(item["data"]["clusters"])) == 1
 
@@ -189,13 +195,13 @@ def test_two_clusters_of_one_name_are_two(addresses):
 def test_a_key_that_differs_makes_no_second_cluster(told):
     """One node's key was replaced on the disk; its daemon is still a member."""
     told[sorted(told)[0]]["authkey"] = {"sha256": "cd" * 32}
-    adopt.adopt(told, "*")
+    pillar_generator.adopt(told, "*")
 
 
 def test_nodes_that_are_cut_off_are_one_cluster(told):
     for number, facts in enumerate(told.values(), 1):
         facts["quorum"] |= {"ring_id": f"{number}.9", "members": [number], "quorate": False}
-    adopt.adopt(told, "*")
+    pillar_generator.adopt(told, "*")
 
 
 # ---- clusters that people have: their first plan is no refusal ---------------------------------------------
@@ -251,7 +257,7 @@ def test_a_second_address_does_not_hide_a_network():
     pillar, head = adopted(_cases.world(text, cards))
     assert pillar["nodes"]["pve1"]["addresses"]["eno1"] == "198.51.100.10"
     about = {"network": "eno1", "node": "pve1", "address": "198.51.100.10", "others": ["192.0.2.77"]}
-    assert phrase("note-addresses", **about) in head
+    assert format_message("note-addresses", **about) in head
 
 
 def test_two_links_with_one_port_on_different_addresses():
@@ -285,7 +291,7 @@ def test_no_changed_value_is_a_traceback(part):
     ]
     for path, value in tries[:: 1 if len(tries) < 60 else STEP]:
         try:
-            adopt.adopt(told | {"pve2": door.changed(told["pve2"], path, value)}, "*")
+            pillar_generator.adopt(told | {"pve2": door.changed(told["pve2"], path, value)}, "*")
         except (api.RunError, schema.LayoutError) as exc:
             assert exc.findings, (path, value)
 
@@ -297,7 +303,7 @@ def test_no_changed_value_is_a_traceback(part):
         ({"pmxcfs": 5}, "pmxcfs: 5; allowed: a mapping"),
         ({"names": 7}, "names: 7; allowed: a mapping"),
         ({"local": {"version": 5}}, "local.text: None; allowed: a value, which is missing"),
-        ({"node": None}, phrase("adopt-error/nameless", minion="pve2")),
+        ({"node": None}, format_message("adopt-error/nameless", minion="pve2")),
     ],
 )
 def test_facts_without_their_shape_are_told_with_the_place(bad, text):
@@ -325,7 +331,7 @@ def links(**options):
 @pytest.mark.parametrize("nodes", [2, 3])
 def test_nothing_is_to_be_done_for_an_exported_cluster(nodes):
     world = observed(nodes)
-    goal = schema.resolve(schema.load(adopt.export(as_cluster(world))))
+    goal = schema.resolve(schema.load(pillar_generator.export(as_cluster(world))))
     assert every.check(as_cluster(world, goal)) == []
     assert checklist.passed(checklist.checklist(as_cluster(world, goal)))
     plan = plan_to(goal, world)
@@ -333,7 +339,7 @@ def test_nothing_is_to_be_done_for_an_exported_cluster(nodes):
 
 
 def test_export():
-    assert adopt.export(as_cluster(observed())) == {
+    assert pillar_generator.export(as_cluster(observed())) == {
         "cluster_name": "prod",
         "nodes": {
             "pve1": {"nodeid": 1, "addresses": {"eno2": VRACK["pve1"], "eno1": PUBLIC["pve1"]}},
@@ -347,7 +353,7 @@ def test_export():
 def test_options_links_and_minions_are_kept():
     text = conf(links=links(knet_link_priority="10", knet_ping_interval="200", knet_ping_timeout="400"))
     world = changed(observed(text=text), "nodes.pve2.minion", "b.example")
-    pillar = adopt.export(as_cluster(world))
+    pillar = pillar_generator.export(as_cluster(world))
     assert pillar["layouts"]["nominal"]["links"] == {
         0: {"network": "eno1"},
         3: {"network": "eno2", "priority": 10, "ping_interval": 200, "ping_timeout": 400},
@@ -358,20 +364,22 @@ def test_options_links_and_minions_are_kept():
 
 def test_the_runtime_counts_not_the_file():
     world = rewrite(observed(), conf(links=links(), version=6))
-    assert adopt.export(as_cluster(world))["layouts"]["nominal"]["links"] == {0: {"network": "eno2"}}
+    assert pillar_generator.export(as_cluster(world))["layouts"]["nominal"]["links"] == {
+        0: {"network": "eno2"}
+    }
 
 
 def test_without_a_runtime_the_file_counts():
     world = observed(text=conf(links=links()))
     for row in world["nodes"].values():
         row["runtime"] = None
-    assert set(adopt.export(as_cluster(world))["layouts"]["nominal"]["links"]) == {0, 3}
+    assert set(pillar_generator.export(as_cluster(world))["layouts"]["nominal"]["links"]) == {0, 3}
 
 
 def test_interfaces_of_different_names_give_a_network_after_the_link():
     world = observed()
     world["nodes"]["pve2"]["addresses"]["enp5s0"] = world["nodes"]["pve2"]["addresses"].pop("eno2")
-    pillar = adopt.export(as_cluster(world))
+    pillar = pillar_generator.export(as_cluster(world))
     assert pillar["layouts"]["nominal"]["links"] == {0: {"network": "net0"}}
 
 
@@ -379,7 +387,7 @@ def test_two_links_on_one_interface_have_two_networks():
     world = observed(text=conf(links=links()))
     for name, row in world["nodes"].items():
         row["addresses"] = {"eno1": [PUBLIC[name] + "/24", VRACK[name] + "/24"]}
-    assert adopt.export(as_cluster(world))["layouts"]["nominal"]["links"] == {
+    assert pillar_generator.export(as_cluster(world))["layouts"]["nominal"]["links"] == {
         0: {"network": "eno1"},
         3: {"network": "net3"},
     }
@@ -390,7 +398,7 @@ def test_primary_on_no_link_is_a_network_of_its_own():
     for row in world["nodes"].values():
         for name, entry in row["pmxcfs"]["members"]["nodelist"].items():
             entry["ip"] = PUBLIC[name]
-    pillar = adopt.export(as_cluster(world))
+    pillar = pillar_generator.export(as_cluster(world))
     assert pillar["layouts"]["nominal"]["primary"] == "eno1"
     assert pillar["nodes"]["pve2"]["addresses"]["eno1"] == PUBLIC["pve2"]
 
@@ -408,13 +416,13 @@ def test_without_members_the_names_count(names, primary):
     for row in world["nodes"].values():
         row["pmxcfs"] = {"mounted": False, "writable": False, "members": None}
         row["names"] = names
-    assert adopt.export(as_cluster(world))["layouts"]["nominal"]["primary"] == primary
+    assert pillar_generator.export(as_cluster(world))["layouts"]["nominal"]["primary"] == primary
 
 
 def test_a_silent_node_is_in_it_all_the_same():
     world = observed(3)
     del world["nodes"]["pve3"]
-    pillar = adopt.export(as_cluster(world))
+    pillar = pillar_generator.export(as_cluster(world))
     assert pillar["nodes"]["pve3"] == {"nodeid": 3, "addresses": {"eno2": VRACK["pve3"]}}
 
 
@@ -423,21 +431,21 @@ def test_addresses_that_every_node_has_alike_are_no_network():
     for row in world["nodes"].values():
         row["addresses"]["docker0"] = ["172.17.0.1/16"]
         row["addresses"]["lo"] = ["127.0.0.1/8"]
-    assert set(adopt.export(as_cluster(world))["nodes"]["pve1"]["addresses"]) == {"eno1", "eno2"}
+    assert set(pillar_generator.export(as_cluster(world))["nodes"]["pve1"]["addresses"]) == {"eno1", "eno2"}
 
 
 def test_a_host_name_that_nobody_resolves_is_told():
     text = conf().replace("ring0_addr: 10.66.0.2", "ring0_addr: nohost")
     with pytest.raises(schema.LayoutError, match="nohost"):
-        adopt.export(as_cluster(observed(text=text)))
+        pillar_generator.export(as_cluster(observed(text=text)))
 
 
 def test_without_a_file_that_parses_it_says_so():
     world = rewrite(observed(), "totem {\n")
-    with pytest.raises(schema.LayoutError, match=phrase("conf-none/adopt")):
-        adopt.export(as_cluster(world))
-    with pytest.raises(schema.LayoutError, match=phrase("conf-none/adopt")):
-        adopt.export(as_cluster({"nodes": {}, "silent": ["pve1"]}))
+    with pytest.raises(schema.LayoutError, match=format_message("conf-none/adopt")):
+        pillar_generator.export(as_cluster(world))
+    with pytest.raises(schema.LayoutError, match=format_message("conf-none/adopt")):
+        pillar_generator.export(as_cluster({"nodes": {}, "silent": ["pve1"]}))
 
 
 @settings(deadline=None)
@@ -449,7 +457,7 @@ def test_whatever_the_links_the_pillar_loads_and_describes_them(extra):
             "addresses": {"pve1": f"10.{number}.0.1", "pve2": f"10.{number}.0.2"},
             "options": {"knet_link_priority": priority},
         }
-    goal = schema.resolve(schema.load(adopt.export(as_cluster(observed(text=conf(links=wanted))))))
+    goal = schema.resolve(schema.load(pillar_generator.export(as_cluster(observed(text=conf(links=wanted))))))
     assert {n: (link.addresses, link.options) for n, link in goal.links.items()} == {
         n: (link["addresses"], link["options"]) for n, link in wanted.items()
     }

@@ -5,9 +5,10 @@ import json
 
 import pytest
 import simulation
-from pve_corosync import show, tables
+from pve_corosync import render
 from pve_corosync.cluster.node import UNDER_WAY
 from pve_corosync.fleet import fleet
+from pve_corosync.render import tables
 from pve_corosync.watch.state import State
 from simulated_cluster import pillar
 
@@ -121,7 +122,7 @@ def test_armed_means_that_a_failover_would_work(fault, watch):
     report = watched(world)
     (row,) = report["clusters"]
     assert (row["watch"]["state"], row["watch"]["armed"], report["retcode"]) == (watch, not fault, 0)
-    text = "\n".join(show.render({"do": "fleet"} | report))
+    text = "\n".join(render.format_report({"do": "fleet"} | report))
     assert ("NO FAILOVER" in text) == ("pve2 has no address" in " ".join(text.split())) == bool(fault)
 
 
@@ -159,14 +160,14 @@ def test_no_line_is_wider_than_the_screen_whatever_the_names():
     name = "a-cluster-of-a-long-name-'\";$(x)-" + "x" * 60
     answers = cluster("dark", sim(dead={"vrack"})) | cluster("away", sim({0: "public"}))
     told = look(answers, "away", "dark", name)
-    lines = show.render(told)
+    lines = render.format_report(told)
     assert [line for line in lines if len(line) > tables.WIDTH and "xxxx" not in line] == []
     assert lines[0] == told["summary"] and len(lines) < 40
 
 
 def test_the_commands_for_all_that_need_it_are_told():
     dark = sim(dead={"vrack"})
-    text = "\n".join(show.render(look(cluster("a", dark) | cluster("b", dark), "a", "b")))
+    text = "\n".join(render.format_report(look(cluster("a", dark) | cluster("b", dark), "a", "b")))
     assert "salt-run corosync.many needed" in text
     assert "salt-run corosync.failover cluster=a" in text
 
@@ -176,7 +177,7 @@ def test_copies_that_differ_are_drift():
     answers["a-pve2"]["return"]["facts"]["local"] |= {"sha256": "other", "version": 99}
     (row,) = look(answers, "a")["clusters"]
     assert row["drift"] is True
-    assert "DRIFT" in show.render(look(answers, "a"))[4]
+    assert "DRIFT" in render.format_report(look(answers, "a"))[4]
 
 
 def test_since_when_is_remembered_until_the_state_changes():
@@ -228,5 +229,5 @@ def test_a_cluster_that_cannot_be_judged_is_a_row_of_its_own():
     row = fleet.broken("a", told, "KeyError('x')")
     assert (row["kind"], row["ok"]) == ("wrong", False) and "KeyError" in row["text"]
     assert "salt-run corosync.status cluster=a" in "\n".join(
-        show.render(fleet.report([row], {}, NOW) | {"do": "fleet"})
+        render.format_report(fleet.report([row], {}, NOW) | {"do": "fleet"})
     )

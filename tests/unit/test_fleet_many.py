@@ -8,9 +8,10 @@ import sys
 import time
 
 import pytest
-from pve_corosync import show, tables
+from pve_corosync import render
 from pve_corosync.api import RunError
 from pve_corosync.fleet import many
+from pve_corosync.render import tables
 
 from lab.patience import patient
 
@@ -174,7 +175,7 @@ def test_a_test_run_says_what_each_would_do_and_only_that(ended):
     told = many.report("failover", ended(a=PLAN, b=NOTHING), {}, test=True)
     assert (told["result"], told["retcode"]) == ("test", 0)
     assert [step["text"] for step in told["steps"]] == ["orch.failover of a"]
-    text = "\n".join(show.render(told | {"do": "many"}))
+    text = "\n".join(render.format_report(told | {"do": "many"}))
     assert "1 would be changed, nothing was written" in text and "- ring0_addr" in text
     assert "b: all of it" not in text
     assert many.report("failover", ended(a=NOTHING), {}, test=True)["result"] == "done"
@@ -203,7 +204,7 @@ def test_the_summary_has_the_failed_ones_first_and_says_what_they_are_in(ended):
     told = many.report("failover", ended(a=DONE, b=REFUSED), after) | {"do": "many"}
     assert [(row["cluster"], row["changed"]) for row in told["clusters"]] == [("b", False), ("a", True)]
     assert (told["retcode"], told["summary"]) == (1, "orch.failover for 2 clusters: 1 failed, 1 done")
-    lines = show.render(told)
+    lines = render.format_report(told)
     assert max(map(len, lines)) <= tables.WIDTH
     assert any(line.startswith("b: all of it is in logs/") for line in lines) and any(
         "healthy" in line for line in lines

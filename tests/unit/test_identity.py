@@ -2,8 +2,8 @@
 
 from _rules_world import conf, facts, observed, pillar
 from clusters import as_cluster
+from pve_corosync.diagnosis import situation, status
 from pve_corosync.findings import errors
-from pve_corosync.judge import situation, status
 
 
 def judged(given, seen, silent=()):

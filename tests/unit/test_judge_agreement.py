@@ -4,12 +4,12 @@ import collections
 
 import pytest
 from clusters import as_cluster
+from pve_corosync.adapters import master
 from pve_corosync.cluster.node import Presence
+from pve_corosync.diagnosis import situation
 from pve_corosync.findings import errors
-from pve_corosync.judge import situation
-from pve_corosync.messages import phrase
+from pve_corosync.messages import format_message
 from pve_corosync.node import files, upgrade
-from pve_corosync.ports import master
 
 HERE = {"core": "aaa", "modules": "bbb"}
 
@@ -39,7 +39,7 @@ def test_other_code_is_an_error_that_names_the_node_and_the_sync():
     found = situation.check_code(MINIONS, nodes_of(nodes), HERE)
     assert [item["data"]["node"] for item in found] == ["pve2", "pve3"] and errors(found) == found
     assert found[0]["remedy"].startswith("salt two saltutil.sync_all")
-    assert phrase("answer/old-code") in found[1]["text"]
+    assert format_message("answer/old-code") in found[1]["text"]
     assert situation.check_code(MINIONS, nodes_of(nodes), HERE, skip=["pve2", "pve3"]) == []
     core = nodes_of({"pve1": {"code": {"core": "aaa", "modules": "x"}}})
     assert situation.check_code(MINIONS, core, {"core": "aaa"}) == []
@@ -79,7 +79,7 @@ def test_a_minion_with_files_of_two_releases_is_to_be_restarted():
     said = {"return": text, "success": False, "retcode": 1}
     _, (item,) = situation.observe({"pve1": "pve1"}, {"pve1": said})
     assert item["remedy"].startswith("salt pve1 service.restart salt-minion")
-    assert item["text"] == f"pve1: {phrase('answer/two-releases', error=text)}"
+    assert item["text"] == f"pve1: {format_message('answer/two-releases', error=text)}"
 
 
 # ---- an older pillar is told, though the master compiles one pillar only -----------------------------------

@@ -3,7 +3,7 @@
 import pytest
 from _rules_world import PUBLIC, changed, conf, file_facts, layout, observed
 from clusters import as_cluster
-from pve_corosync.judge import checklist
+from pve_corosync.diagnosis import checklist
 
 OF_COROSYNC = [*checklist.LINK_ITEMS, "primary", "next start"]
 

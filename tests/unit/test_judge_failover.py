@@ -3,9 +3,9 @@
 import pytest
 from _outages import Site, play
 from clusters import as_cluster, layouts_of
-from pve_corosync.judge import failover
+from pve_corosync.diagnosis import failover
 from pve_corosync.masterless import node_run, on_node
-from pve_corosync.messages import phrase
+from pve_corosync.messages import format_message
 from pve_corosync.run.apply import apply
 from pve_corosync.run.request import Request
 from simulated_cluster import SimulatedCluster, pillar
@@ -161,9 +161,9 @@ def test_a_failover_typed_without_skip_writes_nothing_and_names_the_command_that
     assert (report["result"], report["retcode"]) == ("refused", 1)
     assert {name: daemon.local for name, daemon in site.sim.daemons.items()} == before and not ports.locks
     assert report["verdict"]["command"] == site.verdict()["command"]
-    price = phrase("price", node="pve3", why=phrase("price/authkey-missing"))
+    price = format_message("price", node="pve3", why=format_message("price/authkey-missing"))
     assert price in report["verdict"]["text"]
-    assert report["verdict"]["also"] == [phrase("failover/price", nodes=["pve3"])]
+    assert report["verdict"]["also"] == [format_message("failover/price", nodes=["pve3"])]
 
 
 def test_each_node_does_its_part_of_the_same_failover():

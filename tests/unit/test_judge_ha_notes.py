@@ -3,7 +3,7 @@
 import pytest
 import simulation
 from clusters import as_cluster, layouts_of
-from pve_corosync.judge import outcomes, verdict
+from pve_corosync.diagnosis import outcomes, verdict
 from simulated_cluster import pillar
 
 NODES = ("pve1", "pve2")

@@ -1,7 +1,7 @@
 """judge.journal: a past run in short, also where it has several phases."""
 
 import pytest
-from pve_corosync.judge import journal
+from pve_corosync.diagnosis import journal
 
 
 def lines_of(*rows):

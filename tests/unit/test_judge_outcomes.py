@@ -5,9 +5,9 @@ from dataclasses import replace
 
 import pytest
 from clusters import as_cluster
-from pve_corosync.judge import outcomes
-from pve_corosync.judge.outcomes import Round
-from pve_corosync.messages import phrase
+from pve_corosync.diagnosis import outcomes
+from pve_corosync.diagnosis.outcomes import Round
+from pve_corosync.messages import format_message
 from pve_corosync.plan.plan import Step, Wait
 
 
@@ -38,12 +38,12 @@ def test_a_good_outcome_lacks_nothing():
 @pytest.mark.parametrize(
     "bad, words",
     [
-        (outcome(version=5), phrase("lacks/version", have=5, version=6)),
-        (outcome(connected=False), phrase("lacks/link", link=2, peer="pve2")),
-        (outcome(quorate=False), phrase("lacks/quorate")),
+        (outcome(version=5), format_message("lacks/version", have=5, version=6)),
+        (outcome(connected=False), format_message("lacks/link", link=2, peer="pve2")),
+        (outcome(quorate=False), format_message("lacks/quorate")),
         (outcome(ok=False, error="corosync refused it"), "corosync refused it"),
-        (outcome(ok=False), phrase("lacks")),
-        (outcome(seen={}), phrase("lacks/version", have=None, version=6)),
+        (outcome(ok=False), format_message("lacks")),
+        (outcome(seen={}), format_message("lacks/version", have=None, version=6)),
     ],
 )
 def test_the_evidence_counts_and_not_ok_alone(bad, words):
@@ -71,7 +71,7 @@ def test_a_restart_writes_first_and_the_file_counts():
     written = outcome(seen={"file_version": 6}, phase="files")
     assert outcomes.missing("pve1", STEP, written, "files") == []
     old = outcome(seen={"file_version": 4})
-    assert phrase("lacks/file", have=4, version=6) in outcomes.missing("pve1", STEP, old, "files")
+    assert format_message("lacks/file", have=4, version=6) in outcomes.missing("pve1", STEP, old, "files")
 
 
 def test_judge_names_nodes_without_outcome_and_with_an_error():
@@ -115,8 +115,8 @@ def test_what_failed_in_a_step_is_told_without_control_characters(told):
 
 def test_a_round_says_what_it_does():
     step = Step("restart", 8, "", "put layout nominal into every local file, restart")
-    assert phrase("round-files", version=8) in outcomes.round_text(step, "files")
-    assert phrase("round-restart") in outcomes.round_text(step, "restart")
+    assert format_message("round-files", version=8) in outcomes.round_text(step, "files")
+    assert format_message("round-restart") in outcomes.round_text(step, "restart")
     assert outcomes.round_text(replace(step, act="local", text="add link 1"), "") == "add link 1"
 
 
@@ -214,10 +214,13 @@ def test_quorum_that_was_lost_on_the_way_counts_from_when_it_came_back():
     assert outcomes.quorum_seconds(rows) == {"quorate": 8.8}
     assert outcomes.without_quorum(rows) == {"a": 0.7}
     seconds, rings = {"quorate": 8.8, "verified": 12.0}, ["1.1", "1.2"]
-    words = [phrase("reached/without", nodes=["a", "b"], seconds=0.9), phrase("reached/quorate", s=8.8)]
-    words.append(phrase("reached/all", s=12.0))
-    assert outcomes.reached(seconds, rings, {"a": 0.7, "b": 0.9}) == phrase("reached", words=words)
-    assert phrase("reached/many-without", count=12, seconds=1) in outcomes.reached(
+    words = [
+        format_message("reached/without", nodes=["a", "b"], seconds=0.9),
+        format_message("reached/quorate", s=8.8),
+    ]
+    words.append(format_message("reached/all", s=12.0))
+    assert outcomes.reached(seconds, rings, {"a": 0.7, "b": 0.9}) == format_message("reached", words=words)
+    assert format_message("reached/many-without", count=12, seconds=1) in outcomes.reached(
         seconds, rings, dict.fromkeys(range(12), 1)
     )
 
@@ -229,7 +232,9 @@ def test_rings_in_the_order_seen():
     done = [Round(None, "", 1.0, {"a": {"seen": {"ring_id": "1.2"}}, "b": "error", "c": {"seen": {}}})]
     assert outcomes.rings(as_cluster(seen("1.1")), done, as_cluster(seen("1.2"))) == ["1.1", "1.2"]
     assert outcomes.rings(as_cluster(seen("1.2")), done, as_cluster(seen("1.2"))) == ["1.2"]
-    assert phrase("reached/kept") in outcomes.reached({"verified": 1.0}, ["1.2"], {})
+    assert format_message("reached/kept") in outcomes.reached({"verified": 1.0}, ["1.2"], {})
     assert outcomes.reached({"verified": 1.0, "quorate": 0.5}, ["1.1", "1.2"], {}) == (
-        phrase("reached", words=[phrase("reached/quorate", s=0.5), phrase("reached/all", s=1.0)])
+        format_message(
+            "reached", words=[format_message("reached/quorate", s=0.5), format_message("reached/all", s=1.0)]
+        )
     )

@@ -4,10 +4,11 @@ import pytest
 from _outages import Site, play
 from _rules_world import PUBLIC, VRACK, conf, facts, observed, pillar
 from clusters import as_cluster
-from pve_corosync import schema, show
+from pve_corosync import render
 from pve_corosync.conf.links import PRECISION
+from pve_corosync.diagnosis import status
 from pve_corosync.findings import advice
-from pve_corosync.judge import status
+from pve_corosync.pillar import schema
 from pve_corosync.tools import datacenter
 
 NOW = 1_800_000_000.0
@@ -54,7 +55,7 @@ def careful():
 def test_a_careful_operator_is_told_nothing():
     report, found = told(*careful())
     assert (report["verdict"]["kind"], report["retcode"], found) == ("healthy", 0, {})
-    assert [line for line in show.render({"do": "status"} | report) if "INFO" in line] == []
+    assert [line for line in render.format_report({"do": "status"} | report) if "INFO" in line] == []
 
 
 def test_the_guides_cluster_is_told_what_it_lacks_and_stays_well():
@@ -197,7 +198,7 @@ def test_the_screen_has_a_line_for_each_recommendation_the_urgent_first():
         row["package"] = PVE | {"version": "3.1.10-pve1"}
         row["datacenter"] = datacenter.settings("migration: insecure")
     report, found = told(world=world, past=())
-    lines = show.render({"do": "status"} | report)
+    lines = render.format_report({"do": "status"} | report)
     tips = lines[next(n for n, line in enumerate(lines) if line.startswith("TIP")) :]
     assert all(line.startswith("TIP ") for line in tips) and len(tips) == len(found) == 6
     assert tips[0] == "TIP the failover to degraded is not rehearsed: salt-run corosync.probe degraded"

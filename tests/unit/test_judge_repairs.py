@@ -1,8 +1,8 @@
 """A check that a run cannot repair does not fail that run, and does not have that run as its remedy."""
 
 import pytest
-from pve_corosync import show
-from pve_corosync.judge import checklist, journal, repairs, verdict
+from pve_corosync import render
+from pve_corosync.diagnosis import checklist, journal, repairs, verdict
 from pve_corosync.run import checks, failover
 from pve_corosync.run.screen import Screen
 from simulated_cluster import cluster
@@ -69,7 +69,7 @@ def test_a_failover_succeeds_and_names_what_it_cannot_repair(item, break_it, rem
     assert [row["item"] for row in report["checklist"] if not row["ok"]] == [item]
     (warning,) = [row for row in report["findings"] if row["code"] == "check-by-hand"]
     assert warning["severity"] == "warning" and remedy in warning["remedy"]
-    screen = " ".join(" ".join(show.render(report)).split())
+    screen = " ".join(" ".join(render.format_report(report)).split())
     assert remedy in screen and COMMAND not in screen and "checks passed" not in report["summary"]
     ends = [note["result"] for note in ports.notes if note["event"] == "ended"]
     assert not set(ends) & set(journal.BAD)

@@ -7,8 +7,8 @@ import pytest
 from clusters import as_cluster, as_layout
 from pve_corosync import commands, conf
 from pve_corosync.cluster.node import Node
-from pve_corosync.judge import checklist, situation
-from pve_corosync.messages import phrase
+from pve_corosync.diagnosis import checklist, situation
+from pve_corosync.messages import format_message
 
 
 def answer(value, retcode=0, success=True):
@@ -225,7 +225,7 @@ def test_command_and_next_commands():
 
 @pytest.mark.parametrize("text", ["", "{", "[]", '{"jid": 1}'])
 def test_a_lock_file_that_says_little(text):
-    assert situation.under_way(text)["text"] == phrase("run-under-way/just-begun")
+    assert situation.under_way(text)["text"] == format_message("run-under-way/just-begun")
 
 
 def test_a_lock_names_its_job():

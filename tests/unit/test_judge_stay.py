@@ -5,14 +5,14 @@ import dataclasses
 import pytest
 import simulation
 from clusters import as_cluster
-from pve_corosync import schema
-from pve_corosync.cluster.reached import Reached
-from pve_corosync.judge import stay
+from pve_corosync.cluster.layout_record import LayoutRecord
+from pve_corosync.diagnosis import pinned_layout
+from pve_corosync.pillar import schema
 from simulated_cluster import pillar
 
 NODES = ("pve1", "pve2", "pve3")
 NOMINAL, DEGRADED = {0: "vrack"}, {0: "public", 1: "vrack"}
-MOVED = Reached(
+MOVED = LayoutRecord(
     cluster="prod",
     layout="degraded",
     wanted="nominal",
@@ -37,7 +37,7 @@ def changed(**more):
 
 
 def held(seen, **more):
-    away = stay.away(schema.load(pillar(NODES) | more), as_cluster(seen))
+    away = pinned_layout.away(schema.load(pillar(NODES) | more), as_cluster(seen))
     return away and away.layout
 
 
@@ -93,8 +93,8 @@ def test_drift_does_not_end_the_stay():
 
 def test_a_note_has_room_for_a_reason_and_an_end():
     planned = changed(why="OVH ticket 4711", until=5000.0)
-    assert Reached.read(planned.to_dict()) == planned
-    assert Reached.read(planned.to_dict() | {"later": "key"}) == planned, (
+    assert LayoutRecord.read(planned.to_dict()) == planned
+    assert LayoutRecord.read(planned.to_dict() | {"later": "key"}) == planned, (
         "a key that comes later harms nobody"
     )
 
@@ -104,7 +104,7 @@ def test_a_note_has_room_for_a_reason_and_an_end():
 
 def noted(layout, before=None, **more):
     loaded = schema.load(pillar(NODES) | more)
-    return stay.note(loaded, layout, 9, "admin", "r2", before)
+    return pinned_layout.note(loaded, layout, 9, "admin", "r2", before)
 
 
 def test_a_run_notes_where_it_took_the_cluster_and_what_the_pillar_wanted():

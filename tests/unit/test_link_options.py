@@ -5,8 +5,9 @@ import ipaddress
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
-from pve_corosync import addresses, link_options
+from pve_corosync import addresses
 from pve_corosync.conf import links
+from pve_corosync.pillar import link_options
 
 
 def codes(options):

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 import yaml
 from _designs import DESIGNS, build_site
-from pve_corosync import schema
+from pve_corosync.pillar import schema
 
 REPO = Path(__file__).resolve().parents[2]
 DOCS = REPO / "docs"

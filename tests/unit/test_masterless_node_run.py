@@ -6,8 +6,8 @@ from dataclasses import replace
 import pytest
 from _outages import boot
 from clusters import as_cluster
-from pve_corosync.masterless import node_run, on_node, share, start
-from pve_corosync.messages import phrase
+from pve_corosync.masterless import local_step, node_run, on_node, start
+from pve_corosync.messages import format_message
 from pve_corosync.plan import planner
 from simulated_cluster import SimulatedCluster, pillar, run
 from simulation import Sim, address, conf, read
@@ -29,7 +29,7 @@ def sim():
 
 def majority(sim, own="pve1"):
     asked, seen = request(own), sim.observed()
-    return share.quorate_share(asked, as_cluster(seen), asked.plan(as_cluster(seen)))
+    return local_step.quorate_share(asked, as_cluster(seen), asked.plan(as_cluster(seen)))
 
 
 def test_the_quorate_nodes_add_a_link_through_the_cluster_file_and_the_third_takes_it_over(sim):
@@ -52,7 +52,7 @@ def test_the_quorate_nodes_add_a_link_through_the_cluster_file_and_the_third_tak
     assert sim.lost == [] and sim.daemons["pve3"].version == 5 and sim.quorate(["pve1", "pve2"])
     assert majority(sim, "pve2").step is None, "done already: no version is used up by another run"
 
-    own = share.local_share(request("pve3"), as_cluster(sim.observed()))
+    own = local_step.local_share(request("pve3"), as_cluster(sim.observed()))
     assert "part-adopted" in [item["code"] for item in own.findings]
     assert own.step.conf == step.conf
     assert sim.observed()["nodes"]["pve3"]["local"]["sha256"] in own.step.starts_from
@@ -61,7 +61,7 @@ def test_the_quorate_nodes_add_a_link_through_the_cluster_file_and_the_third_tak
 
     asked = request("pve1")
     made = asked.plan(as_cluster(sim.observed()))
-    assert made.steps and share.quorate_share(asked, as_cluster(sim.observed()), made) is None
+    assert made.steps and local_step.quorate_share(asked, as_cluster(sim.observed()), made) is None
     for step in made.steps:
         sim.take(step)
         assert sim.missing(step) == [] and sim.lost == []
@@ -131,7 +131,7 @@ def go(sim, patience, meanwhile=lambda: None):
 
 def test_the_quorate_nodes_go_on_to_the_layout_when_the_third_has_joined(sim):
     def third():
-        own = share.local_share(request("pve3"), as_cluster(sim.observed()))
+        own = local_step.local_share(request("pve3"), as_cluster(sim.observed()))
         sim.take(replace(own.step, nodes=["pve3"]))
 
     ports, told = go(sim, 60, third)
@@ -146,10 +146,10 @@ def test_the_quorate_nodes_name_who_must_do_its_part(sim):
     assert told["result"] == "waiting" and sim.daemons["pve1"].version == 6
     (item,) = [item for item in told["findings"] if item["code"] == "part-done"]
     command = "salt-call --local corosync.apply degraded degraded=True"
-    assert item["remedy"] == phrase("type-on", nodes=["pve3"], command=command)
+    assert item["remedy"] == format_message("type-on", nodes=["pve3"], command=command)
     again = go(sim, 0)[1]
     assert again["result"] == "waiting" and sim.daemons["pve1"].version == 6
-    assert phrase("quorate-part/done") in again["summary"]
+    assert format_message("quorate-part/done") in again["summary"]
 
 
 # ---- one node comes back to those that have quorum
@@ -235,6 +235,6 @@ def test_the_node_that_brings_quorum_back_names_the_command_for_one_that_is_off(
     sim.harm("pve3", "it is off")
     for name in ("pve1", "pve2"):
         report = run(SimulatedCluster(request(name), sim), degraded=True)
-    assert report["summary"] == phrase("own-part/quorum") and sim.quorate(["pve1", "pve2"])
+    assert report["summary"] == format_message("own-part/quorum") and sim.quorate(["pve1", "pve2"])
     (item,) = [item for item in report["findings"] if item["code"] == "file-older"]
     assert item["data"]["nodes"] == ["pve3"] and item["remedy"].endswith("corosync.apply rejoin=True")

@@ -11,10 +11,10 @@ from _rules_world import PUBLIC, VRACK, observed
 from clusters import as_cluster
 from hypothesis import given, settings
 from hypothesis import strategies as st
+from pve_corosync.diagnosis import checklist, pinned_layout
 from pve_corosync.findings import errors
-from pve_corosync.judge import checklist, stay
 from pve_corosync.masterless import on_node, proof
-from pve_corosync.messages import phrase
+from pve_corosync.messages import format_message
 
 NODES = 3
 KEY = {"authkey": "ab" * 32}
@@ -69,7 +69,7 @@ def put(facts, path, value):
 
 
 #: what a run to the pillar's layout has left on the node.
-REACHED = stay.note(request().loaded, "nominal", 5, "root", "r1", None) | {"since": 1.0, "time": 1.0}
+REACHED = pinned_layout.note(request().loaded, "nominal", 5, "root", "r1", None) | {"since": 1.0, "time": 1.0}
 HEALTHY = observed(NODES)
 OWN = HEALTHY["nodes"]["pve1"]
 OWN["reached"] = REACHED
@@ -99,9 +99,9 @@ def test_a_healthy_cluster_is_proved_and_nothing_is_to_do():
 
 def test_another_layout_is_not_proved():
     assert proved(HEALTHY, "both") == [
-        phrase("unproved-links"),
-        phrase("unproved-runtime"),
-    ] + [phrase("unproved-link", link=1, node=name) for name in sorted(VRACK)[1:NODES]]
+        format_message("unproved-links"),
+        format_message("unproved-runtime"),
+    ] + [format_message("unproved-link", link=1, node=name) for name in sorted(VRACK)[1:NODES]]
 
 
 @settings(max_examples=60, deadline=None)
@@ -149,7 +149,7 @@ def test_a_change_at_another_node_that_reaches_this_one_is_seen(data):
 def test_the_note_of_a_look_stands_for_versions_of_the_last_membership():
     old = put(OWN, ("runtime", "joined", 2, "version"), 1)
     world = {"nodes": dict(HEALTHY["nodes"], pve1=old), "silent": []}
-    assert proved(world) == [phrase("unproved-joined/version", node="pve2", version=1)]
+    assert proved(world) == [format_message("unproved-joined/version", node="pve2", version=1)]
     noted = json.loads(json.dumps(proof.note(old)))
     assert proved(world, noted=noted) == []
     for path, value in (
@@ -165,12 +165,12 @@ def test_a_version_that_this_node_knows_of_no_run_is_looked_at(reached):
     """Another node may have been told of a failover since; after a look at all nodes, this one knows, too."""
     own = OWN | {"reached": reached}
     world = {"nodes": {"pve1": own}, "silent": []}
-    assert proved(world) == [phrase("unproved-run", version=5)]
+    assert proved(world) == [format_message("unproved-run", version=5)]
     assert proved(world, noted=json.loads(json.dumps(proof.note(own)))) == []
 
 
 def test_the_key_must_have_been_compared():
-    told = [phrase("unproved-key")]
+    told = [format_message("unproved-key")]
     for noted in (None, {}, {"authkey": None}, {"authkey": "cd" * 32}):
         assert proved(HEALTHY, noted=noted) == told
     for value in (None, "cd" * 32):

@@ -7,7 +7,7 @@ import simulation
 from clusters import as_cluster
 from pve_corosync import conf
 from pve_corosync.members.device import device as set_up
-from pve_corosync.messages import phrase
+from pve_corosync.messages import format_message
 from pve_corosync.run.apply import apply
 from pve_corosync.run.request import Request
 from simulated_cluster import SimulatedCluster, pillar
@@ -160,16 +160,16 @@ def test_a_device_comes_in_the_order_that_loses_no_quorum_and_again_does_nothing
     told = carry_out(ports, test=True)
     assert told["result"] == "test" and ports.did == []
     assert told["summary"].split("; ") == [
-        phrase("install/on", package="corosync-qnetd", node="arbiter"),
-        phrase("device-certificates", nodes=NODES),
-        phrase("step/device"),
-        phrase("device-start/on", service="corosync-qdevice", nodes=NODES),
+        format_message("install/on", package="corosync-qnetd", node="arbiter"),
+        format_message("device-certificates", nodes=NODES),
+        format_message("step/device"),
+        format_message("device-start/on", service="corosync-qdevice", nodes=NODES),
     ]
     report = carry_out(ports)
     assert (report["result"], report["retcode"]) == ("done", 0), report
-    state = phrase("device-votes", cluster="prod", host=HOST)
-    votes = phrase("votes-of", total=3, expected=3)
-    assert report["summary"] == phrase("device-done", state=state, votes=votes)
+    state = format_message("device-votes", cluster="prod", host=HOST)
+    votes = format_message("votes-of", total=3, expected=3)
+    assert report["summary"] == format_message("device-done", state=state, votes=votes)
     assert [row[0] for row in ports.did] == [
         "install",
         "install",
@@ -183,7 +183,7 @@ def test_a_device_comes_in_the_order_that_loses_no_quorum_and_again_does_nothing
     before = text(ports)
     report = carry_out(ports)
     assert (report["result"], ports.did, text(ports)) == ("already", [], before), report
-    same = phrase("device-same", state=phrase("device-there", cluster="prod"))
+    same = format_message("device-same", state=format_message("device-there", cluster="prod"))
     assert carry_out(ports, test=True)["summary"] == same
 
 
@@ -213,13 +213,19 @@ def test_a_device_goes_in_the_order_that_leaves_nothing():
     first = text(ports)
     carry_out(ports)
     assert carry_out(ports, False, test=True)["summary"].split("; ") == [
-        phrase("device-stop/on", service="corosync-qdevice", nodes=NODES),
-        phrase("step/no-device"),
-        phrase("device-forget/on", nodes=NODES),
+        format_message("device-stop/on", service="corosync-qdevice", nodes=NODES),
+        format_message("step/no-device"),
+        format_message("device-forget/on", nodes=NODES),
     ]
     report = carry_out(ports)
-    state, votes = phrase("device-gone", cluster="prod"), phrase("votes-of", total=2, expected=2)
-    assert (report["result"], report["summary"]) == ("done", phrase("device-done", state=state, votes=votes))
+    state, votes = (
+        format_message("device-gone", cluster="prod"),
+        format_message("votes-of", total=2, expected=2),
+    )
+    assert (report["result"], report["summary"]) == (
+        "done",
+        format_message("device-done", state=state, votes=votes),
+    )
     assert [row[0] for row in ports.did] == ["device_stop", "step", "device_forget"]
     assert text(ports).replace("config_version: 7", "config_version: 5") == first
     assert carry_out(ports)["result"] == "already" and ports.did == []
@@ -231,7 +237,7 @@ def test_an_arbiter_that_gives_no_vote_fails_the_run_with_where_to_look():
     report = carry_out(ports)
     assert (report["result"], codes(report)) == ("failed", ["device-failed"])
     about = {"host": HOST, "nodes": NODES, "seconds": 40}
-    assert report["findings"][0]["text"] == phrase("device-no-vote/after", **about)
+    assert report["findings"][0]["text"] == format_message("device-no-vote/after", **about)
     assert "journalctl -u corosync-qnetd" in report["findings"][0]["text"]
     ports.arbiter["alive"] = True
     assert carry_out(ports)["result"] in ("done", "already")

@@ -3,12 +3,12 @@
 import pytest
 from _rules_world import PUBLIC, VRACK, changed, conf, layout, observed, pillar
 from clusters import as_cluster
-from pve_corosync import commands, show
+from pve_corosync import commands, render
 from pve_corosync.cluster.answers import checked
-from pve_corosync.judge import checklist, status
+from pve_corosync.diagnosis import checklist, status
 from pve_corosync.members import ready
-from pve_corosync.members.ready import Own
-from pve_corosync.messages import phrase
+from pve_corosync.members.ready import RebootFacts
+from pve_corosync.messages import format_message
 
 WEB, MAIL = (
     {"kind": "vm", "name": "web", "runs": True, "onboot": True},
@@ -31,7 +31,7 @@ def answer(world, own=None, nodes=3, runs=(), name="pve2", maintenance=False):
     facts, wrong = checked(QUIET | (own or {}), ready.FACTS)
     assert not wrong
     cluster = as_cluster(world, layout(nodes=nodes))
-    return ready.judge(cluster, name, Own.read(facts), runs, maintenance=maintenance)
+    return ready.judge(cluster, name, RebootFacts.read(facts), runs, maintenance=maintenance)
 
 
 def texts(world):
@@ -204,7 +204,7 @@ def test_the_commands_around_a_reboot_with_ha_are_in_their_order():
         "salt pve1 ha_manager.maintenance pve2 enable=False",
     ]
     report = {"do": "ready", "cluster": "prod"} | ready.report({"pve2": result})
-    shown = "\n".join(show.render(report))
+    shown = "\n".join(render.format_report(report))
     assert "  2. salt pve1 ha_manager.disarm\n  3. salt-run" in shown
     assert [*answer(*under_ha()).by_hand] == [
         "salt pve1 ha_manager.maintenance pve2",
@@ -234,11 +234,11 @@ def test_a_file_that_breaks_the_next_start_stands_against_it_and_cannot_be_force
 def test_a_link_that_is_down_is_shown_and_is_no_reason():
     vrack, public = ({"addresses": row, "options": {}} for row in (VRACK, PUBLIC))
     world = observed(3, conf({0: vrack, 1: public}, nodes=3))
-    assert phrase("ready-links", networks=["vrack"]) in texts(world)["links"]
+    assert format_message("ready-links", networks=["vrack"]) in texts(world)["links"]
     for name, facts in world["nodes"].items():
         for peer in facts["links"]:
             facts["links"][peer][0]["connected"] = {name, peer} != {"pve1", "pve3"}
-    assert phrase("ready-links-spare", networks=["vrack (pve1-pve3)"]) in texts(world)["links"]
+    assert format_message("ready-links-spare", networks=["vrack (pve1-pve3)"]) in texts(world)["links"]
     assert against(world) == {}
 
 
@@ -337,7 +337,7 @@ def test_the_details_of_a_node_are_a_command_on_its_cluster():
     """Also where the report is shown by a process that knows nothing of the call."""
     with commands.for_cluster("a"):
         report = ready.report({name: answer(observed(2), name=name, nodes=2) for name in ("pve1", "pve2")})
-    lines = show.render({"do": "ready", "cluster": "prod"} | report)
+    lines = render.format_report({"do": "ready", "cluster": "prod"} | report)
     assert lines[-1] == "details: salt-run corosync.ready pve1 cluster=a"
 
 

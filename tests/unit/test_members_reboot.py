@@ -3,7 +3,7 @@
 import pytest
 from pve_corosync import api, commands
 from pve_corosync.members import reboot as reboots
-from pve_corosync.messages import phrase
+from pve_corosync.messages import format_message
 from pve_corosync.run.request import Request
 from simulated_cluster import ARMED, cluster, pillar
 from simulation import fresh
@@ -49,11 +49,11 @@ def test_nodes_are_rebooted_in_the_order_given_each_whole_before_the_next(ports)
     assert (report["result"], report["retcode"]) == ("done", 0), report
     assert rebooted(ports) == ["pve2", "pve1"]
     assert [row["text"] for row in report["done"]][:5] == [
-        phrase("reboot", node="pve2"),
-        phrase("reboot/started", node="pve2"),
-        phrase("reboot/member", node="pve2"),
-        phrase("reboot/in-service", node="pve2"),
-        phrase("reboot/checks", node="pve2"),
+        format_message("reboot", node="pve2"),
+        format_message("reboot/started", node="pve2"),
+        format_message("reboot/member", node="pve2"),
+        format_message("reboot/in-service", node="pve2"),
+        format_message("reboot/checks", node="pve2"),
     ]
 
 
@@ -80,7 +80,7 @@ def test_a_node_that_does_not_come_back_ends_it(ports):
     assert (report["result"], rebooted(ports)) == ("failed", ["pve1"])
     (item,) = report["findings"]
     assert item["code"] == "reboot-failed"
-    assert phrase("reboot/away", node="pve1", minutes=15.0) in item["text"]
+    assert format_message("reboot/away", node="pve1", minutes=15.0) in item["text"]
     assert "corosync.reboot pve1,pve2" in item["remedy"]
 
 
@@ -116,7 +116,7 @@ def test_a_node_that_was_rebooted_since_by_someone_else_is_rebooted(ports):
     ports.sim.daemons["pve2"].booted = 5000.0
     report = reboot(ports, "pve1", "pve2")
     assert (report["result"], rebooted(ports)) == ("done", ["pve2"])
-    assert phrase("rebooted/earlier", summary="", nodes=["pve1"]) in report["summary"]
+    assert format_message("rebooted/earlier", summary="", nodes=["pve1"]) in report["summary"]
     ports.sim.daemons["pve1"].boot = "c"
     ports.calls.clear()
     reboot(ports, "pve1", "pve2")
@@ -126,8 +126,8 @@ def test_a_node_that_was_rebooted_since_by_someone_else_is_rebooted(ports):
 @pytest.mark.parametrize(
     "why, text, seconds",
     [
-        ("Access denied", phrase("reboot/refused", node="pve1", why="Access denied"), 10),
-        ("", phrase("reboot/not-begun", node="pve1", seconds=60), 70),
+        ("Access denied", format_message("reboot/refused", node="pve1", why="Access denied"), 10),
+        ("", format_message("reboot/not-begun", node="pve1", seconds=60), 70),
     ],
     ids=["systemd refuses it", "it is swallowed"],
 )
@@ -194,7 +194,7 @@ def test_what_the_reboot_has_healed_does_not_count_as_failed(ports):
     job = {"enabled": True, "target": "pve3", "state": "no such volume", "fail_count": 9, "last_sync": "x"}
     ports.jobs = {"pve2": {"100-0": job}}
     when_it_is_away(ports, lambda: ports.jobs.clear())
-    assert reboot(ports, "pve1")["summary"] == phrase("rebooted", nodes=["pve1"])
+    assert reboot(ports, "pve1")["summary"] == format_message("rebooted", nodes=["pve1"])
 
 
 @pytest.mark.parametrize("facts", [None, fresh("pve4", 4)])
@@ -202,14 +202,14 @@ def test_a_node_that_has_not_joined_yet_is_not_waited_for(ports, facts):
     """Nor does it count as wrong before the reboot: a link that stays down would pass then, too."""
     ports.sim.planned = {"pve4": facts}
     report = reboots.reboot(Request(pillar((*THREE, "pve4"))), ports, "pve2", patience=900)
-    assert (report["result"], report["summary"]) == ("done", phrase("rebooted", nodes=["pve2"]))
+    assert (report["result"], report["summary"]) == ("done", format_message("rebooted", nodes=["pve2"]))
 
 
 def test_an_operators_command_goes_first(ports):
     ports.called = 20.0
     report = reboot(ports, "pve1", "pve2")
     assert (report["result"], rebooted(ports)) == ("failed", ["pve1"])
-    assert phrase("gives-way") in report["findings"][0]["text"]
+    assert format_message("gives-way") in report["findings"][0]["text"]
 
 
 @pytest.mark.parametrize("nodes, force", [(["pve9"], []), ([], []), (["pve1"], ["reboot-fence"])])
@@ -337,5 +337,8 @@ def test_at_the_end_the_command_that_arms_ha_is_named(ports):
     for daemon in ports.sim.daemons.values():
         daemon.ha = {"disarm": {"mode": "freeze", "state": "disarmed"}}
     report = reboot(ports, "pve1")
-    words = {"summary": phrase("rebooted/only", nodes=["pve1"]), "command": "salt pve1 ha_manager.arm"}
-    assert report["summary"] == phrase("rebooted/disarmed", **words)
+    words = {
+        "summary": format_message("rebooted/only", nodes=["pve1"]),
+        "command": "salt pve1 ha_manager.arm",
+    }
+    assert report["summary"] == format_message("rebooted/disarmed", **words)

@@ -7,7 +7,7 @@ from pve_corosync import commands, findings, messages
 from pve_corosync.findings import found
 
 
-@pytest.mark.parametrize("room", messages.ROOMS, ids=lambda room: room.__name__.rpartition(".")[2])
+@pytest.mark.parametrize("room", messages.CATALOGS, ids=lambda room: room.__name__.rpartition(".")[2])
 def test_each_line_of_a_file_is_part_of_a_message(room):
     lines = [line for line in room.TEXT.splitlines() if line and not line.startswith("# ")]
     keys = [line.split(" |")[0] for line in lines if not line.startswith(" ")]
@@ -18,7 +18,7 @@ def test_each_line_of_a_file_is_part_of_a_message(room):
 
 
 def test_no_message_stands_in_two_files():
-    keys = [key for room in messages.ROOMS for key in re.findall(r"(?m)^(\S+) \|", room.TEXT)]
+    keys = [key for room in messages.CATALOGS for key in re.findall(r"(?m)^(\S+) \|", room.TEXT)]
     assert len(keys) == len(set(keys))
 
 
@@ -48,7 +48,7 @@ def test_a_file_of_a_node_is_quoted_without_its_escape_sequences():
     line = "interface {\x1b]0;title\x07\x1b[2J\u202e}"
     item = found("conf-unparsable", words={"where": "pve1", "rows": [line], "path": "", "node": "pve1"})
     assert "interface {}" in item["text"] and item["text"].isprintable()
-    assert "interface {}" in messages.phrase("wrong", cluster="prod", why=line)
+    assert "interface {}" in messages.format_message("wrong", cluster="prod", why=line)
 
 
 def test_what_is_typed_on_the_master_is_a_field():
@@ -78,4 +78,4 @@ def test_what_is_typed_on_the_master_is_a_field():
 )
 def test_values_are_written_as_a_reader_expects(monkeypatch, text, value, written):
     monkeypatch.setitem(messages.MESSAGES, "some-phrase", (text, ""))
-    assert messages.phrase("some-phrase", x=value) == written
+    assert messages.format_message("some-phrase", x=value) == written

@@ -10,7 +10,7 @@ from test_house import CORE
 
 #: arguments of ``found`` that are no values of a message.
 OPTIONS = {"severity", "forceable", "remedy", "command", "words"}
-ROOMS = ("run", "plan", "judge", "ports")
+ROOMS = ("run", "plan", "diagnosis", "adapters")
 CALLS = [
     (path.relative_to(CORE), function, node)
     for room in ROOMS
@@ -18,7 +18,9 @@ CALLS = [
     for function in nodes(path)
     if isinstance(function, ast.FunctionDef)
     for node in ast.walk(function)
-    if isinstance(node, ast.Call) and getattr(node.func, "id", "") in ("found", "phrase") and node.args
+    if isinstance(node, ast.Call)
+    and getattr(node.func, "id", "") in ("found", "format_message")
+    and node.args
 ]
 
 
@@ -31,7 +33,7 @@ def keys(call):
         return [node.value] if isinstance(node, ast.Constant) else []
 
     first = texts(call.args[0])
-    if call.func.id == "phrase" or len(call.args) < 2:
+    if call.func.id == "format_message" or len(call.args) < 2:
         return first
     return [f"{code}/{case}" if case else code for code in first for case in texts(call.args[1])]
 
@@ -89,5 +91,5 @@ def test_the_scan_finds_the_calls():
     """After a rename or a move, it would pass without checking anything."""
     checked = [(path.parts[0], call.func.id) for path, _function, call in CALLS if keys(call)]
     assert {room for room, _name in checked} == set(ROOMS)
-    assert {name for _room, name in checked} == {"found", "phrase"}
+    assert {name for _room, name in checked} == {"found", "format_message"}
     assert len(checked) > 280

@@ -4,8 +4,8 @@ import _cases
 import pytest
 from _rules_world import PUBLIC, VRACK, layout, observed, pillar
 from clusters import as_cluster
-from pve_corosync.judge import checklist, status
-from pve_corosync.messages import phrase
+from pve_corosync.diagnosis import checklist, status
+from pve_corosync.messages import format_message
 from pve_corosync.rules import every
 from test_fleet_adopt import adopted
 
@@ -33,7 +33,7 @@ def test_the_adoption_makes_no_network_of_them():
 def test_the_status_names_the_command_that_moves_them(seen):
     told = status.judge("prod", pillar(), as_cluster(moved(observed(), **seen)), [])
     assert (told["retcode"], told["verdict"]["kind"]) == (1, "wrong")
-    assert phrase("node-at", node="pve1", address="192.0.2.119") in told["verdict"]["text"]
+    assert format_message("node-at", node="pve1", address="192.0.2.119") in told["verdict"]["text"]
     assert told["verdict"]["command"] == "salt-run corosync.move_primary nominal"
 
 

@@ -3,14 +3,14 @@ failover onto a network that cannot work."""
 
 import pytest
 import simulation
-from pve_corosync import show
-from pve_corosync.fleet.adopt import adopt
-from pve_corosync.judge import status
+from pve_corosync import render as show
+from pve_corosync.diagnosis import status
+from pve_corosync.diagnosis.pillar_generator import adopt
 from pve_corosync.members.reboot import may_reboot
 from pve_corosync.run import checks, failover, ping
 from pve_corosync.run.request import Request
 from pve_corosync.run.screen import Screen
-from pve_corosync.watch import watch, watched
+from pve_corosync.watch import snapshot, watch
 from pve_corosync.watch.state import State
 from simulated_cluster import SimulatedCluster, pillar
 
@@ -35,7 +35,7 @@ def judge(ports, tree):
 
 
 def render(do, report):
-    return " ".join(" ".join(show.render({"do": do} | report)).split())
+    return " ".join(" ".join(show.format_report({"do": do} | report)).split())
 
 
 def test_a_healthy_status_names_what_would_stop():
@@ -101,8 +101,10 @@ def test_the_watch_names_what_is_down_with_a_link(subnet, links, said):
     for daemon in ports.sim.daemons.values():
         daemon.start(simulation.conf({0: "vrack", 1: "third"}, NODES, 5))
     layouts = Request(tree, "nominal").layouts()
-    seen = watched.observe(layouts, ["nominal"], [*NODES], ports.gather()[0])
-    seen.nodes.update(dict.fromkeys(NODES, watched.Daemon("running", 600, links=dict.fromkeys(NODES, links))))
+    seen = snapshot.observe(layouts, ["nominal"], [*NODES], ports.gather()[0])
+    seen.nodes.update(
+        dict.fromkeys(NODES, snapshot.Daemon("running", 600, links=dict.fromkeys(NODES, links)))
+    )
     decision, _state = watch.decide(seen, {"failover": None}, layouts, "nominal", State(), 1000.0)
     assert said in decision.why["text"]
 

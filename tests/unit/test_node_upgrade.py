@@ -44,7 +44,7 @@ assert again is findings
 def test_after_an_upgrade_everything_is_the_new_one(process):
     process("""
 open("here/utils/pve_corosync/texts.py", "a").write("NEW = True")
-os.unlink("here/utils/pve_corosync/progress.py")
+os.unlink("here/utils/pve_corosync/render/progress.py")
 renew(salts)
 from pve_corosync import findings as again, texts as new
 assert new.NEW and again is not findings and again.finding is not findings.finding
@@ -117,7 +117,7 @@ errors, end = [], time.monotonic() + 2
 def work():
     while time.monotonic() < end:
         try:
-            from pve_corosync.report import run_report
+            from pve_corosync.history import run_report
             from pve_corosync.members import rebuild
         except BaseException as exc:
             errors.append(repr(exc))

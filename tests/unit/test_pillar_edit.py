@@ -2,8 +2,8 @@
 
 import pytest
 from _outages import Site, play
-from pve_corosync import show
-from pve_corosync.messages import phrase
+from pve_corosync import render
+from pve_corosync.messages import format_message
 from pve_corosync.run import checks, failover
 from pve_corosync.run.link_change import change_links
 from pve_corosync.run.request import Request
@@ -36,9 +36,9 @@ def failed_over():
 @pytest.mark.parametrize(
     ("running", "wanted", "change"),
     [
-        (ONE, BOTH, phrase("edit/add", link=1, new="public")),
-        (BOTH, ONE, phrase("edit/remove", link=1, old="public")),
-        (BOTH, {0: "vrack", 1: "third"}, phrase("edit/move", link=1, old="public", new="third")),
+        (ONE, BOTH, format_message("edit/add", link=1, new="public")),
+        (BOTH, ONE, format_message("edit/remove", link=1, old="public")),
+        (BOTH, {0: "vrack", 1: "third"}, format_message("edit/move", link=1, old="public", new="third")),
     ],
 )
 def test_status_and_plan_name_the_edit_and_apply_ends_it(running, wanted, change):
@@ -48,7 +48,7 @@ def test_status_and_plan_name_the_edit_and_apply_ends_it(running, wanted, change
     assert change in verdict["text"]
     request = Request(site.pillar)
     planned = checks.plan(request, SimulatedCluster(request, site.sim))
-    assert planned["next"] == [phrase("next-do-it", command=f"{APPLY} nominal")]
+    assert planned["next"] == [format_message("next-do-it", command=f"{APPLY} nominal")]
     play(site, verdict["command"])
     assert site.verdict()["kind"] == "healthy"
 
@@ -59,7 +59,7 @@ def test_apply_has_the_short_screen():
     written = []
     report = change_links(ports.request, ports, Screen(written.append, ports.passed))
     assert (report["result"], report["verdict"]["kind"]) == ("reached", "healthy")
-    lines = "".join(written).splitlines() + show.render(report | {"do": "apply"})
+    lines = "".join(written).splitlines() + render.format_report(report | {"do": "apply"})
     assert "links to nominal: " in lines[0] and len(lines) <= 15, lines
     assert lines[-1].split()[0] == "pve3"
 
@@ -103,5 +103,5 @@ def test_status_marks_the_link_with_the_traffic(options, dead, traffic):
         daemon.options = options
     report = site.status()
     assert [(row["link"], row["network"]) for row in report["traffic"]] == traffic
-    links = [phrase("traffic/link", link=link, network=network) for link, network in traffic]
-    assert phrase("traffic", links=links) in show.render(report | {"do": "status"})
+    links = [format_message("traffic/link", link=link, network=network) for link, network in traffic]
+    assert format_message("traffic", links=links) in render.format_report(report | {"do": "status"})

@@ -5,7 +5,7 @@ import json
 import pytest
 from _rules_world import PUBLIC, VRACK, layout, pillar
 from clusters import as_layout
-from pve_corosync import schema
+from pve_corosync.pillar import schema
 
 
 class Masked(dict):

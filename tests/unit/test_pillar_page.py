@@ -5,9 +5,10 @@ import pathlib
 import re
 
 import yaml
-from pve_corosync import api, link_options, schema
-from pve_corosync.pillar_keys import TABLE, WATCH
-from pve_corosync.pillar_reading import Reading
+from pve_corosync import api
+from pve_corosync.pillar import link_options, schema
+from pve_corosync.pillar.keys import TABLE, WATCH
+from pve_corosync.pillar.validation import Reading
 
 REPO = pathlib.Path(__file__).resolve().parents[2]
 DOCS = REPO / "docs"

@@ -6,8 +6,8 @@ import re
 
 import pytest
 from _rules_world import codes, pillar, problems
-from pve_corosync import schema
 from pve_corosync.findings import errors
+from pve_corosync.pillar import schema
 
 
 def put(path, value, data=None):

@@ -5,8 +5,9 @@ import datetime
 
 import pytest
 from _rules_world import pillar, problems
-from pve_corosync import api, schema
+from pve_corosync import api
 from pve_corosync.findings import errors
+from pve_corosync.pillar import schema
 
 PILLAR = {
     "cluster_name": "prod",

@@ -2,7 +2,7 @@
 
 import pytest
 from _rules_world import problems
-from pve_corosync import schema
+from pve_corosync.pillar import schema
 from simulated_cluster import pillar
 
 DEFAULTS = {"failover": None, "home": "ask", "hold": 5, "primary_hold": 30, "healthy_for": 600, "at_most": 3}

@@ -10,7 +10,7 @@ from clusters import as_cluster, plan_to
 from pve_corosync import conf, findings
 from pve_corosync.cluster import cluster
 from pve_corosync.conf.links import PRECISION
-from pve_corosync.messages import phrase
+from pve_corosync.messages import format_message
 from pve_corosync.plan import planner
 from pve_corosync.plan.plan import Step, Wait
 
@@ -200,7 +200,7 @@ def test_restart_rolling_where_a_link_stays():
     plan = plan_to({0: "vrack", 1: "third"}, sim, strategy="restart")
     # the others keep the quorum, but HA resets a node for its own loss
     assert plan.steps[0].mode == "rolling" and plan.expected_loss_s == 8.0
-    assert phrase("restart-outage/kept", loss_s=8.0) in plan.steps[0].cost
+    assert format_message("restart-outage/kept", loss_s=8.0) in plan.steps[0].cost
     two = simulation.Sim({0: "vrack", 1: "public"}, TWO)
     plan = plan_to({0: "vrack", 1: "third"}, two, strategy="restart")
     # one of two nodes alone has no quorum: each restart costs it

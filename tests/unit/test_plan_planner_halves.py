@@ -4,7 +4,7 @@ import pytest
 import simulation
 from clusters import plan_to
 from pve_corosync.findings import errors
-from pve_corosync.messages import phrase
+from pve_corosync.messages import format_message
 
 NODES = ["pve1", "pve2", "pve3", "pve4"]
 ACROSS = [(net, one, two) for net in ("vrack", "public") for one in NODES[:2] for two in NODES[2:]]
@@ -79,5 +79,5 @@ def test_two_of_four_that_are_down_and_skipped(start, dead):
         assert pairs and all(pair == NODES[:2] for pair in pairs)
         assert "pve3 and pve4" in told["quorum-not-expected"]
         carried(sim, made)
-    assert phrase("nothing-to-add/absent", who="pve1, pve2") == told["nothing-to-add"]
+    assert format_message("nothing-to-add/absent", who="pve1, pve2") == told["nothing-to-add"]
     assert sim.partitions() == [NODES[:2]]

@@ -28,7 +28,7 @@ class Broken(AssertionError):
     """A plan that does not keep what it has to."""
 
 
-class Case:
+class Diagnosis:
     """One random cluster and what is asked of it."""
 
     def __init__(self, number):
@@ -418,7 +418,7 @@ def run(numbers):
     """Look at cases; returns how they ended, and the texts of those that failed."""
     ends, failed = collections.Counter(), []
     for number in numbers:
-        case = Case(number)
+        case = Diagnosis(number)
         try:
             ends[case.walk()] += 1
         except Broken as err:

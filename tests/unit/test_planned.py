@@ -6,14 +6,14 @@ from datetime import datetime
 import pytest
 from _watch_world import Watch, seen
 from clusters import as_cluster
-from pve_corosync import api, commands, moments
+from pve_corosync import api, commands, timespec
+from pve_corosync.diagnosis import pinned_layout, status, verdict
 from pve_corosync.fleet import metrics
-from pve_corosync.judge import status, stay, verdict
-from pve_corosync.messages import phrase
-from pve_corosync.report import run_report
+from pve_corosync.history import run_report
+from pve_corosync.messages import format_message
+from pve_corosync.render import states
 from pve_corosync.run import follow
 from pve_corosync.run.request import Request
-from pve_corosync.show import states
 from simulated_cluster import NODES, SimulatedCluster, cluster, pillar, run
 
 WHY = "OVH ticket 4711"
@@ -53,9 +53,9 @@ EVENING = "2026-12-22 22:50"
     ],
 )
 def test_a_time_as_people_type_it(typed, time_):
-    found = moments.read(typed, at(EVENING))
+    found = timespec.read(typed, at(EVENING))
     assert found == at(time_)
-    assert moments.read(moments.typed(found), at(EVENING)) == found
+    assert timespec.read(timespec.typed(found), at(EVENING)) == found
 
 
 @pytest.mark.parametrize(
@@ -65,14 +65,14 @@ def test_a_time_as_people_type_it(typed, time_):
 )
 def test_what_is_no_time_to_come_is_refused(typed):
     with pytest.raises(ValueError):
-        moments.read(typed, at(EVENING))
+        timespec.read(typed, at(EVENING))
 
 
 def test_the_hour_that_comes_twice():
     first, second = at("2026-10-25 02:30"), at("2026-10-25 02:30", fold=1)
     assert second - first == 3600
-    assert moments.read("02:30", first - 60) == first
-    assert moments.read("02:30", first + 60) == second
+    assert timespec.read("02:30", first - 60) == first
+    assert timespec.read("02:30", first + 60) == second
 
 
 @pytest.mark.parametrize(
@@ -141,7 +141,7 @@ def test_a_typed_failback_ends_it():
     ports, _ = failed_over()
     home = again(ports, Request(pillar()))
     assert run(home)["result"] == "reached"
-    assert stay.planned(home.request.loaded, as_cluster(home.gather()[0])) is None
+    assert pinned_layout.planned(home.request.loaded, as_cluster(home.gather()[0])) is None
     assert home.reached["pve1"]["until"] is None
 
 
@@ -180,9 +180,9 @@ def test_the_verdict_says_until_when_and_why_and_afterwards_how_to_go_back():
     ports, _ = failed_over()
     until = ports.request.purpose["until"]
     told = look(ports, until - 60)[0]
-    clock = moments.zoned(until, moments.offset(until), until - 60)
+    clock = timespec.zoned(until, timespec.offset(until), until - 60)
     about = {"layout": "degraded", "planned": f"on purpose until {clock} (OVH ticket 4711)"}
-    assert told["text"] == phrase("on-purpose", cluster="prod", networks=["vrack"], **about)
+    assert told["text"] == format_message("on-purpose", cluster="prod", networks=["vrack"], **about)
     assert (told["kind"], told["ok"], told["command"]) == ("away", True, "")
     told = look(ports, until)[0]
     assert "on purpose" not in told["text"] and told["command"] == "salt-run corosync.failback"
@@ -212,7 +212,7 @@ def test_status_and_metrics():
     assert report["planned"] == {
         "layout": "degraded",
         "until": until,
-        "offset": moments.offset(until),
+        "offset": timespec.offset(until),
         "why": 'a "b"',
     }
     layouts = ports.request.layouts()
@@ -227,7 +227,7 @@ def test_status_and_metrics():
 
 def test_highstate_shows_both():
     ports, _ = failed_over()
-    away = stay.away(ports.request.loaded, as_cluster(ports.gather()[0]))
+    away = pinned_layout.away(ports.request.loaded, as_cluster(ports.gather()[0]))
     lines = " ".join(states.away(away.to_dict() | {"command": "x"}))
     assert WHY in lines and "until" in lines
 

@@ -5,9 +5,9 @@ import threading
 
 import pytest
 from pve_corosync import api
+from pve_corosync.adapters import lookup
 from pve_corosync.api import RunError
-from pve_corosync.messages import phrase
-from pve_corosync.ports import lookup
+from pve_corosync.messages import format_message
 
 
 def pillar(cluster, *nodes):
@@ -189,7 +189,7 @@ def test_two_pillars_of_one_name_with_as_many_nodes_are_refused(tmp_path):
     master = Master(tmp_path, {"a": pillar("prod", "a"), "b": pillar("prod", "b")})
     code, text = master.refusal("prod")
     assert code == "cluster-claimed"
-    assert "; ".join(phrase("claim", minions=[name], nodes=[name]) for name in "ab") in text
+    assert "; ".join(format_message("claim", minions=[name], nodes=[name]) for name in "ab") in text
 
 
 def test_a_pillar_that_cannot_be_compiled_is_told_and_looked_at_again(prod):
@@ -218,7 +218,7 @@ BROKEN = {"_errors": ["Rendering SLS 'users' failed"]}
 
 
 def unrendered(*minions, error=BROKEN["_errors"][0]):
-    return phrase("pillar-render", minions=minions, error=error, used="")
+    return format_message("pillar-render", minions=minions, error=error, used="")
 
 
 TAB = {"_errors": ["Rendering SLS 'corosync' failed: found character '\\t', line 5"]}
@@ -439,7 +439,7 @@ def test_a_pillar_that_goes_by_grains_is_not_there_after_an_upgrade_of_the_maste
     prod.bare = {"pve1", "pve2", "x1"}
     code, text = prod.refusal(wanted)
     assert code == ("cluster-unknown" if wanted else "cluster-none")
-    assert text.endswith(phrase("no-grains", text="", minions=["pve1", "pve2"]))
+    assert text.endswith(format_message("no-grains", text="", minions=["pve1", "pve2"]))
     with pytest.raises(RunError) as error:
         lookup.cluster(prod, "*", wanted)
     assert "salt '*' saltutil.refresh_grains" in error.value.findings[0]["remedy"]

@@ -17,12 +17,13 @@ from clusters import as_cluster
 pytest.importorskip("salt")
 
 import simulation
-from pve_corosync import api, schema, show
+from pve_corosync import api, render
+from pve_corosync.adapters import cluster_store, salt_master
+from pve_corosync.adapters import master as port_master
+from pve_corosync.diagnosis import status
 from pve_corosync.findings import finding
-from pve_corosync.judge import status
-from pve_corosync.messages import phrase
-from pve_corosync.ports import cluster_folder, salt_master
-from pve_corosync.ports import master as port_master
+from pve_corosync.messages import format_message
+from pve_corosync.pillar import schema
 from salt.exceptions import SaltClientError, SaltReqTimeoutError
 
 from lab.patience import patient
@@ -92,11 +93,11 @@ def test_whoever_looks_sees_the_lock_of_a_live_run_and_not_that_of_a_dead_one(tm
     one = site(tmp_path)
     facts = {"nodes": {"pve1": {"busy": {"txn": "7"}}, "pve2": {"busy": {"txn": "of another master"}}}}
     one.gather = lambda quick: (as_cluster(facts), [])
-    assert cluster_folder.idle(one.folder) and one.see()[0].to_dict() == facts | {"silent": []}
+    assert cluster_store.idle(one.folder) and one.see()[0].to_dict() == facts | {"silent": []}
     with one.lock():
         pathlib.Path(one.folder, "7.jsonl").touch()
-        assert not cluster_folder.idle(one.folder) and not one.see()[1]
-    assert cluster_folder.idle(one.folder)
+        assert not cluster_store.idle(one.folder) and not one.see()[1]
+    assert cluster_store.idle(one.folder)
     observed, (row,) = one.see()
     assert (row["code"], row["severity"]) == ("run-dead", "info") and row["data"] == {"txn": "7"}
     assert [row["busy"] for row in observed.to_dict()["nodes"].values()] == [
@@ -151,7 +152,7 @@ def test_a_late_answer_without_corosync_is_asked_for_again_and_slow_is_a_warning
     one.master.publish, one.warn = publish, warned.append
     cluster, findings = one.gather()
     assert cluster.node("pve1").runs and "node-slow" in [item["code"] for item in findings]
-    assert warned[0].strip() == phrase("no-answer-yet/slow", nodes=["pve1"])
+    assert warned[0].strip() == format_message("no-answer-yet/slow", nodes=["pve1"])
 
 
 @pytest.mark.parametrize(("kind", "code"), [("pillar-changed", "pillar-changed"), ("split", "attention")])
@@ -207,7 +208,7 @@ def test_a_journal_of_a_full_disk_lacks_the_line_that_was_cut_and_no_other(tmp_p
             resource.setrlimit(resource.RLIMIT_FSIZE, before)
         ports.note("ended")
         ports.note("ended")
-        rows = cluster_folder.read_journal(ports.journal)
+        rows = cluster_store.read_journal(ports.journal)
         assert [row["event"] for row in rows] == ["begun", "ended", "ended"]
 
 
@@ -274,7 +275,7 @@ def write(folder, jid, *events, **begun):
 
 
 def results(folder):
-    return {row["jid"]: row["result"] for row in cluster_folder.past_runs(folder, 9)}
+    return {row["jid"]: row["result"] for row in cluster_store.past_runs(folder, 9)}
 
 
 def test_rehearsals_of_each_night_hide_no_other_run(tmp_path):
@@ -283,7 +284,7 @@ def test_rehearsals_of_each_night_hide_no_other_run(tmp_path):
     for night in range(1002, 1030):
         write(tmp_path, str(night), "begun", "ended", layout="degraded", phase="probe", result="done")
     write(tmp_path, "1030", "begun", "ended", layout="nominal", phase="probe", result="failed")
-    rows = cluster_folder.past_runs(tmp_path, 1)
+    rows = cluster_store.past_runs(tmp_path, 1)
     assert [row["jid"] for row in rows] == ["1030", "1029", "1000"]
 
 
@@ -315,7 +316,7 @@ def test_work_that_gives_way_hears_of_the_operator_and_the_lock_is_his(tmp_path)
     begun.wait(5)
     with site(tmp_path, "2").lock() as operator:
         assert heard and not operator.gives_way()
-        with open(os.path.join(operator.folder, cluster_folder.LOCK), encoding="utf-8") as file:
+        with open(os.path.join(operator.folder, cluster_store.LOCK), encoding="utf-8") as file:
             assert json.load(file)["jid"] == "2"
     thread.join()
     with site(tmp_path, "3").lock(gives_way=True) as later:
@@ -328,7 +329,7 @@ def test_work_that_gives_way_hears_of_the_operator_and_the_lock_is_his(tmp_path)
     ids=["two operators", "what gives way takes no lock", "it does not give way in time"],
 )
 def test_a_lock_that_stays_held_names_its_run(tmp_path, monkeypatch, first, second):
-    monkeypatch.setattr(cluster_folder, "GIVE_WAY_S", 0.5)
+    monkeypatch.setattr(cluster_store, "GIVE_WAY_S", 0.5)
     with site(tmp_path, "1").lock(gives_way=first), pytest.raises(api.RunError) as error:
         with site(tmp_path, "2").lock(gives_way=second):
             pytest.fail("it is held")
@@ -337,7 +338,7 @@ def test_a_lock_that_stays_held_names_its_run(tmp_path, monkeypatch, first, seco
 
 
 def test_a_run_at_its_end_leaves_the_last_journals_and_those_that_somebody_writes_to(tmp_path, monkeypatch):
-    monkeypatch.setattr(cluster_folder, "KEPT", 3)
+    monkeypatch.setattr(cluster_store, "KEPT", 3)
     ours = site(tmp_path, "9")
     folder = pathlib.Path(ours.folder)
     for jid in range(1, 7):
@@ -347,7 +348,7 @@ def test_a_run_at_its_end_leaves_the_last_journals_and_those_that_somebody_write
     (folder / "notes.txt").touch()
     with ours.lock() as ports:
         ports.note("begun")
-        assert len(cluster_folder.journals(str(folder))) == 7, "a run in a hurry tidies nothing up"
+        assert len(cluster_store.journals(str(folder))) == 7, "a run in a hurry tidies nothing up"
         ports.note("ended")
     assert [path.stem for path in sorted(folder.glob("*.jsonl"))] == ["2", "5", "6", "9"]
     assert (folder / "notes.txt").exists()
@@ -360,7 +361,7 @@ def test_the_first_line_of_a_run_says_who_ran_what(tmp_path):
         ports.note("begun")
         ports.note("begun", by="watch")
         ports.note("ended")
-    first, second, last = cluster_folder.read_journal(ports.journal)
+    first, second, last = cluster_store.read_journal(ports.journal)
     assert (first["by"], first["command"]) == ("root", "salt-run corosync.apply degraded")
     assert second["by"] == "watch" and "command" not in last
 
@@ -369,7 +370,7 @@ def test_a_master_without_a_pillar_says_one_sentence_and_the_command_that_writes
     master = master_of(tmp_path, corosync=None)
     report = salt_master.reported("status", lambda: port_master.for_status(master, None, None), {})
     (item,) = report["findings"]
-    text = " ".join(" ".join(show.render(report)).split())
+    text = " ".join(" ".join(render.format_report(report)).split())
     assert text == f"corosync.status: {item['text']} -> {item['remedy']}" and "corosync.pillar" in text
 
 

@@ -8,7 +8,7 @@ import contextlib
 import itertools
 
 import pytest
-from pve_corosync.ports import master as port_master
+from pve_corosync.adapters import master as port_master
 
 EPOCH = 1e6
 

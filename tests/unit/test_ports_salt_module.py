@@ -4,8 +4,8 @@ import pytest
 
 pytest.importorskip("salt")
 
+from pve_corosync.adapters import salt_module as module
 from pve_corosync.node import files
-from pve_corosync.ports import salt_module as module
 from salt.exceptions import CommandExecutionError, SaltInvocationError
 
 

@@ -4,9 +4,9 @@ import contextlib
 import itertools
 
 import pytest
+from pve_corosync.adapters import master as port_master
 from pve_corosync.cluster.node import Presence
-from pve_corosync.judge import situation
-from pve_corosync.ports import master as port_master
+from pve_corosync.diagnosis import situation
 
 CALL, WAIT = "1", 320
 

@@ -5,8 +5,8 @@ import os
 import signal
 
 import pytest
-from pve_corosync import show
-from pve_corosync.ports import terminal
+from pve_corosync import render
+from pve_corosync.adapters import terminal
 from pve_corosync.run.run import at_work
 
 TYPED = "salt-run corosync.failover skip=pve3"
@@ -43,16 +43,16 @@ def pressed_at_work(number=signal.SIGINT):
 )
 def test_one_sentence_says_what_was_under_way_and_how_to_go_on(work, lines, number):
     before = [signal.getsignal(one) for one in terminal.ENDS]
-    report = {"do": "failover"} | terminal.told(lambda: work(number), TYPED)()
+    report = {"do": "failover"} | terminal.handle_interrupt(lambda: work(number), TYPED)()
     assert (report["result"], report["retcode"]) == ("interrupted", 1)
-    assert show.render(report) == lines
+    assert render.format_report(report) == lines
     assert [signal.getsignal(one) for one in terminal.ENDS] == before
 
 
 def test_what_nohup_has_switched_off_stays_so():
     before = signal.signal(signal.SIGHUP, signal.SIG_IGN)
     try:
-        assert terminal.told(lambda: pressed(signal.SIGHUP) or {"result": "done"}, TYPED)() == {
+        assert terminal.handle_interrupt(lambda: pressed(signal.SIGHUP) or {"result": "done"}, TYPED)() == {
             "result": "done"
         }
     finally:
@@ -62,7 +62,7 @@ def test_what_nohup_has_switched_off_stays_so():
 def test_an_event_loop_that_was_left_in_the_middle_shows_no_traceback(loop, caplog):
     """On Salt 3006 it knows nothing of a socket that was closed meanwhile."""
     loop.error("before")
-    terminal.told(pressed, TYPED)()
+    terminal.handle_interrupt(pressed, TYPED)()
     loop.error("Exception in callback %r", None)
     assert caplog.messages == ["before"]
 
@@ -71,7 +71,7 @@ def test_what_nobody_typed_is_interrupted_as_ever():
     before = signal.signal(signal.SIGINT, signal.default_int_handler)
     try:
         with pytest.raises(KeyboardInterrupt):
-            terminal.told(pressed, "")()
+            terminal.handle_interrupt(pressed, "")()
     finally:
         signal.signal(signal.SIGINT, before)
 

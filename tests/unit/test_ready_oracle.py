@@ -13,10 +13,10 @@ import random
 import pytest
 import simulation
 from clusters import as_cluster
-from pve_corosync import schema
 from pve_corosync.cluster.answers import checked
-from pve_corosync.judge.situation import reference_layout
+from pve_corosync.diagnosis.situation import reference_layout
 from pve_corosync.members import ready
+from pve_corosync.pillar import schema
 from simulated_cluster import pillar
 from simulation import Sim
 
@@ -93,7 +93,7 @@ class Site:
         observed = as_cluster(seen)
         layouts = {key: schema.resolve(loaded, key) for key in loaded["layouts"]}
         layout = layouts[reference_layout(observed.in_force(layouts), loaded["layout"])]
-        own = ready.Own.read(checked(QUIET, ready.FACTS)[0]) if name in observed.answered else None
+        own = ready.RebootFacts.read(checked(QUIET, ready.FACTS)[0]) if name in observed.answered else None
         return ready.judge(observed.toward(layout), name, own).against()
 
     def harm(self, name):

@@ -8,11 +8,11 @@ import pytest
 from clusters import as_cluster
 from hypothesis import given
 from hypothesis import strategies as st
+from pve_corosync.diagnosis import journal
 from pve_corosync.findings import CODES
-from pve_corosync.judge import journal
-from pve_corosync.messages import message, phrase
+from pve_corosync.history import run_report
+from pve_corosync.messages import format_message, message
 from pve_corosync.plan import planner
-from pve_corosync.report import run_report
 from simulated_cluster import cluster, run
 
 HEAD = {"jid": "20261126", "cluster": "prod"}
@@ -88,7 +88,9 @@ def test_every_phase_stands_in_the_time_of_the_whole_run():
     jobs = told.deeds[-2]
     assert (jobs.begun, jobs.ended) == (80.7, 141.0)
     page = run_report.markdown(told)
-    assert page.index("names to public") > page.index(phrase("step/add-quick", link=0, network="public"))
+    assert page.index("names to public") > page.index(
+        format_message("step/add-quick", link=0, network="public")
+    )
     assert "2 min 23 s" in page
 
 

@@ -6,11 +6,11 @@ import _rules_world
 import pytest
 import simulation
 from clusters import as_cluster, plan_to
-from pve_corosync import schema
+from pve_corosync.diagnosis import status
 from pve_corosync.findings import errors
-from pve_corosync.judge import status
 from pve_corosync.members import reboot
-from pve_corosync.messages import phrase
+from pve_corosync.messages import format_message
+from pve_corosync.pillar import schema
 from pve_corosync.run.request import Request
 from simulated_cluster import SimulatedCluster
 from test_fleet_adopt import adopted
@@ -108,7 +108,7 @@ def test_seven_nodes_with_all_their_vlans_on_one_bond(monkeypatch):
         facts["cards"] = {card: ["nic0", "nic2"] if "vmbr0" in card else ["nic1"] for card in cards[name]}
     given, head = adopted(seen)
     about = {"layout": "degraded", "first": "vmbr0.114", "second": "vmbr0.115", "cards": ["nic0", "nic2"]}
-    assert phrase("adopted-failover/together", **about) in head
+    assert format_message("adopted-failover/together", **about) in head
     assert_fails_over(given, seen, "vmbr0.115")
 
 
@@ -118,8 +118,8 @@ def test_a_cable_that_is_plugged_in_for_migrations_only():
     for facts in seen["nodes"].values():
         facts["next_boot"]["interfaces"] = {"vmbr0": ["dynamic"], "enp2s0": ["dynamic"]}
     given, head = adopted(seen)
-    assert phrase("note-down", link=1, network="enp2s0") in head
-    assert phrase("first-plan/empty") in head
+    assert format_message("note-down", link=1, network="enp2s0") in head
+    assert format_message("first-plan/empty") in head
     assert verdict(given, seen)["kind"] == "dead-link"
     given["layouts"]["nominal"]["links"][1]["optional"] = True
     assert verdict(given, seen)["ok"]

@@ -4,8 +4,8 @@ the network that failed."""
 import pytest
 from _rules_world import PUBLIC, VRACK, conf, layout, observed, pillar
 from clusters import as_cluster, plan_to
+from pve_corosync.diagnosis import status
 from pve_corosync.findings import errors
-from pve_corosync.judge import status
 from pve_corosync.tools import datacenter
 
 

@@ -8,8 +8,8 @@ import test_masterless_node_run
 from _rules_cases import every_case
 from _rules_world import PUBLIC, conf, layout, observed, rewrite
 from clusters import as_cluster, layouts_of, plan_to
+from pve_corosync.diagnosis import status
 from pve_corosync.findings import errors
-from pve_corosync.judge import status
 from pve_corosync.masterless import start
 from pve_corosync.rules import every
 

@@ -8,7 +8,7 @@ import copy
 import _rules_world
 from _rules_cases import every_case
 from clusters import as_cluster, layouts_of
-from pve_corosync.judge import failover
+from pve_corosync.diagnosis import failover
 
 #: faults that the other two cannot leave behind, and why.
 STAYS = {

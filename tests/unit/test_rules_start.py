@@ -4,9 +4,9 @@ import _cases
 import pytest
 from _rules_world import PUBLIC, VRACK, conf, facts, file_facts, layout, observed, pillar, rewrite
 from clusters import as_cluster, plan_to
+from pve_corosync.diagnosis import status
 from pve_corosync.findings import errors
-from pve_corosync.judge import status
-from pve_corosync.messages import phrase
+from pve_corosync.messages import format_message
 from pve_corosync.rules import every
 
 ELSEWHERE = {"pve1": "203.0.113.1", "pve2": "203.0.113.2", "pve3": "203.0.113.3"}
@@ -34,8 +34,8 @@ def test_an_address_that_was_replaced_in_place():
     assert told(world) == {"pve1, pve2": "no-link"}
     seen = status.judge("prod", pillar(), as_cluster(world), [])
     assert (seen["retcode"], seen["verdict"]["kind"]) == (1, "next-start")
-    why = phrase("start-no-link")
-    assert seen["verdict"]["text"] == phrase("next", cluster="prod", nodes=["pve1", "pve2"], why=why)
+    why = format_message("start-no-link")
+    assert seen["verdict"]["text"] == format_message("next", cluster="prod", nodes=["pve1", "pve2"], why=why)
     assert seen["verdict"]["command"] == "salt-run corosync.apply"
     made = plan_to(layout(), world)
     assert made.complete and len(made.steps) == 1

@@ -4,13 +4,14 @@ import copy
 
 import pytest
 import simulation
-from pve_corosync import show, tables
-from pve_corosync.judge import journal
-from pve_corosync.messages import phrase
-from pve_corosync.report import run_report
+from pve_corosync import render
+from pve_corosync.diagnosis import journal
+from pve_corosync.history import run_report
+from pve_corosync.messages import format_message
+from pve_corosync.render import tables
 from pve_corosync.run import failover
 from pve_corosync.run.apply import apply
-from pve_corosync.run.screen import OnScreen, Screen
+from pve_corosync.run.screen import Screen, ScreenBackend
 from simulated_cluster import NODES, cluster
 
 AGAIN = "salt-run corosync.failover"
@@ -30,7 +31,7 @@ def titles(lines):
     return [line[8:].partition(":")[0] for line in lines if line[:8].strip()]
 
 
-BACK = [phrase("quorum-back", seconds=2.8), phrase("writes-back", seconds=3.0)]
+BACK = [format_message("quorum-back", seconds=2.8), format_message("writes-back", seconds=3.0)]
 PHASES = ["primary network", "certificates", "services", "replication", "exit checklist"]
 
 
@@ -46,7 +47,7 @@ def test_each_phase_is_a_line_and_quorum_is_announced_when_it_is_back():
 
 def test_the_screen_ends_with_where_the_cluster_is_and_fits_a_terminal():
     report, lines = run(cluster())
-    shown = show.render(report)
+    shown = render.format_report(report)
     assert report["verdict"]["kind"] == "dead-link" and report["verdict"]["text"].startswith(shown[0])
     assert "link-dead" not in "\n".join(shown), "the first sentence has said it"
     assert (
@@ -80,7 +81,7 @@ def test_replication_that_is_pinned_to_the_failed_network_follows_there_and_back
 def test_quorum_that_is_lost_in_the_run_is_announced_too():
     ports = cluster("nominal", dead=(), links={0: "public", 1: "vrack"})
     ports.loses["pve1", 1] = 1.3
-    assert phrase("quorum-back", seconds=3.1) in titles(run(ports)[1])
+    assert format_message("quorum-back", seconds=3.1) in titles(run(ports)[1])
 
 
 def test_nothing_follows_links_that_failed():
@@ -89,8 +90,8 @@ def test_nothing_follows_links_that_failed():
     report, lines = run(ports)
     assert (report["result"], report["retcode"], report["failed"]) == ("failed", 1, "links")
     assert titles(lines)[-1] == "links to degraded"
-    assert phrase("stopped-in-step", number=1, count=5) in lines[-2]
-    shown = show.render(report)
+    assert format_message("stopped-in-step", number=1, count=5) in lines[-2]
+    shown = render.format_report(report)
     assert shown[0].startswith(f"prod, links: {report['summary']}.") and shown[1] == f"  {AGAIN}"
     assert "pve2: corosync refused version 6" in " ".join(" ".join(shown).split())
 
@@ -101,7 +102,7 @@ def test_nothing_follows_a_primary_network_that_failed():
     report, lines = run(ports)
     assert (report["result"], report["failed"]) == ("failed", "primary network"), "the links were moved"
     assert titles(lines)[-1] == "primary network"
-    assert f"  {AGAIN}" in show.render(report)
+    assert f"  {AGAIN}" in render.format_report(report)
 
 
 def test_certificates_that_failed_stop_neither_replication_nor_the_checklist():
@@ -118,14 +119,14 @@ def test_a_node_without_etc_pve_keeps_nobody_from_what_follows_and_is_named():
     ports = cluster(nodes=THREE)
     ports.sim.daemons["pve3"].mounted = False
     report, lines = run(ports)
-    assert titles(lines) == ["links to degraded", BACK[0], phrase("writes-back", seconds=4), *PHASES]
+    assert titles(lines) == ["links to degraded", BACK[0], format_message("writes-back", seconds=4), *PHASES]
     assert [row["phase"] for row in report["phases"] if row["retcode"]] == ["exit checklist"]
     public = {name: simulation.address("public", n) for n, name in enumerate(THREE, 1)}
     assert ports.sim.daemons["pve3"].hosts == public, "what its start will publish"
     assert {name: ports.published()[name] for name in NODES} == {name: public[name] for name in NODES}
-    shown = show.render(report)
+    shown = render.format_report(report)
     at = shown.index("  salt pve3 service.start pve-cluster")
-    assert " ".join(shown[:at]) == phrase("read-only/off", cluster="prod", nodes=["pve3"])
+    assert " ".join(shown[:at]) == format_message("read-only/off", cluster="prod", nodes=["pve3"])
     assert shown[at + 1 : at + 3] == ["Then go on:", f"  {AGAIN}"]
     assert [row["item"] for row in report["checklist"] if not row["ok"]] == ["cluster file system"]
     version = {name: daemon.version for name, daemon in ports.sim.daemons.items()}
@@ -144,7 +145,7 @@ def test_a_layout_that_cannot_be_reached_is_refused():
     report, _lines = run(ports)
     assert (report["result"], report["retcode"]) == ("refused", 1)
     assert not any(call[0] == "corosync.step" for call in ports.calls)
-    assert "ERROR goal-cannot-carry" in "\n".join(show.render(report))
+    assert "ERROR goal-cannot-carry" in "\n".join(render.format_report(report))
 
 
 def test_a_run_is_one_journal_and_one_report():
@@ -176,16 +177,19 @@ def test_a_run_reports_as_changed_what_it_changed():
     report, _lines = run(ports)
     changed = {row["phase"]: row["changed"] for row in report["phases"]}
     assert report["result"] == "reached" and changed["links"] == []
-    names = phrase("names-to", network="public")
-    assert changed["primary network"] == [names, *[phrase("restart-pve-cluster")] * 2]
-    assert changed["certificates"] == [*[phrase("certificates/renew")] * 2, phrase("reload-services")]
+    names = format_message("names-to", network="public")
+    assert changed["primary network"] == [names, *[format_message("restart-pve-cluster")] * 2]
+    assert changed["certificates"] == [
+        *[format_message("certificates/renew")] * 2,
+        format_message("reload-services"),
+    ]
 
 
 def test_what_takes_long_shows_what_it_waits_for():
     written = []
     clock = iter(range(0, 200, 11))
     screen = Screen(written.append, lambda: next(clock))
-    ports = OnScreen(cluster(), screen)
+    ports = ScreenBackend(cluster(), screen)
     screen.begin("links")
     ports.say("  no answer yet: pve2")
     ports.say("  still at work: pve2")
@@ -204,13 +208,17 @@ def test_a_phase_that_takes_long_has_its_result_all_the_same(works):
     at = titles(lines).index("certificates")
     shown = [line[8:] for line in lines if line[:8].strip()][at:]
     shown = shown[: shown.index(next(line for line in shown if line.startswith("services")))]
-    result = phrase("certificates/done", nodes=NODES) if works else f"FAILED: {phrase('certificates/failed')}"
+    result = (
+        format_message("certificates/done", nodes=NODES)
+        if works
+        else f"FAILED: {format_message('certificates/failed')}"
+    )
     assert shown[0] == "certificates: " and shown[-1].startswith(f"certificates: {result[:30]}"), shown
 
 
 def test_slow_nodes_are_named_at_once_and_once_and_no_result_is_lost():
     ports = cluster()
-    gather, slow = ports.gather, phrase("no-answer-yet/slow", nodes=["pve2"])
+    gather, slow = ports.gather, format_message("no-answer-yet/slow", nodes=["pve2"])
     ports.gather = lambda: ports.warn(slow) or gather()
     shown = [line[8:] for line in run(ports)[1]]
     assert shown[:2] == ["links to degraded: ", slow] and shown.count(slow) == 1
@@ -233,7 +241,7 @@ def test_a_test_run_lists_every_phase():
     ports.foreign = {"pve2"}
     report = failover.preview(ports.request, ports)
     assert [*report["changes"]["later"]] == PHASES and ports.notes == []
-    shown = " ".join(" ".join(show.render(report)).split())
+    shown = " ".join(" ".join(render.format_report(report)).split())
     for text in ("/etc/hosts to public", "restart pve-cluster on pve1, pve2", "migration in datacenter.cfg"):
         assert text in shown
     for text in ("renew on pve1,", "keep on pve2", "pveproxy on pve1, pve2", "run job 100-0"):

@@ -8,8 +8,8 @@ import pytest
 from clusters import as_cluster
 from pve_corosync import api
 from pve_corosync.cluster import ha
-from pve_corosync.judge import outcomes
-from pve_corosync.messages import phrase
+from pve_corosync.diagnosis import outcomes
+from pve_corosync.messages import format_message
 from pve_corosync.run import ha_guard
 from pve_corosync.run.request import of_ha
 from simulated_cluster import ARMED, NO_HA, NODES, cluster, run, step_calls
@@ -77,7 +77,7 @@ def test_ha_that_does_not_arm_again_fails_the_run_and_names_the_command():
     assert report["result"] == "failed"
     (row,) = [item for item in report["findings"] if item["code"] == "ha-not-in-service"]
     assert row["remedy"] == "salt -L pve1 ha_manager.arm"
-    assert report["summary"].endswith(phrase("ha-left", summary=""))
+    assert report["summary"].endswith(format_message("ha-left", summary=""))
     assert set(ports.undo) == set(NODES), "it stays noted"
 
 
@@ -92,7 +92,7 @@ def test_a_node_without_ha_manager_has_no_ha():
     ports.ha = dict.fromkeys(NODES, NOT_INSTALLED)
     report = run(ports)
     assert (report["result"], report["ha"]["action"]) == ("reached", "none"), report
-    assert report["ha"]["text"] == phrase("ha-unused", loss=6.6)
+    assert report["ha"]["text"] == format_message("ha-unused", loss=6.6)
 
 
 @pytest.mark.parametrize("text", [NOT_SYNCED, "'ha_manager' __virtual__ returned False: No module named 'x'"])
@@ -109,8 +109,11 @@ def test_a_watchdog_that_corosync_facts_show_counts_too():
     ports.ha = {"pve1": dict(NO_HA), "pve2": NOT_SYNCED}
     ports.sim.daemons["pve2"].ha = {"armed": True}
     report = run(ports)
-    risk = phrase("ha-risk", loss=6.6, fence=60, safe=45, on="pve2")
-    assert (report["ha"]["action"], report["ha"]["text"]) == ("disarm", phrase("ha-disarm", risk=risk))
+    risk = format_message("ha-risk", loss=6.6, fence=60, safe=45, on="pve2")
+    assert (report["ha"]["action"], report["ha"]["text"]) == (
+        "disarm",
+        format_message("ha-disarm", risk=risk),
+    )
 
 
 def test_one_crm_that_does_not_start_leaves_no_lrm_stopped():
@@ -165,14 +168,16 @@ def test_what_the_plan_says_of_ha_is_what_the_run_does():
     observed = ports.sim.observed()
     for name in NODES:
         observed["nodes"][name]["ha"]["armed"] = True
-    assert of_ha(7, as_cluster(observed), NODES) == phrase("ha-armed", nodes=NODES, seconds=7)
+    assert of_ha(7, as_cluster(observed), NODES) == format_message("ha-armed", nodes=NODES, seconds=7)
     observed["nodes"]["pve2"]["quorum"]["quorate"] = False
-    lost = phrase("ha-lost/cut", nodes="pve2")
-    text = phrase("ha-lost-armed", lost=lost, armed=NODES, loss=7)
+    lost = format_message("ha-lost/cut", nodes="pve2")
+    text = format_message("ha-lost-armed", lost=lost, armed=NODES, loss=7)
     assert of_ha(7, as_cluster(observed), NODES) == text
     observed["nodes"]["pve1"]["quorum"]["quorate"] = False
-    assert of_ha(7, as_cluster(observed), NODES).startswith(phrase("ha-lost"))
-    assert of_ha(0, as_cluster(observed), NODES) == phrase("ha-live", armed=NODES, fence=ha.FENCE_AFTER)
+    assert of_ha(7, as_cluster(observed), NODES).startswith(format_message("ha-lost"))
+    assert of_ha(0, as_cluster(observed), NODES) == format_message(
+        "ha-live", armed=NODES, fence=ha.FENCE_AFTER
+    )
 
 
 def test_a_live_run_asks_nothing_of_ha_and_says_so():

@@ -4,8 +4,9 @@ from dataclasses import replace
 
 import pytest
 from clusters import as_cluster
-from pve_corosync import conf, schema
+from pve_corosync import conf
 from pve_corosync.members import entry, join
+from pve_corosync.pillar import schema
 from simulated_cluster import pillar
 from simulation import Sim, file_facts, fresh
 

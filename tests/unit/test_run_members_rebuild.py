@@ -5,12 +5,12 @@ import itertools
 import pytest
 from clusters import as_cluster
 from pve_corosync import conf
-from pve_corosync.layout import Member
 from pve_corosync.members import device
 from pve_corosync.members import rebuild as rebuilds
 from pve_corosync.members.join import check_join, half_joined, old_entry
 from pve_corosync.members.procedure import Stopped
-from pve_corosync.messages import phrase
+from pve_corosync.messages import format_message
+from pve_corosync.pillar.layout import Member
 from pve_corosync.plan.plan import Step
 from pve_corosync.run.request import Request
 from simulated_cluster import SimulatedCluster, member, pillar
@@ -232,7 +232,7 @@ def test_at_any_point_an_operators_command_goes_first_and_the_rebuild_is_gone_on
         report = rebuild(ports)
         if report["result"] == "failed":
             given_way += 1
-            assert phrase("gives-way/before", text="") in report["findings"][0]["text"], report
+            assert format_message("gives-way/before", text="") in report["findings"][0]["text"], report
         ports.called_at = 1e9
         assert rebuild(ports)["result"] in ("rebuilt", "already"), called
         check(ports)
@@ -252,8 +252,10 @@ def test_what_pvecm_could_not_do_after_the_join_is_done_by_the_same_run(kind):
     rows = [(row["ok"], row["text"]) for row in report["done"]]
     (bad,) = [place for place, (ok, _) in enumerate(rows) if not ok]
     links = [f"0: {address('vrack', ports.ids[ports.node])}"]
-    assert rows[bad][1] == phrase("join", node=ports.node, member="pve1", host="10.66.0.1", links=links)
-    assert rows[bad + 1][1] == phrase("join/resume", node=ports.node)
+    assert rows[bad][1] == format_message(
+        "join", node=ports.node, member="pve1", host="10.66.0.1", links=links
+    )
+    assert rows[bad + 1][1] == format_message("join/resume", node=ports.node)
 
 
 def test_the_outcome_of_a_step_whose_answer_got_lost_is_asked_for():

@@ -4,7 +4,7 @@ import pytest
 import simulation
 from pve_corosync.members.remove import in_use
 from pve_corosync.members.remove import remove as remove_node
-from pve_corosync.messages import phrase
+from pve_corosync.messages import format_message
 from pve_corosync.run.request import Request
 from simulated_cluster import cluster, pillar, step_calls
 
@@ -43,14 +43,14 @@ def edit(ports, old, new):
 
 def test_a_node_that_is_off_is_taken_out_and_what_is_left_of_it_is_named():
     ports = leaving()
-    assert remove(ports, test=True)["summary"] == phrase("take-out/test", node="pve3", member="pve1")
+    assert remove(ports, test=True)["summary"] == format_message("take-out/test", node="pve3", member="pve1")
     assert removals(ports) == []
     report = remove(ports)
     assert (report["result"], report["retcode"]) == ("removed", 0), report
     assert removals(ports) == [["pve1"]]
     assert codes(report, "warning") == ["rebuild-old-key"] and codes(report, "info") == ["remove-in-pillar"]
     ports.away["pve3"] = ports.clock  # it starts, and its own file still has all three
-    assert remove(ports, test=True)["summary"] == phrase("take-out/already", node="pve3")
+    assert remove(ports, test=True)["summary"] == format_message("take-out/already", node="pve3")
     report = remove(ports)
     assert (report["result"], report["retcode"]) == ("already", 0), report
 
@@ -72,7 +72,7 @@ def test_it_is_asked_until_every_node_runs_the_cluster_without_it():
     ports.lags["pve2"] = 1e9
     report = remove(ports)
     assert (report["result"], codes(report)) == ("failed", ["remove-failed"])
-    assert report["findings"][0]["text"] == phrase("take-out/open", node="pve3", nodes=["pve2"])
+    assert report["findings"][0]["text"] == format_message("take-out/open", node="pve3", nodes=["pve2"])
     ports.lags["pve2"] = ports.clock + 1
     assert remove(ports)["result"] == "removed", "the same command goes on"
 
@@ -87,7 +87,7 @@ def test_a_node_that_the_pillar_does_not_have_any_more_is_taken_out_of_the_clust
 def test_the_last_node_stays():
     report = remove(cluster("nominal", dead=(), nodes=["pve1"]), node="pve1", names=["pve1"])
     assert (report["result"], codes(report)) == ("refused", ["remove-not-level"])
-    assert report["findings"][0]["text"] == phrase("remove-not-level/only", node="pve1")
+    assert report["findings"][0]["text"] == format_message("remove-not-level/only", node="pve1")
 
 
 def test_what_stands_in_the_way_is_named_all_at_once_and_nothing_is_done():

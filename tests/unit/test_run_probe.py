@@ -1,6 +1,6 @@
 import pytest
 from pve_corosync.cluster.cluster import Cluster
-from pve_corosync.messages import phrase
+from pve_corosync.messages import format_message
 from pve_corosync.run import probe as port_probe
 from pve_corosync.tools import packets
 
@@ -120,7 +120,7 @@ def test_a_filtered_port_names_the_direction_and_the_rule():
     (problem,) = problems(told(), told(arrived=False))
     assert problem["code"] == "port-filtered" and problem["severity"] == "error" and problem["forceable"]
     addresses = ["198.51.100.10", "203.0.113.20"]
-    assert problem["text"] == phrase("port-filtered", **problem["data"], addresses=addresses)
+    assert problem["text"] == format_message("port-filtered", **problem["data"], addresses=addresses)
     assert "IN ACCEPT -source 198.51.100.10 -p udp -dport 5405:5412" in problem["remedy"]
     assert "ip saddr 198.51.100.10 udp dport 5406 accept" in problem["remedy"]
     assert codes(told(arrived=False), told(arrived=False)) == ["port-filtered"]

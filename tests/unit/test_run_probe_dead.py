@@ -2,8 +2,8 @@
 
 import pytest
 import simulation
-from pve_corosync import tables
-from pve_corosync.messages import phrase
+from pve_corosync.messages import format_message
+from pve_corosync.render import tables
 from pve_corosync.run import rehearsal
 from simulated_cluster import NODES, cluster
 
@@ -27,7 +27,7 @@ def test_a_living_layout_has_nothing_to_test():
     ports = cluster("nominal", dead=())
     report, _ = probe(ports)
     assert (report["result"], ports.calls) == ("already", [])
-    assert phrase("test-links/none") in report["summary"]
+    assert format_message("test-links/none") in report["summary"]
 
 
 def test_dead_links_of_the_layout_are_tested_beside_corosync():
@@ -36,14 +36,16 @@ def test_dead_links_of_the_layout_are_tested_beside_corosync():
     _function, nodes, call = ports.calls[0]
     assert nodes == list(NODES)
     assert call["links"] == {"0 vrack on UDP 5412": {"port": 5412, "addresses": VRACK}}
-    assert report["result"] == "done" and report["summary"] == phrase("rehearsed")
+    assert report["result"] == "done" and report["summary"] == format_message("rehearsed")
     assert told["port-suspect"]["data"] == {"link": 0, "port": 5405, "nodes": list(NODES)}
 
 
 def test_a_network_through_which_nothing_comes_is_named():
     report, told = probe(dead(arrives=False))
     assert report["result"] == "failed"
-    assert report["summary"] == phrase("probed/down", link="0 vrack on UDP 5412"), "no list of all directions"
+    assert report["summary"] == format_message("probed/down", link="0 vrack on UDP 5412"), (
+        "no list of all directions"
+    )
     assert "CLOSED both ways" in tables.ways_table(report["ways"])[2]
     assert "port-filtered" in told and "port-suspect" not in told
 

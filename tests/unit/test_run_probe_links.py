@@ -2,8 +2,8 @@
 
 import _rules_world as world
 from clusters import as_cluster, as_layout, plan_to
-from pve_corosync import tables
-from pve_corosync.messages import phrase
+from pve_corosync.messages import format_message
+from pve_corosync.render import tables
 from pve_corosync.run import probe
 
 NODES = ("pve1", "pve2")
@@ -80,7 +80,7 @@ def test_all_is_well():
     links = fresh()
     verdict = probe.judge(links, as_cluster(observed()), told(links))
     assert verdict["findings"] == [] and verdict["untested"] == []
-    assert verdict["summary"] == phrase("probed", links=["0 public", "1 vrack"])
+    assert verdict["summary"] == format_message("probed", links=["0 public", "1 vrack"])
     assert len(verdict["ways"]) == 4 and all(row["arrives"] for row in verdict["ways"])
 
 
@@ -90,8 +90,8 @@ def test_a_filtered_port_is_an_error():
     (problem,) = verdict["findings"]
     assert (problem["code"], problem["severity"]) == ("port-filtered", "error")
     assert problem["data"] == {"link": 0, "port": 5405, "nodes": ["pve1", "pve2"]}
-    ways = [phrase("from-to", source="pve1", to="pve2")]
-    assert phrase("probed/shut", link="0 public", ways=ways) in verdict["summary"]
+    ways = [format_message("from-to", source="pve1", to="pve2")]
+    assert format_message("probed/shut", link="0 public", ways=ways) in verdict["summary"]
 
 
 def test_a_network_that_is_down_anyway_is_borne_where_another_link_carries():
@@ -113,7 +113,7 @@ def test_what_could_not_be_tested_is_named():
     (problem,) = verdict["findings"]
     assert problem["code"] == "probe-silent" and "no address" in problem["text"]
     assert verdict["untested"] == ["1 vrack"]
-    assert phrase("probed/untested", link="1 vrack") in verdict["summary"]
+    assert format_message("probed/untested", link="1 vrack") in verdict["summary"]
     verdict = probe.judge(
         links, as_cluster(observed(vrack_up=False)), told(links, silent=[("1 vrack", "pve2")])
     )
@@ -150,7 +150,7 @@ def test_nodes_that_did_not_test_at_the_same_time_are_untested_and_not_filtered(
     # pve2 began when pve1 had just ended
     verdict = probe.judge(links, as_cluster(observed()), results, {"pve1": 4.1, "pve2": 8.0})
     assert [item["code"] for item in verdict["findings"]] == ["probe-silent"]
-    assert phrase("probe-silent/apart", nodes=["pve1", "pve2"]) in verdict["findings"][0]["text"]
+    assert format_message("probe-silent/apart", nodes=["pve1", "pve2"]) in verdict["findings"][0]["text"]
     assert verdict["untested"] == list(links) and {way["arrives"] for way in verdict["ways"]} == {None}
     # a second apart: silence is a filter
     verdict = probe.judge(links, as_cluster(observed()), results, {"pve1": 4.1, "pve2": 5.1})
@@ -182,7 +182,9 @@ def test_a_network_that_is_open_beside_a_dead_link_leaves_the_port():
     verdict = probe.judge(links, as_cluster(seen), told(links))
     (item,) = probe.alive(links, verdict["ways"])
     assert (item["code"], item["data"]["port"]) == ("port-suspect", 5405)
-    assert item["text"] == phrase("port-suspect/open", link=0, network="vrack", tested=5412, port=5405)
+    assert item["text"] == format_message(
+        "port-suspect/open", link=0, network="vrack", tested=5412, port=5405
+    )
     shut = {(key, "pve1", "pve2"), (key, "pve2", "pve1")}
     verdict = probe.judge(links, as_cluster(seen), told(links, shut))
     assert probe.alive(links, verdict["ways"]) == [] and verdict["findings"]

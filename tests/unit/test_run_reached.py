@@ -2,8 +2,8 @@
 
 import pytest
 from clusters import as_cluster
-from pve_corosync import schema
-from pve_corosync.judge import stay
+from pve_corosync.diagnosis import pinned_layout
+from pve_corosync.pillar import schema
 from pve_corosync.run.apply import apply
 from pve_corosync.run.request import Request
 from simulated_cluster import SimulatedCluster, cluster, pillar, run
@@ -12,7 +12,7 @@ PUBLIC_FIRST = {0: "public", 1: "vrack"}
 
 
 def held(ports):
-    return stay.held(ports.request.loaded, as_cluster(ports.gather()[0]))
+    return pinned_layout.held(ports.request.loaded, as_cluster(ports.gather()[0]))
 
 
 def active(ports):
@@ -90,7 +90,7 @@ def test_a_run_that_was_undone_leaves_the_cluster_as_it_was_noted_before():
     undone = 0
     for number in range(1, 6):
         ports = cluster("nominal", dead=(), links=PUBLIC_FIRST)
-        first = stay.note(ports.request.loaded, "degraded", 5, "somebody", "r0", None) | {
+        first = pinned_layout.note(ports.request.loaded, "degraded", 5, "somebody", "r0", None) | {
             "since": 7.0,
             "time": 7.0,
         }

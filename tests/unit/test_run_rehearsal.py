@@ -2,7 +2,7 @@
 
 import pytest
 from _designs import DESIGNS, build_site
-from pve_corosync.judge import journal
+from pve_corosync.diagnosis import journal
 from pve_corosync.run import rehearsal
 from pve_corosync.run.request import Request
 from simulated_cluster import NODES, SimulatedCluster, cluster, pillar, run

@@ -4,7 +4,7 @@ import types
 
 import pytest
 from pve_corosync.members.procedure import Procedure, Stopped
-from pve_corosync.messages import phrase
+from pve_corosync.messages import format_message
 from pve_corosync.plan.plan import Step
 from pve_corosync.run.request import Request
 from pve_corosync.run.run import Run
@@ -57,7 +57,10 @@ def test_a_node_that_is_still_at_work_is_said_to_be():
     )
     carried_out(ports, "local")
     told = [line.strip() for line in ports.said if "pve2" in line]
-    assert told == [phrase("no-answer-yet", nodes="pve2"), phrase("still-at-work", nodes="pve2")]
+    assert told == [
+        format_message("no-answer-yet", nodes="pve2"),
+        format_message("still-at-work", nodes="pve2"),
+    ]
 
 
 @pytest.mark.parametrize("act", ["cluster", "publish"])
@@ -67,7 +70,7 @@ def test_nobody_is_waited_for_once_the_writer_has_failed(act, told):
     answers = {("pve1", "corosync.step"): told, ("pve2", "corosync.outcome"): {"under_way": True}}
     found, seconds = trip(answers, act)
     assert seconds < 10 and found["pve1"] == (told if isinstance(told, str) else told | {"delivery_s": 0.3})
-    assert found["pve2"] == phrase("not-waited-for", writer="pve1")
+    assert found["pve2"] == format_message("not-waited-for", writer="pve1")
 
 
 @pytest.mark.parametrize("told", [outcome(False, "a\x1b[2Jb"), "a\x1b[2Jb"])
@@ -101,7 +104,7 @@ def test_what_a_node_returns_has_no_control_characters():
     [
         ("Traceback\na\x1b]0;title\x07b\x9b", "ab"),
         ({"log": {1, 2}}, "its answer cannot be used: log: 'set'; allowed: plain data"),
-        (None, phrase("no-answer", value=None)),
+        (None, format_message("no-answer", value=None)),
     ],
 )
 def test_an_error_has_none_either(value, text):

@@ -1,7 +1,7 @@
 """What a run does for the nodes that it skips: they get the new file, or the report names them."""
 
 import pytest
-from pve_corosync.messages import phrase
+from pve_corosync.messages import format_message
 from pve_corosync.run.apply import apply
 from pve_corosync.run.request import Request
 from simulated_cluster import SimulatedCluster, pillar
@@ -39,7 +39,7 @@ def test_a_skipped_node_that_answers_gets_the_new_file_without_a_reload(fault):
     assert report["result"] == "reached", report
     assert sim.daemons["pve3"].local == sim.daemons["pve1"].local and sim.daemons["pve3"].version == 5
     assert older(report) == [] and not ports.locks
-    assert report["done"][-1]["text"] == phrase("write-file")
+    assert report["done"][-1]["text"] == format_message("write-file")
 
 
 @pytest.mark.parametrize("fault", ["the disk is full", "the key is missing"])

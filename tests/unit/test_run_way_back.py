@@ -4,9 +4,9 @@ from dataclasses import replace
 
 import pytest
 from clusters import as_cluster
-from pve_corosync import show
+from pve_corosync import render
 from pve_corosync.findings import errors
-from pve_corosync.masterless import on_node, share
+from pve_corosync.masterless import local_step, on_node
 from pve_corosync.run import rollback
 from pve_corosync.run.apply import apply
 from simulated_cluster import ARMED, NODES, SETTINGS, cluster, pillar, run, step_calls
@@ -240,7 +240,7 @@ def test_a_run_that_is_to_be_confirmed_leaves_the_way_back_ready_and_ends_with_h
     ports, report = returned()
     assert report["result"] == "reached" and {row["due"] for row in ports.ready.values()} == {120}
     assert report["confirm"] == {"seconds": 120, "layout": "degraded", "command": "salt-run corosync.confirm"}
-    assert show.render(report | {"do": "apply"})[-2:] == [
+    assert render.format_report(report | {"do": "apply"})[-2:] == [
         "The nodes go back to degraded 120 s after the last step, unless:",
         "  salt-run corosync.confirm",
     ]
@@ -392,7 +392,7 @@ def node_goes_back(ports, name):
         for step in made.steps:
             ports.sim.take(step)
     else:
-        part = share.local_share(request, as_cluster(seen))
+        part = local_step.local_share(request, as_cluster(seen))
         assert not errors(part.findings), part
         if part.step:
             ports.sim.take(replace(part.step, nodes=[name]))

@@ -7,9 +7,9 @@ import pathlib
 import pytest
 import simulation
 from clusters import as_cluster
-from pve_corosync import commands, show
+from pve_corosync import commands, render
 from pve_corosync.findings import finding
-from pve_corosync.messages import phrase
+from pve_corosync.messages import format_message
 from pve_corosync.run import checks
 from pve_corosync.run.request import Request
 from simulated_cluster import pillar
@@ -35,7 +35,7 @@ def test_an_unknown_argument_is_told_the_known_ones():
     assert told["retcode"] == module.__context__["retcode"] == 2
     (item,) = told["findings"]
     about = {"function": "corosync.confirm", "given": ["'skp'"], "allowed": ["cluster", "skip", "brief"]}
-    assert item["text"] == phrase("argument-unknown", **about)
+    assert item["text"] == format_message("argument-unknown", **about)
     assert module.confirm("prod", None, False, "more")["findings"][0]["code"] == "argument-unknown"
 
 
@@ -123,14 +123,14 @@ def verified(observed, layout=None, findings=(), **how):
     report = {"do": "verify"} | checks.exit_checklist(
         Request(pillar(), layout, **how), Site(observed, findings)
     )
-    return report, show.render(report)
+    return report, render.format_report(report)
 
 
 def test_without_quorum_the_first_line_says_so_and_how_to_bring_it_back():
     report, lines = verified(simulation.Sim({0: "vrack"}, ("pve1", "pve2"), dead={"vrack"}).observed())
     assert (report["retcode"], report["verdict"]["kind"]) == (1, "no-quorum")
-    cause = phrase("down", network="vrack", nodes=["pve1", "pve2"])
-    assert " ".join(lines).startswith(phrase("lost", cluster="prod", cause=cause))
+    cause = format_message("down", network="vrack", nodes=["pve1", "pve2"])
+    assert " ".join(lines).startswith(format_message("lost", cluster="prod", cause=cause))
     assert "  salt-run corosync.failover" in lines
 
 
@@ -138,7 +138,7 @@ def test_where_nobody_answers_nothing_is_said_of_files():
     report, lines = verified({"nodes": {}, "silent": ["pve1", "pve2"]})
     text = "\n".join(lines)
     assert (report["retcode"], report["verdict"]["kind"]) == (1, "unreachable")
-    assert " ".join(lines).startswith(phrase("unreachable", cluster="prod", nodes=["pve1", "pve2"]))
+    assert " ".join(lines).startswith(format_message("unreachable", cluster="prod", nodes=["pve1", "pve2"]))
     assert "missing" not in text and "?     pve1, pve2 could not be asked: " in text
 
 
@@ -147,7 +147,7 @@ def test_away_from_the_wanted_layout_the_last_line_checks_the_one_in_force():
     report, lines = verified(world)
     assert report["retcode"] == 1
     verify = "salt-run corosync.verify degraded"
-    assert lines[-1] == phrase("next-other-layout", layout="degraded", command=verify)
+    assert lines[-1] == format_message("next-other-layout", layout="degraded", command=verify)
     with commands.for_cluster("prod"):
         assert verified(world)[1][-1].endswith(" corosync.verify degraded cluster=prod")
     assert "active layout" not in "\n".join(verified(world, "degraded")[1])
@@ -173,9 +173,9 @@ def test_many_runs_are_listed_once(tmp_path, monkeypatch):
         folder.mkdir(parents=True, exist_ok=True)
         row = {"event": "begun", "jid": str(jid), "cluster": cluster, "time": 1e9}
         (folder / f"{jid}.jsonl").write_text(json.dumps(row) + "\n")
-    listed, journals = [], module.cluster_folder.journals
+    listed, journals = [], module.cluster_store.journals
     monkeypatch.setattr(
-        module.cluster_folder, "journals", lambda folder: listed.append(folder) or journals(folder)
+        module.cluster_store, "journals", lambda folder: listed.append(folder) or journals(folder)
     )
     assert [run["jid"] for run in module.journal(last=3)["runs"]] == ["4", "3", "2"]
     assert len(listed) == 2

@@ -1,9 +1,10 @@
 """show: what an operator reads."""
 
 import pytest
-from pve_corosync import commands, progress, show, tables
+from pve_corosync import commands, render
 from pve_corosync.findings import finding, found, refusal
-from pve_corosync.watch import shown
+from pve_corosync.render import progress, tables
+from pve_corosync.watch import summary
 from pve_corosync.watch.state import State
 
 
@@ -61,7 +62,7 @@ def test_matrix_of_nodes_that_tell_nothing():
 
 def test_findings_wrap_and_tell_the_remedy():
     item = finding("stage-failed", "word " * 40, remedy="do this", forceable=True)
-    lines = show.render({"do": "x", "findings": [item]})[2:]
+    lines = render.format_report({"do": "x", "findings": [item]})[2:]
     assert all(len(line) <= tables.WIDTH for line in lines)
     assert lines[0].startswith("ERROR stage-failed: word")
     assert lines[-1] == "    -> do this; or go on anyway: force=stage-failed"
@@ -111,7 +112,7 @@ def test_equal_diffs_are_shown_once():
             "pve2": "+y",
         },
     }
-    text = "\n".join(show.render(report))
+    text = "\n".join(render.format_report(report))
     assert text.count("  +x") == 1
     assert "in the cluster file, the local file of pve1:" in text and "in the local file of pve2:" in text
 
@@ -119,7 +120,9 @@ def test_equal_diffs_are_shown_once():
 def test_a_refusal_before_anything_was_asked_renders_for_every_function():
     item = finding("argument-unknown", "no such argument", remedy="correct it")
     for do in ("status", "plan", "apply", "verify", "journal"):
-        lines = show.render({"do": do, "findings": [item], "result": "refused", "summary": "refused"})
+        lines = render.format_report(
+            {"do": do, "findings": [item], "result": "refused", "summary": "refused"}
+        )
         assert lines[0] == f"corosync.{do}: refused"
         assert "ERROR argument-unknown: no such argument" in lines
 
@@ -150,7 +153,7 @@ def test_a_failed_run_fits_a_screen_and_says_how_to_go_on():
         ],
         "next": commands.next_commands("degraded", ["nominal"]),
     }
-    lines = show.render(report)
+    lines = render.format_report(report)
     text = "\n".join(lines)
     assert lines[0] == "prod, layout degraded: stopped in step 1 of 5"
     assert (
@@ -167,13 +170,13 @@ def test_a_rebuild_ends_with_its_proof_or_names_what_is_open():
     report = {"do": "rebuild", "cluster": "prod", "layout": "nominal", "summary": "pve3 is a member"}
     report |= {"done": [{"number": 1, "text": "names", "ok": True, "nodes": {"pve3": "ok"}, "seconds": 1.0}]}
     rebuilt = report | {"result": "rebuilt", "checklist": [good], "findings": []}
-    assert show.render(rebuilt) == [
+    assert render.format_report(rebuilt) == [
         "prod, layout nominal: pve3 is a member",
         "",
         "exit checklist: all 1 items ok",
     ]
     failed = report | {"result": "failed", "checklist": [good, bad], "findings": [], "next": ["go on: so"]}
-    text = "\n".join(show.render(failed | {"brief": True}))
+    text = "\n".join(render.format_report(failed | {"brief": True}))
     assert "FAIL  replication  pve1: job 100-0 failed; expected: all ran well" in text
     assert "names" in text and text.endswith("go on: so")
 
@@ -189,22 +192,22 @@ def test_journal():
     }
 
     def cells(**more):
-        return show.render({"do": "journal", "runs": [row | more]})[2].split()
+        return render.format_report({"do": "journal", "runs": [row | more]})[2].split()
 
     assert cells() == ["2026", "12-22", "15:08", "?", "to", "x", "ok", "?"], "an earlier release's"
     orchestrated = "salt-run state.orchestrate corosync.orch.failover pillar='{}'"
     assert cells(by="watch", command=orchestrated)[3:5] == ["watch", "orch.failover"]
     assert cells(by="root", command="salt-run corosync.apply skip=pve3")[3:6] == ["root", "apply", "x"]
-    lines = show.render({"do": "journal", "runs": [row, row | {"cluster": "test"}]})
+    lines = render.format_report({"do": "journal", "runs": [row, row | {"cluster": "test"}]})
     assert [line.split()[1] for line in lines[2:4]] == ["prod", "test"]
-    assert show.render({"do": "journal", "runs": []}) == ["no run is in the journal"]
+    assert render.format_report({"do": "journal", "runs": []}) == ["no run is in the journal"]
 
 
 def test_the_journal_never_breaks_a_run_that_is_to_be_copied():
     jid = "20261126171307678692"
     row = {"jid": jid, "cluster": "prod-with-a-name", "layout": "degraded", "result": "interrupted"}
     row |= {"seconds": 1234.5, "begun": "2026-11-26 17:13:07"}
-    lines = show.render({"do": "journal", "runs": [row]})
+    lines = render.format_report({"do": "journal", "runs": [row]})
     assert lines[2].startswith(f"{jid}  ") and max(map(len, lines)) <= tables.WIDTH
 
 
@@ -227,18 +230,18 @@ def test_the_watch_shows_what_it_did_last_and_whether_it_has_looked_at_all():
     policy = {"failover": "degraded", "at_most": 3}
     state = State()
     report = {"do": "watch", "cluster": "prod", "summary": "armed", "findings": []}
-    screen = " ".join(show.render(report | {"watch": shown.shown(policy, state, 9.0)}))
+    screen = " ".join(render.format_report(report | {"watch": summary.shown(policy, state, 9.0)}))
     assert "no check yet" in screen and "reactor" in screen, screen
     said = {"code": "watch-healthy", "text": "all is well", "remedy": "", "time": 7.0}
     state = State(said=said, last={"do": "failover", "layout": "degraded", "ok": True, "time": 5.0})
-    screen = show.render(report | {"watch": shown.shown(policy, state, 9.0)})
+    screen = render.format_report(report | {"watch": summary.shown(policy, state, 9.0)})
     assert any(line.startswith("last move: failover to degraded, done ") for line in screen), screen
     assert "last check: 2 s ago: all is well" in screen
     assert "no check yet" not in " ".join(screen)
-    paused = shown.shown(policy, State(said=said, paused_until=600.0), 9.0)
+    paused = summary.shown(policy, State(said=said, paused_until=600.0), 9.0)
     assert paused["text"].startswith("paused until ") and not paused["last_check"]
-    off = shown.shown(None, State(), 9.0)
-    assert show.render(report | {"summary": off["text"], "watch": off}) == [f"prod: {off['text']}"]
+    off = summary.shown(None, State(), 9.0)
+    assert render.format_report(report | {"summary": off["text"], "watch": off}) == [f"prod: {off['text']}"]
 
 
 WELL = {"kind": "healthy", "text": "prod is healthy.", "command": "", "also": []}
@@ -248,10 +251,10 @@ STATUS = {"do": "status", "in_force": [], "state": [], "matrix": {}, "findings":
 def test_status_shows_the_watch_where_the_pillar_has_one():
     report = STATUS | {"in_force": ["nominal"]}
     told = {"policy": {"failover": "degraded"}, "text": "armed: 0 of 3 failovers in 24 hours"}
-    lines = show.render(report | {"watch": told})
+    lines = render.format_report(report | {"watch": told})
     assert "watch: armed: 0 of 3 failovers in 24 hours" in lines
     off = {"policy": None, "text": "off: the pillar has no corosync:watch"}
-    assert not [line for line in show.render(report | {"watch": off}) if line.startswith("watch:")]
+    assert not [line for line in render.format_report(report | {"watch": off}) if line.startswith("watch:")]
 
 
 def test_what_silent_nodes_could_not_be_asked_is_one_line():
@@ -272,14 +275,14 @@ def test_what_silent_nodes_could_not_be_asked_is_one_line():
 def test_a_checklist_begins_with_the_verdict_where_there_is_one():
     told = {"text": "prod has NO QUORUM.", "command": "salt-run state.orchestrate orch.failover", "also": []}
     report = {"do": "verify", "cluster": "prod", "summary": "none", "checklist": [], "verdict": told}
-    lines = show.render(report | {"result": "not true", "findings": []})
+    lines = render.format_report(report | {"result": "not true", "findings": []})
     assert lines[:2] == ["prod has NO QUORUM.", "  salt-run state.orchestrate orch.failover"]
 
 
 def test_what_the_first_line_says_does_not_stand_below_once_more():
     found = [finding("no-quorum", "no quorum on pve1"), finding("node-silent", "pve3 is silent")]
     told = {"kind": "no-quorum", "text": "prod has NO QUORUM.", "command": "", "also": []}
-    text = "\n".join(show.render(STATUS | {"findings": found, "verdict": told}))
+    text = "\n".join(render.format_report(STATUS | {"findings": found, "verdict": told}))
     assert "no quorum on pve1" not in text and "pve3 is silent" in text
 
 
@@ -293,7 +296,7 @@ def test_no_control_character_reaches_the_terminal():
         {"do": "x", "summary": EVIL, "findings": [item], "next": [f"go on: {EVIL}"]},
         {"do": "report", "text": f"{EVIL}\n{EVIL}"},
     ):
-        text = "\n".join(show.render(report))
+        text = "\n".join(render.format_report(report))
         assert "a31mb" in text and set(filter(lambda char: char < " " or "\x7f" <= char <= "\x9f", text)) == {
             "\n"
         }
@@ -306,7 +309,9 @@ def test_no_control_character_reaches_the_terminal():
 def test_colours_are_added_after_that():
     colours = {"LIGHT_RED": "\x1b[1;31m", "YELLOW": "", "GREEN": "", "CYAN": "", "ENDC": "\x1b[0m"}
     report = {"do": "x", "summary": "\x1b[32mNO QUORUM"}
-    assert show.coloured(show.render(report), colours) == ["\x1b[1;31mcorosync.x: NO QUORUM\x1b[0m"]
+    assert render.coloured(render.format_report(report), colours) == [
+        "\x1b[1;31mcorosync.x: NO QUORUM\x1b[0m"
+    ]
 
 
 @pytest.mark.parametrize("cluster", ["prod", ""])
@@ -314,6 +319,6 @@ def test_colours_are_added_after_that():
 def test_a_refusal_gives_its_reason_once(cluster, reason):
     item = found("device-failed", words={"error": reason, "again": "x"})
     report = {"do": "device", "cluster": cluster, "result": "refused", "findings": [item]}
-    text = " ".join(show.render(report | {"summary": refusal([item])}))
+    text = " ".join(render.format_report(report | {"summary": refusal([item])}))
     assert "refused, nothing was changed" in text
     assert text.count("the reason") == 1

@@ -4,10 +4,9 @@ import subprocess
 import sys
 
 import pytest
-from pve_corosync import tables
 from pve_corosync.findings import finding
-from pve_corosync.show import states
-from pve_corosync.show.report import Report
+from pve_corosync.render import states, tables
+from pve_corosync.render.report import Report
 
 AGAIN = "salt-run state.orchestrate orch.failover"
 HEAD = {"cluster": "prod", "layout": "degraded", "command": AGAIN, "findings": [], "retcode": 0}

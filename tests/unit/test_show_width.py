@@ -8,14 +8,14 @@ import time
 import pytest
 import simulation
 from clusters import as_cluster
-from pve_corosync import commands, show, tables
+from pve_corosync import commands, render
+from pve_corosync.diagnosis import situation, verdict
+from pve_corosync.diagnosis.journal import past_run as past_row
 from pve_corosync.findings import finding
-from pve_corosync.judge import situation, verdict
-from pve_corosync.judge.journal import past_run as past_row
+from pve_corosync.render import states, tables
 from pve_corosync.rules import every
 from pve_corosync.run.apply import apply
 from pve_corosync.run.request import Request
-from pve_corosync.show import states
 from simulated_cluster import SimulatedCluster, pillar
 
 STATES = pathlib.Path(__file__).resolve().parents[2] / "_states"
@@ -28,7 +28,7 @@ def names(count):
 
 
 def wide(report):
-    return [line for line in show.render(report) if len(line) > tables.WIDTH]
+    return [line for line in render.format_report(report) if len(line) > tables.WIDTH]
 
 
 def world(count, dead, silent=()):
@@ -71,7 +71,7 @@ def test_a_run_and_its_journal_fit(count, fails):
     ]
     run = past_row(notes, True)
     assert wide({"do": "journal", "findings": [], "runs": [run]}) == []
-    lines = show.render({"do": "journal", "findings": [], "runs": [run | {"notes": notes}]})
+    lines = render.format_report({"do": "journal", "findings": [], "runs": [run | {"notes": notes}]})
     assert [line for line in lines if len(line) > tables.WIDTH] == []
     assert any("ended" in line for line in lines)
     assert fails or any("step 1 begun" in line for line in lines)
@@ -86,7 +86,7 @@ def test_a_checklist_and_a_phase_fit():
     for full in (False, True):
         report = head | {"do": "verify", "checklist": items, "full": full, "result": "not true"}
         assert wide(report) == []
-        text = "\n".join(show.render(report))
+        text = "\n".join(render.format_report(report))
         assert ("ok    item 1, item 2" in text) is not full
     phase = head | {"do": "replicate", "phase": "replication", "result": "failed", "open": ["exit checklist"]}
     done = [{"number": 1, "text": "word " * 40, "ok": False, "seconds": 1.0, "nodes": {"pve1": "x " * 90}}]
@@ -97,7 +97,7 @@ def test_remedies_stand_as_they_are_typed_where_they_are_read():
     def shown():
         item = finding("skip-between", "pve2 is skipped", remedy="correct it")
         head = {"do": "apply", "cluster": "prod", "summary": "refused", "result": "refused"}
-        return "\n".join(show.render(head | {"findings": [item]}))
+        return "\n".join(render.format_report(head | {"findings": [item]}))
 
     assert "go on anyway: force=skip-between" in shown()
     with commands.for_cluster(None, ORCHESTRATION):
@@ -121,7 +121,7 @@ def test_an_orchestration_fits_behind_what_salt_puts_before_it(nodes, fails):
         report |= {"next": [f"go on:   {ORCHESTRATION}"], "steps": []}
     else:
         report |= apply(request, SimulatedCluster(request, sim), jid="20261126030000000000")
-    lines = show.render(report, states.IN_STATE)
+    lines = render.format_report(report, states.IN_STATE)
     assert [line for line in lines if len(line) > 66] == [] and lines
     assert not fails or nodes[0] != "pve1" or "READ-ONLY" in "\n".join(lines), "no word of a table breaks"
     assert tables._ROOM.get() == tables.WIDTH, "and nothing else becomes narrow by it"
@@ -193,7 +193,7 @@ def test_what_an_orchestration_is_given_stays_in_one_piece():
     item = finding("node-silent", "pve2 is silent", remedy=remedy)
     report = {"do": "x", "summary": "s", "findings": [item], "command": ORCHESTRATION}
     for width in (tables.WIDTH, states.IN_STATE):
-        lines = show.render(report, width)
+        lines = render.format_report(report, width)
         assert [line for line in lines if """pillar='{"skip": ["pve2"]}'""" in line]
         assert max(map(len, lines)) <= width
 
@@ -217,8 +217,8 @@ def test_a_long_command_can_be_copied():
 def test_colours_are_salts_and_none_in_a_pipe():
     names_of = ("LIGHT_RED", "YELLOW", "GREEN", "CYAN", "ENDC")
     lines = ["prod has NO QUORUM", "", "plain", "  salt-run corosync.status"]
-    assert show.coloured(lines, dict.fromkeys(names_of, "")) == lines
-    shown = show.coloured(lines, {name: f"<{name}>" for name in names_of})
+    assert render.coloured(lines, dict.fromkeys(names_of, "")) == lines
+    shown = render.coloured(lines, {name: f"<{name}>" for name in names_of})
     assert shown == [
         "<LIGHT_RED>prod has NO QUORUM<ENDC>",
         "",

@@ -2,7 +2,7 @@
 
 import simulation
 from _outages import Site, boot, majority, play
-from pve_corosync.messages import phrase
+from pve_corosync.messages import format_message
 
 THREE = ["pve1", "pve2", "pve3"]
 TWO = THREE[:2]
@@ -32,7 +32,7 @@ def test_a_node_that_was_off_during_a_failover_comes_back_by_the_command_named_t
     site.sim.harm("pve3", "it is off")
     night = site.verdict()
     assert night["command"] == "salt-run corosync.failover skip=pve3"
-    assert night["also"] == [phrase("failover/later", nodes=["pve3"]), f"  {REJOIN}"]
+    assert night["also"] == [format_message("failover/later", nodes=["pve3"]), f"  {REJOIN}"]
     play(site, night["command"])
     files = [site.sim.daemons[name].local for name in TWO]
 
@@ -53,7 +53,7 @@ def test_no_failover_is_named_if_both_links_of_one_node_are_down():
         verdict = site.verdict()
         assert majority(site.sim) == TWO
         assert (verdict["kind"], verdict["command"], verdict["also"]) == ("cut-off", "", [])
-        assert verdict["text"].endswith(phrase("repair/one", networks=["public", "vrack"]))
+        assert verdict["text"].endswith(format_message("repair/one", networks=["public", "vrack"]))
 
 
 def test_no_start_is_named_that_the_node_would_refuse():
@@ -87,8 +87,8 @@ def test_the_cause_is_what_was_seen_if_no_link_is_down():
     seen = site.sim.observed()
     for nodeid, facts in enumerate(seen["nodes"].values(), 1):
         facts["quorum"] |= {"quorate": False, "members": [nodeid], "total": 1}
-    cause = phrase("votes", votes="1 of 2 votes")
-    assert site.verdict(seen)["text"].startswith(phrase("lost", cluster="prod", cause=cause))
+    cause = format_message("votes", votes="1 of 2 votes")
+    assert site.verdict(seen)["text"].startswith(format_message("lost", cluster="prod", cause=cause))
 
 
 def test_each_layout_that_is_ruled_out_has_its_reason():

@@ -5,8 +5,8 @@ import copy
 import pytest
 from _watch_world import POLICY, layouts
 from pve_corosync.cluster import answers
-from pve_corosync.judge import situation
-from pve_corosync.watch import watch, watched
+from pve_corosync.diagnosis import situation
+from pve_corosync.watch import snapshot, watch
 from pve_corosync.watch.state import State
 from test_cluster_answers import VALUES, changed, places, world
 
@@ -39,14 +39,14 @@ GOOD = told()
 def look(rows):
     """Do what the watch does with answers; return what it decides on."""
     events = {name: {"return": row} for name, row in rows.items()}
-    known, facts = watched.read(MINIONS, events)
+    known, facts = snapshot.read(MINIONS, events)
     cluster = situation.observe(MINIONS, facts)[0]
-    seen = watched.observe(LAYOUTS, ["nominal"], list(NODES), cluster).now(known)
+    seen = snapshot.observe(LAYOUTS, ["nominal"], list(NODES), cluster).now(known)
     watch.decide(seen, POLICY, LAYOUTS, "nominal", State(), 1_800_000_000.0)
     good = {name: {"return": row["look"]} for name, row in GOOD.items()}
-    watched.renewed(MINIONS, known, good)
+    snapshot.renewed(MINIONS, known, good)
     bad = {name: {"return": row.get("look") if isinstance(row, dict) else row} for name, row in rows.items()}
-    made = watched.renewed(MINIONS, GOOD, bad)
+    made = snapshot.renewed(MINIONS, GOOD, bad)
     if made is not None:
         seen.now(made)
     return seen
@@ -73,7 +73,7 @@ def test_a_node_with_bad_facts_gave_no_answer_and_says_why(bad):
     seen = look(rows)
     assert seen.nodes == good.nodes | {"pve2": None} and seen.layout == good.layout
     events = {name: {"return": row} for name, row in rows.items()}
-    observed, found = situation.observe(MINIONS, watched.read(MINIONS, events)[1])
+    observed, found = situation.observe(MINIONS, snapshot.read(MINIONS, events)[1])
     assert observed.silent == ["pve2"] and next(iter(bad)) in found[0]["text"], found
 
 
@@ -82,7 +82,7 @@ def test_a_bad_look_is_told_as_such():
     rows["pve2"]["look"]["links"] = {"pve1": {"9": True}}
     assert look(rows).nodes["pve2"] is None
     events = {name: {"return": row} for name, row in rows.items()}
-    _, found = situation.observe(MINIONS, watched.read(MINIONS, events)[1])
+    _, found = situation.observe(MINIONS, snapshot.read(MINIONS, events)[1])
     (item,) = found
     assert item["text"] == (
         "pve2: its answer cannot be used: look.links.pve1: 9; allowed: a whole number, 0 to 7"

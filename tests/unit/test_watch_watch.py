@@ -7,11 +7,12 @@ import pytest
 from _rules_world import observed, pillar
 from _watch_world import Watch, as_watched, seen
 from clusters import as_cluster, with_link
-from pve_corosync import show, tables
+from pve_corosync import render
+from pve_corosync.diagnosis import status
 from pve_corosync.findings import CODES
 from pve_corosync.fleet import fleet
-from pve_corosync.judge import status
-from pve_corosync.watch import shown, watch
+from pve_corosync.render import tables
+from pve_corosync.watch import summary, watch
 from pve_corosync.watch.state import State
 
 CUT = {"dead": ["vrack"]}
@@ -340,7 +341,7 @@ def test_home_may_be_asked_for_with_the_command():
     assert (decision["do"], decision["code"]) == ("nothing", "watch-home-ready")
     assert decision["remedy"] == "salt-run corosync.failback"
     kept = State.read(made.state | {"said": decision | {"time": 7}})
-    told = shown.shown(made.policy, kept, 10)["last_check"]
+    told = summary.shown(made.policy, kept, 10)["last_check"]
     assert told.endswith(f"{decision['text']} -> salt-run corosync.failback"), told
 
 
@@ -520,7 +521,7 @@ def kept(*ages, **state):
 def status_of(known, world=None, policy=POLICY):
     given = pillar() | {"watch": policy}
     cluster = as_cluster(world or observed())
-    report = shown.with_watch(status.judge("prod", given, cluster, []), given, known, cluster)
+    report = summary.with_watch(status.judge("prod", given, cluster, []), given, known, cluster)
     found = {item["code"]: item for item in report["findings"]}
     return report, found.get("watch-unheard")
 
@@ -537,7 +538,7 @@ def test_a_watch_that_hears_nobody_is_a_warning_on_top_and_no_error():
     report, item = status_of(kept(4000, 9000, paused_until=NOW + 60))
     assert (report["watch"]["state"], item["severity"], report["retcode"]) == ("silent", "warning", 0)
     assert item["data"] == {"nodes": ["pve1", "pve2"], "since": NOW - 4000}
-    lines = show.render({"do": "status"} | report)
+    lines = render.format_report({"do": "status"} | report)
     text = " ".join(" ".join(lines).split())
     assert text.count(item["text"]) == 1 and "reactor" in text
     assert next(at for at, line in enumerate(lines) if line.startswith("watch: ")) < 8
@@ -582,7 +583,7 @@ def test_the_fleet_has_a_column_for_it(known, cell):
     clusters, _moved = fleet.sort(dict.fromkeys(NODES, "prod"), answers)
     row = fleet.judge("prod", clusters["prod"], set(NODES), kept=known)
     report = fleet.report([row], {}, NOW)
-    lines = show.render({"do": "fleet"} | report)
+    lines = render.format_report({"do": "fleet"} | report)
     assert report["retcode"] == 0 and max(map(len, lines)) <= tables.WIDTH
     assert ("watch" in lines[2]) == bool(cell) and (not cell or cell in lines[4])
     assert any(line.startswith("The watch of prod is ") for line in lines) == (cell == "SILENT")

@@ -14,9 +14,11 @@ import test_pillar_schema as pillars
 from _rules_cases import every_case
 from _rules_world import changed, layout, observed
 from clusters import as_cluster, check
-from pve_corosync import findings, messages, schema
+from pve_corosync import findings, messages
 from pve_corosync.cluster import topology
-from pve_corosync.members import device_state, device_words
+from pve_corosync.members import device_state
+from pve_corosync.messages import members_device
+from pve_corosync.pillar import schema
 from pve_corosync.run import probe, rehearsal
 from simulated_cluster import cluster, run
 from test_run_probe_in_change import DEAD, explain
@@ -109,7 +111,7 @@ def test_findings_on_a_quorum_device(written):
     found["odd name"] = device_state.check_device(
         view, ports.request.layout, devices.DEVICE | {"prefer": None}
     )
-    keep(device_words, found, written)
+    keep(members_device, found, written)
 
 
 def test_findings_on_a_pillar(written):

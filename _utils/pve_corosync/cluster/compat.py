@@ -4,10 +4,10 @@ A release is each state that was handed out: f11903f, 74b1a18, 2ead78c, cbbb383,
 196f9fa and 00eaaa4f. ``tests/compat`` has what they promised and stored. What has to be elsewhere:
 
 - ``node.upgrade``: a process with old code in its memory imports it by that name;
-- ``node.later``, ``corosync_alone.go_back``, ``pve_firewall``: what a timer that still runs is to do;
+- ``node.systemd_timer``, ``corosync_alone.go_back``, ``pve_firewall``: what a timer that still runs is to do;
 - ``node.files``: the names of temporary files that a killed process has left;
-- ``judge.journal``: the result ``withdrawn``, which a run can still have in the journal;
-- ``ports.salt_master``: a master that was set up for f11903f;
+- ``diagnosis.journal``: the result ``withdrawn``, which a run can still have in the journal;
+- ``adapters.salt_master``: a master that was set up for f11903f;
 - arguments and functions that only earlier callers use: at the functions themselves.
 """
 

@@ -18,7 +18,7 @@ from collections.abc import Callable
 from typing import Any, NamedTuple
 
 from pve_corosync import conf
-from pve_corosync.cluster import answers, copies, ha, ha_services, reached
+from pve_corosync.cluster import answers, copies, ha, ha_services, layout_record
 from pve_corosync.texts import split_lines
 from pve_corosync.tools import corosync, datacenter, hosts, pve, system
 
@@ -71,7 +71,7 @@ RECORDS: dict[str, dict[str, Any]] = {
     "busy": {"txn! by!": answers.text, "since! until!": answers.number},
     "undo": {"txn!": answers.text, "since!": answers.number, "undo!": [answers.ENTRY]},
     "back": {"txn! layout!": answers.text, "due": answers.number},
-    "reached": reached.FORM,
+    "reached": layout_record.FORM,
 }
 #: what runs out of time under timeout(1).
 TIMED_OUT = (124, 137)

@@ -14,7 +14,7 @@ import re
 from collections.abc import Iterable
 from typing import Any
 
-from pve_corosync.messages import phrase
+from pve_corosync.messages import format_message
 from pve_corosync.texts import split_lines
 
 #: seconds without quorum after which an armed node may reset itself.
@@ -152,10 +152,10 @@ def guard(
         case = "stop"
     words: dict[str, Any] = {"loss": expected_loss_s, "fence": FENCE_AFTER, "safe": SAFE_LOSS}
     words |= {"armed": armed, "on": armed or "unknown", "silent": unknown}
-    words["lost"] = phrase("ha-lost/cut" if cut else "ha-lost", nodes=cut)
-    text = phrase(f"ha-{case}", risk=phrase("ha-risk", **words), **words)
+    words["lost"] = format_message("ha-lost/cut" if cut else "ha-lost", nodes=cut)
+    text = format_message(f"ha-{case}", risk=format_message("ha-risk", **words), **words)
     if case == "lost-stop" and unknown:
-        text = phrase("ha-lost-silent", text=text, silent=unknown)
+        text = format_message("ha-lost-silent", text=text, silent=unknown)
     return {"action": action, "text": text} | sequence
 
 

@@ -6,10 +6,10 @@ highest priority, and of equal ones the lowest number. The other modes use all c
 
 from __future__ import annotations
 
-from pve_corosync.cluster import goal
+from pve_corosync.cluster import effective_layout
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.node import Node
-from pve_corosync.link_options import whole
+from pve_corosync.pillar.link_options import whole
 
 
 def find_traffic_links(cluster: Cluster) -> list[dict[str, object]]:
@@ -22,7 +22,7 @@ def find_traffic_links(cluster: Cluster) -> list[dict[str, object]]:
         for peer in node.links:
             for number in _choose_links(node, peer):
                 addresses = {n: a for n, a in node.running[number].items() if n in cluster.layout.nodes}
-                networks.setdefault(number, goal.network_of(cluster.layout, addresses))
+                networks.setdefault(number, effective_layout.network_of(cluster.layout, addresses))
     return [{"link": number, "network": network} for number, network in sorted(networks.items())]
 
 

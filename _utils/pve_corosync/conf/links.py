@@ -7,8 +7,8 @@ from typing import NamedTuple
 
 from pve_corosync.addresses import canonical
 from pve_corosync.conf.document import Document
-from pve_corosync.layout import Layout, Link
-from pve_corosync.link_options import DEFAULT_PORT, whole
+from pve_corosync.pillar.layout import Layout, Link
+from pve_corosync.pillar.link_options import DEFAULT_PORT, whole
 
 
 class Addresses(tuple):

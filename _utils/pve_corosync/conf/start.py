@@ -14,7 +14,7 @@ from typing import Any, NamedTuple
 from pve_corosync import timers
 from pve_corosync.conf import grammar
 from pve_corosync.conf.document import parse
-from pve_corosync.link_options import whole
+from pve_corosync.pillar.link_options import whole
 
 VOTEQUORUM = "corosync_votequorum"
 #: the providers of quorum that Corosync knows; the other one counts no votes.

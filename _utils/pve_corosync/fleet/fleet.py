@@ -10,13 +10,13 @@ from typing import Any
 from pve_corosync import api, commands
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.node import LACKS_CODE, UNDER_WAY
+from pve_corosync.diagnosis import pinned_layout, situation, status
 from pve_corosync.findings import advice, reason
-from pve_corosync.fleet.screens import in_words
-from pve_corosync.judge import situation, status, stay
 from pve_corosync.messages import verb
-from pve_corosync.watch import shown
+from pve_corosync.render.fleet import in_words
+from pve_corosync.watch import summary
 
-#: kinds of ``judge.verdict``, the worst first; the star stands for one that is not here.
+#: kinds of ``diagnosis.verdict``, the worst first; the star stands for one that is not here.
 WORST_FIRST = (
     "halves no-quorum cut-off unreachable no-code no-facts no-pillar fresh stopped read-only pillar"
     " ha-released qdevice dead-link silent lacks-code other-code last-run wrong busy * away healthy"
@@ -59,8 +59,8 @@ def judge(
     """Return one cluster's row.
 
     :param group: of :func:`sort`. :param accepted: minions with an accepted key.
-    :param past: as in ``judge.status.judge``. :param kept: what ``watch.memory.known`` returned.
-    :returns: what ``fleet.screens.Cluster`` reads, and the codes of recommendations as ``advice``.
+    :param past: as in ``diagnosis.status.judge``. :param kept: what ``watch.store.known`` returned.
+    :returns: what ``render.fleet.Cluster`` reads, and the codes of recommendations as ``advice``.
     """
     minions = shlex.quote(",".join(group["minions"]))
     if group["pillar"] is None:
@@ -70,7 +70,7 @@ def judge(
     with commands.for_cluster(name):
         report = status.judge(name, group["pillar"], cluster, findings, past=past)
         if kept:
-            report = shown.with_watch(report, group["pillar"], kept, cluster)
+            report = summary.with_watch(report, group["pillar"], kept, cluster)
     verdict = report["verdict"]
     state = report["state"]
     in_force = report["in_force"]
@@ -102,7 +102,7 @@ def judge(
 def _away_since(pillar: dict, cluster: Cluster, layout: str, past: Collection[dict]) -> float | None:
     """Return when a cluster went to a layout, as its nodes noted it, or else this master."""
     loaded = status.load(pillar)[0]
-    if loaded and (noted := stay.away(loaded, cluster)):
+    if loaded and (noted := pinned_layout.away(loaded, cluster)):
         return noted.since
     return next((run.get("ended_at") for run in past if run["layout"] == layout), None)
 

@@ -18,7 +18,7 @@ import time
 from collections.abc import Callable, Iterable
 from typing import IO, Any
 
-from pve_corosync import api, show
+from pve_corosync import api, render
 from pve_corosync.fleet import fleet
 from pve_corosync.messages import joined, verb
 
@@ -166,7 +166,7 @@ def _outcome(output: IO, log: str) -> dict[str, Any]:
         with open(log, encoding="utf-8", errors="replace") as file:
             return {"said": file.read().splitlines()[-TAIL:]}
     changed = report["result"] == "test" or any(row["changed"] for row in report.get("phases") or ())
-    lines = show.render(report)
+    lines = render.format_report(report)
     with open(log, "a", encoding="utf-8") as file:
         file.write("\n".join([*lines, ""]))
     return {"changed": changed, "said": lines}

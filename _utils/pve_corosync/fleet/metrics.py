@@ -12,9 +12,9 @@ from typing import Any
 
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.node import Node
-from pve_corosync.derived import Layouts
-from pve_corosync.judge import situation
-from pve_corosync.layout import Layout
+from pve_corosync.diagnosis import situation
+from pve_corosync.pillar.derived_layouts import Layouts
+from pve_corosync.pillar.layout import Layout
 
 #: metric, labels, value; None is left out.
 Sample = tuple[str, dict[str, str], Any]

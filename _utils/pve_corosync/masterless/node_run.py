@@ -17,20 +17,20 @@ from pve_corosync.cluster import certificates
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.node import Node
 from pve_corosync.cluster.topology import Topology
+from pve_corosync.diagnosis import checklist, pinned_layout, rejoin, verdict
+from pve_corosync.diagnosis.phases import wanted_primary
 from pve_corosync.findings import Finding, errors, found
-from pve_corosync.judge import checklist, rejoin, stay, verdict
-from pve_corosync.judge.phases import wanted_primary
 from pve_corosync.masterless import start
+from pve_corosync.masterless.local_step import LocalStep, local_share, quorate_share
 from pve_corosync.masterless.on_node import NodeRequest
-from pve_corosync.masterless.share import Share, local_share, quorate_share
-from pve_corosync.messages import phrase
+from pve_corosync.messages import format_message
 from pve_corosync.plan import planner
 from pve_corosync.plan.plan import Plan, Step
 from pve_corosync.results import GOOD, Result
 from pve_corosync.rules.nodes import not_member
+from pve_corosync.run.backend import NodeBackend
 from pve_corosync.run.layout_run import NOTHING, LayoutRun, not_reached
 from pve_corosync.run.merge import Merge
-from pve_corosync.run.needs import OnNode
 from pve_corosync.run.request import without_files
 from pve_corosync.run.run import texts_by_node
 
@@ -55,12 +55,12 @@ class NodeRun(LayoutRun):
     """
 
     request: NodeRequest
-    ports: OnNode
+    ports: NodeBackend
 
     def __init__(
         self,
         request: NodeRequest,
-        ports: OnNode,
+        ports: NodeBackend,
         degraded: bool = False,
         test: bool = False,
         patience: float = 0.0,
@@ -124,7 +124,7 @@ class NodeRun(LayoutRun):
         return refused
 
 
-def apply(request: NodeRequest, ports: OnNode, **how: Any) -> dict:
+def apply(request: NodeRequest, ports: NodeBackend, **how: Any) -> dict:
     """Take this node's cluster to a layout as far as one node can, and return the report.
 
     The verdict on the cluster names what a node is to do; after this node has done it, or could not, that
@@ -169,16 +169,16 @@ def _to_layout(run: NodeRun, findings: list[Finding], started: bool = False) -> 
         return _would_share(run, share) if run.test else _after_share(run, share, _do_share(run, share))
     findings = [*findings, no_quorum(run.request, run.observed)]
     if started:
-        return run.ends("waiting", phrase("alone-started"), *findings)
-    return run.ends("refused", phrase("alone-not-quorate"), *findings)
+        return run.ends("waiting", format_message("alone-started"), *findings)
+    return run.ends("refused", format_message("alone-not-quorate"), *findings)
 
 
 def _note_reached(run: NodeRun) -> None:
     """Note the layout here, if this node does not know of it yet: another one may have taken it there."""
     name = run.request.layout.name
     loaded = run.request.loaded
-    before = stay.newest(loaded, run.observed)
-    fresh = stay.note(loaded, name, run.here.version, run.by, run.jid, before, run.wanted)
+    before = pinned_layout.newest(loaded, run.observed)
+    fresh = pinned_layout.note(loaded, name, run.here.version, run.by, run.jid, before, run.wanted)
     known = run.here.reached.to_dict() if run.here.reached else {}
     if any(known.get(key) != fresh[key] for key in ("cluster", "layout", "wanted", "version")):
         run.give_back([run.own], reached=fresh)
@@ -198,7 +198,7 @@ def _through_cluster(run: NodeRun, findings: list[Finding]) -> Result:
         return _would_share(run, share) if share else _would_change(run, plan)
     true = checklist.passed(request.checklist(run.observed)[0])
     if not plan.steps and not errors(plan.findings, request.force) and true:
-        return run.ends("already", phrase("alone-already", version=plan.from_version), *plan.findings)
+        return run.ends("already", format_message("alone-already", version=plan.from_version), *plan.findings)
     try:
         with run.ports.locked(run.request.layout.name):
             # nobody else changes anything now
@@ -211,7 +211,7 @@ def _through_cluster(run: NodeRun, findings: list[Finding]) -> Result:
                 return "refused"
             failed = _do_share(run, share)
     except LockHeld as exc:
-        return run.ends("failed", phrase("nothing-changed"), *exc.findings)
+        return run.ends("failed", format_message("nothing-changed"), *exc.findings)
     return _after_share(run, share, failed)
 
 
@@ -253,7 +253,7 @@ def _rest_refused(run: NodeRun) -> Result:
         silent = [name for name in run.request.peers if name not in run.observed.answered]
         nodes = run.request.layout.nodes
         run.report_older_files([name for name in silent if nodes[name].nodeid not in run.here.members])
-    return run.ends("failed", phrase("own-part/quorum" if run.here.quorate else "own-part/alone"))
+    return run.ends("failed", format_message("own-part/quorum" if run.here.quorate else "own-part/alone"))
 
 
 def _carry_out(run: NodeRun, plan: Plan, nodes: Sequence[str], parts: Merge) -> list[Finding]:
@@ -282,7 +282,7 @@ def _would_change(run: NodeRun, plan: Plan) -> Result:
     if checklist.passed(items):
         return "already"
     run.report.checklist = items
-    return run.ends("failed", phrase("alone-open"), *accepted, not_reached(items))
+    return run.ends("failed", format_message("alone-open"), *accepted, not_reached(items))
 
 
 def _prove(run: NodeRun, already: bool = False) -> Result:
@@ -291,10 +291,10 @@ def _prove(run: NodeRun, already: bool = False) -> Result:
     _tell_own_rows(run, run.report.checklist or [])
     if result == "failed":
         _explain(run, [])
-        return run.ends(result, phrase("not-true"))
+        return run.ends(result, format_message("not-true"))
     version = run.here.copies["local"].version
     key = "alone-already" if result == "already" else "alone-reached"
-    return run.ends(result, phrase(key, version=version))
+    return run.ends(result, format_message(key, version=version))
 
 
 def _tell_own_rows(run: NodeRun, items: list[checklist.Item]) -> None:
@@ -317,19 +317,19 @@ def _explain(run: NodeRun, failed: list[Finding]) -> None:
     run.add_findings(*failed, first=True)
     again = run.request.command_again("apply")
     on_master = run.request.on_master()
-    go_on = phrase("next-go-on", command=again)
-    there = phrase("next-on-master", command=on_master)
+    go_on = format_message("next-go-on", command=again)
+    there = format_message("next-on-master", command=on_master)
     run.report.next = [go_on, there]
 
 
 # -- a share of the degraded path ----------------------------------------------------------------------------
 
 
-def _share_of_quorate(run: NodeRun, plan: Plan) -> Share | None:
+def _share_of_quorate(run: NodeRun, plan: Plan) -> LocalStep | None:
     return quorate_share(run.request, run.observed, plan) if run.degraded else None
 
 
-def _would_share(run: NodeRun, share: Share) -> Result:
+def _would_share(run: NodeRun, share: LocalStep) -> Result:
     """Report a share of the degraded path that would be done."""
     run.report.diffs = share.diffs
     if share.step:
@@ -340,7 +340,7 @@ def _would_share(run: NodeRun, share: Share) -> Result:
     return run.ends("waiting", share.summary)
 
 
-def _do_share(run: NodeRun, share: Share) -> list[Finding]:
+def _do_share(run: NodeRun, share: LocalStep) -> list[Finding]:
     """Do this node's share of the degraded path; return the findings of what failed."""
     if not share.step:
         return []
@@ -352,11 +352,11 @@ def _do_share(run: NodeRun, share: Share) -> list[Finding]:
     return _carry_out(run, _only(run, share.step), share.step.nodes, Merge(run, share.findings))
 
 
-def _after_share(run: NodeRun, share: Share, failed: list[Finding]) -> Result:
+def _after_share(run: NodeRun, share: LocalStep, failed: list[Finding]) -> Result:
     """Go on to the layout if the nodes that are cut off do their shares in time; else name them."""
     if failed:
         run.look_and_hold()
-        return run.ends("failed", phrase("part-failed", summary=share.summary), *failed)
+        return run.ends("failed", format_message("part-failed", summary=share.summary), *failed)
     missing = run.wait_for(quorate=True, writable=True, deadline=run.patience)
 
     def look() -> tuple[list[Finding], list[Finding]]:
@@ -365,7 +365,7 @@ def _after_share(run: NodeRun, share: Share, failed: list[Finding]) -> Result:
 
     findings, in_the_way = run.until(0 if missing else run.patience, look, lambda seen: not seen[1])
     if not missing and "alone-needs-all" not in [item["code"] for item in in_the_way]:
-        run.ports.say(phrase("joined", nodes=share.cut))
+        run.ports.say(format_message("joined", nodes=share.cut))
         return _through_cluster(run, findings)
     request = run.request
     left = request.left(run.observed, share.cut)
@@ -374,7 +374,7 @@ def _after_share(run: NodeRun, share: Share, failed: list[Finding]) -> Result:
     words |= {"cut": left or share.cut}
     remedy = run.verdict["command"] if run.verdict else ""
     if run.verdict and run.verdict["on"]:
-        remedy = phrase("type-on", nodes=words["cut"], command=remedy)
+        remedy = format_message("type-on", nodes=words["cut"], command=remedy)
     case = "missing" if missing else ""
     item = found("part-done", case, remedy=remedy, node=run.own, nodes=left, words=words)
     items, accepted = request.checklist(run.observed)
@@ -389,9 +389,9 @@ def _start_corosync(run: NodeRun, findings: list[Finding]) -> Result:
     """Start this node's Corosync with the current file, if that is safe, and go on to the layout if one is
     asked for; else say what is in the way."""
     if run.here.fresh:
-        return run.ends("refused", phrase("alone-no-cluster"), not_member(run.own))
+        return run.ends("refused", format_message("alone-no-cluster"), not_member(run.own))
     if not run.here.runs and not rejoin.is_stopped(run.here):
-        return run.ends("refused", phrase("alone-unreadable"), *findings, start.unreadable(run.here))
+        return run.ends("refused", format_message("alone-unreadable"), *findings, start.unreadable(run.here))
     step, why = start.safe_start(run.request, run.observed)
     if step and run.test:
         return _would_start(run, findings, step)
@@ -403,7 +403,7 @@ def _start_corosync(run: NodeRun, findings: list[Finding]) -> Result:
     if why or not step:
         run.verdict = {}
         item, run.report.next = start.advice(run.request, run.observed, why, run.only_rejoins)
-        return run.ends("refused", phrase("alone-stopped"), *findings, item)
+        return run.ends("refused", format_message("alone-stopped"), *findings, item)
     if failed:
         result = run.ends("failed", step.text, *failed)
     elif run.only_rejoins and run.here.quorate:
@@ -420,7 +420,7 @@ def _is_back(run: NodeRun, result: Result, summary: str) -> Result:
     active = run.observed.in_force(run.request.layouts())
     run.joined = True
     run.report.layout = active[0] if active else ""
-    return run.ends(result, phrase(summary, version=run.here.version))
+    return run.ends(result, format_message(summary, version=run.here.version))
 
 
 def _start_with_file(run: NodeRun, step: Step) -> tuple[Step, list[Finding], list[str]]:
@@ -459,7 +459,7 @@ def _start_with_file(run: NodeRun, step: Step) -> tuple[Step, list[Finding], lis
         if again.conf == step.conf:
             return step, _start_daemon(run, step), []
         step = again
-    return step, [], [phrase("no-start-changes")]
+    return step, [], [format_message("no-start-changes")]
 
 
 def _start_daemon(run: NodeRun, step: Step) -> list[Finding]:
@@ -541,28 +541,30 @@ def own_rows(
         for name, address in sorted(wanted.items()):
             if seen.get(name) != address:
                 key = "name-is" if seen.get(name) else "name-is/missing"
-                wrong.append(phrase(key, node=name, seen=seen.get(name), wanted=address))
+                wrong.append(format_message(key, node=name, seen=seen.get(name), wanted=address))
         return wrong
 
     names = {n: row[0] for n, row in node.names.items() if row}
     network = request.layout.primary
     items: Sequence[tuple[str, list[str], str]] = (
-        ("names", other(names), phrase("names-wanted", network=network)),
-        ("primary", other(node.published), phrase("names-wanted/members", network=network)),
-        ("certificate", trust, phrase("certificate-wanted")),
+        ("names", other(names), format_message("names-wanted", network=network)),
+        ("primary", other(node.published), format_message("names-wanted/members", network=network)),
+        ("certificate", trust, format_message("certificate-wanted")),
     )
     rows: list[checklist.Item] = [
         {
             "item": f"{item} on {own}",
             "ok": not wrong,
-            "seen": "; ".join(wrong) or phrase("as-wanted"),
+            "seen": "; ".join(wrong) or format_message("as-wanted"),
             "expected": expected,
         }
         for item, wrong, expected in items
     ]
     bad = [row["item"] for row in rows if not row["ok"]]
     if unread:
-        rows[-1].update({"ok": False, "unknown": True, "seen": phrase("certificate-unread", error=unread)})
+        rows[-1].update(
+            {"ok": False, "unknown": True, "seen": format_message("certificate-unread", error=unread)}
+        )
     if not bad:
         return rows, []
     layout = request.layout.name

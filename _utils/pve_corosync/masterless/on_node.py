@@ -7,13 +7,14 @@ from collections.abc import Iterable
 from dataclasses import replace
 from typing import Any, TypeVar
 
-from pve_corosync import api, schema
+from pve_corosync import api
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.node import Node
 from pve_corosync.commands import Console, call
+from pve_corosync.diagnosis import pinned_layout
 from pve_corosync.findings import Finding, found, ordered
-from pve_corosync.judge import stay
-from pve_corosync.messages import phrase
+from pve_corosync.messages import format_message
+from pve_corosync.pillar import schema
 from pve_corosync.plan.plan import Plan
 from pve_corosync.run import request as request_of_master
 
@@ -87,7 +88,7 @@ class NodeRequest(request_of_master.Request):
         :returns: with it, the note on that run and the command that goes back; None for the configuration's
             layout.
         """
-        away = stay.away(self.loaded, observed)
+        away = pinned_layout.away(self.loaded, observed)
         if away and (home or self.named) and not away.planned(time.time()):
             away = None
         request = self._but(layout=schema.resolve(self.loaded, None if away else self.named))
@@ -121,7 +122,9 @@ class NodeRequest(request_of_master.Request):
         if not left:
             return None
         here = [name for name in self.nodes if name not in left]
-        text = phrase("turn-of/whole" if self.here(observed).quorate else "turn-of", done=here, left=left)
+        text = format_message(
+            "turn-of/whole" if self.here(observed).quorate else "turn-of", done=here, left=left
+        )
         command = self.console.command(f"{self._call('apply')} degraded=True", left)
         told = {"kind": "waiting", "ok": False, "text": text, "command": command, "also": []}
         return told | {"on": self.console.place(left)}
@@ -147,7 +150,7 @@ class NodeRequest(request_of_master.Request):
             plan.steps = []
             plan.complete = False
             plan.to_version = plan.from_version
-            which = [phrase("step-named", number=step.number, text=step.text) for step in foreign]
+            which = [format_message("step-named", number=step.number, text=step.text) for step in foreign]
             words = {"which": which, "command": self.on_master()}
             numbers = [step.number for step in foreign]
             item = found("alone-needs-all", steps=numbers, words=words)

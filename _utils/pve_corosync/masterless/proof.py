@@ -22,11 +22,11 @@ from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.node import Node
 from pve_corosync.cluster.topology import Topology
 from pve_corosync.conf.links import is_goal
+from pve_corosync.diagnosis import checklist
 from pve_corosync.findings import errors
-from pve_corosync.judge import checklist
-from pve_corosync.layout import Layout
-from pve_corosync.masterless.share import EXPECTED
-from pve_corosync.messages import phrase
+from pve_corosync.masterless.local_step import EXPECTED
+from pve_corosync.messages import format_message
+from pve_corosync.pillar.layout import Layout
 from pve_corosync.rules import every
 
 #: ``config.reload_status`` of a daemon that has its file: no reload yet, or a good one.
@@ -47,19 +47,23 @@ def proof(facts: dict, layout: Layout, own: str, noted: object = None) -> list[s
     """
     node = Node(own, facts)
     if own not in layout.nodes or node.called != own:
-        return [phrase("unproved-name" if node.called else "unproved-name/none", name=node.called, own=own)]
+        return [
+            format_message(
+                "unproved-name" if node.called else "unproved-name/none", name=node.called, own=own
+            )
+        ]
     if not node.runs or not node.tells_quorum:
-        return [phrase("unproved-stopped")]
+        return [format_message("unproved-stopped")]
     reasons = list(node.problems)
     if node.busy:
-        reasons.append(phrase("unproved-busy"))
+        reasons.append(format_message("unproved-busy"))
     seen = noted == note(facts)
     reasons += [*_links(node, layout), *_members(node, layout, seen)]
     if not seen and not (node.reached and node.reached.version == node.version):
-        reasons.append(phrase("unproved-run", version=node.version))
+        reasons.append(format_message("unproved-run", version=node.version))
     known = noted.get("authkey") if isinstance(noted, dict) else None
     if not node.key or node.key != known:
-        reasons.append(phrase("unproved-key"))
+        reasons.append(format_message("unproved-key"))
     if reasons:
         return reasons
     # what the rules and the exit checklist of a look at all nodes say of this one
@@ -69,7 +73,7 @@ def proof(facts: dict, layout: Layout, own: str, noted: object = None) -> list[s
     items = checklist.checklist(cluster, checklist.LINK_ITEMS)
     reasons = [item["text"] for item in wrong if item["code"] not in EXPECTED]
     return reasons + [
-        phrase("item-is", item=item["item"], seen=item["seen"]) for item in items if not item["ok"]
+        format_message("item-is", item=item["item"], seen=item["seen"]) for item in items if not item["ok"]
     ]
 
 
@@ -97,26 +101,26 @@ def _links(node: Node, layout: Layout) -> Iterator[str]:
     """What is wrong with the links: in the file, in the daemon that should have it, and as they are."""
     text = node.copies["local"].raw
     if text is None or text != node.copies["cluster_file"].raw:
-        yield phrase("unproved-files")
+        yield format_message("unproved-files")
     try:
         goal = is_goal(conf.parse(text or ""), layout)
     except conf.ConfError:
         goal = False
     if not goal:
-        yield phrase("unproved-links")
+        yield format_message("unproved-links")
     if node.runtime.get("reload_status") not in RELOADED:
-        yield phrase("unproved-reload")
+        yield format_message("unproved-reload")
     others = [name for name in layout.nodes if name != node.name]
     view = Topology(Cluster({node.name: node}, tuple(others)).toward(layout, others))
     if view.current.get(node.name) != view.goal:
-        yield phrase("unproved-runtime")
+        yield format_message("unproved-runtime")
     for number, link in layout.links.items():
         if canonical(link.addresses[node.name]) not in node.own:
-            yield phrase("unproved-address", link=number)
+            yield format_message("unproved-address", link=number)
     for peer in others:
         for number in sorted({*layout.links, *node.links.get(peer, {})}):
             if not node.seen(peer, number):
-                yield phrase("unproved-link", link=number, node=peer)
+                yield format_message("unproved-link", link=number, node=peer)
 
 
 def _members(node: Node, layout: Layout, noted: bool) -> Iterator[str]:
@@ -127,20 +131,20 @@ def _members(node: Node, layout: Layout, noted: bool) -> Iterator[str]:
     ids = sorted(row.nodeid for row in layout.nodes.values())
     members = sorted(node.members)
     if members != ids:
-        yield phrase("unproved-members", members=members, ids=ids)
+        yield format_message("unproved-members", members=members, ids=ids)
     published = node.pmxcfs.get("members") or {}
     cluster = published.get("cluster") or {}
     nodes = published.get("nodelist") or {}
     joined = _joined(node)
     if cluster.get("name") != layout.cluster_name or not cluster.get("quorate"):
-        yield phrase("unproved-cluster")
+        yield format_message("unproved-cluster")
     if cluster.get("version") != node.version:
-        yield phrase("unproved-version", version=cluster.get("version"))
+        yield format_message("unproved-version", version=cluster.get("version"))
     for name, row in layout.nodes.items():
         if not (nodes.get(name) or {}).get("online") or nodes[name].get("id") != row.nodeid:
-            yield phrase("unproved-online", node=name)
+            yield format_message("unproved-online", node=name)
         member = joined.get(str(row.nodeid)) or {}
         if not noted and member.get("status") != "joined":
-            yield phrase("unproved-joined", node=name)
+            yield format_message("unproved-joined", node=name)
         elif not noted and name != node.name and member.get("version") != node.version:
-            yield phrase("unproved-joined/version", node=name, version=member.get("version"))
+            yield format_message("unproved-joined/version", node=name, version=member.get("version"))

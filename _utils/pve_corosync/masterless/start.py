@@ -5,10 +5,10 @@ from __future__ import annotations
 from pve_corosync import commands, conf
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.node import Node
+from pve_corosync.diagnosis import rejoin
 from pve_corosync.findings import Finding, found
-from pve_corosync.judge import rejoin
 from pve_corosync.masterless.on_node import NodeRequest
-from pve_corosync.messages import phrase
+from pve_corosync.messages import format_message
 from pve_corosync.plan.plan import Step
 
 
@@ -19,12 +19,12 @@ def unreadable(node: Node) -> Finding:
 
 def safe_start(request: NodeRequest, observed: Cluster) -> tuple[Step | None, list[str]]:
     """Return ``(the step that starts this node's Corosync, [])``, or ``(None, why it is not safe)``: see
-    :func:`.judge.rejoin.file_to_start`."""
+    :func:`.diagnosis.rejoin.file_to_start`."""
     file, why = rejoin.file_to_start(observed, request.own, request.layout.cluster_name, request.peers)
     if file is None:
         return None, why
     others = [node for name, node in observed.answered.items() if name != request.own]
-    text = phrase("start-own" if any(node.runs for node in others) else "start-own/newest")
+    text = format_message("start-own" if any(node.runs for node in others) else "start-own/newest")
     return Step(
         "restart",
         file.version,
@@ -84,8 +84,8 @@ def advice(
     ways = []
     if silent:
         again = request.console.command(commands.REJOIN) if only_rejoins else request.command_again("apply")
-        ways.append(phrase("next-by-ssh", nodes=silent, command=again))
+        ways.append(format_message("next-by-ssh", nodes=silent, command=again))
     if any(node.runs for node in observed.answered.values()):
-        ways.append(phrase("next-on-master", command=commands.command("status")))
+        ways.append(format_message("next-on-master", command=commands.command("status")))
     words = {"version": observed.highest + 1}
     return found("alone-not-started", node=own, why=why, words=words), ways

@@ -5,11 +5,11 @@ from __future__ import annotations
 from typing import Any
 
 from pve_corosync.cluster import answers
+from pve_corosync.diagnosis import situation
 from pve_corosync.findings import Finding, found
-from pve_corosync.judge import situation
 from pve_corosync.members.device_state import arbiter_of
 from pve_corosync.members.procedure import WAIT, Procedure, Stopped
-from pve_corosync.messages import phrase
+from pve_corosync.messages import format_message
 from pve_corosync.texts import split_lines
 
 #: seconds: a package may be fetched, and what it depends on; for one connection to the arbiter's port.
@@ -36,20 +36,20 @@ class Arbiter:
     def _call(self, function: str, kwarg: dict, wait: float = WAIT) -> Any:
         event = self.run.ports.elsewhere(self.minion, function, kwarg, wait)
         if event is None:
-            raise Stopped(phrase("arbiter-silent", minion=self.minion))
+            raise Stopped(format_message("arbiter-silent", minion=self.minion))
         value, unfit = answers.checked(event.get("return"))
         if unfit or not event.get("success", True) or event.get("retcode"):
             error = situation.last_line(unfit or situation.answer_error(event) or str(value))
-            raise Stopped(phrase("arbiter-failed", minion=self.minion, what=function, error=error))
+            raise Stopped(format_message("arbiter-failed", minion=self.minion, what=function, error=error))
         return value
 
     def _program(self, *argv: str) -> str:
         """Run a program there and return what it printed."""
         done = self._call("cmd.run_all", {"cmd": list(argv), "python_shell": False, "ignore_retcode": True})
         if done["retcode"]:
-            error = done["stderr"] or done["stdout"] or phrase("exit-code", code=done["retcode"])
+            error = done["stderr"] or done["stdout"] or format_message("exit-code", code=done["retcode"])
             error = situation.last_line(error)
-            raise Stopped(phrase("arbiter-failed", minion=self.minion, what=argv[0], error=error))
+            raise Stopped(format_message("arbiter-failed", minion=self.minion, what=argv[0], error=error))
         return done["stdout"]
 
     def installed(self) -> bool:
@@ -58,7 +58,7 @@ class Arbiter:
     def install(self) -> None:
         """Install the package; it makes the authority, and starts the daemon."""
         run = self.run
-        text = phrase("install/on", package=QNETD, node=self.minion)
+        text = format_message("install/on", package=QNETD, node=self.minion)
         begun = run.ports.passed()
         run.ports.say(text)
         self._call("pkg.install", {"pkgs": [QNETD], "refresh": True}, INSTALL_WAIT)

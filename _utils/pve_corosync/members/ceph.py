@@ -8,7 +8,7 @@ from typing import Any
 from pve_corosync.cluster import answers
 from pve_corosync.findings import found
 from pve_corosync.members.ready_check import Check
-from pve_corosync.messages import phrase
+from pve_corosync.messages import format_message
 
 #: what a node reports of Ceph; without Ceph it has ``configured`` alone.
 SURVEY = {
@@ -39,5 +39,5 @@ def check_ceph(node: str, survey: Mapping[str, Any] | None, error: str = "") -> 
         item = found("reboot-unread", "ceph", node=node, part="Ceph", error="; ".join(survey["unanswered"]))
     else:
         key = "ready-ceph" if survey["up"] else "ready-ceph/none"
-        return Check("Ceph", phrase(key, node=node, daemons=survey["up"]))
+        return Check("Ceph", format_message(key, node=node, daemons=survey["up"]))
     return Check("Ceph", item["text"], item)

@@ -9,12 +9,12 @@ from collections.abc import Sequence
 from typing import Any
 
 from pve_corosync.cluster.answers import checked
+from pve_corosync.diagnosis import phases
 from pve_corosync.findings import errors
-from pve_corosync.judge import phases
 from pve_corosync.members.ceph import SURVEY, check_ceph
 from pve_corosync.members.procedure import Procedure, Stopped
-from pve_corosync.messages import phrase
-from pve_corosync.run.needs import OnMaster
+from pve_corosync.messages import format_message
+from pve_corosync.run.backend import MasterBackend
 from pve_corosync.run.request import Request
 
 #: seconds for a survey, and between two of them.
@@ -27,7 +27,7 @@ NO_CEPH = {"configured": False}
 
 
 def mark_unchecked(
-    request: Request, ports: OnMaster, nodes: Sequence[str], returned: dict[str, Any]
+    request: Request, ports: MasterBackend, nodes: Sequence[str], returned: dict[str, Any]
 ) -> dict[str, Any]:
     """Return answers to ``corosync.ready_facts``, with Ceph as not known on each node of an earlier release
     if another node has Ceph.
@@ -45,7 +45,7 @@ def mark_unchecked(
     marked = dict(returned)
     for name, row in earlier.items():
         if isinstance(row.get("problems"), dict):
-            why = phrase("reboot/ceph-earlier", minion=request.minions[name])
+            why = format_message("reboot/ceph-earlier", minion=request.minions[name])
             marked[name] = row | {"ceph": None, "problems": row["problems"] | {"ceph": why}}
     return marked
 
@@ -68,7 +68,7 @@ def wait_until_stoppable(run: Procedure, node: str, patience: float) -> None:
             return
         if check.text != said:
             said = check.text
-            run.ports.say(phrase("reboot/ceph-wait", node=node, why=said))
+            run.ports.say(format_message("reboot/ceph-wait", node=node, why=said))
         run.give_way()
         run.ports.sleep(PAUSE_S)
 
@@ -80,7 +80,7 @@ def set_noout(run: Procedure, node: str) -> list[str]:
     """
     survey, error = _ask(run, node)
     if survey is None:
-        text = phrase("reboot/ceph-unknown", node=node, error=error)
+        text = format_message("reboot/ceph-unknown", node=node, error=error)
         if "reboot-unread" not in run.request.force:
             raise Stopped(text)
         run.ports.say(text)
@@ -88,7 +88,7 @@ def set_noout(run: Procedure, node: str) -> list[str]:
     if not survey["configured"]:
         return []
     if osds := [name for name in survey["osds"] if name not in survey["noout"]]:
-        run.on(node, phrase("reboot/ceph-noout", osds=osds), "corosync.ceph_noout", {"osds": osds})
+        run.on(node, format_message("reboot/ceph-noout", osds=osds), "corosync.ceph_noout", {"osds": osds})
     return survey["up"]
 
 
@@ -104,10 +104,10 @@ def wait_until_back(run: Procedure, node: str, daemons: Sequence[str], patience:
 
     if not daemons:
         return
-    text = phrase("reboot/ceph-back", node=node, daemons=daemons)
-    run.ports.say(phrase("reboot/ceph-wait", node=node, why=text))
+    text = format_message("reboot/ceph-back", node=node, daemons=daemons)
+    run.ports.say(format_message("reboot/ceph-wait", node=node, why=text))
     if missing := run.wait_for(node, text, patience, name_missing):
-        raise Stopped(phrase("reboot/ceph-down", node=node, missing=missing))
+        raise Stopped(format_message("reboot/ceph-down", node=node, missing=missing))
 
 
 def unset_noout(run: Procedure, nodes: Sequence[str]) -> None:
@@ -115,7 +115,7 @@ def unset_noout(run: Procedure, nodes: Sequence[str]) -> None:
     notes = run.ask(nodes, "corosync.ready_facts", {"brief": True}, ASK_S)[0] if nodes else {}
     for node, row in notes.items():
         if osds := row.get("noout"):
-            run.on(node, phrase("reboot/ceph-unset", osds=osds), "corosync.ceph_noout")
+            run.on(node, format_message("reboot/ceph-unset", osds=osds), "corosync.ceph_noout")
 
 
 def _ask(run: Procedure, node: str) -> tuple[dict[str, Any] | None, str]:

@@ -17,8 +17,8 @@ from typing import Any
 
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.topology import Topology
+from pve_corosync.diagnosis import situation
 from pve_corosync.findings import errors, found, refusal
-from pve_corosync.judge import situation
 from pve_corosync.members.arbiter import INSTALL_WAIT, QNETD, Arbiter
 from pve_corosync.members.device_state import (
     SECTION,
@@ -30,7 +30,7 @@ from pve_corosync.members.device_state import (
     without_service,
 )
 from pve_corosync.members.procedure import Procedure, Stopped, procedure
-from pve_corosync.messages import phrase
+from pve_corosync.messages import format_message
 from pve_corosync.plan.plan import Step
 from pve_corosync.results import Result
 from pve_corosync.rules.nodes import busy
@@ -79,13 +79,13 @@ def _set_up(run: Procedure, wanted: dict, cluster: Cluster, services: dict[str, 
     uncertified = without_certificate(services, arbiter.authority() if ready else "", name)
     idle = list(services) if steps else without_service(services, request.layout, wanted)
     to_do = {
-        phrase("install/on", package=QNETD, node=wanted["minion"]): not ready,
-        phrase("device-certificates", nodes=uncertified): uncertified,
+        format_message("install/on", package=QNETD, node=wanted["minion"]): not ready,
+        format_message("device-certificates", nodes=uncertified): uncertified,
         "; ".join(step.text for step in steps): steps,
-        phrase("device-start/on", service=QDEVICE, nodes=idle): idle,
+        format_message("device-start/on", service=QDEVICE, nodes=idle): idle,
     }
     if test:
-        return _would_do(run, to_do, phrase("device-there", cluster=name))
+        return _would_do(run, to_do, format_message("device-there", cluster=name))
     if not ready:
         arbiter.install()
         if run.refused(arbiter.check(name, services)):
@@ -93,13 +93,17 @@ def _set_up(run: Procedure, wanted: dict, cluster: Cluster, services: dict[str, 
     _certify(run, arbiter, services)
     run.carry_out_steps(steps, request.nodes, situation.choose_writer(request.nodes, cluster))
     run.on_all(
-        sorted({*idle, *uncertified}), phrase("device-start", service=QDEVICE), "corosync.device_start"
+        sorted({*idle, *uncertified}),
+        format_message("device-start", service=QDEVICE),
+        "corosync.device_start",
     )
     after = _until_votes(run, lambda votes: all(votes.values()))
     no_vote = [node for node, number in votes_of_device(after).items() if not number]
     if no_vote:
-        raise Stopped(phrase("device-no-vote/after", host=wanted["host"], nodes=no_vote, seconds=VOTE_S))
-    state = phrase("device-votes", cluster=name, host=wanted["host"])
+        raise Stopped(
+            format_message("device-no-vote/after", host=wanted["host"], nodes=no_vote, seconds=VOTE_S)
+        )
+    state = format_message("device-votes", cluster=name, host=wanted["host"])
     return _done(run, after, state, any(to_do.values()))
 
 
@@ -110,16 +114,16 @@ def _take_out(run: Procedure, cluster: Cluster, services: dict[str, dict], test:
     registered = [node for node, number in votes_of_device(cluster).items() if number is not None]
     left = sorted({*runs, *registered, *(node for node, row in services.items() if row["store"])})
     to_do = {
-        phrase("device-stop/on", service=QDEVICE, nodes=runs): runs,
+        format_message("device-stop/on", service=QDEVICE, nodes=runs): runs,
         "; ".join(step.text for step in steps): steps,
-        phrase("device-forget/on", nodes=left): left,
+        format_message("device-forget/on", nodes=left): left,
     }
-    state = phrase("device-gone", cluster=run.request.layout.cluster_name)
+    state = format_message("device-gone", cluster=run.request.layout.cluster_name)
     if test:
         return _would_do(run, to_do, state)
-    run.on_all(runs, phrase("device-stop", service=QDEVICE), "corosync.device_stop")
+    run.on_all(runs, format_message("device-stop", service=QDEVICE), "corosync.device_stop")
     run.carry_out_steps(steps, run.request.nodes, situation.choose_writer(run.request.nodes, cluster))
-    run.on_all(left, phrase("device-forget"), "corosync.device_forget")
+    run.on_all(left, format_message("device-forget"), "corosync.device_forget")
     after = _until_votes(run, lambda votes: not any(number is not None for number in votes.values()))
     return _done(run, after, state, any(to_do.values()))
 
@@ -129,9 +133,9 @@ def equip(run: Procedure, node: str, wanted: dict) -> None:
     services = run.values([node], "corosync.device")
     new = _certify(run, Arbiter(run, wanted), services)
     if new or without_service(services, run.request.layout, wanted):
-        run.on_all([node], phrase("device-start", service=QDEVICE), "corosync.device_start")
+        run.on_all([node], format_message("device-start", service=QDEVICE), "corosync.device_start")
     if not votes_of_device(_until_votes(run, lambda votes: votes.get(node))).get(node):
-        raise Stopped(phrase("device-no-vote", host=wanted["host"], nodes=[node]))
+        raise Stopped(format_message("device-no-vote", host=wanted["host"], nodes=[node]))
 
 
 def _steps(run: Procedure, cluster: Cluster, settings: dict) -> list[Step]:
@@ -145,7 +149,7 @@ def _steps(run: Procedure, cluster: Cluster, settings: dict) -> list[Step]:
 
 def _would_do(run: Procedure, to_do: dict[str, Any], state: str) -> Result:
     texts = [text for text, is_open in to_do.items() if is_open]
-    return run.ends("test", "; ".join(texts) or phrase("device-same", state=state))
+    return run.ends("test", "; ".join(texts) or format_message("device-same", state=state))
 
 
 def _certify(run: Procedure, arbiter: Arbiter, services: dict[str, dict]) -> list[str]:
@@ -156,14 +160,14 @@ def _certify(run: Procedure, arbiter: Arbiter, services: dict[str, dict]) -> lis
     cluster = run.request.layout.cluster_name
     lacking = [name for name, row in services.items() if not row["installed"]]
     call: dict[str, Any] = {"pkgs": [QDEVICE], "refresh": True}
-    run.on_all(lacking, phrase("install", package=QDEVICE), "pkg.install", call, INSTALL_WAIT)
+    run.on_all(lacking, format_message("install", package=QDEVICE), "pkg.install", call, INSTALL_WAIT)
     authority = arbiter.authority()
     uncertified = without_certificate(services, authority, cluster)
     for name in uncertified:
         call = {"authority": authority, "cluster": cluster}
-        asked = run.on(name, phrase("device-request", node=name), "corosync.device_request", call)
+        asked = run.on(name, format_message("device-request", node=name), "corosync.device_request", call)
         call = {"certificate": arbiter.sign(asked["request"], cluster, name), "cluster": cluster}
-        run.on(name, phrase("device-certificate", node=name), "corosync.device_certificate", call)
+        run.on(name, format_message("device-certificate", node=name), "corosync.device_certificate", call)
     return uncertified
 
 
@@ -178,7 +182,9 @@ def _done(run: Procedure, cluster: Cluster, text: str, changed: bool) -> Result:
     nodes = cluster.answered
     lost = [name for name, node in nodes.items() if not node.quorate]
     if lost:
-        raise Stopped(phrase("device-no-quorum", nodes=lost))
+        raise Stopped(format_message("device-no-quorum", nodes=lost))
     rows = [node.quorum for node in nodes.values()]
-    votes = {phrase("votes-of", total=row.get("total"), expected=row.get("expected")) for row in rows}
-    return run.ends("done" if changed else "already", phrase("device-done", state=text, votes=sorted(votes)))
+    votes = {format_message("votes-of", total=row.get("total"), expected=row.get("expected")) for row in rows}
+    return run.ends(
+        "done" if changed else "already", format_message("device-done", state=text, votes=sorted(votes))
+    )

@@ -12,9 +12,9 @@ from pve_corosync import addresses
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.topology import Topology
 from pve_corosync.findings import Finding, found
-from pve_corosync.layout import Layout
 from pve_corosync.members.entry import read_only
-from pve_corosync.messages import phrase
+from pve_corosync.messages import format_message
+from pve_corosync.pillar.layout import Layout
 from pve_corosync.rules import start
 
 SECTION = "quorum.device"
@@ -68,9 +68,9 @@ def check_whole(view: Topology, in_force: list[str]) -> list[Finding]:
     lost = read_only(view.members)
     why = []
     if away:
-        why.append(phrase("device-away", nodes=away))
+        why.append(format_message("device-away", nodes=away))
     if lost:
-        why.append(phrase("device-read-only", nodes=lost))
+        why.append(format_message("device-read-only", nodes=lost))
     if why:
         return [found("device-not-whole", nodes=[*away, *lost], words={"why": why})]
     if not in_force:

@@ -14,8 +14,8 @@ from pve_corosync.cluster import copies
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.node import Node
 from pve_corosync.findings import Finding, found
-from pve_corosync.layout import Layout
-from pve_corosync.messages import phrase
+from pve_corosync.messages import format_message
+from pve_corosync.pillar.layout import Layout
 from pve_corosync.plan.plan import Step, Wait
 
 
@@ -141,12 +141,12 @@ def removal(
         "local",
         doc.version,
         doc.text,
-        phrase("take-out/nodelist" if listed(cluster, node) else "take-out/votes", node=node),
+        format_message("take-out/nodelist" if listed(cluster, node) else "take-out/votes", node=node),
         nodes=others,
         deadline_s=30,
         links=dict.fromkeys(doc.links(), ""),
         wait=Wait(quorate=True, writable=True),
         starts_from=cluster.digests,
     )
-    publish = replace(step, act="publish", text=phrase("publish-file"))
+    publish = replace(step, act="publish", text=format_message("publish-file"))
     return [publish] if only_publish else [step, replace(publish, number=2)]

@@ -12,10 +12,10 @@ from collections.abc import Iterable, Iterator
 from pve_corosync import commands
 from pve_corosync.cluster.ha_evacuation import MAX_FAILURES, STALL_S, Evacuation, is_in_maintenance
 from pve_corosync.cluster.loss import without
+from pve_corosync.diagnosis import situation
 from pve_corosync.findings import found
-from pve_corosync.judge import situation
 from pve_corosync.members.procedure import Procedure, Stopped, stop_at
-from pve_corosync.messages import phrase
+from pve_corosync.messages import format_message
 from pve_corosync.run.ha_guard import HaGuard
 
 #: seconds for HA to move all guests of a node, live and with their disks.
@@ -58,22 +58,22 @@ def empty(run: Procedure, node: str) -> None:
         if evacuation.failing:
             raise Stopped(_explain_failure(run, node, evacuation), _format_end(run, node))
         if evacuation.is_stalled:
-            text = phrase("reboot/stalled", node=node, services=left, seconds=STALL_S)
+            text = format_message("reboot/stalled", node=node, services=left, seconds=STALL_S)
             raise Stopped(text, _format_end(run, node))
         if left and left not in announced:
             announced.add(left)
-            run.ports.say(phrase("reboot/until-empty", node=node, services=left))
+            run.ports.say(format_message("reboot/until-empty", node=node, services=left))
         return left
 
-    if here := run.wait_for(node, phrase("reboot/empty", node=node), MOVE_S, missing):
-        raise Stopped(phrase("reboot/not-empty", node=node, services=here))
+    if here := run.wait_for(node, format_message("reboot/empty", node=node), MOVE_S, missing):
+        raise Stopped(format_message("reboot/not-empty", node=node, services=here))
 
 
 def _describe_rest(report: dict) -> str:
     """Return what keeps a node from being empty and in maintenance mode, by ``ha_manager.at_reboot``."""
     if services := report["services"]:
         return ", ".join(f"{name} ({state})" for name, state in services.items())
-    return "" if is_in_maintenance(report) else phrase("reboot/not-clear")
+    return "" if is_in_maintenance(report) else format_message("reboot/not-clear")
 
 
 def _explain_failure(run: Procedure, node: str, evacuation: Evacuation) -> str:
@@ -81,7 +81,7 @@ def _explain_failure(run: Procedure, node: str, evacuation: Evacuation) -> str:
     question = {"service": service, "seconds": min(run.ports.passed() - evacuation.begun, MOVE_S)}
     error = run.ask([node], "ha_manager.migration_error", question, ERROR_S)[0].get(node, {}).get("cause")
     key = "reboot/migration-failed" if error else "reboot/migration-failed/no-task"
-    return phrase(key, node=node, service=service, count=MAX_FAILURES, error=error)
+    return format_message(key, node=node, service=service, count=MAX_FAILURES, error=error)
 
 
 def _format_end(run: Procedure, node: str) -> str:
@@ -120,18 +120,18 @@ def _wait_until_online(run: Procedure, node: str) -> None:
             return bad[node]
         state = good[node].get("state") or "online"  # an earlier release does not report it
         if good[node]["maintenance"] or state != "online":
-            return phrase("reboot/not-online", node=node)
+            return format_message("reboot/not-online", node=node)
         return ""
 
-    run.ports.say(phrase("reboot/until-online", node=node))
-    if left := run.wait_for(node, phrase("reboot/online", node=node), END_S, missing):
+    run.ports.say(format_message("reboot/until-online", node=node))
+    if left := run.wait_for(node, format_message("reboot/online", node=node), END_S, missing):
         raise Stopped(left)
 
 
 def _tell_ha(run: Procedure, node: str, enable: bool) -> None:
     others = [name for name in run.request.nodes if name != node]
     member = situation.choose_writer(others, run.cluster_now())
-    text = phrase("reboot/clear" if enable else "reboot/back", node=node)
+    text = format_message("reboot/clear" if enable else "reboot/back", node=node)
     run.on(member, text, "ha_manager.maintenance", {"node": node, "enable": enable, "timeout": 0})
 
 

@@ -8,9 +8,8 @@ from dataclasses import dataclass
 from pve_corosync import addresses as ip
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.node import Node
+from pve_corosync.diagnosis import situation
 from pve_corosync.findings import Finding, errors, found
-from pve_corosync.judge import situation
-from pve_corosync.layout import Layout
 from pve_corosync.members.entry import (
     digests_of,
     entries_of,
@@ -24,6 +23,7 @@ from pve_corosync.members.entry import (
     votes_of,
     with_device,
 )
+from pve_corosync.pillar.layout import Layout
 from pve_corosync.plan.plan import Step
 
 #: makes a node of which nothing is needed one that can join; pvecm add retires config.db likewise.

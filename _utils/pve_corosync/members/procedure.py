@@ -8,13 +8,13 @@ from typing import Any
 
 from pve_corosync import commands
 from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.diagnosis import checklist, journal, situation
 from pve_corosync.findings import Finding, found
-from pve_corosync.judge import checklist, journal, situation
-from pve_corosync.messages import phrase
+from pve_corosync.messages import format_message
 from pve_corosync.plan.plan import Step
 from pve_corosync.results import Result
+from pve_corosync.run.backend import MasterBackend
 from pve_corosync.run.checks import with_exit_facts
-from pve_corosync.run.needs import OnMaster
 from pve_corosync.run.request import Request
 from pve_corosync.run.run import Run, texts_by_node
 
@@ -40,9 +40,9 @@ class Procedure(Run):
         commas between.
     """
 
-    ports: OnMaster
+    ports: MasterBackend
 
-    def __init__(self, does: str, request: Request, ports: OnMaster, node: str = ""):
+    def __init__(self, does: str, request: Request, ports: MasterBackend, node: str = ""):
         self.does = does
         self.node = node
         super().__init__(request, ports, node=node or None)
@@ -51,7 +51,7 @@ class Procedure(Run):
         """Return the result of work that stopped half-way."""
         words = {"error": error, "again": commands.command(self.does, self.node)}
         item = found(f"{self.does}-failed", command=error.command, node=self.node, words=words)
-        return self.ends("failed", phrase("stopped-after", count=self.acts), item)
+        return self.ends("failed", format_message("stopped-after", count=self.acts), item)
 
     def cluster_now(self) -> Cluster:
         """Return the cluster with all that its nodes can tell: work on members needs their next boot."""
@@ -118,7 +118,7 @@ class Procedure(Run):
         :param text: what is not begun then.
         """
         if self.ports.gives_way():
-            raise Stopped(phrase("gives-way/before" if text else "gives-way", text=text))
+            raise Stopped(format_message("gives-way/before" if text else "gives-way", text=text))
 
     def exit_checklist(self) -> tuple[Cluster, list[checklist.Item], list[Finding]]:
         """Return facts, exit checklist and warnings, for the layout in force; what costs ssh is asked only
@@ -138,7 +138,7 @@ class Procedure(Run):
             stop_at(self.stage(steps, nodes)[1])
             for step in steps:
                 begun = self.ports.passed()
-                self.ports.say(phrase("step-of-procedure", act=step.act, text=step.text))
+                self.ports.say(format_message("step-of-procedure", act=step.act, text=step.text))
                 failed = self.step(step, writer, "", nodes)[1]
                 self.add_row(step.text, nodes, texts_by_node(failed), begun)
                 stop_at(failed)
@@ -155,7 +155,7 @@ def procedure(tells_released: bool = False) -> Callable[..., Callable[..., dict]
 
     def decorate(work: Callable[..., Result]) -> Callable[..., dict]:
         @functools.wraps(work)
-        def carry_out(request: Request, ports: OnMaster, *nodes: str, **how: Any) -> dict:
+        def carry_out(request: Request, ports: MasterBackend, *nodes: str, **how: Any) -> dict:
             run = Procedure(work.__name__, request, ports, ",".join(nodes))
             run.tells_released = tells_released
             about = {run.does: run.node} if nodes else {"phase": journal.DEVICE}
@@ -180,7 +180,7 @@ def _all_good(answers: tuple[dict, dict]) -> dict:
     good, bad = answers
     for name, value in good.items():
         if not isinstance(value, (dict, bool)):
-            bad[name] = phrase("no-answer", value=value)
+            bad[name] = format_message("no-answer", value=value)
     if bad:
         raise Stopped("; ".join(f"{name}: {text}" for name, text in bad.items()))
     return good

@@ -18,13 +18,13 @@ from pve_corosync.cluster.loss import Loss, without
 from pve_corosync.cluster.node import LACKS_CODE
 from pve_corosync.cluster.topology import Topology
 from pve_corosync.cluster.usage import find_usage
+from pve_corosync.diagnosis.network_users import list_users
 from pve_corosync.findings import Finding, errors, found, ordered
-from pve_corosync.judge.network_users import list_users
 from pve_corosync.members.ceph import SURVEY, check_ceph
 from pve_corosync.members.ready_check import Check, NodeChecks
 from pve_corosync.members.ready_guests import GUESTS, HA_ON_NODE, Guest, GuestChecks, HaOnNode
 from pve_corosync.members.replicas import JOBS, Job, ReplicaChecks
-from pve_corosync.messages import phrase
+from pve_corosync.messages import format_message
 from pve_corosync.rules import start
 from pve_corosync.rules.copies import in_file
 
@@ -46,7 +46,7 @@ Row = TypeVar("Row", "Guest", "Job", "HaOnNode")
 
 
 @dataclass(frozen=True)
-class Own:
+class RebootFacts:
     """What a node reports of itself beside its facts; None is what it could not read."""
 
     boot: str
@@ -60,7 +60,7 @@ class Own:
     incoming: bool | None = None  #: a guest is migrating to it
 
     @classmethod
-    def read(cls, row: dict[str, Any]) -> Own:
+    def read(cls, row: dict[str, Any]) -> RebootFacts:
         """Take what ``corosync.ready_facts`` returned, once it has passed :data:`FACTS`."""
         guests = row.get("guests")
         jobs = row.get("jobs")
@@ -89,7 +89,7 @@ def _read(kind: type[Row], row: dict[str, Any]) -> Row:
 
 
 @dataclass(frozen=True)
-class Answer:
+class RebootReadiness:
     """Whether one node may be rebooted now, and why."""
 
     node: str
@@ -117,12 +117,12 @@ class Answer:
 def judge(
     cluster: Cluster,
     name: str,
-    own: Own | None,
+    own: RebootFacts | None,
     runs: Sequence[str] = (),
     error: str = "",
     maintenance: bool = False,
     disarms: bool = True,
-) -> Answer:
+) -> RebootReadiness:
     """Return whether a node may be rebooted.
 
     :param maintenance: HA moves its guests away first, and is disarmed if it would reset a node.
@@ -138,7 +138,7 @@ def judge(
         if LACKS_CODE in error:
             case = "no-code"
         item = found("reboot-silent", case, node=name, error=error, words={"minion": minion})
-        return Answer(name, (Check("node", item["text"], item),))
+        return RebootReadiness(name, (Check("node", item["text"], item),))
     replicas = {job.name.partition("-")[0]: job.target for job in own.jobs or ()}
     guest_checks = GuestChecks(
         cluster, node, own.problems, own.guests, own.ha, replicas, maintenance, disarms
@@ -146,7 +146,9 @@ def judge(
     return _Case(cluster, node, own.problems, own, guest_checks).answer(runs)
 
 
-def report(by_node: Mapping[str, Answer], force: Collection[str] = (), last: str = "") -> dict[str, Any]:
+def report(
+    by_node: Mapping[str, RebootReadiness], force: Collection[str] = (), last: str = ""
+) -> dict[str, Any]:
     """Return the report on some nodes: which may be rebooted, in which order, and what is against the others.
 
     :param last: the node that the master runs on: it is away together with that.
@@ -166,7 +168,7 @@ def report(by_node: Mapping[str, Answer], force: Collection[str] = (), last: str
     return {
         "nodes": {name: answer.to_dict(force) for name, answer in by_node.items()},
         "first": first,
-        "summary": phrase(key, first=first, later=later),
+        "summary": format_message(key, first=first, later=later),
         "findings": ordered(findings),
         "result": "not yet" if later else "ready",
         "retcode": api.FAILED if later else api.OK,
@@ -177,10 +179,10 @@ def report(by_node: Mapping[str, Answer], force: Collection[str] = (), last: str
 class _Case(NodeChecks):
     """One node that is to be rebooted."""
 
-    own: Own
+    own: RebootFacts
     guest_checks: GuestChecks
 
-    def answer(self, runs: Sequence[str]) -> Answer:
+    def answer(self, runs: Sequence[str]) -> RebootReadiness:
         loss = without(self.cluster, self.node)
         guests = self.guest_checks
         checks = [
@@ -193,7 +195,9 @@ class _Case(NodeChecks):
             checks.append(ceph)
         checks += [*self._comes_back(), self._links(), *self._check_networks(), self._other_work(runs)]
         by_hand = guests.list_manual_steps([check.finding for check in checks if check.finding])
-        return Answer(self.node.name, tuple(checks), len(guests.list_running()), self.own.boot, by_hand)
+        return RebootReadiness(
+            self.node.name, tuple(checks), len(guests.list_running()), self.own.boot, by_hand
+        )
 
     # -- the others
 
@@ -216,9 +220,9 @@ class _Case(NodeChecks):
             yield self._found(subject, "reboot-quorum", self._why_lost(away), **data, away=away)
         elif loss.others:
             words = {"nodes": loss.others, "votes": loss.votes, "needed": loss.needed}
-            yield Check(subject, phrase("ready-quorum", **words))
+            yield Check(subject, format_message("ready-quorum", **words))
         else:
-            yield Check(subject, phrase("ready-quorum/nobody", node=self.node.name))
+            yield Check(subject, format_message("ready-quorum/nobody", node=self.node.name))
 
     def _why_lost(self, away: list[str]) -> str:
         if away:
@@ -251,24 +255,26 @@ class _Case(NodeChecks):
                 item = found("reboot-start", remedy=reason.remedy, words=words, forceable=forceable, **about)
             yield Check(subject, item["text"], item)
         if not reasons:
-            yield Check(subject, phrase("ready-start"))
+            yield Check(subject, format_message("ready-start"))
 
     def _links(self) -> Check:
         """A link that is down takes no quorum from anybody; the next one might."""
         view = Topology(self.cluster)
         if not (dead := view.dead()):
             networks = [link.network for link in self.cluster.links.values()]
-            return Check("links", phrase("ready-links", networks=networks))
+            return Check("links", format_message("ready-links", networks=networks))
         down = [f"{network} ({', '.join(map('-'.join, pairs))})" for network, pairs in dead.items()]
         spare = all(view.connected[pair] for pair in view.pairs)
-        return Check("links", phrase("ready-links-spare" if spare else "ready-links-down", networks=down))
+        return Check(
+            "links", format_message("ready-links-spare" if spare else "ready-links-down", networks=down)
+        )
 
     def _check_networks(self) -> Iterator[Check]:
         """Name what uses a network that is down. It stands against no reboot."""
         down = Topology(self.cluster).dead() | reach.find_unreachable(self.cluster)
         for name, usage in find_usage(self.cluster).items():
             if name in down and (users := list_users(usage)):
-                yield Check("networks", phrase("ready-network-down", network=name, users=users))
+                yield Check("networks", format_message("ready-network-down", network=name, users=users))
 
     def _other_work(self, runs: Sequence[str]) -> Check:
         """Nothing is under way that the reboot would cut off."""
@@ -288,4 +294,4 @@ class _Case(NodeChecks):
             return self._found(subject, "reboot-busy", "incoming")
         if moving := self.guest_checks.list_moving():
             return self._found(subject, "reboot-busy", "moving", services=moving)
-        return Check(subject, phrase("ready-work"))
+        return Check(subject, format_message("ready-work"))

@@ -11,7 +11,7 @@ from pve_corosync.cluster.loss import Loss
 from pve_corosync.findings import Finding
 from pve_corosync.members import ha_reboot
 from pve_corosync.members.ready_check import Check, NodeChecks
-from pve_corosync.messages import phrase
+from pve_corosync.messages import format_message
 
 #: the forms of ``pve_guests.list`` and ``ha_manager.at_reboot``.
 GUESTS = {
@@ -94,14 +94,14 @@ class GuestChecks(NodeChecks):
         armed = [name for name, node in others.items() if node.armed]
         fenced = [name for name in armed if loss is None or name in loss.losers]
         if fenced and self.maintenance:
-            return Check("HA", phrase("ready-ha-disarmed", node=self.node.name))
+            return Check("HA", format_message("ready-ha-disarmed", node=self.node.name))
         if fenced:
             return self._found("HA", "reboot-fence", nodes=fenced)
         if loss and (
             unread := [name for name in loss.losers if self.cluster.node(name).ha.get("armed") is None]
         ):
             return self._found("HA", "reboot-unread", "watchdog", members=unread)
-        return Check("HA", phrase("ready-ha-armed" if armed else "ready-ha-idle", nodes=armed))
+        return Check("HA", format_message("ready-ha-armed" if armed else "ready-ha-idle", nodes=armed))
 
     def list_running(self) -> list[Guest]:
         return [guest for guest in self.guests or () if guest.runs]
@@ -116,7 +116,7 @@ class GuestChecks(NodeChecks):
             yield self._unread("guests", "guests")
         elif not running:
             kept = "ready-guests-maintenance" if ha and ha.maintenance else "ready-guests-none"
-            yield Check("guests", phrase(kept, node=self.node.name))
+            yield Check("guests", format_message(kept, node=self.node.name))
         if not ha and self.node.ha.get("configured") is not False:
             yield self._unread("guests of HA", "ha")
         names = _named(of_ha)
@@ -152,7 +152,7 @@ class GuestChecks(NodeChecks):
         if ha.barred and not self.maintenance:  # a run with maintenance sees whether the node empties
             return self._found("guests", "reboot-unmovable", "rules", guests=list(ha.barred))
         key = "ready-guests-migrate/unchecked" if ha.unchecked else "ready-guests-migrate"
-        return Check("guests", phrase(key, guests=names, unchecked=ha.unchecked or ()))
+        return Check("guests", format_message(key, guests=names, unchecked=ha.unchecked or ()))
 
     def _moves(self, guests: list[Guest]) -> list[str]:
         """Return what moves guests, each to the node that has its replica if there is one."""

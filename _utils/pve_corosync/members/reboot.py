@@ -13,15 +13,15 @@ from pve_corosync import api
 from pve_corosync.cluster.answers import checked
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.loss import without
+from pve_corosync.diagnosis import checklist, phases, verdict
 from pve_corosync.findings import Finding, check_force, found
-from pve_corosync.judge import checklist, phases, verdict
 from pve_corosync.members import ceph_reboot, ha_reboot, ready
 from pve_corosync.members.procedure import Procedure, Stopped, procedure
-from pve_corosync.members.ready import Answer, Own
-from pve_corosync.messages import phrase
+from pve_corosync.members.ready import RebootFacts, RebootReadiness
+from pve_corosync.messages import format_message
 from pve_corosync.results import Result
+from pve_corosync.run.backend import MasterBackend
 from pve_corosync.run.ha_guard import HaGuard
-from pve_corosync.run.needs import OnMaster
 from pve_corosync.run.ping import ping_networks
 from pve_corosync.run.request import Request, armed
 
@@ -78,7 +78,7 @@ def chosen(request: Request, nodes: Sequence[str] | None) -> list[str]:
     :raises api.RunError: it is an empty list; a node is unknown, or skipped; a code cannot be forced.
     """
     nodes = request.nodes if nodes is None else nodes
-    why = phrase("nodes-allowed", nodes=request.nodes)
+    why = format_message("nodes-allowed", nodes=request.nodes)
     wrong = [api.bad_argument("node", name, why) for name in nodes if name not in request.nodes]
     if not nodes:
         wrong.append(api.bad_argument("nodes", "", why))
@@ -87,7 +87,9 @@ def chosen(request: Request, nodes: Sequence[str] | None) -> list[str]:
     return list(nodes)
 
 
-def ask(request: Request, ports: OnMaster, observed: Cluster, nodes: Sequence[str] | None) -> dict[str, Any]:
+def ask(
+    request: Request, ports: MasterBackend, observed: Cluster, nodes: Sequence[str] | None
+) -> dict[str, Any]:
     """Return the report on :func:`may_reboot`; nodes as of :func:`chosen`."""
     nodes = chosen(request, nodes)
     request = request.for_layout_in_force(observed.in_force(request.layouts()))
@@ -98,8 +100,8 @@ def ask(request: Request, ports: OnMaster, observed: Cluster, nodes: Sequence[st
 
 
 def may_reboot(
-    request: Request, ports: OnMaster, observed: Cluster, nodes: Sequence[str], maintenance: bool = False
-) -> dict[str, Answer]:
+    request: Request, ports: MasterBackend, observed: Cluster, nodes: Sequence[str], maintenance: bool = False
+) -> dict[str, RebootReadiness]:
     """Return for each of some nodes whether it may be rebooted now.
 
     :param observed: what all nodes report. :param maintenance: HA moves its guests away first.
@@ -111,11 +113,11 @@ def may_reboot(
     returned, errors = phases.values(request.minions, there, answers)
     joined = [name for name, node in cluster.answered.items() if not node.fresh]
     returned = ceph_reboot.mark_unchecked(request, ports, joined, returned)
-    owns: dict[str, Own] = {}
+    owns: dict[str, RebootFacts] = {}
     for name, value in returned.items():
         facts, errors[name] = checked(value, ready.FACTS)
         if facts:
-            owns[name] = Own.read(facts)
+            owns[name] = RebootFacts.read(facts)
     runs = ports.at_work()
     disarms = _can_disarm(request, ports, cluster)
     return {
@@ -124,7 +126,7 @@ def may_reboot(
     }
 
 
-def _can_disarm(request: Request, ports: OnMaster, cluster: Cluster) -> bool:
+def _can_disarm(request: Request, ports: MasterBackend, cluster: Cluster) -> bool:
     """Tell whether HA is armed and can be disarmed, for which every node needs a pve-ha-manager that can."""
     nodes = list(cluster.members)
     if not armed(cluster, nodes):
@@ -162,7 +164,7 @@ def reboot(
     for number, node in enumerate(nodes):
         before = earlier.get(node)
         if before:
-            run.ports.say(phrase("reboot-earlier", node=node))
+            run.ports.say(format_message("reboot-earlier", node=node))
         if before and before.finished:
             continue
         outage = Outage(run, node)
@@ -178,7 +180,7 @@ def reboot(
     return run.ends("done", _summary(run, nodes, [*earlier], still_wrong))
 
 
-def _gate(run: Procedure, node: str, maintenance: bool) -> Answer:
+def _gate(run: Procedure, node: str, maintenance: bool) -> RebootReadiness:
     """Return whether a node may be rebooted now; with ``maintenance``, after HA's guests have left it."""
     answer = may_reboot(run.request, run.ports, run.cluster_now(), [node], maintenance)[node]
     if not maintenance or answer.against(run.request.force):
@@ -198,14 +200,14 @@ def _see_it_back(
         new = [row for row in failing if not before.excuses(row)]
         if new:
             outage.look()
-        return "; ".join(phrase("item-is", item=row["item"], seen=row["seen"]) for row in new)
+        return "; ".join(format_message("item-is", item=row["item"], seen=row["seen"]) for row in new)
 
     def wait(key: str, seconds: float, items: Callable[[Procedure, str], list[checklist.Item]]) -> None:
-        text = phrase(key, node=node)
+        text = format_message(key, node=node)
         left = run.wait_for(node, text, seconds, lambda: new_failures(items(run, node)))
-        run.ports.say(phrase("reboot/state" if left else "reboot/state-good", text=text, left=left))
+        run.ports.say(format_message("reboot/state" if left else "reboot/state-good", text=text, left=left))
         if left:
-            raise Stopped(phrase("reboot/not-as-before", node=node, seconds=seconds, left=left))
+            raise Stopped(format_message("reboot/not-as-before", node=node, seconds=seconds, left=left))
 
     _wait_for_boot(run, node, before, patience, outage)
     wait("reboot/member", MEMBER_S, _link_items)
@@ -229,11 +231,11 @@ def _summary(run: Procedure, nodes: Sequence[str], earlier: list[str], still_wro
         key = "rebooted/only" if arm else "rebooted"
     else:
         key = "rebooted/none"
-    summary = phrase(key, nodes=now, items=still_wrong)
+    summary = format_message(key, nodes=now, items=still_wrong)
     if earlier:
-        summary = phrase("rebooted/earlier", summary=summary, nodes=earlier)
+        summary = format_message("rebooted/earlier", summary=summary, nodes=earlier)
     if arm:
-        summary = phrase("rebooted/disarmed", summary=summary, command=arm)
+        summary = format_message("rebooted/disarmed", summary=summary, command=arm)
     return summary
 
 
@@ -272,14 +274,14 @@ def _rebooted_earlier(run: Procedure, nodes: Sequence[str], patience: float) -> 
     return {node: Before.read(row, node in finished) for node, row in begun.items() if is_in_that_boot(row)}
 
 
-def _show(run: Procedure, answers: dict[str, Answer], rebooted: Sequence[str] = ()) -> Result:
+def _show(run: Procedure, answers: dict[str, RebootReadiness], rebooted: Sequence[str] = ()) -> Result:
     """End with what each node answered; ``rebooted``: those that are back already."""
     shown = ready.report(answers, run.request.force)
     run.report.nodes = shown["nodes"]
     run.mark_forced(shown["findings"])
     summary = shown["summary"]
     if rebooted:
-        summary = phrase("rebooted/some", summary=summary, nodes=rebooted)
+        summary = format_message("rebooted/some", summary=summary, nodes=rebooted)
     return run.ends("refused" if shown["retcode"] else "test", summary, *shown["findings"])
 
 
@@ -296,8 +298,8 @@ def _begin(run: Procedure, node: str, patience: float, guard: HaGuard | None) ->
         ha_reboot.release(run, node, patience, guard)
     about: dict[str, Any] = {"wrong": sorted(wrong), "where": wrong, "maintenance": before.maintenance}
     run.ports.note("reboot begins", node=node, boot=before.boot, ceph=daemons, **about)
-    run.on(node, phrase("reboot", node=node), "corosync.reboot_node", {"boot": before.boot})
-    run.ports.say(phrase("reboot/wait", node=node, minutes=patience / 60))
+    run.on(node, format_message("reboot", node=node), "corosync.reboot_node", {"boot": before.boot})
+    run.ports.say(format_message("reboot/wait", node=node, minutes=patience / 60))
     return before
 
 
@@ -315,17 +317,17 @@ def _wait_for_boot(run: Procedure, node: str, before: Before, patience: float, o
             break
         went = went or not answer
         if answer and answer.get("refused"):
-            raise Stopped(phrase("reboot/refused", node=node, why=answer["refused"]))
+            raise Stopped(format_message("reboot/refused", node=node, why=answer["refused"]))
         if not went and passed > BEGINS_S:
-            raise Stopped(phrase("reboot/not-begun", node=node, seconds=BEGINS_S))
+            raise Stopped(format_message("reboot/not-begun", node=node, seconds=BEGINS_S))
         if passed > patience:
-            raise Stopped(phrase("reboot/away", node=node, minutes=patience / 60))
+            raise Stopped(format_message("reboot/away", node=node, minutes=patience / 60))
         run.give_way()
         if went:
             outage.look()
         run.ports.sleep(PAUSE_S)
     run.ports.note("rebooted", node=node, boot=answer["boot"])
-    run.note_act(run.add_row(phrase("reboot/started", node=node), [node], {}, begun))
+    run.note_act(run.add_row(format_message("reboot/started", node=node), [node], {}, begun))
 
 
 class Outage:
@@ -361,7 +363,7 @@ class Outage:
         elif self.since is None:
             self.since = now
         elif now >= self.since + OUTAGE_S:
-            raise Stopped(phrase("reboot/outage", status=self.judged["text"].rstrip(":")), command)
+            raise Stopped(format_message("reboot/outage", status=self.judged["text"].rstrip(":")), command)
 
 
 def _link_items(run: Procedure, node: str) -> list[checklist.Item]:
@@ -376,7 +378,7 @@ def _membership(cluster: Cluster, name: str) -> checklist.Item:
     nodes = cluster.answered.values()
     others = {other.nodeid for other in nodes if other.quorate}
     ok = node.quorate and others <= node.members
-    seen = "" if ok else phrase("reboot/no-member", node=name)
+    seen = "" if ok else format_message("reboot/no-member", node=name)
     return {"item": "membership", "ok": ok, "seen": seen, "expected": ""}
 
 
@@ -399,5 +401,5 @@ def _repeat_failed_replication(run: Procedure, node: str) -> None:
     for source, other in run.exit_checklist()[0].answered.items():
         for job, row in (other.exit.get("jobs") or {}).items():
             if row["enabled"] and row["target"] == node and row["fail_count"] and row["state"] != "SYNCING":
-                text = phrase("reboot/replicate", job=job, node=node)
+                text = format_message("reboot/replicate", job=job, node=node)
                 run.on(source, text, "pvesr.run", {"job": job, "timeout": wait}, wait + 15)

@@ -6,14 +6,14 @@ from typing import Any
 
 from pve_corosync import commands
 from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.diagnosis import checklist, phases, repairs
 from pve_corosync.findings import Finding, errors, found
-from pve_corosync.judge import checklist, phases, repairs
 from pve_corosync.members import device
 from pve_corosync.members.entry import with_device
 from pve_corosync.members.join import Join, check_join, guests_changed, half_joined, old_entry, plan_join
 from pve_corosync.members.old_keys import old_keys
 from pve_corosync.members.procedure import WAIT, Procedure, Stopped, procedure
-from pve_corosync.messages import phrase
+from pve_corosync.messages import format_message
 from pve_corosync.results import Result
 from pve_corosync.rules.nodes import busy, not_member
 
@@ -39,7 +39,7 @@ def rebuild(run: Procedure, node: str, test: bool = False) -> Result:
     if own.version and own.quorate and own.writable:  # an earlier rebuild was cut off after the join
         run.request = request.for_layout_in_force(cluster.in_force(request.layouts()))
         if test:
-            return run.ends("test", phrase("join/already", node=node))
+            return run.ends("test", format_message("join/already", node=node))
         _set_names(run, node, [node])
         return _put_in_service(run, node, "already")
 
@@ -56,8 +56,8 @@ def rebuild(run: Procedure, node: str, test: bool = False) -> Result:
     links = [f"{number}: {address}" for number, address in join.links.items()]
     words = {"node": node, "member": join.member, "host": join.host, "links": links}
     if test:
-        entry = phrase(f"old-entry/{join.old_entry}" if join.old_entry else "old-entry")
-        return run.ends("test", phrase("join/test", entry=entry, **words))
+        entry = format_message(f"old-entry/{join.old_entry}" if join.old_entry else "old-entry")
+        return run.ends("test", format_message("join/test", entry=entry, **words))
 
     guests = run.value(join.member, "pvecm.guests")
     _set_names(run, node, [node] if join.old_entry else [node, *others])  # nobody has a new node's name yet
@@ -65,7 +65,7 @@ def rebuild(run: Procedure, node: str, test: bool = False) -> Result:
     if not resumed:
         _remove_old_entry(run, join)
         _exchange_ssh_keys(run, join)
-        _join(run, join, phrase("join", **words))
+        _join(run, join, format_message("join", **words))
     result = _put_in_service(run, node, "rebuilt", new_keys=True)
 
     run.add_findings(*old_keys(run, node, join.member, joined=True))
@@ -89,23 +89,23 @@ def _set_names(run: Procedure, node: str, names: list[str]) -> None:
     layout = run.request.layout
     for name in names:
         key = "names-to" if name == node else "names-to/node"
-        text = phrase(key, network=layout.primary, node=name)
+        text = format_message(key, network=layout.primary, node=name)
         run.on(name, text, "pve_node.names", {"addresses": phases.wanted_primary(layout)})
 
 
 def _resume(run: Procedure, join: Join) -> bool:
     """Finish a join that was cut off on the node; return whether it is a member now."""
-    text = phrase("join/resume", node=join.node)
+    text = format_message("join/resume", node=join.node)
     joined = run.on(join.node, text, "pvecm.resume", {"key": join.key}, RESUME_WAIT)["joined"]
     if not joined:
-        run.ports.say(phrase("join/again"))
+        run.ports.say(format_message("join/again"))
     return joined
 
 
 def _remove_old_entry(run: Procedure, join: Join) -> None:
     """Take the node's old entry out where the join does not overwrite it."""
     if join.old_entry == "delnode":
-        run.on(join.member, phrase("take-out", node=join.node), "pvecm.delnode", {"name": join.node})
+        run.on(join.member, format_message("take-out", node=join.node), "pvecm.delnode", {"name": join.node})
     run.carry_out_steps(join.removal, join.others, join.member)
 
 
@@ -116,8 +116,15 @@ def _exchange_ssh_keys(run: Procedure, join: Join) -> None:
     host = join.host
     own = run.value(node, "pvecm.identity")
     its = run.value(member, "pvecm.identity")
-    run.on(member, phrase("admit", member=member, node=node), "pvecm.admit", {"public": own["public"]})
-    run.on(node, phrase("know", node=node, host=host), "pvecm.know", {"host": host, "key": its["host_key"]})
+    run.on(
+        member, format_message("admit", member=member, node=node), "pvecm.admit", {"public": own["public"]}
+    )
+    run.on(
+        node,
+        format_message("know", node=node, host=host),
+        "pvecm.know",
+        {"host": host, "key": its["host_key"]},
+    )
 
 
 def _join(run: Procedure, join: Join, text: str) -> None:
@@ -129,7 +136,7 @@ def _join(run: Procedure, join: Join, text: str) -> None:
         if not _has_joined(run, join):
             raise
     else:
-        run.ports.say(phrase("join/done", version=joined["version"], seconds=joined["seconds"]))
+        run.ports.say(format_message("join/done", version=joined["version"], seconds=joined["seconds"]))
 
 
 def _has_joined(run: Procedure, join: Join) -> bool:
@@ -158,14 +165,14 @@ def _put_in_service(run: Procedure, node: str, result: Result, new_keys: bool = 
     request = run.request
     settings = run.settings
     address = phases.wanted_primary(request.layout)[node]
-    text = phrase("members-have", address=address, node=node)
+    text = format_message("members-have", address=address, node=node)
     run.on(node, text, "pve_node.restart_pve_cluster", {"address": address})
-    text = phrase("certificates/node", node=node)
+    text = format_message("certificates/node", node=node)
     wait = settings["certs_timeout"] + 5
     new_keys = run.on(node, text, "pve_certs.update", {}, wait)["changed"] or new_keys
     for name in request.nodes:
         call = {"always": name == node and new_keys}
-        text = phrase("reload-services/node", node=name)
+        text = format_message("reload-services/node", node=name)
         run.on(name, text, "corosync.refresh_services", call, settings["services_timeout"])
     _use_quorum_device(run, node)
     return _verify(run, node, result)
@@ -190,15 +197,15 @@ def _verify(run: Procedure, node: str, result: Result) -> Result:
     run.add_findings(*accepted)
     run.report.update(run.request.head() | {"checklist": items})
     if checklist.passed(items):
-        return run.ends("failed" if errors(accepted) else result, phrase("join/true", node=node))
+        return run.ends("failed" if errors(accepted) else result, format_message("join/true", node=node))
     by_hand = repairs.find_manual_repairs(cluster.toward(run.request.layout, run.request.away), items)
     if by_hand and not errors(accepted):
         run.add_findings(*by_hand)
         return run.ends(result, repairs.summarize(items))
     run.report_state(cluster)
-    look = phrase("next-look", command=run.request.command_again("verify"))
-    run.report.next = [phrase("next-work", command=commands.command("rebuild", node)), look]
-    return run.ends("failed", phrase("join/not-true", node=node))
+    look = format_message("next-look", command=run.request.command_again("verify"))
+    run.report.next = [format_message("next-work", command=commands.command("rebuild", node)), look]
+    return run.ends("failed", format_message("join/not-true", node=node))
 
 
 def _checklist(run: Procedure, rebuilt: str) -> tuple[Cluster, list[checklist.Item], list[Finding]]:

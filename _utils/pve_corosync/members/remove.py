@@ -10,13 +10,13 @@ from __future__ import annotations
 from pve_corosync import commands
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.node import Node
+from pve_corosync.diagnosis import situation
 from pve_corosync.findings import Finding, errors, found
-from pve_corosync.judge import situation
-from pve_corosync.layout import Layout
 from pve_corosync.members.entry import fixed_votes, listed, not_level, read_only, removal, with_device
 from pve_corosync.members.old_keys import old_keys
 from pve_corosync.members.procedure import WAIT, Procedure, Stopped, procedure
-from pve_corosync.messages import phrase
+from pve_corosync.messages import format_message
+from pve_corosync.pillar.layout import Layout
 from pve_corosync.results import Result
 from pve_corosync.rules.every import yielding
 from pve_corosync.rules.nodes import busy
@@ -48,7 +48,7 @@ def remove(run: Procedure, node: str, test: bool = False) -> Result:
     others = [name for name in layout.nodes if name != node]
     if is_out(layout, node, cluster):  # an earlier removal was cut off, or someone typed pvecm delnode
         if test:
-            return run.ends("test", phrase("take-out/already", node=node))
+            return run.ends("test", format_message("take-out/already", node=node))
         return _name_what_is_left(run, node, others, others[0], cluster, "already")
 
     findings = [*busy(cluster), *check_removal(layout, node, cluster)]
@@ -65,12 +65,12 @@ def remove(run: Procedure, node: str, test: bool = False) -> Result:
     by_files = no_quorum or fixed_votes(cluster)
     if test:
         key = "take-out/files" if by_files else "take-out/test"
-        return run.ends("test", phrase(key, node=node, member=member))
+        return run.ends("test", format_message(key, node=node, member=member))
 
     if by_files:
         run.carry_out_steps(removal(layout, node, cluster), others, member)
     else:
-        run.on(member, phrase("take-out", node=node), "pvecm.delnode", {"name": node})
+        run.on(member, format_message("take-out", node=node), "pvecm.delnode", {"name": node})
     cluster = run.until(SPREAD_S, run.cluster_now, lambda seen: not still_with_it(others, node, seen))
     return _name_what_is_left(run, node, others, member, cluster, "removed")
 
@@ -95,12 +95,12 @@ def _name_what_is_left(
     """
     run.report_state(cluster)
     if late := still_with_it(others, node, cluster):
-        raise Stopped(phrase("take-out/open", node=node, nodes=late))
+        raise Stopped(format_message("take-out/open", node=node, nodes=late))
     run.add_findings(*old_keys(run, node, member, joined=False))
     if node in run.request.layout.nodes:
         run.add_findings(found("remove-in-pillar", node=node))
     key = "take-out/no-member" if result == "already" else "take-out/done"
-    return run.ends(result, phrase(key, node=node, others=others))
+    return run.ends(result, format_message(key, node=node, others=others))
 
 
 # -- what stands in the way, and whether it is out -----------------------------------------------------------

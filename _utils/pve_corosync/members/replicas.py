@@ -13,7 +13,7 @@ from typing import Any
 
 from pve_corosync.cluster import answers
 from pve_corosync.members.ready_check import Check, NodeChecks
-from pve_corosync.messages import phrase
+from pve_corosync.messages import format_message
 from pve_corosync.texts import lasting
 
 #: as :func:`describe_jobs` returns them.
@@ -81,7 +81,7 @@ class ReplicaChecks(NodeChecks):
         if self.jobs is None:
             return self._unread(subject, "jobs")
         if not self.jobs:
-            return Check(subject, phrase("ready-replication-none"))
+            return Check(subject, format_message("ready-replication-none"))
         if failed := [job.name for job in self.jobs if job.failed or job.age_s is None]:
             return self._found(subject, "reboot-replication", jobs=failed)
         late = [job for job in self.jobs if job.due not in (ON_SCHEDULE, DUE)]
@@ -90,4 +90,4 @@ class ReplicaChecks(NodeChecks):
         if late:
             case = "unknown" if oldest.due is None else "old"
             return self._found(subject, "reboot-replication", case, {"age": age}, jobs=[oldest.name])
-        return Check(subject, phrase("ready-replication", job=oldest.name, age=age))
+        return Check(subject, format_message("ready-replication", job=oldest.name, age=age))

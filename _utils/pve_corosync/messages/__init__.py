@@ -1,5 +1,4 @@
-"""The words of findings, apart from the decisions: a file for each room that reports something. The rooms of
-:data:`EXTRAS` have theirs beside their decisions.
+"""The texts of findings and screens, apart from the decisions: one file for each subject.
 
 A message has two lines, with the data of the finding in braces::
 
@@ -32,24 +31,13 @@ from pve_corosync.texts import clean
 
 #: fields that are typed on the master
 TYPED = ("salt-run", "add", "go-on")
-#: what a failover does not need
-EXTRAS = (
-    "fleet.words",
-    "masterless.words",
-    "members.words",
-    "members.device_words",
-    "members.ha_words",
-    "members.ready_words",
-    "watch.words",
-)
-#: the files beside this one, and those
-ROOMS = [importlib.import_module(f"{__name__}.{room.name}") for room in pkgutil.iter_modules(__path__)]
-ROOMS += [importlib.import_module(f"pve_corosync.{room}") for room in EXTRAS]
+#: the message files of this package
+CATALOGS = [importlib.import_module(f"{__name__}.{file.name}") for file in pkgutil.iter_modules(__path__)]
 _MESSAGE = re.compile(r"^(\S+) \|(?: (.+))?(?:\n    -> (.*))?$", re.MULTILINE)
 #: ``{"code" or "code/case": (text, remedy)}``
 MESSAGES: dict[str, tuple[str, str]] = {}
-for _room in ROOMS:
-    MESSAGES |= {key: (text, remedy) for key, text, remedy in _MESSAGE.findall(_room.TEXT)}
+for _catalog in CATALOGS:
+    MESSAGES |= {key: (text, remedy) for key, text, remedy in _MESSAGE.findall(_catalog.TEXT)}
 
 
 def message(code: str, case: str, values: dict[str, Any]) -> tuple[str, str]:
@@ -60,7 +48,7 @@ def message(code: str, case: str, values: dict[str, Any]) -> tuple[str, str]:
     return text, remedy
 
 
-def phrase(key: str, /, **values: Any) -> str:
+def format_message(key: str, /, **values: Any) -> str:
     """Return a part of a message."""
     return _write(MESSAGES[key][0], values)
 

@@ -22,9 +22,9 @@ from pve_corosync.node import (
     database,
     etc_pve_client,
     files,
-    later,
     runs,
     stored,
+    systemd_timer,
 )
 from pve_corosync.tools import system
 
@@ -85,7 +85,12 @@ def _find_damaged() -> list[stored.DamagedFile]:
 
 def _locate_records() -> dict[str, str]:
     """Return the file of each of ``cluster.facts.RECORDS``."""
-    return {"busy": runs.RUN_FILE, "undo": runs.UNDO, "back": later.BACK.place(), "reached": runs.REACHED}
+    return {
+        "busy": runs.RUN_FILE,
+        "undo": runs.UNDO,
+        "back": systemd_timer.BACK.place(),
+        "reached": runs.REACHED,
+    }
 
 
 def _describe_servers(node: Node, rows: dict[str, node_facts.Row], routes: str) -> servers.Servers:

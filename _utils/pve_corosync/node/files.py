@@ -58,8 +58,8 @@ def why(exc: Exception) -> str:
     return f"{exc.filename}: {exc.strerror}" if named else str(exc)  # type: ignore[attr-defined]
 
 
-#: what stands in front of every path: nothing on a node. ``ports.salt_module`` asks Salt's options, in which
-#: a test names a directory.
+#: what stands in front of every path: nothing on a node. ``adapters.salt_module`` asks Salt's options, in
+#: which a test names a directory.
 root: Callable[[], str] = str
 
 

@@ -11,7 +11,7 @@ import os
 import time
 
 from pve_corosync import conf
-from pve_corosync.node import children, cluster_file, daemon, files, later, runs, syslog
+from pve_corosync.node import children, cluster_file, daemon, files, runs, syslog, systemd_timer
 from pve_corosync.node.wait import MAX_DEADLINE, wait
 from pve_corosync.tools.corosync import OutputError
 
@@ -39,7 +39,7 @@ def carry_out(txn: str, step: dict, writer: str, phase: str) -> dict:
             return stored
         data = runs.checked_conf(step["conf"])
         known = _require_stage(txn, data)
-        return Work(txn, step, data, writer, phase, budget, known).carry_out()
+        return StepExecutor(txn, step, data, writer, phase, budget, known).carry_out()
 
 
 def _require_stage(txn: str, data: bytes) -> set[str]:
@@ -60,7 +60,7 @@ def _require_stage(txn: str, data: bytes) -> set[str]:
         return set(run["checked"])
 
 
-class Work:
+class StepExecutor:
     """One step while it is carried out: its clock, and the outcome as it fills."""
 
     def __init__(
@@ -206,7 +206,7 @@ class Work:
             late = f"did not end within {limit:.0f} s, and goes on: see journalctl -u corosync"
             why = late if result.late else result.complaint + syslog.why(self.outcome["started"])
             raise files.Failed(f"systemctl restart corosync: {why}")
-        later.start_qdevice()
+        systemd_timer.start_qdevice()
         self.end = max(self.end, time.monotonic() + 1.0)
         while True:
             self.wait(limit=2.0)

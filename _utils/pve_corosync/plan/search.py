@@ -35,7 +35,7 @@ from pve_corosync.cluster.topology import (
     links_in,
 )
 from pve_corosync.conf.links import port_of
-from pve_corosync.link_options import DEFAULT_PORT
+from pve_corosync.pillar.link_options import DEFAULT_PORT
 
 MAX_LINKS = 8  # knet: links 0 to 7
 Link = tuple[int, Signature]  # a temporary link has a negative number until the way is known

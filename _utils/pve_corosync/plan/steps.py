@@ -14,8 +14,8 @@ from typing import Any
 from pve_corosync import conf
 from pve_corosync.cluster.topology import Links, Topology, links_in
 from pve_corosync.conf.links import PRECISION, differing, document, goal_links, settings, signature
-from pve_corosync.link_options import FAST_PING, to_conf
-from pve_corosync.messages import phrase
+from pve_corosync.messages import format_message
+from pve_corosync.pillar.link_options import FAST_PING, to_conf
 from pve_corosync.plan.plan import Step, Wait
 
 DEVICE = "quorum.device"
@@ -93,7 +93,7 @@ class Builder:
         if len(step.writers) < len(self.view.members):  # it arrives where /etc/pve is mounted and quorate
             step = replace(step, nodes=sorted(step.writers))
         wait = Wait(quorate=True, writable=True)
-        self._add(step, text=phrase("step/publish"), wait=wait, cost=phrase("cost/publish"))
+        self._add(step, text=format_message("step/publish"), wait=wait, cost=format_message("cost/publish"))
 
     def restart(self, mode: str, cost: str) -> None:
         """Add the step that puts the goal's file everywhere and restarts the daemons."""
@@ -105,7 +105,7 @@ class Builder:
         # pmxcfs looks for corosync every 5 s only; going on before it is back takes /etc/pve from two nodes.
         mounted = set(self.view.running) <= set(self.view.mounted)
         writable = quorate and mounted and mode == "rolling"
-        text = phrase(f"step/{mode}", layout=self.layout.name)
+        text = format_message(f"step/{mode}", layout=self.layout.name)
         wait = Wait(self._expected(links), quorate, writable)
         self._add(step, text=text, wait=wait, mode=mode, cost=cost)
         self.maps = {node: dict(links) for node in self.view.running}
@@ -204,32 +204,33 @@ class Builder:
     def _text(self, step: Step, before: list[Links], quick: list[int], more: dict[str, str | None]) -> str:
         names = step.links
         gone = {n: self.view.network_of(sig.addresses) for n, sig in links_in(before)}
-        parts = [phrase("step/remove", link=n, network=gone[n]) for n in step.remove]
+        parts = [format_message("step/remove", link=n, network=gone[n]) for n in step.remove]
         parts += [
-            phrase("step/add-quick" if n in quick else "step/add", link=n, network=names[n]) for n in step.add
+            format_message("step/add-quick" if n in quick else "step/add", link=n, network=names[n])
+            for n in step.add
         ]
         if step.change:
-            parts += [phrase("step/options", links=step.change)]
+            parts += [format_message("step/options", links=step.change)]
         parts += [
-            phrase("step/unset" if value is None else "step/set", key=path, value=value)
+            format_message("step/unset" if value is None else "step/set", key=path, value=value)
             for path, value in more.items()
             if not path.startswith(DEVICE)
         ]
         if any(path.startswith(DEVICE) for path in more):
-            parts.append(phrase("step/no-device" if DEVICE in more else "step/device"))
-        return "; ".join(parts) or phrase("step")
+            parts.append(format_message("step/no-device" if DEVICE in more else "step/device"))
+        return "; ".join(parts) or format_message("step")
 
     def _cost(self, step: Step, quick: list[int], alone: bool) -> str:
         if alone:
-            return phrase("cost/alone")
+            return format_message("cost/alone")
         # Three pongs make a link: pong_count 2, interval token/4 unless the fast ping is on.
         interval = int(self.fast.get("knet_ping_interval", 0)) if step.add == quick else 0
         seconds = 3 * (interval or self.view.cluster.token() / 4) / 1000
         seconds += PVE_DELAY_S if step.act == "cluster" else 0
         first = not self.steps and not self.view.whole
-        parts = [phrase("cost/outage" if first else "cost")]
+        parts = [format_message("cost/outage" if first else "cost")]
         if step.add:
-            parts += [phrase("cost/add", seconds=seconds)]
+            parts += [format_message("cost/add", seconds=seconds)]
         if step.remove:
-            parts += [phrase("cost/remove")]
+            parts += [format_message("cost/remove")]
         return "; ".join(parts)

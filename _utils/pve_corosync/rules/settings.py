@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from pve_corosync import link_options
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.conf.start import obstacles, switched_on, waits_for_all
 from pve_corosync.findings import Finding, found
+from pve_corosync.pillar import link_options
 from pve_corosync.rules.copies import in_file, place
 
 #: below this many milliseconds, a token timeout is too short for the timers of knet.

@@ -12,16 +12,16 @@ from typing import Any
 from pve_corosync import api, commands
 from pve_corosync.cluster.answers import FACTS, checked
 from pve_corosync.cluster.node import Node
+from pve_corosync.diagnosis import pinned_layout
 from pve_corosync.findings import Finding, found
-from pve_corosync.judge import stay
-from pve_corosync.messages import phrase
+from pve_corosync.messages import format_message
 from pve_corosync.plan.plan import Plan, Step
 from pve_corosync.results import GOOD, Result
 from pve_corosync.run import ping, probe
+from pve_corosync.run.backend import RunBackend, Seen
 from pve_corosync.run.ha_guard import HaGuard
 from pve_corosync.run.layout_run import LayoutRun
 from pve_corosync.run.merge import Merge
-from pve_corosync.run.needs import Ports, Seen
 from pve_corosync.run.request import Request
 from pve_corosync.run.rollback import Rollback
 from pve_corosync.run.run import texts_by_node
@@ -33,7 +33,7 @@ BACK = "-back"
 
 def apply(
     request: Request,
-    ports: Ports,
+    ports: RunBackend,
     jid: str = "",
     back: bool = True,
     confirm: float = 0,
@@ -77,7 +77,7 @@ def attempt(run: LayoutRun, rollback: Rollback, findings: list[Finding]) -> Resu
     if rollback.confirm and not rollback.layout:
         words = {"again": run.request.command_again("apply")}
         run.add_findings(found("back-not-ready", "none", severity="error", words=words), first=True)
-        return run.ends("refused", phrase("no-way-back"))
+        return run.ends("refused", format_message("no-way-back"))
     run.announce(plan)
     if result := run.test_ports(plan):
         return result
@@ -92,7 +92,7 @@ def attempt(run: LayoutRun, rollback: Rollback, findings: list[Finding]) -> Resu
     run.add_findings(*merge.lost(), *without_rollback)
     run.report_older_files(older)
     if run.still_disarmed:
-        result = run.ends("failed", phrase("ha-left", summary=run.report.summary))
+        result = run.ends("failed", format_message("ha-left", summary=run.report.summary))
     if result == "failed":
         _explain(run, failed + run.still_disarmed)
     return result
@@ -106,7 +106,7 @@ def roll_back(run: LayoutRun, layout: str, lost: list[str]) -> None:
     :param lost: the nodes that lost their quorum in the run.
     """
     data: dict[str, Any] = {"layout": layout, "lost": lost}
-    run.ports.say(phrase("going-back", **data))
+    run.ports.say(format_message("going-back", **data))
     run.ports.note("going back", **data)
     way = LayoutRun(run.request.with_layout(layout), run.ports, f"{run.jid}{BACK}", run.started_by)
     way.by = run.by
@@ -120,10 +120,10 @@ def roll_back(run: LayoutRun, layout: str, lost: list[str]) -> None:
     if way.staged:
         run.report.confirm = None  # the nodes have given up the rollback that waited for it
     if result in GOOD:
-        run.report.summary = phrase("also-went-back", summary=run.report.summary, layout=layout)
+        run.report.summary = format_message("also-went-back", summary=run.report.summary, layout=layout)
         item = found("went-back", words={"again": run.request.command_again("plan")}, **data)
     else:
-        run.report.summary = phrase("way-back-failed", **data)
+        run.report.summary = format_message("way-back-failed", **data)
         again = commands.command("apply", layout, **way.request.how())
         item = found("back-failed", words={"why": way.report.summary, "again": again}, **data)
     run.add_findings(item, first=True)
@@ -135,7 +135,7 @@ def roll_back(run: LayoutRun, layout: str, lost: list[str]) -> None:
 
 def _try_again(run: LayoutRun, rollback: Rollback) -> Result:
     """Plan anew under another name: the nodes keep the outcomes of a run by its name and number."""
-    run.ports.say(phrase("planning-again"))
+    run.ports.say(format_message("planning-again"))
     run.ports.note("planning again", findings=run.report.findings)
     summary = run.report.summary or ""
     run.report.first = {"summary": summary, "findings": run.report.findings}
@@ -150,7 +150,7 @@ def _try_again(run: LayoutRun, rollback: Rollback) -> Result:
 def _explain(run: LayoutRun, failed: list[Finding]) -> None:
     """Put what happened, the state that the cluster is in now, and how to go on into the report."""
     if failed:
-        run.ports.say(phrase("asking-state"))
+        run.ports.say(format_message("asking-state"))
         run.observed = run.ports.gather()[0]
         if run.rounds:
             last = run.rounds[-1]
@@ -231,7 +231,7 @@ def _arm_inherited_ha(run: LayoutRun) -> bool:
     run.still_disarmed = ha.after()
     if run.still_disarmed:
         run.add_findings(*run.still_disarmed, first=True)
-        run.report.summary = phrase("ha-left", summary=phrase("layout-is-reached"))
+        run.report.summary = format_message("ha-left", summary=format_message("layout-is-reached"))
     return not run.still_disarmed
 
 
@@ -241,8 +241,8 @@ def _note_active(run: LayoutRun, version: int) -> None:
     request = run.request
     known = run.noted.to_dict() if run.noted else {}
     changed = any(known.get(key) != value for key, value in request.purpose.items())
-    changed = changed or stay.outdated(request.loaded, run.observed)
-    if changed or stay.held(request.loaded, run.observed) != request.layout.name:
+    changed = changed or pinned_layout.outdated(request.loaded, run.observed)
+    if changed or pinned_layout.held(request.loaded, run.observed) != request.layout.name:
         run.give_back(request.nodes, reached=_reached(run, version))
 
 
@@ -250,7 +250,7 @@ def _reached(run: LayoutRun, version: int) -> dict:
     """Return what the nodes are to note of this run."""
     request = run.request
     name = request.layout.name
-    return stay.note(
+    return pinned_layout.note(
         request.loaded, name, version, run.started_by, run.jid, run.noted, planned=request.purpose
     )
 
@@ -285,5 +285,5 @@ def _write_file(run: LayoutRun, last: Step, nodes: list[str]) -> list[str]:
     finally:
         run.give_back(nodes)
     by_node = texts_by_node(failed)
-    run.note_act(run.add_row(phrase("write-file"), nodes, by_node, begun))
+    run.note_act(run.add_row(format_message("write-file"), nodes, by_node, begun))
     return sorted(by_node)

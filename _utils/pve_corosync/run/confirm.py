@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 from pve_corosync import api, commands
+from pve_corosync.diagnosis import phases
 from pve_corosync.findings import found
-from pve_corosync.judge import phases
-from pve_corosync.messages import phrase
-from pve_corosync.run.needs import OnMaster
+from pve_corosync.messages import format_message
+from pve_corosync.run.backend import MasterBackend
 
 
-def confirm(cluster: str, minions: dict[str, str], skip: list[str], ports: OnMaster) -> dict:
+def confirm(cluster: str, minions: dict[str, str], skip: list[str], ports: MasterBackend) -> dict:
     """Have all nodes give up their rollback, and return the report.
 
     :param cluster: its name. :param minions: ``{node: minion id}``. :param skip: nodes that are not asked.
@@ -34,7 +34,7 @@ def confirm(cluster: str, minions: dict[str, str], skip: list[str], ports: OnMas
         "cluster": cluster,
         "nodes": {name: row["layout"] for name, row in good.items()},
         "findings": findings,
-        "summary": phrase("confirmed/not" if bad else key, layouts=kept),
+        "summary": format_message("confirmed/not" if bad else key, layouts=kept),
         "result": "failed" if bad else "done",
         "retcode": api.FAILED if bad else api.OK,
     }

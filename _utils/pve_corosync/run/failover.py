@@ -11,15 +11,16 @@ from collections.abc import Callable, Sequence
 from functools import partial
 from typing import Any
 
-from pve_corosync import api, progress
+from pve_corosync import api
+from pve_corosync.diagnosis import phases, situation, verdict
 from pve_corosync.findings import Finding, ordered
-from pve_corosync.judge import phases, situation, verdict
+from pve_corosync.render import progress
 from pve_corosync.run import checks, follow, ping
 from pve_corosync.run.apply import apply
+from pve_corosync.run.backend import MasterBackend, Seen
 from pve_corosync.run.forecast import forecast_phases
-from pve_corosync.run.needs import OnMaster, Seen
 from pve_corosync.run.request import Request
-from pve_corosync.run.screen import OnScreen, Screen
+from pve_corosync.run.screen import Screen, ScreenBackend
 
 #: keys that the report has from the phase that failed, or else from the last one.
 KEPT = ("cluster", "layout", "skip", "force", "summary", "verdict", "checklist", "done")
@@ -33,7 +34,7 @@ LOOK_IS_CURRENT = ("already", "reached")
 
 def carry_out(
     request: Request,
-    ports: OnMaster,
+    ports: MasterBackend,
     screen: Screen,
     command: str,
     replication_timeout: float | None = None,
@@ -50,7 +51,7 @@ def carry_out(
     return Phases(request, ports, screen, command, replication_timeout, seen, **about).carry_out_all()
 
 
-def preview(request: Request, ports: OnMaster) -> dict:
+def preview(request: Request, ports: MasterBackend) -> dict:
     """Return what :func:`carry_out` would do: the first phase that has work in detail, and in
     ``changes["later"]`` a line for each phase after it."""
     report = _preview_first_phase(request, ports)
@@ -61,7 +62,7 @@ def preview(request: Request, ports: OnMaster) -> dict:
     return report | {"changes": report.get("changes", {}) | {"later": later}}
 
 
-def _preview_first_phase(request: Request, ports: OnMaster) -> dict:
+def _preview_first_phase(request: Request, ports: MasterBackend) -> dict:
     report = checks.plan(request, ports, diff=True)
     rows = [_in_short("apply", report)]
     if report["retcode"] or report["steps"]:
@@ -81,7 +82,7 @@ class Phases:
     def __init__(
         self,
         request: Request,
-        ports: OnMaster,
+        ports: MasterBackend,
         screen: Screen,
         command: str,
         replication_timeout: float | None = None,
@@ -91,7 +92,7 @@ class Phases:
         self.request = request
         self.screen = screen
         self.command = command
-        self.ports = OnScreen(ports, screen)
+        self.ports = ScreenBackend(ports, screen)
         self.work: dict[str, Callable[..., dict]] = {
             "apply": partial(apply, seen=seen, command=command, **about),
             "move_primary": partial(follow.move_primary, services=False),

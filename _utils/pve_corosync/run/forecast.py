@@ -3,15 +3,15 @@
 from __future__ import annotations
 
 from pve_corosync.cluster import certificates
-from pve_corosync.judge import phases
-from pve_corosync.messages import phrase
+from pve_corosync.diagnosis import phases
+from pve_corosync.messages import format_message
+from pve_corosync.run.backend import MasterBackend
 from pve_corosync.run.follow import describe_data_move
-from pve_corosync.run.needs import OnMaster
 from pve_corosync.run.request import Request
 from pve_corosync.run.run import Run
 
 
-def forecast_phases(request: Request, ports: OnMaster) -> dict[str, str]:
+def forecast_phases(request: Request, ports: MasterBackend) -> dict[str, str]:
     """Return ``{phase: what it would do}`` for the phases after the links, in their order."""
     observed = ports.see()[0]
     request = request.fitted(observed)
@@ -21,13 +21,17 @@ def forecast_phases(request: Request, ports: OnMaster) -> dict[str, str]:
     restarted = [name for name in phases.movers(cluster) if name in run.request.nodes]
     renewed, renewal_text = _forecast_certificates(run)
     reloaded = sorted({*restarted, *renewed})
-    services = phrase("forecast/reload", nodes=reloaded) if reloaded else phrase("forecast/reload-if-due")
+    services = (
+        format_message("forecast/reload", nodes=reloaded)
+        if reloaded
+        else format_message("forecast/reload-if-due")
+    )
     texts = {
         "move_primary": _forecast_primary(run, restarted),
         "update_certs": renewal_text,
         "reload_services": services,
         "replicate": _forecast_jobs(run),
-        "verify": phrase("forecast/verify"),
+        "verify": format_message("forecast/verify"),
     }
     return {phases.PHASES[do]: text for do, text in texts.items()}
 
@@ -39,13 +43,13 @@ def _forecast_primary(run: Run, restarted: list[str]) -> str:
     names, unknown = run.ask(request.nodes, "pve_node.names", call)
     parts = []
     if hosts := [name for name, row in names.items() if row["changed"]]:
-        parts.append(phrase("forecast/hosts", network=layout.primary, nodes=hosts))
+        parts.append(format_message("forecast/hosts", network=layout.primary, nodes=hosts))
     if restarted:
-        parts.append(phrase("forecast/restart", nodes=restarted))
+        parts.append(format_message("forecast/restart", nodes=restarted))
     call = describe_data_move(request) | {"test": True}
     data, unread = run.ask(request.nodes[:1], "pve_node.data_network", call)
     if any(row["diff"] for row in data.values()):
-        parts.append(phrase("forecast/datacenter"))
+        parts.append(format_message("forecast/datacenter"))
     return _join(parts, unknown | unread)
 
 
@@ -61,11 +65,11 @@ def _forecast_certificates(run: Run) -> tuple[list[str], str]:
     host_keys = [name for name, row in answers.items() if certificates.needs_host_key(row, name)]
     parts = []
     if renewed:
-        parts.append(phrase("forecast/renew", nodes=renewed))
+        parts.append(format_message("forecast/renew", nodes=renewed))
     if kept:
-        parts.append(phrase("forecast/keep", nodes=kept))
+        parts.append(format_message("forecast/keep", nodes=kept))
     if host_keys:
-        parts.append(phrase("forecast/host-key", nodes=host_keys))
+        parts.append(format_message("forecast/host-key", nodes=host_keys))
     return renewed, _join(parts, unknown)
 
 
@@ -75,10 +79,10 @@ def _forecast_jobs(run: Run) -> str:
     jobs = []
     for listed in answers.values():
         jobs += [job for job, row in sorted(listed.items()) if row["enabled"] and row["target"] in nodes]
-    return _join([phrase("forecast/jobs", jobs=jobs)] if jobs else [], unknown)
+    return _join([format_message("forecast/jobs", jobs=jobs)] if jobs else [], unknown)
 
 
 def _join(parts: list[str], unknown: dict[str, str]) -> str:
     """Return the parts as one text, with the nodes that could not tell."""
-    errors = [phrase("forecast/unknown", node=node, error=error) for node, error in unknown.items()]
-    return "; ".join([*parts, *errors]) or phrase("forecast/nothing")
+    errors = [format_message("forecast/unknown", node=node, error=error) for node, error in unknown.items()]
+    return "; ".join([*parts, *errors]) or format_message("forecast/nothing")

@@ -9,9 +9,9 @@ import contextlib
 from typing import Any
 
 from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.diagnosis import outcomes
 from pve_corosync.findings import Finding, found
-from pve_corosync.judge import outcomes
-from pve_corosync.messages import phrase
+from pve_corosync.messages import format_message
 from pve_corosync.run.request import Request, armed, guard_ha, of_ha
 from pve_corosync.run.run import Run
 
@@ -48,9 +48,9 @@ class HaGuard:
             if nodes := [name for name in entry["nodes"] if name in self.request.minions]:
                 self.undo.append(entry | {"nodes": nodes})
         if self.undo:
-            self.run.report.ha = {"action": "inherited", "text": phrase("ha-inherited")}
+            self.run.report.ha = {"action": "inherited", "text": format_message("ha-inherited")}
             self.run.ports.note("HA inherited", undo=self.undo)
-            self.run.ports.say(phrase("ha-inherited/then"))
+            self.run.ports.say(format_message("ha-inherited/then"))
         return bool(self.undo)
 
     def before(self, expected_loss_s: float, observed: Cluster) -> list[Finding]:
@@ -64,9 +64,9 @@ class HaGuard:
         decision = guard_ha(expected_loss_s, self._facts(), observed, nodes, armed(observed, nodes))
         run.report.ha = {key: decision[key] for key in ("action", "text")}
         run.ports.note("HA", **run.report.ha)
-        run.ports.say(phrase("of-ha", text=decision["text"]))
+        run.ports.say(format_message("of-ha", text=decision["text"]))
         if decision["action"] == "refuse":
-            run.report.summary = phrase("ha-in-the-way")
+            run.report.summary = format_message("ha-in-the-way")
             words = {"why": decision["text"], "status": self.request.command_again("status")}
             return [found("ha-guard", "refuse", words=words)]
         undo = decision["after"]
@@ -76,7 +76,7 @@ class HaGuard:
             return []
         findings = self._release(decision["before"], undo)
         if findings:
-            run.report.summary = phrase("ha-not-released")
+            run.report.summary = format_message("ha-not-released")
         return findings
 
     def _release(self, release: list[dict], undo: list[dict]) -> list[Finding]:
@@ -114,24 +114,24 @@ class HaGuard:
         except Exception as exc:
             findings = [_not_in_service("error", commands, {"error": exc})]
         except BaseException:  # the operator ends the run here: no report follows
-            self.run.ports.say(phrase("ha-maybe-released", commands=commands))
+            self.run.ports.say(format_message("ha-maybe-released", commands=commands))
             raise
         for item in findings:
-            self.run.ports.say(phrase("ha-to-do", text=item["text"], remedy=item["remedy"]))
+            self.run.ports.say(format_message("ha-to-do", text=item["text"], remedy=item["remedy"]))
         return findings
 
     def _bring_back(self, commands: list[str]) -> list[Finding]:
         away = self.run.until(MEMBERS_S, self._away, lambda away: not away)
         if away:
             self.note("HA not in service", away=away)
-            commands = [phrase("bring-back", command=commands[0]), *commands[1:]]
+            commands = [format_message("bring-back", command=commands[0]), *commands[1:]]
             return [_not_in_service("away", commands, away=away)]
         findings = []
         for entry in self.undo:  # all of them: a CRM that does not start must leave no LRM stopped
             try:
                 bad = self._carry_out(entry)
             except Exception as exc:
-                bad = dict.fromkeys(entry["nodes"], phrase("not-asked", error=exc))
+                bad = dict.fromkeys(entry["nodes"], format_message("not-asked", error=exc))
             for name, error in sorted(bad.items()):
                 words = {"text": entry["text"], "error": error}
                 command = self._command(entry, [name])
@@ -147,15 +147,17 @@ class HaGuard:
         try:
             cluster = self.run.ports.gather()[0]
         except Exception as exc:
-            return [phrase("not-asked/nodes", error=exc)]
+            return [format_message("not-asked/nodes", error=exc)]
         ids = {self.request.layout.nodes[name].nodeid for name in self.request.nodes}
         away = []
         for name in self.request.nodes:
             node = cluster.node(name)
             if not ids <= node.members:
-                away.append(phrase("sees-some", node=name, count=len(ids & node.members), all=len(ids)))
+                away.append(
+                    format_message("sees-some", node=name, count=len(ids & node.members), all=len(ids))
+                )
             elif not node.writable:
-                away.append(phrase("not-writable", node=name))
+                away.append(format_message("not-writable", node=name))
         return away
 
     def _facts(self) -> dict[str, dict | None]:
@@ -173,7 +175,7 @@ class HaGuard:
         nodes = entry["nodes"]
         function = entry["function"]
         begun = self.run.ports.passed()
-        run.ports.say(phrase("of-ha/on", text=entry["text"], nodes=nodes))
+        run.ports.say(format_message("of-ha/on", text=entry["text"], nodes=nodes))
         self.note("HA begun", function=function, nodes=nodes)
         # the node's own bound is the shorter one, so that its text arrives
         limit = run.settings["ha_timeout"]

@@ -4,20 +4,20 @@ from __future__ import annotations
 
 from typing import Any
 
-from pve_corosync import progress
-from pve_corosync.judge import phases, situation, verdict
+from pve_corosync.diagnosis import phases, situation, verdict
+from pve_corosync.render import progress
 from pve_corosync.run.apply import apply
-from pve_corosync.run.needs import OnMaster
+from pve_corosync.run.backend import MasterBackend
 from pve_corosync.run.request import Request
-from pve_corosync.run.screen import OnScreen, Screen
+from pve_corosync.run.screen import Screen, ScreenBackend
 
 
-def change_links(request: Request, ports: OnMaster, screen: Screen, **how: Any) -> dict:
+def change_links(request: Request, ports: MasterBackend, screen: Screen, **how: Any) -> dict:
     """Take the links to a layout; the report of a successful run also says how the cluster is now.
 
     :param how: the arguments of :func:`.apply.apply`.
     """
-    shown = OnScreen(ports, screen)
+    shown = ScreenBackend(ports, screen)
     given_up = progress.given_up(request.skip, request.force)
     shown.begin_phase(f"{phases.PHASES['apply']} to {request.layout.name}{given_up}")
     try:

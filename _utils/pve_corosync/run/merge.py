@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 from pve_corosync.findings import Finding, found
-from pve_corosync.messages import phrase
+from pve_corosync.messages import format_message
 from pve_corosync.rules import votes
 from pve_corosync.run.run import Run
 
@@ -30,11 +30,11 @@ class Merge:
         run = self.run
         if not self.needed:
             return []
-        run.ports.say(phrase("saving", nodes=nodes))
+        run.ports.say(format_message("saving", nodes=nodes))
         self.saved, bad = run.ask(nodes, "pmxcfs.save", {"txn": run.txn}, SAVE_S)
         run.ports.note("saved", folders={name: row["folder"] for name, row in self.saved.items()}, errors=bad)
         if bad:
-            run.report.summary = phrase("unsaved")
+            run.report.summary = format_message("unsaved")
         minions = run.request.minions
         return [
             found(

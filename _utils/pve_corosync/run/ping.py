@@ -5,14 +5,14 @@ from __future__ import annotations
 from pve_corosync.cluster import answers
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.usage import find_usage
-from pve_corosync.run.needs import Ports
+from pve_corosync.run.backend import RunBackend
 from pve_corosync.run.request import Request
 
 #: seconds to wait for the nodes; each gives up its pings long before.
 WAIT_S = 3.0
 
 
-def ping_networks(ports: Ports, cluster: Cluster) -> Cluster:
+def ping_networks(ports: RunBackend, cluster: Cluster) -> Cluster:
     """Return the cluster with the results of the pings, which ``cluster.reach`` reads.
 
     Nothing is asked while a node lacks quorum, or while links show the state of every network that matters.
@@ -32,7 +32,7 @@ def ping_networks(ports: Ports, cluster: Cluster) -> Cluster:
     return cluster.with_nodes(*nodes)
 
 
-def add_pings(request: Request, ports: Ports, observed: Cluster) -> Cluster:
+def add_pings(request: Request, ports: RunBackend, observed: Cluster) -> Cluster:
     """Return what :func:`ping_networks` does for a request; the same object if nothing was pinged."""
     cluster = observed.toward(request.layout, request.skip)
     pinged = ping_networks(ports, cluster)

@@ -17,12 +17,12 @@ from itertools import combinations, permutations
 from typing import Any
 
 from pve_corosync import addresses as ip
-from pve_corosync import link_options
 from pve_corosync.cluster.cluster import Cluster, in_order
+from pve_corosync.diagnosis import outcomes
 from pve_corosync.findings import Finding, errors, found, ordered
-from pve_corosync.judge import outcomes
-from pve_corosync.layout import Layout
-from pve_corosync.messages import phrase
+from pve_corosync.messages import format_message
+from pve_corosync.pillar import link_options
+from pve_corosync.pillar.layout import Layout
 from pve_corosync.plan.plan import Plan, Step
 from pve_corosync.run.run import Run
 from pve_corosync.tools.packets import WINDOW
@@ -76,7 +76,7 @@ def rule_to_add(node: str, source: str, port: int) -> str:
     first = link_options.DEFAULT_PORT
     last = first + link_options.MAX_LINK
     ports = f"{first}:{last}" if first <= port <= last else port
-    return phrase("rule-to-add", node=node, source=source, ports=ports, port=port, version=version)
+    return format_message("rule-to-add", node=node, source=source, ports=ports, port=port, version=version)
 
 
 # -- which links are tested ----------------------------------------------------------------------------------
@@ -301,14 +301,20 @@ def _summary(ways: dict[str, list[Way]]) -> str:
     """Return what is wrong with the links, or that all are open."""
     texts = []
     for key, rows in ways.items():
-        shut = [phrase("from-to", source=way.source, to=way.target) for way in rows if way.arrives is False]
+        shut = [
+            format_message("from-to", source=way.source, to=way.target)
+            for way in rows
+            if way.arrives is False
+        ]
         if shut:
             texts.append(
-                phrase("probed/down" if len(shut) == len(rows) else "probed/shut", link=key, ways=shut)
+                format_message(
+                    "probed/down" if len(shut) == len(rows) else "probed/shut", link=key, ways=shut
+                )
             )
         elif any(way.arrives is None for way in rows):
-            texts.append(phrase("probed/untested", link=key))
-    return "; ".join(texts) or phrase("probed", links=list(ways))
+            texts.append(format_message("probed/untested", link=key))
+    return "; ".join(texts) or format_message("probed", links=list(ways))
 
 
 # -- in a run ------------------------------------------------------------------------------------------------
@@ -350,7 +356,7 @@ def before(run: Run, plan: Plan, observed: Cluster) -> tuple[list[Finding], Clus
     links = fresh(request.layout, observed, plan.steps, request.away)
     if not links:
         return [], None
-    run.ports.say(phrase("probing/new", count=len(links), links=links))
+    run.ports.say(format_message("probing/new", count=len(links), links=links))
     tested = measure(run, links)
     verdict = judge(links, observed, *tested)
     later = None
@@ -397,7 +403,7 @@ def after(run: Run, numbers: set[int], observed: Cluster) -> list[Finding]:
     findings = []
     links = {key: link for key, link in fresh(layout, observed, (), skip).items() if link.link in numbers}
     if links:
-        run.ports.say(phrase("probing", links=links))
+        run.ports.say(format_message("probing", links=links))
         findings += judge(links, observed, *measure(run, links))["findings"]
     numbers = numbers - {link.link for link in links.values()}
     nodes = observed.answered

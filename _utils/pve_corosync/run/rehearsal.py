@@ -3,14 +3,14 @@
 from __future__ import annotations
 
 from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.diagnosis import journal, next_outage, phases, verdict
+from pve_corosync.diagnosis.case import Diagnosis
 from pve_corosync.findings import errors, found
-from pve_corosync.judge import journal, next_outage, phases, verdict
-from pve_corosync.judge.case import Case
-from pve_corosync.messages import phrase
+from pve_corosync.messages import format_message
 from pve_corosync.plan.plan import Plan
 from pve_corosync.results import Result
+from pve_corosync.run.backend import MasterBackend
 from pve_corosync.run.follow import Phase, phase
-from pve_corosync.run.needs import OnMaster
 from pve_corosync.run.probe import LinkTest, alive, dead, fresh, judge, measure
 from pve_corosync.run.request import Request
 from pve_corosync.run.ssh_ports import ask_ssh_ports
@@ -40,7 +40,7 @@ def probe(run: Phase, needs_failover: bool = False) -> Result:
         coming = verdict.of_request(request, observed).get("next") if needs_failover else None
         if coming and not coming["ok"]:
             return run.ends("failed", coming["text"])
-        return run.ends("already", phrase("test-links/none"))
+        return run.ends("already", format_message("test-links/none"))
 
     result = _test_ports(run, links, observed)
     if result == "done":
@@ -52,7 +52,7 @@ def probe(run: Phase, needs_failover: bool = False) -> Result:
     return result
 
 
-def probe_failovers(request: Request, ports: OnMaster) -> dict:
+def probe_failovers(request: Request, ports: MasterBackend) -> dict:
     """Rehearse each failover that the loss of one network would need, and return one report.
 
     It stops at the first that fails, so that this result is the last one in the nodes' metrics.
@@ -63,7 +63,7 @@ def probe_failovers(request: Request, ports: OnMaster) -> dict:
         report = probe(request.with_layout(name), ports, needs_failover=True)
         if report["retcode"]:
             if names[number:]:
-                report["next"].append(phrase("not-rehearsed", layouts=names[number:]))
+                report["next"].append(format_message("not-rehearsed", layouts=names[number:]))
             return report | {"layouts": names[:number]}
         reports.append(report)
     return _merge_reports(reports)
@@ -79,7 +79,7 @@ def _choose_layouts(request: Request, observed: Cluster) -> list[str]:
     own = request.layout.name
     if not _is_active(request, observed) or dead(request.layout, observed, request.away):
         return [own]
-    case = Case(observed, request.layouts(), own, skip=request.skip, fast=request.loaded["fast_ping"])
+    case = Diagnosis(observed, request.layouts(), own, skip=request.skip, fast=request.loaded["fast_ping"])
     return next_outage.list_failovers(case) or [own]
 
 
@@ -88,7 +88,7 @@ def _merge_reports(reports: list[dict]) -> dict:
     names = [report["layout"] for report in reports]
     merged = reports[0] | {"layouts": names, "seconds": reports[-1]["seconds"]}
     for report in reports[1:]:
-        merged["summary"] = phrase("rehearsed/several", layouts=names)
+        merged["summary"] = format_message("rehearsed/several", layouts=names)
         merged["links"] = merged["links"] | report["links"]
         for key in ("done", "findings", "ways"):
             known = merged.get(key, [])
@@ -105,7 +105,7 @@ def _is_active(request: Request, observed: Cluster) -> bool:
 def _test_ports(run: Phase, links: dict[str, LinkTest], observed: Cluster) -> Result:
     if not links:
         return "done"
-    tested = judge(links, observed, *measure(run, links, phrase("test-links", count=len(links))))
+    tested = judge(links, observed, *measure(run, links, format_message("test-links", count=len(links))))
     wrong = run.add_problems([*tested["findings"], *alive(links, tested["ways"])])
     run.report.ways = tested["ways"]
     run.report.untested = tested["untested"]
@@ -116,7 +116,7 @@ def _try_nodes(run: Phase, plan: Plan, observed: Cluster) -> Result:
     """Try the files and ssh on all nodes, and ask what status knows besides."""
     minions = run.request.minions
     addresses = phases.wanted_primary(run.request.layout, run.request.away)
-    run.ports.say(phrase("rehearse"))
+    run.ports.say(format_message("rehearse"))
     staged, problems = run.stage(plan.steps, run.request.nodes, rehearsal=addresses)
     for peer, address in addresses.items():
         refusals = {node: (row.get("ssh") or {}).get(peer) for node, row in staged.items()}
@@ -131,4 +131,4 @@ def _try_nodes(run: Phase, plan: Plan, observed: Cluster) -> Result:
     known = verdict.of_request(run.request, observed).get("next") or {}
     if known.get("ok") is False:
         return run.ends("failed", known["text"])
-    return run.ends("done", phrase("rehearsed"))
+    return run.ends("done", format_message("rehearsed"))

@@ -9,9 +9,9 @@ from __future__ import annotations
 from typing import Any
 
 from pve_corosync import commands
+from pve_corosync.diagnosis import outcomes, phases
 from pve_corosync.findings import Finding
-from pve_corosync.judge import outcomes, phases
-from pve_corosync.messages import phrase
+from pve_corosync.messages import format_message
 from pve_corosync.plan.plan import Plan
 from pve_corosync.run.ha_guard import MEMBERS_S
 from pve_corosync.run.layout_run import LayoutRun, not_ready
@@ -66,7 +66,7 @@ class Rollback:
         command = commands.command("confirm", skip=run.request.skip)
         about = {"seconds": self.confirm, "layout": self.layout, "command": command}
         run.report.confirm = about
-        run.ports.say(phrase("to-confirm", **about))
+        run.ports.say(format_message("to-confirm", **about))
 
     def not_ready(self, answers: dict) -> list[Finding]:
         """Return findings on nodes that do not roll back if nobody confirms; one that does not answer rolls
@@ -85,7 +85,7 @@ def decide(record: dict | None, now: float, run: dict | None, quorate: bool) -> 
     this node its quorum, or was to be confirmed; one that lost nothing is left where it is, and the next run
     goes on with it.
 
-    :param record: what the node keeps ready (``node.later``). :param now: the time.
+    :param record: what the node keeps ready (``node.systemd_timer``). :param now: the time.
     :param run: the run that holds this node, ``node.runs.holder``; every step renews it.
     :param quorate: whether this node has quorum now.
     """

@@ -6,8 +6,8 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
+from pve_corosync.diagnosis.checklist import Item
 from pve_corosync.findings import Finding
-from pve_corosync.judge.checklist import Item
 from pve_corosync.results import Result
 
 Rows = list[dict[str, Any]]

@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Callable, Collection
 from typing import Any
 
-from pve_corosync import progress
 from pve_corosync.cluster.cluster import Cluster
-from pve_corosync.messages import phrase
-from pve_corosync.run.needs import OnMaster, Seen
+from pve_corosync.messages import format_message
+from pve_corosync.render import progress
+from pve_corosync.run.backend import MasterBackend, Seen
 
 #: seconds without a new line after which the next progress of a phase is shown, too.
 SLOW_S = 20.0
@@ -49,13 +49,13 @@ class Screen:
         self.write(text)
 
 
-class OnScreen:
+class ScreenBackend:
     """The ports of a run whose progress is shown on a screen.
 
     Each phase counts its own seconds in the journal.
     """
 
-    def __init__(self, ports: OnMaster, screen: Screen):
+    def __init__(self, ports: MasterBackend, screen: Screen):
         self.ports = ports
         self.screen = screen
         ports.warn = self._warn_once
@@ -152,9 +152,9 @@ class OnScreen:
         lost = self.quorum_lost or outcome.get("without_quorum_s")
         if lost and not self.quorum_back and (outcome.get("seen") or {}).get("quorate") is True:
             self.quorum_back = self.screen.passed()
-            self.screen.line(phrase("quorum-back", seconds=self.quorum_back))
+            self.screen.line(format_message("quorum-back", seconds=self.quorum_back))
         # a step that waits for it has tested it: the mode bits say so some seconds too early
         written = (outcome.get("seconds") or {}).get("writable") is not None
         if written and self.quorum_back and not self.writes_back:
             self.writes_back = self.screen.passed()
-            self.screen.line(phrase("writes-back", seconds=self.writes_back))
+            self.screen.line(format_message("writes-back", seconds=self.writes_back))

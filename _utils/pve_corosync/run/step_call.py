@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any
 
-from pve_corosync import progress
-from pve_corosync.judge import outcomes
-from pve_corosync.messages import phrase
+from pve_corosync.diagnosis import outcomes
+from pve_corosync.messages import format_message
 from pve_corosync.plan.plan import Step
-from pve_corosync.run.needs import Ports
+from pve_corosync.render import progress
+from pve_corosync.run.backend import RunBackend
 
 #: seconds of silence after which a call may be lost, and the nodes are asked: a step takes up to 2.4 s, a
 #: restart of the daemon 5 to 8.
@@ -27,7 +27,9 @@ class StepCall:
     its outcome. What an outcome took besides the work on the node is its ``delivery_s``.
     """
 
-    def __init__(self, ports: Ports, txn: str, step: Step, writer: str, phase: str, nodes: Sequence[str]):
+    def __init__(
+        self, ports: RunBackend, txn: str, step: Step, writer: str, phase: str, nodes: Sequence[str]
+    ):
         self.ports = ports
         self.txn = txn
         self.step = step
@@ -69,7 +71,7 @@ class StepCall:
 
     def _say(self, key: str, names: set[str]) -> None:
         """Say something of nodes, once."""
-        line = "  " + phrase(key, nodes=sorted(names))
+        line = "  " + format_message(key, nodes=sorted(names))
         if names and line not in self.said:
             self.said.add(line)
             self.ports.say(line)
@@ -80,7 +82,7 @@ class StepCall:
         written = self.outcomes.get(self.writer)
         failed = written is not None and not (isinstance(written, dict) and written["ok"])
         if failed and self.step.act in ("cluster", "publish"):
-            self.outcomes |= dict.fromkeys(missing, phrase("not-waited-for", writer=self.writer))
+            self.outcomes |= dict.fromkeys(missing, format_message("not-waited-for", writer=self.writer))
             return []
         return missing
 

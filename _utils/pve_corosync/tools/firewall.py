@@ -22,8 +22,8 @@ from dataclasses import dataclass
 from typing import Any
 
 from pve_corosync import addresses as ip
-from pve_corosync import link_options
 from pve_corosync.findings import Finding, found
+from pve_corosync.pillar import link_options
 from pve_corosync.tools.ssh import DEFAULT_PORT
 
 #: one port a link (corosync totemconfig.c), lowest and highest.

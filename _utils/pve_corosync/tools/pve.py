@@ -11,7 +11,7 @@ import stat
 from typing import Annotated, Any
 
 from pve_corosync import addresses as ip
-from pve_corosync.api import Kind, read_name
+from pve_corosync.api import ArgumentType, read_name
 from pve_corosync.tools import corosync as corosync_output
 from pve_corosync.tools.corosync import OutputError, matched
 
@@ -30,8 +30,8 @@ def read_address(value: Any) -> str:
 
 
 #: arguments that go into command lines and paths.
-NodeName = Annotated[str, Kind(_node_name, "a node's name")]
-Address = Annotated[str, Kind(read_address, "an IP address that other nodes reach")]
+NodeName = Annotated[str, ArgumentType(_node_name, "a node's name")]
+Address = Annotated[str, ArgumentType(read_address, "an IP address that other nodes reach")]
 
 _STATES = (
     ("not-in-cluster", re.compile(r"Corosync config '.*' does not exist")),

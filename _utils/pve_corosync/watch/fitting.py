@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable
 
 from pve_corosync.cluster.cluster import Cluster
-from pve_corosync.judge import choice
-from pve_corosync.judge.case import Case
-from pve_corosync.layout import Layout
-from pve_corosync.pillar_keys import ANY_LAYOUT
+from pve_corosync.diagnosis import choice
+from pve_corosync.diagnosis.case import Diagnosis
+from pve_corosync.pillar.keys import ANY_LAYOUT
+from pve_corosync.pillar.layout import Layout
 
 
 def may_choose(policy: dict, layouts: Collection[str]) -> bool:
@@ -18,7 +18,7 @@ def may_choose(policy: dict, layouts: Collection[str]) -> bool:
 
 def choose_layout(cluster: Cluster, layouts: dict[str, Layout], home: str, skip: Iterable[str]) -> str | None:
     """Return the layout that fits the links that are down; None if none is needed, or none helps."""
-    case = Case(cluster, layouts, home, skip=skip)
+    case = Diagnosis(cluster, layouts, home, skip=skip)
     if not case.dead:
         return None
     if case.lost() or not all(case.view.connected.values()):

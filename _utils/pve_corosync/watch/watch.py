@@ -19,15 +19,15 @@ from typing import Any
 
 from pve_corosync import commands
 from pve_corosync.cluster import ha
-from pve_corosync.derived import Layouts
+from pve_corosync.diagnosis.network_users import list_fixed_users, list_users
 from pve_corosync.findings import Finding, found
-from pve_corosync.judge.network_users import list_fixed_users, list_users
-from pve_corosync.layout import Layout
-from pve_corosync.messages import phrase
+from pve_corosync.messages import format_message
+from pve_corosync.pillar.derived_layouts import Layouts
+from pve_corosync.pillar.layout import Layout
 from pve_corosync.texts import on_purpose
 from pve_corosync.watch import fitting
+from pve_corosync.watch.snapshot import ClusterSnapshot, WatchedLink
 from pve_corosync.watch.state import DAY_S, Goal, State, Suspicion
-from pve_corosync.watch.watched import Watched, WatchedLink
 
 #: a daemon younger than this shows dead links and no quorum whatever the network is (1 to 2 s measured).
 FRESH_S = 15
@@ -74,7 +74,7 @@ Decided = tuple[Decision, State]
 
 
 def decide(
-    seen: Watched, policy: dict, layouts: dict[str, Layout], home: str, state: State, now: float
+    seen: ClusterSnapshot, policy: dict, layouts: dict[str, Layout], home: str, state: State, now: float
 ) -> Decided:
     """Return what to do now, and the state to keep; the rules stand in the order in which they apply.
 
@@ -98,7 +98,7 @@ def decide(
 class Situation:
     """What one decision is made from. A rule that notes something goes on with a new case."""
 
-    seen: Watched
+    seen: ClusterSnapshot
     policy: dict
     layouts: dict[str, Layout]
     home: str
@@ -239,7 +239,7 @@ class Situation:
         """Decide where the cluster needs another layout: fail over if that helps, after a second check."""
         cause = _down(links)
         if fixed := [user for usage in self.seen.get_usage(links) for user in list_fixed_users(usage)]:
-            cause = phrase("cause/fixed-users", cause=cause, users=dict.fromkeys(fixed))
+            cause = format_message("cause/fixed-users", cause=cause, users=dict.fromkeys(fixed))
         failover = self.failover_layout
         case = self.keep(suspect=None)
         if failover is None and self.may_choose:
@@ -339,7 +339,7 @@ class Situation:
         """Decide where the cluster is not failed over and depends on nothing that is down."""
         goal = self.state.goal
         if goal and self.layout in (None, goal.layout):
-            return self._go_on(goal, phrase("cause/half-way", layout=goal.layout))
+            return self._go_on(goal, format_message("cause/half-way", layout=goal.layout))
         if self.layout is None:
             return self._do_nothing("watch-between")
         case = self.keep(goal=None)
@@ -360,7 +360,7 @@ class Situation:
         if kind == "quorum":
             return self._do_nothing("watch-nothing-left", cause=_down(links), layout=layout)
         if goal and goal.kind == "failover":
-            return self._go_on(goal, phrase("cause/links-only", layout=layout))
+            return self._go_on(goal, format_message("cause/links-only", layout=layout))
         if self.plan_is_over and not self.state.away:  # the usual rule counts again
             case = self.keep(away={"since": self.planned["until"], "layout": layout})
         if not case.state.away:
@@ -403,7 +403,7 @@ class Situation:
         if self.policy["home"] == "ask":
             return case.keep(told=told or self.now)._do_nothing("watch-home-ready", networks=names)
         goal = self.state.goal
-        cause = phrase("watch-home-ready", networks=names)
+        cause = format_message("watch-home-ready", networks=names)
         return case._go_on(goal, cause) if goal else case._act("home", "watch-home", self.home, cause)
 
     # -- answers
@@ -424,7 +424,11 @@ class Situation:
 
 
 def _down(links: list[WatchedLink]) -> str:
-    return phrase("cause", links=dict.fromkeys(map(str, links))) if links else phrase("cause/no-link")
+    return (
+        format_message("cause", links=dict.fromkeys(map(str, links)))
+        if links
+        else format_message("cause/no-link")
+    )
 
 
 def _marks(links: list[WatchedLink]) -> list[list]:
@@ -461,7 +465,7 @@ def due(decision: Decision, state: State, now: float) -> float:
     return now + (LATER_S if state.away and not state.told else DAY_S)
 
 
-def ha_refuses(expected_loss_s: float, seen: Watched, state: State, now: float) -> Finding | None:
+def ha_refuses(expected_loss_s: float, seen: ClusterSnapshot, state: State, now: float) -> Finding | None:
     """Return why HA's watchdog does not allow a plan, None where it does.
 
     The watch never releases HA by itself, and no loss may last longer than the watchdog allows.

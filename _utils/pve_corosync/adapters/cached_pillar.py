@@ -1,0 +1,56 @@
+"""The pillar that a node keeps of its master: what is kept, and what is reported of it."""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Mapping
+
+from pve_corosync.adapters import salt_module
+from pve_corosync.cluster import copies
+from pve_corosync.cluster.node import Node
+from pve_corosync.diagnosis import last_pillar as decision
+from pve_corosync.diagnosis import situation
+from pve_corosync.node import daemon, facts, last_pillar
+from pve_corosync.pillar import schema
+
+log = logging.getLogger(__name__)
+
+
+def report(own: dict) -> dict:
+    """Return ``{"node", "cluster", "pillar", "since"}``; the last good pillar, if the present one does not
+    compile.
+
+    :param own: ``__pillar__``.
+    """
+    text = facts.local_conf()
+    kept = last_pillar.kept()
+    pillar = salt_module.pillar(own)
+    if own.get("_errors") and decision.counts(kept.get("pillar"), pillar):
+        pillar = kept["pillar"]
+    known = pillar is not None and situation.digest(pillar) == kept.get("digest")
+    return {
+        "node": daemon.own_name(text or None),
+        "cluster": copies.read(text)[0].cluster_name if text else None,
+        "pillar": pillar,
+        "since": kept["since"] if known else None,
+    }
+
+
+def keep(opts: Mapping, own: dict, node: Node) -> None:
+    """Keep the pillar that this minion has from its master, if it is whole and of the cluster that runs here.
+
+    Only a master's question comes here: within a state, the pillar may be one that the caller passed in.
+
+    :param opts, own: ``__opts__`` and ``__pillar__``. :param node: this one.
+    """
+    if opts["file_client"] == "local" or own.get("_errors"):
+        return
+    if not node.pillar or node.pillar == last_pillar.kept().get("digest"):
+        return
+    pillar = salt_module.pillar(own)
+    try:
+        cluster = schema.load(pillar)
+        if cluster["cluster_name"] == node.cluster_name and node.called in cluster["nodes"]:
+            last_pillar.keep(pillar, node.pillar)
+    except (schema.LayoutError, OSError) as exc:
+        log.info("the pillar is not kept: %s", exc)

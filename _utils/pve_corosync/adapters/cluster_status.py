@@ -1,0 +1,41 @@
+"""The status of one cluster, as its master asks for it."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from pve_corosync.adapters import cluster_store, master
+from pve_corosync.cluster import reach
+from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.diagnosis import status as status_of
+from pve_corosync.node import stored
+from pve_corosync.rules.stored_files import report_damaged
+from pve_corosync.run import checks, ping
+from pve_corosync.run.request import Request
+
+#: how many past runs are read.
+PAST = 20
+
+
+def query_status(managed: master.ManagedCluster) -> tuple[dict, Cluster]:
+    """Ask the nodes; return the report of ``corosync.status``, and the cluster that it describes."""
+    observed, findings = managed.see()
+    about: dict[str, Any] = {
+        "skip": managed.skip,
+        "past": cluster_store.past_runs(managed.folder, PAST),
+    }
+    findings += managed.master.served()
+    findings += report_damaged(stored.find_damaged(managed.folder))
+    report = status_of.judge(managed.name, managed.pillar, observed, findings, **about)
+    if report["in_force"]:
+        request = Request(managed.pillar, report["in_force"][0], skip=managed.skip).fitted(observed)
+        detailed = ping.add_pings(request, managed, observed)
+        # over a network that is down, the ssh of the exit facts would only time out
+        if not report["retcode"] and not reach.is_any_used_down(
+            detailed.toward(request.layout, request.skip)
+        ):
+            detailed = checks.with_exit_facts(request, managed, detailed)
+        if detailed is not observed:
+            observed = detailed
+            report = status_of.judge(managed.name, managed.pillar, observed, findings, **about)
+    return report, observed

@@ -1,0 +1,359 @@
+"""Which cluster an operator means, found among a master's minions with as few pillars compiled as that takes.
+
+A pillar costs the master between 0.06 s and more than a second, and a fleet has hundreds. So an index on disk
+says where to look first, and one pillar of the cluster proves it right. The index is a hint and is never
+believed: where it is wrong, or does not know the cluster, all pillars are looked at, and it is corrected.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import json
+import logging
+import os
+import shlex
+import urllib.parse
+from collections.abc import Iterable
+from typing import TYPE_CHECKING, Any
+
+from pve_corosync import api
+from pve_corosync.diagnosis import last_pillar
+from pve_corosync.findings import Finding, found
+from pve_corosync.messages import format_message
+from pve_corosync.node import files
+from pve_corosync.pillar import schema
+
+if TYPE_CHECKING:
+    from pve_corosync.adapters.master import Master
+
+
+log = logging.getLogger(__name__)
+
+FILE = "index.json"
+FLEET = "fleet.json"
+FORMAT = 1
+#: file: the key of what is kept in it.
+KEYS = {FILE: "minions", FLEET: "clusters"}
+#: a folder's name may have 255 bytes; a longer one ends in a digest.
+NAME_MAX = 200
+
+
+def read(state_dir: str) -> dict[str, str | None]:
+    """Return ``{minion: cluster's name, or None for a minion of no cluster}``, as the index has it."""
+    minions = get(state_dir, FILE)
+    return minions if all(name is None or isinstance(name, str) for name in minions.values()) else {}
+
+
+def get(state_dir: str, name: str) -> dict:
+    """Return what :func:`put` kept under a name; empty where nothing usable is there."""
+    path = os.path.join(state_dir, name)
+    try:
+        stored = files.read_json(path)
+    except OSError as exc:
+        log.warning("%s is rebuilt: %s", path, exc)
+        return {}
+    kept = stored.get(KEYS[name]) if isinstance(stored, dict) and stored.get("format") == FORMAT else None
+    return kept if isinstance(kept, dict) else {}
+
+
+def put(state_dir: str, name: str, kept: dict) -> None:
+    """Keep something that can be found out again, whole or not at all: without it the next look is slower."""
+    write(os.path.join(state_dir, name), {"format": FORMAT, KEYS[name]: kept})
+
+
+def write(path: str, data: dict) -> None:
+    """Write any such file; a failure is only logged."""
+    try:
+        os.makedirs(os.path.dirname(path), mode=0o700, exist_ok=True)
+        files.replace(path, json.dumps(data, indent=0, sort_keys=True).encode(), 0o600, durable=False)
+    except OSError as exc:
+        log.warning("%s was not kept: %s", path, exc)
+
+
+def folder_name(cluster: str) -> str:
+    """Return the name of a cluster's folder, another one for every name of a cluster; that is any text."""
+    # the dot is kept but at the start, so that no folder is hidden, "." or ".."
+    name = urllib.parse.quote(cluster, safe="", errors="surrogatepass").replace("~", "%7E")
+    name = "%2E" + name[1:] if name.startswith(".") else name
+    if not name or len(name) > NAME_MAX or name in KEYS:
+        digest = hashlib.sha256(cluster.encode("utf-8", "surrogatepass")).hexdigest()
+        name = f"{name[:NAME_MAX]}~{digest[:32]}"
+    return name
+
+
+#: minions that a text names, of many.
+NAMED = 3
+
+#: ``{cluster: [minions whose pillar is of it]}``
+Claims = dict[str, list[str]]
+#: nodes of a cluster with their minions, as one pillar has them.
+Nodes = tuple[tuple[str, str], ...]
+
+
+def cluster(
+    master: Master, glob: str, wanted: str | None, for_state: bool = False
+) -> tuple[str, dict, list[Finding]]:
+    """Return name and pillar ``corosync`` of one cluster, and findings on the pillars.
+
+    :param glob: over the accepted keys that can be nodes.
+    :param wanted: the name that the operator gave, or None where there is to be one cluster only.
+    :param for_state: without any good pillar, return one that has the nodes alone.
+    :raises api.RunError: none, several, not the wanted one, or a disputed one.
+    """
+    lookup = _Lookup(master, glob, for_state)
+    try:
+        name, pillar = lookup.find(wanted)
+    finally:
+        lookup.keep()
+    return name, pillar, lookup.findings
+
+
+def fleet(master: Master, glob: str, again: Iterable[str] = ()) -> dict[str, str]:
+    """Return ``{minion: cluster}`` of all clusters; only the pillars of minions that the index lacks are
+    compiled.
+
+    :param again: minions whose entry in the index is wrong.
+    :raises api.RunError: there is no cluster.
+    """
+    lookup = _Lookup(master, glob)
+    for minion in again:
+        lookup.known.pop(minion, None)
+    lookup.claims(lookup.unknown())
+    for name, minions in lookup.by_nodes().items():
+        lookup.known |= dict.fromkeys(minions, name)
+    lookup.keep()
+    owners = {minion: name for minion, name in sorted(lookup.known.items()) if name is not None}
+    if not owners:
+        raise api.RunError(lookup.unrendered(lookup.broken) or found("cluster-none", words={"glob": glob}))
+    return owners
+
+
+class _Lookup:
+    """One look at the pillars of a master's minions."""
+
+    def __init__(self, master: Master, glob: str, for_state: bool = False):
+        self.master = master
+        self.glob = glob
+        self.for_state = for_state
+        self.keys = sorted(master.accepted(glob, "glob"))
+        self.before = read(master.state_dir())
+        #: what the index is to say after the look; a key that is no longer there is forgotten
+        self.known = {minion: self.before[minion] for minion in self.keys if minion in self.before}
+        #: ``{minion: (cluster, pillar corosync)}`` of this look, of None both without one
+        self.pillars: dict[str, tuple[str | None, Any]] = {}
+        #: ``{minion: why parts of its pillar could not be compiled}``
+        self.broken: dict[str, str] = {}
+        #: what such minions have, as ``Master.last_pillars`` has it; who was asked; when what is used came
+        self.last: dict[str, dict] = {}
+        self.asked: set[str] = set()
+        self.used: dict[str, float | None] = {}
+        self.findings: list[Finding] = []
+
+    def keep(self) -> None:
+        """Write what the look taught into the index."""
+        if self.known != self.before:
+            put(self.master.state_dir(), FILE, self.known)
+
+    def unknown(self) -> list[str]:
+        return [minion for minion in self.keys if minion not in self.known]
+
+    def claims(self, minions: Iterable[str]) -> Claims:
+        """Compile the pillars of minions, and return which clusters they are of."""
+        claims: Claims = {}
+        for minion in minions:
+            if (name := self._pillar(minion)[0]) is not None:
+                claims.setdefault(name, []).append(minion)
+        return claims
+
+    def find(self, wanted: str | None) -> tuple[str, dict]:
+        """Return name and pillar of the cluster, as :func:`cluster` does."""
+        claims = proven = self._by_index(wanted)
+        if not claims:
+            claims = self.claims(self.unknown())
+            if wanted is None or wanted not in claims:
+                claims = self.claims(self.keys)
+        if self.for_state and (not claims or wanted and wanted not in claims):
+            claims |= self.by_nodes()
+        if not claims and self.broken:
+            raise api.RunError(self.unrendered(self.broken))
+        if item := self._not_one(sorted(claims), wanted):
+            # the wanted one may be that of a pillar that could not be compiled
+            lost = [minion for minion in self.broken if self.pillars[minion][0] is None]
+            raise api.RunError([item, *self.unrendered(lost)])
+        name = wanted or next(iter(claims))
+        own = self._undisputed(name, claims[name], bool(proven))
+        members = api.members(own).values()
+        concerned = [minion for minion in self.broken if minion in members or self.pillars[minion][0] == name]
+        self.findings += self.unrendered(concerned, _severity(own))
+        return name, own
+
+    def _not_one(self, known: list[str], wanted: str | None) -> Finding | None:
+        """Return the finding on no cluster, several, or not the wanted one; None if there is one to take."""
+        if not known:
+            return self._by_grains(found("cluster-none", words={"glob": self.glob}))
+        if wanted is None and len(known) == 1 or wanted in known:
+            return None
+        words = {"first": known[0]}
+        if wanted is None:
+            return found("cluster-several", words=words, allowed=known)
+        return self._by_grains(found("cluster-unknown", words=words, value=wanted, allowed=known))
+
+    def _by_index(self, wanted: str | None) -> Claims:
+        """Return what the index leads to, proved by the pillar of one node a cluster; {} if it is wrong."""
+        claims: Claims = {}
+        names = {name for name in self.known.values() if name is not None}
+        for name in sorted(names) if wanted is None else [wanted]:
+            for minion in [minion for minion in self.keys if self.known.get(minion) == name]:
+                cluster, own = self._pillar(minion)
+                if cluster == name and minion in api.members(own).values():
+                    claims[name] = [minion]
+                    break
+            if len(claims) > 1:  # several for sure; the others are only to be named
+                return {name: [] for name in names}
+        if wanted is not None:
+            return claims
+        for name, minions in self.claims(self.unknown()).items():
+            claims.setdefault(name, []).extend(minions)
+        wrong = any(self.before.get(minion, name) != name for minion, name in self.known.items())
+        return {} if wrong else claims
+
+    def _pillar(self, minion: str) -> tuple[str | None, Any]:
+        """Return ``(cluster, pillar corosync)`` of a minion, and correct the index."""
+        if minion not in self.pillars:
+            pillar = schema.plain(self.master.pillar(minion)) or {}
+            own = pillar.get("corosync")
+            errors = pillar.get("_errors")
+            if errors:
+                own = self._last_good(minion, own)
+                self.broken[minion] = str(errors[0])
+            name = None
+            if own is not None:
+                name = str(own.get("cluster_name")) if isinstance(own, dict) else "?"
+            if name is not None or not errors:
+                self.known[minion] = name
+            self.pillars[minion] = name, own
+        return self.pillars[minion]
+
+    def _last_good(self, minion: str, compiled: Any) -> Any:
+        """Return the last good pillar for a minion, if that counts more than what could be compiled.
+
+        All nodes of its cluster are asked at once, by the index; one may have missed the last change.
+        """
+        if minion not in self.asked:
+            alike = [other for other in self.keys if self.known.get(other) == self.known.get(minion)]
+            self.asked |= set(alike)
+            self.last |= self.master.last_pillars(alike)
+        rows = [row for row in self.last.values() if minion in api.members(row["pillar"]).values()]
+        row = max(rows, key=lambda row: row["since"] or 0, default=None)
+        if not row or not last_pillar.counts(row["pillar"], compiled):
+            return compiled
+        self.used[minion] = row["since"]
+        return row["pillar"]
+
+    def by_nodes(self) -> Claims:
+        """Return the clusters of minions without a good pillar, by what their nodes run or by the index."""
+        clusters: dict[str, dict] = {}
+        for minion in [minion for minion in self.broken if self.pillars[minion][0] is None]:
+            row = self.last.get(minion) or {}
+            if name := row.get("cluster") or self.known.get(minion):
+                clusters.setdefault(name, {})[row.get("node") or minion] = {"minion": minion}
+        for name, nodes in clusters.items():
+            own = {"cluster_name": name, "nodes": nodes}
+            self.pillars |= {node["minion"]: (name, own) for node in nodes.values()}
+        return {name: [node["minion"] for node in nodes.values()] for name, nodes in clusters.items()}
+
+    def _undisputed(self, name: str, minions: list[str], proven: bool) -> dict:
+        """Return the pillar of a cluster; where pillars of one name have other nodes, the one that most of
+        the minions named in them have.
+
+        :param proven: the index had the cluster, so that one pillar is enough where nobody disputes it.
+        :raises api.RunError: as many have one as have another.
+        """
+        claims: dict[Nodes, list[str]] = {}
+        for minion in minions:
+            claims.setdefault(self._nodes(minion), []).append(minion)
+        if len(claims) > 1 or not proven:
+            named: set[str] = set()
+            for nodes in claims:
+                named.update(dict(nodes).values())
+            for minion in sorted(named.intersection(self.keys) - set(minions)):
+                if self._pillar(minion)[0] == name:
+                    claims.setdefault(self._nodes(minion), []).append(minion)
+        # a minion that has the pillar and is no node of it is ignored
+        votes = {
+            nodes: [minion for minion in have if minion in dict(nodes).values()]
+            for nodes, have in claims.items()
+        }
+        first, *others = sorted(claims, key=lambda nodes: -len(votes[nodes]))
+        if others:
+            if len(votes[first]) == len(votes[others[0]]):
+                raise api.RunError(_disputed(name, claims, ""))
+            self.findings.append(_disputed(name, claims, votes[first][0]))
+        for nodes in others:
+            for minion in claims[nodes]:
+                self.known.pop(minion, None)  # so that every look sees the dispute
+        return self._pillar((votes[first] or claims[first])[0])[1]
+
+    def _nodes(self, minion: str) -> Nodes:
+        return tuple(sorted(api.members(self._pillar(minion)[1]).items()))
+
+    def unrendered(self, minions: Iterable[str], severity: str = "error") -> list[Finding]:
+        """Return the findings on broken pillars; minions with the same error are one finding."""
+        same: dict[str, list[str]] = {}
+        for minion in sorted(minions):
+            same.setdefault(self.broken[minion], []).append(minion)
+        since = {minion: last_pillar.used(at) for minion, at in self.used.items()}
+        return [
+            found(
+                "pillar-render",
+                severity=severity,
+                words={"error": text, "used": next(filter(None, map(since.get, have)), "")},
+                minions=have,
+            )
+            for text, have in same.items()
+        ]
+
+    def _by_grains(self, item: Finding) -> Finding:
+        """Return the finding on a cluster that is not found, with what may hide it; what the index says of
+        minions without grains stays."""
+        minions = self.master.without_grains(
+            [minion for minion in self.keys if self._pillar(minion)[0] is None]
+        )
+        if not minions:
+            return item
+        self.known |= {minion: self.before[minion] for minion in minions if minion in self.before}
+        case = "no-grains/more" if len(minions) > NAMED else "no-grains"
+        text = format_message(case, text=item["text"], minions=minions[:NAMED], count=len(minions) - NAMED)
+        remedy = format_message("refresh-grains", target=shlex.quote(self.glob), remedy=item["remedy"])
+        return item | {"text": text, "remedy": remedy}
+
+
+def _severity(own: dict) -> str:
+    """Return how bad it is that a part of the cluster's pillar could not be compiled.
+
+    A warning where the key `corosync` passes its own checks all the same: a typing error in a file that has
+    nothing to do with the cluster must not keep anybody from a failover. Where the key is wrong, what is
+    missing in it is likely to be in the part that failed, and nothing can be planned.
+    """
+    try:
+        schema.load(own)
+    except schema.LayoutError:
+        return "error"
+    return "warning"
+
+
+def _disputed(name: str, claims: dict[Nodes, list[str]], taken: str) -> Finding:
+    """Return the finding on pillars that claim one cluster and name other nodes."""
+    claimed = []
+    minions = []
+    for nodes, have in sorted(claims.items(), key=lambda item: item[1]):
+        claimed.append(format_message("claim", minions=have, nodes=[*dict(nodes)] or ["none"]))
+        minions += have
+    return found(
+        "cluster-claimed",
+        "" if taken else "undecided",
+        severity="warning" if taken else "error",
+        words={"claims": claimed, "taken": taken},
+        cluster=name,
+        minions=sorted(minions),
+    )

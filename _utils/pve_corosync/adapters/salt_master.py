@@ -1,0 +1,346 @@
+"""What a Salt master offers to the files of the runner ``corosync``: client, event bus, keys, pillar, files.
+
+The part of ``ports`` that needs Salt's own code; only a runner imports it.
+"""
+
+from __future__ import annotations
+
+import collections
+import contextlib
+import functools
+import logging
+import os
+import shlex
+import sys
+import time
+from collections.abc import Callable, MutableMapping
+from typing import Any
+
+import salt.client
+import salt.exceptions
+import salt.fileserver
+import salt.utils.event
+import salt.utils.jid
+import salt.utils.minions
+import salt.utils.network
+from pve_corosync import addresses, api, commands, render
+from pve_corosync.adapters import master, notices, salt_caller, salt_pillar, terminal
+from pve_corosync.findings import Finding, found, refusal, with_reason
+from pve_corosync.node import files as node_files
+from pve_corosync.pillar import schema
+from pve_corosync.render import states
+from pve_corosync.tools import system
+from salt.exceptions import (
+    AuthenticationError,
+    AuthorizationError,
+    CommandExecutionError,
+    SaltClientError,
+    SaltException,
+    SaltReqTimeoutError,
+)
+from salt.utils import hashutils
+
+log = logging.getLogger(__name__)
+
+#: the short names of this project's orchestrations; each file is one line that has the full one in it.
+ORCHESTRATIONS = ("failover", "nominal", "restart", "rebuild", "add", "remove", "device", "reboot")
+
+
+def of(runner: dict) -> master.Master:
+    """Return what the master of a runner's file offers.
+
+    :param runner: ``globals()`` of the file, in which Salt's loader has put ``__opts__``, ``__salt__`` and,
+        for a job, ``__jid__`` and ``__user__``.
+    """
+    opts = runner["__opts__"]
+    context = runner.get("__context__")
+    orchestrated = (context or {}).get(master.ORCHESTRATED) or {}
+    chooser = notices.Notices()
+
+    def fire(data: dict, tag: str) -> None:
+        with salt.utils.event.get_master_event(opts, opts["sock_dir"], listen=False) as bus:
+            bus.fire_event(signed(opts, data, tag, chooser.compose(data, tag)), tag)
+
+    return master.Master(
+        opts,
+        client=Client(opts),
+        bus=lambda: salt.utils.event.get_event("master", sock_dir=opts["sock_dir"], opts=opts, listen=True),
+        accepted=lambda target, kind: _accepted(opts, target, kind),
+        pillar=lambda minion: salt_pillar.compiled(opts, minion),
+        fire=fire,
+        jid=str(orchestrated.get("jid") or runner.get("__jid__") or salt.utils.jid.gen_jid(opts)),
+        # whoever started this process, if that is a command of its own: one of many clusters is
+        user=orchestrated.get("user") or salt_caller.find_user(opts, salt_caller.get_salt_user(runner)),
+        command=orchestrated.get("command") or "",
+        code=node_files.code(runner["__file__"]),
+        new_jid=lambda: salt.utils.jid.gen_jid(opts),
+        without_grains=lambda minions: salt_pillar.without_grains(opts, minions),
+        served=Served(opts).findings,
+        reached=lambda minions: _reached(opts, minions),
+    )
+
+
+def signed(opts: dict, data: dict, tag: str, notice: str = "") -> dict:
+    """Return the data of an event with a message for people, and the proof that this master wrote it.
+
+    Any accepted minion can send any event, and one of a list of events looks like the master's own
+    (``salt/daemons/masterapi.py``, ``_minion_event``). So ``states/reactor/webhook.sls`` sends nothing on
+    without the proof, which takes the master's private key.
+
+    :param notice: the sentence for a webhook (``adapters.notices``); "" if the event is for the bus only.
+    """
+    text = notice or data.get("text") or data.get("summary") or tag
+    remedy = f" -> {data['remedy']}" if data.get("remedy") else ""
+    data = data | {"message": f"{data.get('cluster') or '?'}: {text}{remedy}", "notify": bool(notice)}
+    with contextlib.suppress(OSError, ValueError):  # the event itself matters more
+        secret = hashutils.get_hash(os.path.join(opts["pki_dir"], "master.pem"), "sha256")
+        data["proof"] = hashutils.hmac_compute(f"{tag} {data['message']}", secret)
+    return data
+
+
+def _accepted(opts: dict, target: str | list[str], kind: str) -> set[str]:
+    """Return the minions of a target whose keys are accepted.
+
+    Salt counts what a minion manages among them (3008, Resources), and what salt-ssh reaches
+    (``enable_ssh_minions``). ``salt.key`` lists the keys, too; in 3006 its import takes a quarter of a
+    second.
+    """
+    keys = salt.utils.minions.CkMinions(opts)
+    return set(keys.check_minions(target, tgt_type=kind)["minions"]) & set(keys._pki_minions())
+
+
+def _reached(opts: dict, minions: list[str]) -> set[str]:
+    """Return the minions whose machines have acknowledged what the master published last.
+
+    As Salt's runner ``manage.present`` does it, but for that: the connection of a node without power is there
+    for minutes. An address that several of the minions have, such as the gateway of a NAT bridge, does not
+    tell which of them is up.
+    """
+    peers: set[str] = set()
+    for table in ("/proc/net/tcp", "/proc/net/tcp6"):
+        with contextlib.suppress(OSError), open(table, encoding="ascii") as file:
+            peers |= system.acknowledging(file.read(), int(opts["publish_port"]))
+    if local := {peer for peer in peers if addresses.unusable(peer) == "loopback"}:
+        peers = peers - local | set(salt.utils.network.ip_addrs() + salt.utils.network.ip_addrs6())
+    own = {minion: peers & salt_pillar.addresses_of(opts, minion) for minion in minions}
+    owners = collections.Counter(address for row in own.values() for address in row)
+    return {minion for minion, row in own.items() if any(owners[address] == 1 for address in row)}
+
+
+#: seconds that the master has to take a call before it is sent again, at first and at most: it is lost with a
+#: master that is restarted, while one that is overloaded takes its time. And when it is given up.
+TAKE_S = 2
+TAKE_MOST_S = 10
+GIVE_UP_S = 25
+#: between two tries.
+PAUSE_S = 0.2
+
+
+class Client:
+    """One LocalClient for all calls to the nodes: to make one takes Salt 60 ms of CPU."""
+
+    def __init__(self, opts: dict):
+        self.opts = dict(opts.items()) | {"request_channel_tries": 1}
+        self.made: Any = None
+        self.reached = False  #: whether the master has taken a call
+
+    def run_job(self, *args: Any, **kwargs: Any) -> dict:
+        """Publish a job, which has a job id; send it again as long as the master does not take it.
+
+        :raises SaltClientError: it takes none; at once if it is not there, and was not before.
+        """
+        begun = time.monotonic()
+        while True:
+            limit = int(min(max(TAKE_S, time.monotonic() - begun), TAKE_MOST_S))
+            try:
+                answer = self._run_job(*args, timeout=limit, **kwargs)
+            except SaltClientError as exc:
+                late = isinstance(exc.__context__, SaltReqTimeoutError)
+                away = self.reached and isinstance(exc.__context__, SaltClientError)
+                if time.monotonic() - begun >= GIVE_UP_S or not (late or away):
+                    raise
+                time.sleep(PAUSE_S)
+            else:
+                self.reached = True
+                return answer
+
+    def _run_job(self, *args: Any, **kwargs: Any) -> dict:
+        """Publish a job once; a master that was restarted has another key, which only a new client reads."""
+        if self.made:
+            with contextlib.suppress(AuthenticationError, AuthorizationError):
+                return self.made.run_job(*args, **kwargs)
+        self.made = salt.client.get_local_client(mopts=self.opts)
+        return self.made.run_job(*args, **kwargs)
+
+
+class Served:
+    """The files that a master serves: one of an operator's own may stand in front of this project's."""
+
+    def __init__(self, opts: dict):
+        self.opts = opts
+
+    @functools.cached_property
+    def texts(self) -> dict[str, str]:
+        """The files that matter here, as they are served; "" where there is none."""
+        server = salt.fileserver.Fileserver(salt_pillar.without_git(self.opts))
+        texts = {}
+        for path in ("top.sls", *(f"orch/{name}.sls" for name in ORCHESTRATIONS)):
+            try:
+                data = server.serve_file({"path": path, "saltenv": "base", "loc": 0}).get("data") or ""
+            except (SaltException, OSError) as exc:  # the master can serve it, this process cannot
+                log.warning("%s cannot be looked at: %s", path, exc)
+                data = ""
+            texts[path] = data if isinstance(data, str) else data.decode("utf-8", "replace")
+        return texts
+
+    @property
+    def others(self) -> list[str]:
+        """The orchestrations in whose place the user's own file is served."""
+        texts = {name: self.texts[f"orch/{name}.sls"] for name in ORCHESTRATIONS}
+        return [name for name, text in texts.items() if text and f"corosync/orch/{name}.sls" not in text]
+
+    def findings(self) -> list[Finding]:
+        """Return what an operator has to know of it."""
+        findings = []
+        if self.others:
+            command = f"salt-run state.orchestrate corosync.orch.{self.others[0]}"
+            words = {"names": [f"orch.{name}" for name in self.others], "command": command}
+            findings.append(found("orch-other", words=words, orchestrations=self.others))
+        if self._of_first_release() and "corosync" not in self.texts["top.sls"]:
+            findings.append(found("highstate-none"))
+        return findings
+
+    def _of_first_release(self) -> bool:
+        """Tell whether the master was set up for f11903f: with two folders of the checkout in ``file_roots``,
+        and a ``top.sls`` in one of them, which is gone."""
+        folders = (self.opts.get("file_roots") or {}).get("base") or ()
+        roots = {os.path.normpath(str(path)) for path in folders}
+        both = [path for path in roots if os.path.join(path, "states") in roots]
+        return any(os.path.exists(os.path.join(path, "_modules/corosync.py")) for path in both)
+
+
+class TextReturn(dict):
+    """``{"data": text, "outputter": "txt"}``, which Salt prints as plain text.
+
+    Salt takes a return with ``"data" in`` it for the results of states, and a text for their failure
+    (``salt/client/mixins.py``). Callers read that key, so it stays, and only this test does not find it.
+    """
+
+    def __contains__(self, key: object) -> bool:
+        return key != "data" and super().__contains__(key)
+
+
+def public(work: Callable) -> Callable:
+    """Make a function public in the runner ``corosync``: arguments are checked, expected errors are a report.
+
+    What it returns gets the keys that every report has; a function that returns ``str`` is shown as text. Its
+    argument ``brief`` is for this decorator: then the text of the report is returned with its most important
+    keys. ``__run`` comes from the states ``corosync_run``: ``{"jid", "command", "user"}``. All phases of an
+    orchestration are one run in the journal, and ``command`` does the rest.
+    """
+    function = api.Function(work)
+    known = function.signature.parameters
+    text = function.signature.return_annotation is str
+
+    def answer(*args: Any, **kwargs: Any) -> dict:
+        args, kwargs = function.translate_order(args, kwargs)
+        ours = {name: value for name, value in kwargs.items() if name in known}
+        ours = salt_caller.restore_typed(work.__globals__.get("__opts__") or {}, ours)
+
+        def do() -> dict:
+            api.refuse_unknown(f"corosync.{function.name}", kwargs, known)
+            try:
+                bound = function.read(args, ours)
+            except TypeError as exc:
+                words = {"function": f"corosync.{function.name}", "error": exc}
+                raise api.RunError(found("argument-unknown", "call", words=words)) from exc
+            value = work(*bound.args, **bound.kwargs)
+            return {"text": value, "retcode": api.OK} if text else value
+
+        given = dict(zip(known, args)) | ours
+        run = kwargs.get("__run")
+        context = work.__globals__["__context__"]
+        typed = terminal.typed(work.__globals__.get("__opts__") or {})
+        words = [*map(str, args), *(f"{key}={value}" for key, value in ours.items())]
+        # nobody types the call of a reactor
+        line = typed or shlex.join(["salt-run", f"corosync.{function.name}", *words])
+        schedule = kwargs.get("__pub_schedule")
+        user = f"schedule {schedule}" if schedule else ""
+        done = terminal.handle_interrupt(do, run["command"] if run else typed)
+        with commands.for_cluster(given.get("cluster"), run["command"] if run else "", line):
+            report = reported(function.name, done, context, given.get("brief"), run, line, user=user)
+        if not text:
+            return report
+        if "text" in report:
+            return TextReturn(data=report["text"], outputter="txt")
+        report["summary"] = f"no {function.name}"
+        opts = work.__globals__["__opts__"]
+        if not opts.get("fun") or opts.get("output") not in (None, "txt"):
+            return report
+        # standard output is saved as the text that was asked for
+        print("\n".join(render.format_report(report)), file=sys.stderr)
+        if opts.get("output") == "txt":  # the one error that Salt shows without a traceback, and ends with 1
+            raise salt.exceptions.NotImplemented("")
+        return {"data": {"retcode": report["retcode"]}, "outputter": "corosync_table"}
+
+    return function.offered(answer, takes_all=True)
+
+
+#: functions that only ask: nobody wonders whether a refused one has changed something.
+READS = ("status", "fleet", "plan", "verify", "journal", "report", "ready", "watch")
+
+
+def reported(
+    do: str,
+    work: Callable[[], dict],
+    context: MutableMapping,
+    brief: Any = False,
+    run: dict | None = None,
+    line: str = "",
+    *,
+    user: str = "",
+) -> dict:
+    """Return the report of some work, also of one that is refused, with the exit code on both of Salt's ways.
+
+    Salt takes ``__context__`` for an orchestration and the returned ``retcode`` for ``salt-run``, and turns a
+    TypeError into success; so failure stands from the start, and is only taken back at the end.
+
+    :param brief: return the text with the most important keys.
+    :param run: of the orchestration, see :func:`public`. :param line: the command line without one.
+    :param user: who started it, if Salt's user says too little.
+    :raises CommandExecutionError: the function has a defect.
+    """
+    context["retcode"] = api.FAILED
+    context[master.ORCHESTRATED] = run or {"command": line, "user": user}
+    try:
+        report = with_reason({"do": do} | _done(work, do))
+        if run:
+            report["command"] = run["command"]
+        report = states.brief(report) if brief else report | {"outputter": "corosync_table"}
+    except TypeError as exc:  # Salt turns it into success
+        raise CommandExecutionError(f"corosync.{do} has a defect: {exc!r}") from exc
+    context["retcode"] = report["retcode"]
+    return report
+
+
+def _done(work: Callable[[], dict], do: str) -> dict:
+    """Return what some work returns, or the report of its refusal.
+
+    A master that takes no jobs, or is killed meanwhile, is a finding: Salt would print a traceback.
+    """
+    try:
+        return work()
+    except CommandExecutionError:
+        raise
+    except (api.RunError, schema.LayoutError) as exc:
+        findings = exc.findings
+        retcode = getattr(exc, "retcode", api.USAGE)
+        more = getattr(exc, "report", {})
+    except (SaltException, OSError) as exc:
+        path = getattr(exc, "filename", None)
+        failed = found("master-failed", "file" if path else "", words={"path": path, "error": exc})
+        findings = [failed]
+        retcode = api.FAILED
+        more = {}
+    summary = findings[0]["text"] if do in READS else refusal(findings)
+    return {"findings": findings, "result": "refused", "summary": summary, "retcode": retcode} | more

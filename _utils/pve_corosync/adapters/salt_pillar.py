@@ -1,0 +1,205 @@
+"""The pillar of a node: for a call there; and compiled on the master, as ``pillar.show_pillar`` does, at the
+same cost whatever the length of the top file.
+
+For every line of ``top.sls`` Salt makes new loaders (3006) or goes through all options again (3008): 2.6 s
+and 0.6 s of CPU for 400 lines. A line that is a plain glob, as most are, is matched here instead, as
+``salt.matchers.compound_match`` ends up doing; every other line is left to Salt.
+"""
+
+from __future__ import annotations
+
+import fnmatch
+import logging
+import re
+from typing import Any
+
+import salt.fileserver
+import salt.pillar
+import salt.utils.minions
+from pve_corosync.diagnosis import last_pillar
+from pve_corosync.findings import Finding, found
+from pve_corosync.node import last_pillar as last
+
+log = logging.getLogger(__name__)
+
+#: what tells whether a line of the top file is for a minion.
+MATCHER = "confirm_top.confirm_top"
+#: one word that is no operator and has no engine (``G@…``): what compound_match gives to glob_match.
+PLAIN = re.compile(r"(?!(?:and|or|not)\Z)[A-Za-z0-9_.:*?\[\]!-]+")
+
+#: who logs a traceback of a file that cannot be rendered.
+TELL = ("salt.pillar", "salt.utils.templates")
+#: ``{provider and remotes: whether GitFS works with them}``
+_GIT_WORKS: dict[str, bool] = {}
+#: what a file that was not rendered makes of the key ``corosync``.
+FOLLOWS = ("pillar-none", "pillar-missing")
+
+
+def compiled(opts: dict, minion: str) -> dict:
+    """Return the pillar of a minion, with ``_errors`` in it if parts of it could not be compiled: which file,
+    what, and in which line."""
+    pillar = salt.pillar.Pillar(_telling(opts), _grains(opts, minion) or {"fqdn": minion}, minion, "base")
+    slow = pillar.matchers[MATCHER]
+
+    def matches(match: Any, data: list, nodegroups: Any = None) -> bool:
+        explicit = any(isinstance(item, dict) and "match" in item for item in data)
+        if isinstance(match, str) and not explicit and PLAIN.fullmatch(match):
+            return fnmatch.fnmatch(minion, match)
+        return slow(match, data, nodegroups)
+
+    pillar.matchers = {MATCHER: matches}
+    with _Errors() as errors:
+        return errors.in_lines(pillar.compile_pillar())
+
+
+def without_grains(opts: dict, minions: list[str]) -> list[str]:
+    """Return the minions whose grains the master does not know: lines of the top file that go by grains give
+    them nothing.
+
+    So it is with all of them after an upgrade of the master to Salt 3008, which reads other banks of the
+    cache (salt/utils/minions.py get_minion_data), and always with ``minion_data_cache: False``.
+    """
+    return [minion for minion in minions if not _grains(opts, minion)]
+
+
+def addresses_of(opts: dict, minion: str) -> set[str]:
+    """Return the addresses of a minion's machine, as far as the master has its grains."""
+    grains = _grains(opts, minion) or {}
+    return {*(grains.get("ipv4") or ()), *(grains.get("ipv6") or ())}
+
+
+def _grains(opts: dict, minion: str) -> dict | None:
+    return salt.utils.minions.get_minion_data(minion, opts)[1]
+
+
+def of_node(opts: dict, grains: dict, own: dict, compiled: Any) -> tuple[Any, list[Finding]]:
+    """Return the pillar ``corosync`` for a call on a node, and findings if it is the last good one.
+
+    That is so if the master's does not compile, or if there is neither a master nor a pillar on this node.
+
+    :param opts, grains: of the minion, ``__opts__`` and ``__grains__``. :param own: ``__pillar__``.
+    :param compiled: its key ``corosync``, as plain types.
+    """
+    kept = last.kept()
+    if not kept:
+        return compiled, []
+    if own.get("_errors") and last_pillar.counts(kept["pillar"], compiled):
+        used = last_pillar.used(kept["since"])
+        failed = broken(opts, grains, own, [])
+        return kept["pillar"], [row | {"severity": "warning", "text": row["text"] + used} for row in failed]
+    if compiled is None and not own.get("_errors") and opts["file_client"] == "local":
+        return kept["pillar"], [last_pillar.alone(kept["since"])]
+    return compiled, []
+
+
+def broken(opts: dict, grains: dict, own: dict, findings: list[Finding]) -> list[Finding]:
+    """Return findings on a node's pillar, before them one on each file of it that could not be compiled.
+
+    :param opts, grains: of the minion, ``__opts__`` and ``__grains__``. :param own: ``__pillar__``.
+    :param findings: what is wrong with the key ``corosync``; it is likely to be in such a file.
+    """
+    texts = own.get("_errors") or []
+    case = "of-node"
+    words = {"minion": opts["id"]}
+    if texts and opts["file_client"] == "local":
+        # Salt has left the lines to the log of a master, and there is none
+        how = _telling(opts)
+        how.pop("pillar", None)  # what is compiled already would stand in for what is broken
+        pillar = salt.pillar.get_pillar(how, grains, opts["id"])
+        with _Errors() as errors:
+            again = errors.in_lines(pillar.compile_pillar())
+        texts = again.get("_errors") or texts
+        case = "local"
+        words = {"folder": opts["pillar_roots"]["base"][0]}
+    failed = [found("pillar-render", case, words=words | {"error": text}) for text in dict.fromkeys(texts)]
+    return failed + [item for item in findings if not failed or item["code"] not in FOLLOWS]
+
+
+def _telling(opts: dict) -> dict:
+    """Return options with which Salt says in which line a file is wrong."""
+    return without_git(opts) | {"pillar_safe_render_error": False}
+
+
+def without_git(opts: dict) -> dict:
+    """Return a copy of options with which Salt loads the file server for git only where it is configured, and
+    works.
+
+    It looks for what none of them has, and loads them all for that: GitPython takes 70 ms of CPU, before the
+    nodes are asked. Salt 3008's own options are empty to the operator ``|``.
+    """
+    copy = {key: value for key, value in opts.items()}
+    name = "disable_fileservers"
+    if not any("git" in backend for backend in copy.get("fileserver_backend") or ()) or not _git_works(opts):
+        copy[name] = [*(copy.get(name) or ()), "gitfs"]
+    return copy
+
+
+def _git_works(opts: dict) -> bool:
+    """Tell whether the master's GitFS can be used; the log has one line on why not.
+
+    With a wrong address or provider Salt compiles no pillar, and logs a traceback for each file that it looks
+    for. This is found out once for each process, as Salt keeps what it has made of the remotes.
+    """
+    remotes = repr([opts.get("gitfs_provider"), opts.get("gitfs_remotes")])
+    if remotes not in _GIT_WORKS:
+        with _Errors("salt.utils.gitfs") as errors:
+            try:
+                salt.fileserver.Fileserver(opts).init("gitfs")
+                _GIT_WORKS[remotes] = True
+            except Exception as exc:
+                _GIT_WORKS[remotes] = False
+                log.warning("going on without GitFS: %s", next(iter(errors.lines), exc))
+    return _GIT_WORKS[remotes]
+
+
+class _Errors(logging.Filter):
+    """Keeps Salt's traceback of each broken file from the terminal, and what only that tells: the line.
+
+    :param names: the loggers that write them.
+    """
+
+    def __init__(self, *names: str) -> None:
+        super().__init__()
+        self.names = names or TELL
+        self.lines: dict[str, int | None] = {}
+
+    def __enter__(self) -> _Errors:
+        for name in self.names:
+            logging.getLogger(name).addFilter(self)
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        for name in self.names:
+            logging.getLogger(name).removeFilter(self)
+
+    def filter(self, record: logging.LogRecord) -> bool:
+        """Tell whether a record is to be logged: the errors are in the pillar."""
+        if record.exc_info:
+            self.lines[record.getMessage()] = getattr(record.exc_info[1], "line_num", None)
+        return record.levelno < logging.ERROR
+
+    def in_lines(self, pillar: dict) -> dict:
+        """Return a pillar whose errors are a line each."""
+        errors = [render_error(text, self.lines.get(text)) for text in pillar.get("_errors") or ()]
+        return pillar | {"_errors": errors} if errors else pillar
+
+
+#: a place as PyYAML names it, under the sentence on it.
+_MARK = re.compile(r'([^\n]+)\n +in "[^"\n]*", (line \d+, column \d+)')
+
+
+def render_error(text: str, line: int | None = None) -> str:
+    """Return which file it is, what is wrong, and in which line; a line itself may hold a secret, and is not
+    in it.
+
+    :param text: an entry of ``_errors`` of a pillar, compiled with ``pillar_safe_render_error: False``
+        (salt/pillar render_pstate).
+    :param line: where it is, if the text does not say so: Salt drops it if libyaml reads the file.
+    """
+    file, _, error = text.partition(", render error:\n")
+    marks = _MARK.findall(error)
+    if marks:  # the last one is the place itself, those before it say what was being read
+        error = ", ".join(marks[-1])
+    first = (error.splitlines() or [""])[0].strip()
+    place = f", line {line}" if line and f"line {line}" not in first else ""
+    return f"{file}: {first}{place}" if first else file

@@ -1,0 +1,204 @@
+"""What a layout of the pillar comes to in the cluster that is there.
+
+The pillar may have a node that has not joined yet, and lack one that has. Its layout is for the nodes of the
+nodelist: no node is taken out of that to get a majority, and none comes in without joining.
+
+While a node is skipped that may run corosync, links that are down stay as they are: when their network is
+back, it meets the others over them. With other numbers or addresses it would stay cut off for good.
+"""
+
+from __future__ import annotations
+
+import itertools
+from dataclasses import replace
+from typing import TYPE_CHECKING
+
+from pve_corosync.addresses import canonical, family
+from pve_corosync.pillar.layout import Layout, Link, Member
+from pve_corosync.pillar.link_options import MAX_LINK
+
+if TYPE_CHECKING:
+    from pve_corosync.cluster.cluster import Cluster
+    from pve_corosync.cluster.node import Node
+
+
+def fitted(cluster: Cluster, layout: Layout) -> Layout:
+    """Return a layout for the nodes of the nodelist, with the links that skipped nodes may still need."""
+    return _kept(cluster, _of_nodelist(cluster, layout))
+
+
+# ---- nodes -------------------------------------------------------------------------------------------------
+
+
+def not_joined(cluster: Cluster, layout: Layout) -> list[str]:
+    """Return the nodes, of a layout or that answer, without a vote: in no nodelist, or only in their own.
+
+    A node that another one still lists is no such node: the nodelists contradict each other. Nor is one that
+    the nodelist has under another name, or the only one of a cluster that was cut down to a single node.
+    """
+    rows = cluster.nodelist
+    if not rows:
+        return []
+    other_names = renamed(cluster, layout)
+    return [
+        name
+        for name in dict.fromkeys([*layout.nodes, *cluster.answered])
+        if name not in rows and name not in other_names and not listed(cluster, name)
+    ]
+
+
+def listed(cluster: Cluster, name: str) -> bool:
+    """Tell whether another node still has a node in its files or its daemon.
+
+    Who is left alone may have been cut down to that, to have a quorum in an emergency.
+    """
+    lists = {node for node, other in cluster.nodes.items() if name in other.nodelist}
+    for text in cluster.parsed:
+        if name in text.names:
+            lists |= {node for node, _ in text.places}
+    return bool(lists - {name}) or (bool(lists) and len(cluster.nodelist) == 1)
+
+
+def renamed(cluster: Cluster, layout: Layout) -> dict[str, str]:
+    """Return ``{name in the layout: name in the nodelist}`` of the nodes that have another one there."""
+    names = {}
+    rows = cluster.nodelist
+    for name in layout.nodes:
+        if name in rows:
+            continue
+        own = {a[name] for a in layout.networks.values() if a.get(name)}
+        answers = cluster.nodes[name].called if name in cluster.nodes else ""
+        for other, row in rows.items():
+            here = own & set(map(canonical, row["addresses"].values()))
+            if other not in layout.nodes and (here or answers == other):
+                names[name] = other
+    return names
+
+
+def unknown(cluster: Cluster, layout: Layout) -> list[str]:
+    """Return the nodes of the nodelist that a layout lacks, without renamed ones."""
+    known = {*layout.nodes, *renamed(cluster, layout).values()}
+    return [name for name in cluster.nodelist if name and name not in known]
+
+
+def _of_nodelist(cluster: Cluster, layout: Layout) -> Layout:
+    """Return a layout without the nodes that have not joined, and with those that it lacks, as ``unknown``:
+    no minion of them is known, so ``Cluster`` skips them.
+
+    While all have quorum there is time to correct the pillar: it stays without the latter, and a rule names
+    them.
+    """
+    gone = not_joined(cluster, layout)
+    new = unknown(cluster, layout)
+    if not any(node.lost_quorum for node in cluster.answered.values()):
+        new = []
+    if not gone and not new:
+        return layout
+    nodes = {name: row for name, row in layout.nodes.items() if name not in gone}
+    nodes |= {name: Member(cluster.nodelist[name]["nodeid"], name, unknown=True) for name in new}
+
+    def known(addresses: dict[str, str]) -> dict[str, str]:
+        rows = {name: address for name, address in addresses.items() if name not in gone}
+        own = {name: _address(cluster, name, rows) for name in new}
+        return rows | {name: address for name, address in own.items() if address}
+
+    networks = {name: known(addresses) for name, addresses in layout.networks.items()}
+    links = {n: replace(link, addresses=networks[link.network]) for n, link in layout.links.items()}
+    return replace(layout, nodes=nodes, networks=networks, links=links)
+
+
+def _address(cluster: Cluster, name: str, network: dict[str, str]) -> str:
+    """Return the address of a node on a network by the nodelist, else another one that it has, since every
+    node needs one on every link; "" if it has none of the family."""
+    rows = cluster.nodelist
+    own = cluster.nodelist[name]["addresses"]
+    for number, address in sorted(own.items()):
+        others = {other: row["addresses"].get(number, "") for other, row in rows.items() if other in network}
+        if others and all(canonical(there) == network[other] for other, there in others.items()):
+            return canonical(address)
+    families = {family(address) for address in network.values()}
+    return next((canonical(a) for _, a in sorted(own.items()) if {family(canonical(a))} == families), "")
+
+
+# ---- links -------------------------------------------------------------------------------------------------
+
+
+def network_of(layout: Layout, addresses: dict[str, str]) -> str:
+    """Return the name of the network with these addresses, or the addresses if the pillar names none."""
+    names = [name for name, known in layout.networks.items() if addresses.items() <= known.items()]
+    return min(names, default="/".join(addresses.values()))
+
+
+def waiting(cluster: Cluster, layout: Layout) -> list[str]:
+    """Return the nodes of a layout that are skipped and cut off, and may come back with these links.
+
+    Also one that reports a stopped Corosync: a run does not wait for the answer of a skipped node, and its
+    plan and its checklist must mean the same layout.
+    """
+    fresh = [name for name, node in cluster.answered.items() if node.fresh]
+    away = [name for name in layout.nodes if name not in (*cluster.nodes, *fresh)]
+    return [name for name in away if not any(cluster.connected(name, peer) for peer in cluster.nodes)]
+
+
+def behind(cluster: Cluster, text: str) -> tuple[list[str], list[str]]:
+    """Return the skipped nodes that can be given a file, and those that keep an older one.
+
+    A node takes it if it answers as itself, and its daemon or a file of it is of this cluster.
+
+    :param cluster: with its layout. :param text: the file that the others have now.
+    """
+    older = [
+        name
+        for name in cluster.layout.nodes
+        if name in cluster.skip and (name not in cluster.answered or _lacks(cluster.answered[name], text))
+    ]
+    wanted = cluster.layout.cluster_name
+    able = [
+        name
+        for name in older
+        if (node := cluster.answered.get(name)) and node.called in ("", name) and wanted in node.clusters
+    ]
+    return able, [name for name in older if name not in able]
+
+
+def _lacks(node: Node, text: str) -> bool:
+    return not node.fresh and node.copies["local"].raw != text
+
+
+def _kept(cluster: Cluster, layout: Layout) -> Layout:
+    """Return a layout in which links that are down stay as they are while a node may wait for them.
+
+    Without a majority there is nothing to keep them for: a plan only adds links then, until more nodes meet.
+    """
+    running = [cluster.nodes[name] for name in layout.nodes if name in cluster.nodes]
+    running = [node for node in running if node.runs]
+    votes = {name: cluster.votes().get(name, 1) for name in layout.nodes}
+    enough = 2 * sum(votes[node.name] for node in running) > sum(votes.values())
+    if not (enough or any(node.quorate for node in running)) or not waiting(cluster, layout):
+        return layout
+    links: dict[int, Link] = {}
+    for number, addresses in running[0].running.items():
+        everywhere = all(node.running.get(number) == addresses for node in running)
+        if everywhere and set(addresses) == set(layout.nodes) and _is_down(cluster, running, number):
+            options = cluster.view.interfaces.get(number, {})
+            links[number] = Link(network_of(layout, addresses), addresses, options)
+    if not links:
+        return layout
+    there = [link.addresses for link in links.values()]
+    left = {n: link for n, link in layout.links.items() if link.addresses not in there}
+    used = {number: addresses for number, addresses in running[0].running.items() if number not in links}
+    for number, link in left.items():
+        same = [other for other, addresses in used.items() if addresses == link.addresses]
+        free = [other for other in [number, *same, *range(MAX_LINK + 1)] if other not in links]
+        if not free:
+            return layout
+        links[free[0]] = link
+    return replace(layout, links=dict(sorted(links.items())))
+
+
+def _is_down(cluster: Cluster, running: list[Node], number: int) -> bool:
+    """Tell whether a link does not connect all of these nodes; of a single one, whether it reaches nobody."""
+    if len(running) == 1:
+        return not any(links.get(number) for links in running[0].links.values())
+    pairs = itertools.combinations([node.name for node in running], 2)
+    return any(cluster.between(*pair).get(number) is False for pair in pairs)

@@ -1,0 +1,244 @@
+"""One cluster that is judged: who is there, what is down, and how commands are typed. Pure."""
+
+from __future__ import annotations
+
+import shlex
+import time
+from collections.abc import Iterable
+from typing import Any
+
+from pve_corosync import commands, timespec
+from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.cluster.node import Presence
+from pve_corosync.cluster.topology import Topology
+from pve_corosync.commands import Console
+from pve_corosync.diagnosis import rejoin
+from pve_corosync.diagnosis.failover import Failover, search
+from pve_corosync.diagnosis.pillar_edit import PillarEdit
+from pve_corosync.findings import Finding
+from pve_corosync.messages import format_message
+from pve_corosync.pillar.derived_layouts import Layouts
+from pve_corosync.pillar.layout import Layout
+from pve_corosync.texts import lasting, on_purpose
+
+#: what a look finds: kind, text, command; None if it is not so.
+Answer = tuple[str, str, str] | None
+
+
+def first_of(findings: list[Finding]) -> str:
+    """Return the text of the first finding, and how many more there are."""
+    text = findings[0]["text"]
+    more = len(findings) - 1
+    return format_message("more", text=text, count=more) if more else text
+
+
+def remedy(item: Finding) -> list[str]:
+    """Return the remedy of a finding whose next action is no command."""
+    return [item["remedy"]] if item["remedy"] and not item.get("command") else []
+
+
+class Diagnosis:
+    """One cluster that is judged; the parameters are those of ``diagnosis.verdict.verdict``."""
+
+    def __init__(
+        self,
+        observed: Cluster,
+        layouts: dict[str, Layout],
+        wanted: str,
+        *,
+        skip: Iterable[str] = (),
+        findings: Iterable[Finding] = (),
+        past: Iterable[dict] = (),
+        fast: Any = None,
+        now: float | None = None,
+        on_node: Console | None = None,
+        planned: dict[str, Any] | None = None,
+        away: Iterable[str] = (),
+        edit: PillarEdit | None = None,
+        may_derive: bool = True,
+    ) -> None:
+        self.observed = observed
+        self.layouts = Layouts(layouts, wanted)
+        self.wanted = wanted
+        self.skip = list(skip)
+        self.findings = list(findings)
+        self.past = list(past)
+        self.fast = fast
+        self.now = time.time() if now is None else now
+        self.on_node = on_node
+        self.edit = edit
+        self.may_derive = may_derive  #: whether a failover may go to a derived layout
+        #: until when and why the cluster is on another layout, if that is planned.
+        self.on_purpose = ""
+        if planned and self.now < planned["until"]:
+            self.on_purpose = on_purpose(planned, self.now)
+        #: the other nodes on whose consoles the command is typed.
+        self.consoles: list[str] = []
+        self.also: list[str] = []
+        self.next_outage: Any = None  #: of ``next_outage.play``, once it was played
+        self.failovers: dict[str, dict] = {}  # command of orch.failover -> its pillar
+        self.in_force = observed.in_force(self.layouts)
+        #: the active layout where that is not the wanted one.
+        self.other = self.in_force[0] if self.in_force and wanted not in self.in_force else ""
+        self.layout = self.layouts[self.other or (edit.layout if edit else wanted)]
+        self.name = self.layout.cluster_name
+        gone = [item["data"]["node"] for item in self.findings if item["code"] == "node-not-in-cluster"]
+        self.members = [node for node in self.layout.nodes if node not in (*self.skip, *gone, *away)]
+        self.silent = [node for node in self.members if node in observed.silent]
+        self.view = Topology(observed.toward(self.layout, self.skip))
+        self.nodes = self.view.cluster.answered
+        self.without_code = self.are(Presence.NO_CODE)
+        keyless = {item["data"]["node"] for item in self.findings if item["code"] == "key-missing"}
+        self.unanswered = self.are(Presence.NO_ANSWER, Presence.OFF)
+        self.keyless = [node for node in self.unanswered if node in keyless]
+        self.off = [node for node in self.are(Presence.OFF) if node not in keyless]
+        stopped = self.are(Presence.STOPPED)
+        #: nodes on which corosync does not run, and on which it cannot be asked.
+        self.stopped_on = [node for node in stopped if self.nodes[node].state != "active"]
+        self.hung = [node for node in stopped if node not in self.stopped_on]
+        self.with_quorum = observed.with_quorum
+        self.quorate = bool(self.with_quorum)
+        self.dead = self.view.dead(filter(self.view.cluster.may_run, self.silent))
+        #: nodes without quorum that only lack the file of those that have it.
+        self.rejoining = rejoin.able(self.view.cluster, self.view)
+
+    def says(self, key: str, **data: Any) -> str:
+        """Return a sentence about this cluster."""
+        quorum = format_message("quorum" if self.quorate else "quorum/none")
+        return format_message(key, **{"cluster": self.name, "quorum": quorum} | data)
+
+    def are(self, *kinds: Presence) -> list[str]:
+        """The nodes whose presence is one of these."""
+        return [node for node in self.members if self.view.cluster.presence(node) in kinds]
+
+    def finding(self, code: str) -> Finding | None:
+        return next((item for item in self.findings if item["code"] == code), None)
+
+    def lost(self) -> list[str]:
+        return [name for name in self.members if name in self.nodes and not self.nodes[name].quorate]
+
+    def unheard(self) -> str:
+        """Of nodes without facts, what is true of them: silence, no code, or an error."""
+        other = [node for node in self.unanswered if node not in (*self.off, *self.keyless)]
+        rows = {
+            "unheard/ssh" if self.on_node else "unheard": other,
+            "unheard/off": self.off,
+            "unheard/key": self.keyless,
+            "unheard/code": self.without_code,
+            "unheard/facts": self.are(Presence.REFUSES),
+        }
+        return "; ".join(format_message(key, nodes=nodes) for key, nodes in rows.items() if nodes)
+
+    def down(self) -> list[str]:
+        """The networks that are down, and where."""
+        return [self.between(network, pairs) for network, pairs in self.dead.items()]
+
+    def between(self, network: str, pairs: list[tuple[str, str]]) -> str:
+        nodes = sorted(set[str]().union(*pairs))
+        shared = set(pairs[0]).intersection(*pairs)
+        if len(pairs) == len(nodes) * (len(nodes) - 1) // 2:
+            return format_message("down", network=network, nodes=nodes)
+        if len(shared) == 1 and len(nodes) == len(self.view.running):
+            return format_message("down/node", network=network, node=shared.pop())
+        return format_message("down/pairs", network=network, pairs=["-".join(pair) for pair in pairs])
+
+    def besides(self) -> list[str]:
+        """What is down where the verdict is another one."""
+        return [format_message("besides", what=text) for text in self.down()]
+
+    def votes(self) -> str:
+        votes = [node.quorum for node in self.nodes.values()]
+        return ", ".join(sorted({f"{row.get('total')} of {row.get('expected')} votes" for row in votes}))
+
+    def up(self) -> list[str]:
+        """The networks that connect every pair that runs them."""
+        return [network for network in self.view.alive() if network not in self.dead]
+
+    def up_for(self, networks: list[str]) -> str:
+        """For how long at least, "" where not every node has a beacon that could tell."""
+        times = []
+        for network, (one, two), number in self.view.networks():
+            if network in networks:
+                times.append(self.nodes[one].alive_for.get(two, {}).get(number))
+                times.append(self.nodes[two].alive_for.get(one, {}).get(number))
+        known = [time for time in times if time is not None]
+        return (
+            format_message("away/time", time=lasting(min(known)))
+            if known and len(known) == len(times)
+            else ""
+        )
+
+    def place(self) -> str:
+        """On which layout the cluster is, and since when; "" on the wanted one."""
+        if not self.other:
+            return ""
+        last = next((row for row in self.past if row["result"] == "reached"), {})
+        since = self.since(last.get("ended_at") if last.get("layout") == self.other else None)
+        return format_message("place", layout=self.other, since=since)
+
+    def since(self, at: float | None) -> str:
+        return format_message("since", time=self.clock(at)) if at else ""
+
+    def clock(self, at: float) -> str:
+        return timespec.short(at, self.now)
+
+    def search(self, layouts: dict[str, Layout], first: str, force: Iterable[str] = ()) -> Failover:
+        """Return the failover that there is to one of these layouts: see ``failover.search``."""
+        return search(layouts, self.observed, first, skip=self.skip, force=list(force), fast=self.fast)
+
+    def search_to(self, layout: str, without: Iterable[str] = ()) -> Failover:
+        """Return the failover to this layout, with more nodes skipped."""
+        only = {layout: self.layouts[layout]}
+        return search(only, self.observed, layout, skip=[*self.skip, *without], fast=self.fast)
+
+    def networks(self, layout: str) -> list[str]:
+        return [link.network for link in self.layouts[layout].links.values()]
+
+    def by_each_node(self, layout: str) -> str:
+        """The command with which each node does its own part of a failover."""
+        call = f"{commands.call('apply', layout)} degraded=True"
+        return (self.on_node or Console()).command(call, self.members)
+
+    def in_detail(self, findings: list[Finding]) -> list[Finding]:
+        """Return findings with the lines that are wrong in place of "no file can be read"."""
+        lines = [item for item in self.findings if item["code"] == "conf-unparsable"]
+        if not lines or findings[0]["code"] != "conf-none" or findings[0]["data"].get("silent"):
+            return findings
+        return [*lines, *findings[1:]]
+
+    def act_on(self, findings: list[Finding]) -> str:
+        """The command of the first finding; its remedy follows if that is none."""
+        self.also += remedy(findings[0])
+        return findings[0].get("command", "")
+
+    def to_layout(self, layout: str, skip: Iterable[str] | None = None, start: bool = False) -> str:
+        if self.on_node and self.quorate:
+            return self.on_node.command(commands.call("apply", layout))
+        given = self.skip if skip is None else list(skip)
+        how = commands.to_layout(layout, self.wanted, start, skip=given)
+        if not start and (layout == commands.FAILOVER or layout != self.wanted):
+            named = {"layout": layout} if layout not in (self.wanted, commands.FAILOVER) else {}
+            self.failovers[how] = named | ({"skip": list(given)} if given else {})
+        return how
+
+    def apply(self) -> str:
+        """The command that brings the files up to the pillar, and leaves the cluster on its layout."""
+        if self.on_node:
+            return self.on_node.command(commands.call("apply", self.other))
+        return commands.command("apply", self.other)
+
+    def sync(self) -> str:
+        """The command that gives nodes this project's code."""
+        return self.on(self.without_code, "saltutil.sync_all")
+
+    def accept(self) -> str:
+        """The command that accepts a minion's key; a minion may also have been renamed."""
+        self.also.append(format_message("accept", node=self.keyless[0]))
+        return f"salt-key -a {shlex.quote(self.layout.minion(self.keyless[0]))}"
+
+    def on(self, nodes: list[str], call: str) -> str:
+        """The command that calls a function on nodes, as it works where it is read."""
+        if self.on_node:
+            self.consoles = self.on_node.place(nodes)
+            return self.on_node.command(call, nodes)
+        return commands.salt(map(self.layout.minion, nodes), call)

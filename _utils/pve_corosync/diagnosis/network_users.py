@@ -1,0 +1,70 @@
+"""What is down with a network, and what would go down with it, as lines of a report. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+
+from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.cluster.usage import Usage, find_unlocated_storages, find_usage
+from pve_corosync.messages import format_message
+
+
+def describe_outage(cluster: Cluster, down: Collection[str]) -> list[str]:
+    """Name what no failover can move off the networks that are down."""
+    if not down:
+        return []
+    lines = []
+    for name, usage in find_usage(cluster).items():
+        if name in down and usage.has_fixed_users:
+            lines.append(format_message("users-down", network=name, users=list_fixed_users(usage)))
+    if storages := find_unlocated_storages(cluster):
+        lines.append(format_message("users-unknown", storages=storages))
+    return lines
+
+
+def describe_risks(cluster: Cluster) -> list[str]:
+    """Name what would stop with each network that has storage on it, or is in use without a link."""
+    lines = []
+    for name, usage in find_usage(cluster).items():
+        if usage.ceph or usage.storages:
+            about = {"network": name, "users": list_users(usage), "fixed": list_fixed_users(usage)}
+            lines.append(
+                format_message("users-risk/both" if usage.has_movable_users else "users-risk/fixed", **about)
+            )
+        elif usage.has_movable_users and not usage.links:
+            lines.append(format_message("users-risk", network=name, users=list_users(usage)))
+    return lines
+
+
+def describe_left_behind(cluster: Cluster) -> list[str]:
+    """Name what stays on the networks that a layout leaves.
+
+    :param cluster: seen from that layout.
+    """
+    left = set(cluster.layout.left)
+    return [
+        format_message("users-stay", network=name, users=list_fixed_users(usage))
+        for name, usage in find_usage(cluster).items()
+        if usage.has_fixed_users and left.intersection(usage.addresses.values())
+    ]
+
+
+def list_users(usage: Usage) -> list[str]:
+    """Return all users of a network besides its links, in words."""
+    movable = {"names": usage.names, "migration": usage.migration, "replication": usage.replication}
+    return [
+        *(format_message(f"user/{user}") for user, uses in movable.items() if uses),
+        *list_fixed_users(usage),
+    ]
+
+
+def list_fixed_users(usage: Usage) -> list[str]:
+    """Return the users of a network that no failover can move, in words."""
+    users = []
+    if usage.ceph:
+        key = "user/ceph-storages" if usage.ceph_storages else "user/ceph"
+        users.append(format_message(key, storages=sorted(usage.ceph_storages)))
+    users += [format_message("user/storage", storage=name) for name in sorted(usage.storages)]
+    if usage.arbiter:
+        users.append(format_message("user/arbiter"))
+    return users

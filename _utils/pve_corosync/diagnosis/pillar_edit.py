@@ -1,0 +1,88 @@
+"""An edit of the pillar that adds, removes or moves a link. Pure.
+
+After such an edit the running links match no layout. That is no failover, and the remedy is no failback.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from dataclasses import dataclass
+from typing import Literal
+
+from pve_corosync.cluster import effective_layout
+from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.diagnosis import phases, pinned_layout
+from pve_corosync.messages import format_message, joined
+from pve_corosync.pillar import schema
+
+
+@dataclass(frozen=True)
+class LinkChange:
+    """One link that differs between the running cluster and a layout."""
+
+    action: Literal["add", "remove", "move"]
+    link: int
+    old: str = ""  #: its network now, or its addresses if the pillar has no such network
+    new: str = ""  #: its network in the layout
+
+
+@dataclass(frozen=True)
+class PillarEdit:
+    """The difference between the running links and the layout that the cluster should keep."""
+
+    layout: str
+    changes: list[LinkChange]
+    moves_names: bool  #: if not, ``corosync.apply`` does all that is needed
+
+    def describe(self) -> str:
+        """Return the changes as a part of a sentence: ``adds link 1 on public``."""
+        return joined(format_message(f"edit/{change.action}", **vars(change)) for change in self.changes)
+
+
+def find_pillar_edit(loaded: dict, observed: Cluster, skip: Iterable[str] = ()) -> PillarEdit | None:
+    """Return the edit that has not been applied yet; None if a layout is active, or a node lacks quorum.
+
+    If links and names both differ, and no run has noted this layout on the nodes, somebody may have failed
+    over by hand. That is no edit.
+
+    :param loaded: what ``schema.load`` returned.
+    """
+    layouts = schema.resolve_all(loaded)
+    if observed.in_force(layouts):
+        return None
+    held = pinned_layout.held(loaded, observed)
+    cluster = observed.toward(
+        effective_layout.fitted(observed.toward(layouts[held], skip), layouts[held]), skip
+    )
+    if not all(node.quorate for node in cluster.members.values()):
+        return None
+    changes = _find_link_changes(cluster)
+    moves_names = bool(phases.movers(cluster))
+    note = pinned_layout.newest(loaded, observed)
+    if not changes or (moves_names and not (note and note.layout == held)):
+        return None
+    return PillarEdit(held, changes, moves_names)
+
+
+def _find_link_changes(cluster: Cluster) -> list[LinkChange]:
+    """Return the changes from the running links to those of the layout.
+
+    There are none if the daemons disagree about their links: that is left by a run that stopped.
+    """
+    layout = cluster.layout
+    running = [node.running for node in cluster.members.values()]
+    if not running or any(links != running[0] for links in running):
+        return []
+    changes = []
+    for number in sorted(running[0].keys() | layout.links.keys()):
+        wanted = layout.links.get(number)
+        if number not in running[0]:
+            changes.append(LinkChange("add", number, new=layout.links[number].network))
+            continue
+        addresses = {name: address for name, address in running[0][number].items() if name in layout.nodes}
+        old = effective_layout.network_of(layout, addresses)
+        if wanted is None:
+            changes.append(LinkChange("remove", number, old=old))
+        elif not addresses.items() <= wanted.addresses.items():
+            changes.append(LinkChange("move", number, old=old, new=wanted.network))
+    return changes

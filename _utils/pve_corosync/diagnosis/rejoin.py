@@ -1,0 +1,138 @@
+"""How one node comes back to its cluster: the file with which its Corosync may start. Pure.
+
+A daemon that starts with an older file than its peers exits, and can hang ``/etc/pve`` on all nodes. One that
+cannot be asked is not a stopped one: it is never started.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+
+from pve_corosync import conf
+from pve_corosync.cluster.cluster import Cluster, in_order, texts_of
+from pve_corosync.cluster.copies import Text
+from pve_corosync.cluster.node import Node
+from pve_corosync.cluster.topology import Topology, address_sets
+from pve_corosync.conf import start
+from pve_corosync.messages import format_message
+from pve_corosync.rules.start import OF_KEY, not_back
+
+#: states of the unit in which no daemon runs, nor is about to.
+STOPPED = ("inactive", "failed")
+
+
+def is_stopped(node: Node) -> bool:
+    """Tell whether a node's corosync is known to be stopped, by its unit."""
+    return not node.runs and node.corosync.get("state") in STOPPED
+
+
+def local_files(nodes: dict[str, Node]) -> list[Text]:
+    """Return the distinct local files of nodes, and on which of them each is."""
+    return texts_of(dict(sorted(nodes.items())), "local")
+
+
+def file_to_start(
+    cluster: Cluster, name: str, cluster_name: str, peers: Collection[str]
+) -> tuple[Text | None, list[str]]:
+    """Return ``(the file to start a node's Corosync with, [])``, or ``(None, why it is not safe)``.
+
+    It is the one file of the nodes that have quorum, whoever else is silent. If nobody has quorum, it is that
+    of all daemons that run, else the newest of all, and no other node of the nodelist may run unseen. The
+    node has that file, or one that is not newer and is replaced before the start. No other has a newer one.
+
+    :param peers: the other nodes that take part.
+    """
+    nodes = cluster.answered
+    others = {other: node for other, node in nodes.items() if other != name}
+    running = {other: node for other, node in others.items() if node.runs}
+    quorate = {other: node for other, node in running.items() if node.quorate}
+    why = []
+    if not quorate:
+        silent = [peer for peer in peers if peer not in others and cluster.may_run(peer)]
+        why += [format_message("no-start-silent", node=peer) for peer in silent]
+        why += [
+            format_message("no-start-unasked", node=other, state=node.corosync.get("state"))
+            for other, node in others.items()
+            if not node.runs and not is_stopped(node)
+        ]
+    file, problems = current_file(quorate or running, nodes)
+    if file is None:
+        return None, why + problems
+    doc = conf.parse(file.text)
+    version = file.version
+    if name not in doc.nodes():
+        why.append(format_message("no-start-unlisted", node=name))
+    if doc.cluster_name != cluster_name:
+        why.append(format_message("no-start-cluster", cluster=doc.cluster_name))
+    if not quorate:
+        unseen = set(doc.nodes()) - {name, *others, *peers}
+        why += [format_message("no-start-unseen", node=other) for other in sorted(unseen)]
+    have = {other: node.copies["local"].version or 0 for other, node in nodes.items()}
+    if have[name] > version:
+        why.append(format_message("no-start-version", own=have[name], version=version))
+    why += [
+        format_message("no-start-newer", node=other, own=have[other], version=version)
+        for other in others
+        if have[other] > version
+    ]
+    return (None, why) if why else (file, [])
+
+
+def current_file(having: dict[str, Node], every: dict[str, Node]) -> tuple[Text | None, list[str]]:
+    """Return ``(the file that counts, [])`` or ``(None, [what is in the way])``.
+
+    :param having: the nodes whose daemons count; none runs if there are none.
+    """
+    files = [file for file in local_files(having or every) if file.version]
+    if not files:
+        return None, [format_message("no-start-unread", nodes=sorted(having or every))]
+    top = max(files, key=lambda file: file.version)
+    if any(file is not top for file in files if having or file.version == top.version):
+        names = sorted(name for name, node in (having or every).items() if node.conf.version)
+        return None, [format_message("no-start-differ", nodes=names)]
+    behind = [name for name, node in having.items() if node.version != top.version]
+    if behind:
+        return None, [format_message("no-start-behind", nodes=behind, version=top.version)]
+    return top, []
+
+
+def able(cluster: Cluster, view: Topology) -> list[str]:
+    """Return the nodes without quorum that are back once their Corosync starts with the file of those that
+    have it: nobody else has to change anything.
+
+    :param view: of the same cluster, with its layout.
+    """
+    quorate = [name for name, node in view.members.items() if node.quorate]
+    if not quorate or len(quorate) == len(view.members):
+        return []
+    reasons = not_back(cluster)
+    started = view.started()
+    found = []
+    for name, node in view.members.items():
+        if node.quorate or node.disk or not (node.runs or is_stopped(node)):
+            continue
+        if any(reason.known and reason.reason in OF_KEY for reason in reasons.get(name, ())):
+            continue
+        file, _ = file_to_start(cluster, name, cluster.layout.cluster_name, ())
+        if not file or _runs(node, file):
+            continue
+        if _encrypts_otherwise(node, file) or _reaches(started, name, quorate):
+            found.append(name)
+    return found
+
+
+def _runs(node: Node, file: Text) -> bool:
+    return node.runs and node.version == file.version and node.text("local") == file.text
+
+
+def _encrypts_otherwise(node: Node, file: Text) -> bool:
+    """Tell whether that alone can be why a node's links are down."""
+    return start.crypto(node.conf.totem, node.encrypts) != start.crypto(file.view.totem, node.encrypts)
+
+
+def _reaches(view: Topology, name: str, peers: list[str]) -> bool:
+    """Tell whether a node could meet each of these over a link that they run."""
+    for peer in peers:
+        if not address_sets(view.current[peer]) & view.carries[in_order(name, peer)]:
+            return False
+    return True

@@ -1,0 +1,257 @@
+"""The ports of a run from one node: its own Salt functions here, the others asked over PVE's ssh.
+
+The same as ``adapters.master.ManagedCluster`` for a run of all nodes (see ``run.apply``). A node never
+writes to another one, so what is asked of a peer here changes nothing: whether its corosync takes a file,
+what it shows after a step, and whether packets reach it.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import logging
+import time
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
+from concurrent.futures import ThreadPoolExecutor
+from typing import Any
+
+from pve_corosync import api
+from pve_corosync.adapters import base
+from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.diagnosis import outcomes, situation
+from pve_corosync.findings import found
+from pve_corosync.masterless import node_run, on_node
+from pve_corosync.node import children, etc_pve_client, peers, runs, syslog, systemd_timer
+from pve_corosync.plan.plan import Step
+
+log = logging.getLogger(__name__)
+
+#: the node's run lock outlives a dead run for less time than the cluster's, so that the node can go on
+#: itself.
+STAGE_TTL = 100
+#: systemd gives the unit 90 s.
+START_TIMEOUT = 100.0
+#: how long a run of the master on another node is waited for, at most.
+IDLE_S = 120.0
+PAUSE_S = 0.3
+#: how long the test of a port may take: a peer has to start its Salt first.
+PROBE_S = 10.0
+
+
+class Sight:
+    """The cluster as one node can see it.
+
+    :param facts: function that returns this node's facts.
+    """
+
+    def __init__(self, request: on_node.NodeRequest, facts: Callable[[], dict]):
+        self.request = request
+        self.own_facts = facts
+        self._known: dict | None = None
+        self.peers = peers.Peers(request.peers, request.layout.networks)
+
+    def gather(self, own: dict | None = None) -> tuple[Cluster, list]:
+        """Return the cluster, and findings on who answered.
+
+        :param own: this node's facts, if they are known already.
+        """
+        self._known = own
+        return base.settled(self._look)
+
+    def _look(self) -> tuple[Cluster, list]:
+        own = self._known or self.own_facts()
+        self._known = None  # a second look asks again
+        minions = {name: self.request.minions[name] for name in self.request.nodes}
+        answers = {minions[name]: {"return": facts} for name, facts in self.peers.facts(own).items()}
+        answers[minions[self.request.own]] = {"return": own}
+        observed, findings = situation.observe(minions, answers)
+        self.request = self.request.fitted(observed)  # who has not joined is not asked again
+        unreachable = [
+            found("peer-unreachable", node=name, words={"why": text})
+            for name, text in sorted(self.peers.why.items())
+        ]
+        return observed, findings + self.request.findings + unreachable
+
+
+class LocalBackend(base.BaseBackend):
+    """What a run from one node needs: the nodes, the locks, progress, the clock.
+
+    :param functions: ``__salt__``. :param failures: what those raise on purpose.
+    :param jid: the name of the run. :param wait: seconds to wait while another node works on the links.
+    :param progress: tell the steps on standard error.
+    :param over: names of runs that are known to be dead; their locks on nodes are no obstacle.
+    """
+
+    settings = api.settings(None)
+
+    def __init__(
+        self,
+        request: on_node.NodeRequest,
+        functions: Mapping[str, Callable],
+        failures: tuple[type[Exception], ...],
+        jid: str,
+        wait: float = 0.0,
+        progress: bool = False,
+        over: Iterable[str] = (),
+    ):
+        self.request = request
+        self.functions = functions
+        self.failures = failures
+        super().__init__(progress)
+        self.jid = jid
+        self.wait = wait
+        self.over = frozenset(over)
+        self.sight = Sight(request, functions["corosync.facts"])
+        self.lock: etc_pve_client.Lock | None = None
+
+    def gather(self) -> tuple[Cluster, list]:
+        """Return what this node can see of all, without the locks of dead runs, and findings."""
+        cluster, findings = self.sight.gather()
+        cluster, _held, dead = situation.dead_runs(cluster, self.over)
+        return cluster, findings + dead
+
+    def came_from(self) -> list[str]:
+        """A node keeps no journal of runs, so where the last one came from is not known."""
+        return []
+
+    def say(self, text: str) -> None:
+        super().say(text)
+        log.debug("%s", text)
+
+    def note(self, event: str, tag: str | int = "run", **data: Any) -> None:
+        """Put one line into the minion's log: a node keeps the outcomes of its steps, and no journal."""
+        log.info("run %s (%s): %s %s", self.jid, tag, event, data)
+
+    def idle(self) -> tuple[Cluster, list]:
+        """Gather until no node is busy with a run of the master, or the time to wait is over."""
+        end = time.monotonic() + min(self.wait, IDLE_S)
+        while True:
+            cluster, findings = self.gather()
+            busy = {node.busy["txn"] for node in cluster.answered.values() if node.busy}
+            if time.monotonic() >= end or not busy - self.over:
+                return cluster, findings
+            time.sleep(1.0)
+
+    @contextlib.contextmanager
+    def locked(self, layout: str) -> Iterator[None]:
+        """Hold this node's lock, since all its processes are one holder to pmxcfs, and the cluster's.
+
+        :raises node_run.LockHeld: someone else works on the links.
+        """
+        holder = {"node": self.request.own, "run": self.jid, "what": f"layout {layout}"}
+        try:
+            with (
+                base.hangup_ignored(),
+                runs.locked("alone", self.wait),
+                etc_pve_client.Lock(holder, self.wait, self.say) as self.lock,
+            ):
+                yield
+        except runs.Busy:
+            raise node_run.LockHeld(found("lock-held")) from None
+        except etc_pve_client.Held as exc:
+            words = {"why": exc, "seconds": exc.waited}
+            raise node_run.LockHeld(found("lock-held", "cluster", words=words, holder=exc.holder)) from None
+        finally:
+            self.lock = None
+
+    def lost(self) -> bool:
+        """Tell whether the lock of the cluster is not this node's any more."""
+        return bool(self.lock and self.lock.lost())
+
+    def start(self) -> str:
+        """Start the unit of corosync; one that runs stays as it is. Return what went wrong, or ""."""
+        begun = time.time()
+        result = children.run(["systemctl", "start", "corosync.service"], timeout=START_TIMEOUT)
+        if result.rc:
+            return f"systemctl start corosync: {result.complaint}{syslog.why(begun)}"
+        systemd_timer.start_qdevice()
+        return ""
+
+    def ask(
+        self,
+        nodes: Collection[str],
+        function: str,
+        kwarg: dict,
+        wait: float,
+        heard: Callable[[str, dict], None] | None = None,
+        grace: float | None = None,
+    ) -> dict[str, dict]:
+        """Call a function here, have the other nodes' part of it read, and return ``{minion: return
+        event}``."""
+        own = self.request.own
+        answers = {}
+        if function == "pve_probe.links":
+            return self._test_links(nodes, kwarg | {"seconds": PROBE_S}, heard or (lambda name, answer: None))
+        if own in nodes:
+            answers[own] = self._here(function, kwarg)
+        if others := [name for name in nodes if name != own]:
+            if function == "corosync.stage":
+                of_peers = self._check(others, [Step.read(step) for step in kwarg["steps"]])
+            elif function == "corosync.step":
+                of_peers = self._watch_step(others, Step.read(kwarg["step"]), answers[own]["return"])
+            else:  # corosync.finish: a peer holds nothing of a run from here
+                of_peers = dict.fromkeys(others, True)
+            answers |= {name: _good(value) for name, value in of_peers.items()}
+        if heard:
+            for name, answer in answers.items():
+                heard(name, answer)
+        return {self.request.minions[name]: answer for name, answer in answers.items()}
+
+    def _test_links(
+        self, nodes: Collection[str], kwarg: dict, heard: Callable[[str, dict], None]
+    ) -> dict[str, dict]:
+        """Have nodes test the ports of links, all at the same time."""
+
+        def peer(name: str) -> dict:
+            answer = self.sight.peers.salt(name, "pve_probe.answer", kwarg, PROBE_S)
+            heard(name, answer)
+            return answer
+
+        others = [name for name in nodes if name != self.request.own]
+        with ThreadPoolExecutor(max_workers=len(nodes)) as pool:
+            asked = [pool.submit(peer, name) for name in others]
+            answers = {}
+            if self.request.own in nodes:
+                answers[self.request.own] = self._here("pve_probe.links", kwarg)
+                heard(self.request.own, answers[self.request.own])
+            answers |= {name: answer.result() for name, answer in zip(others, asked)}
+        return {self.request.minions[name]: answer for name, answer in answers.items()}
+
+    def _here(self, function: str, kwarg: dict) -> dict:
+        if function == "corosync.stage":
+            kwarg = {**kwarg, "ttl": STAGE_TTL, "takes_over": sorted(self.over)}
+        error = f"the execution module {function.partition('.')[0]} is not there"
+        try:
+            if function in self.functions:
+                return _good(self.functions[function](**kwarg))
+        except self.failures as exc:
+            error = str(exc)
+        return {"return": error, "retcode": 1, "success": False}
+
+    def _check(self, names: list[str], steps: list[Step]) -> dict[str, Any]:
+        """Have each peer's corosync check the files, up to the first that it refuses."""
+        refused = dict.fromkeys(names, "")
+        for text in dict.fromkeys(step.conf for step in steps if step.act != "publish"):
+            refused |= self.sight.peers.check([name for name in names if not refused[name]], text)
+        return {
+            name: {"ok": not text, "checks": [{"ok": not text, "text": text}]}
+            for name, text in refused.items()
+        }
+
+    def _watch_step(self, names: list[str], step: Step, own: Any) -> dict[str, Any]:
+        """Look at the peers until they show a step, or its time is over, or it failed here; return their
+        outcomes, or why one did not answer."""
+        peers = self.sight.peers
+        by_node: dict[str, Any] = {}
+        end = time.monotonic() + float(step.deadline_s)
+        while True:
+            answers = peers.facts(self.functions["corosync.facts"](), names)
+            by_node |= {name: outcomes.outcome(name, step, facts) for name, facts in answers.items()}
+            by_node |= {name: peers.why[name] for name in names if name not in by_node}
+            names = [name for name in names if isinstance(by_node[name], str) or not by_node[name]["ok"]]
+            if not names or not isinstance(own, dict) or not own["ok"] or time.monotonic() >= end:
+                return by_node
+            time.sleep(PAUSE_S)
+
+
+def _good(value: Any) -> dict:
+    return {"return": value, "retcode": 0, "success": True}

@@ -1,0 +1,126 @@
+"""Derived layouts: the pillar's layout without some networks. Pure.
+
+The name is the whole definition: ``avoid-bond1``, or ``avoid-eno3+eno4-via-vmbr0``. So the master, highstate
+and a masterless run get the same layout from a name and the pillar, and nothing else has to be stored.
+
+Only what is on an avoided network moves. Its link keeps its number and becomes the last backup, so that the
+repair shows. The network behind ``via`` gets the node names if they must move, and a link if none is left.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Mapping
+from dataclasses import replace
+from itertools import chain
+
+from pve_corosync import addresses as ip
+from pve_corosync.pillar.layout import Layout, Link
+from pve_corosync.pillar.link_options import MAX_LINK, OPTIONS
+
+PREFIX = "avoid-"
+VIA = "-via-"
+AND = "+"  # no name of a network has it
+PRIORITY = OPTIONS["priority"].conf
+
+
+class Layouts(dict[str, Layout]):
+    """The layouts that the pillar spells out, by name. ``layouts[name]`` also returns a derived one."""
+
+    def __init__(self, layouts: Mapping[str, Layout], home: str) -> None:
+        super().__init__(layouts)
+        self.home = home  #: the pillar's layout
+
+    def __missing__(self, name: str) -> Layout:
+        if layout := derive_named(self[self.home], name):
+            return layout
+        raise KeyError(name)
+
+    def has(self, name: str) -> bool:
+        """Tell whether a layout is spelled out or can be derived."""
+        return name in self or derive_named(self[self.home], name) is not None
+
+
+def derive_layouts(home: Layout, avoided: Collection[str]) -> list[Layout]:
+    """Return every layout that avoids these networks of the pillar: one for each network that can step in.
+
+    :param home: the pillar's layout.
+    """
+    names = [name for name in sorted(home.networks) if name in avoided]
+    if not names:
+        return []
+    if home.primary not in names and not _loses_all_links(home, names):
+        return [_derive(home, names, "")]
+    return [_derive(home, names, via) for via in _list_usable_networks(home) if via not in names]
+
+
+def derive_named(home: Layout, name: str) -> Layout | None:
+    """Return the derived layout of this name, None if there is none."""
+    layouts = derive_layouts(home, parse_avoided(name, home.networks))
+    return next((layout for layout in layouts if layout.name == name), None)
+
+
+def parse_avoided(name: str, networks: Collection[str]) -> list[str]:
+    """Return the networks that a layout of this name avoids; none if it is not the name of a derived one."""
+    if not name.startswith(PREFIX):
+        return []
+    for ending in ("", *(VIA + network for network in networks)):
+        avoided = name.removeprefix(PREFIX).removesuffix(ending).split(AND)
+        if all(network in networks for network in avoided):
+            return avoided
+    return []
+
+
+def list_names(home: Layout, like: str = "") -> list[str]:
+    """Return the names of the derived layouts that avoid the networks of a name, else any one network."""
+    avoided = parse_avoided(like, home.networks)
+    failures = [avoided] if avoided else [[network] for network in sorted(home.networks)]
+    names = []
+    for failure in failures:
+        names += [layout.name for layout in derive_layouts(home, failure)]
+    return names
+
+
+def _derive(home: Layout, avoided: list[str], via: str) -> Layout:
+    links = dict(home.links)
+    if _loses_all_links(home, avoided):
+        number = next((free for free in range(MAX_LINK) if free not in links), MAX_LINK)
+        links[number] = Link(via, home.networks[via])
+    return replace(
+        home,
+        name=PREFIX + AND.join(avoided) + (VIA + via if via else ""),
+        links=_demote_links(dict(sorted(links.items())), avoided),
+        primary=via if home.primary in avoided else home.primary,
+        left=list(chain.from_iterable(home.networks[network].values() for network in avoided)),
+        avoids=tuple(avoided),
+        via=via,
+    )
+
+
+def _loses_all_links(home: Layout, avoided: Collection[str]) -> bool:
+    return all(link.network in avoided for link in home.links.values())
+
+
+def _list_usable_networks(home: Layout) -> Iterable[str]:
+    """Yield the networks on which every node has an address, all of one family."""
+    for name, addresses in sorted(home.networks.items()):
+        if addresses.keys() == home.nodes.keys() and len(set(map(ip.family, addresses.values()))) == 1:
+            yield name
+
+
+def _demote_links(links: dict[int, Link], avoided: Collection[str]) -> dict[int, Link]:
+    """Return links with priorities that put those on avoided networks last; unchanged if they are last.
+
+    corosync.conf(5): the highest priority wins, then the lowest number. No priority is lower than the default
+    of 1, so the other links are raised.
+    """
+    order = sorted(links, key=lambda number: (-(int(links[number].options.get(PRIORITY, 1)) or 1), number))
+    kept = [number for number in order if links[number].network not in avoided]
+    if order[: len(kept)] == kept:
+        return links
+    demoted = {}
+    for number, link in links.items():
+        options = {key: value for key, value in link.options.items() if key != PRIORITY}
+        if number in kept:
+            options[PRIORITY] = str(1 + len(kept) - kept.index(number))
+        demoted[number] = replace(link, options=options)
+    return demoted

@@ -1,0 +1,74 @@
+"""Reports as text, no wider than a terminal: a file for each kind of screen. Pure.
+
+A screen takes a report as :class:`.report.Report`, and returns blocks: lines that belong together, with an
+empty one between two of them.
+"""
+
+from __future__ import annotations
+
+import re
+from typing import Any
+
+from pve_corosync.render import about, cluster, fleet, history, members
+from pve_corosync.render.progress import interrupted
+from pve_corosync.render.report import Report
+from pve_corosync.render.tables import WIDTH, within
+from pve_corosync.texts import clean
+
+#: function of the runner -> (what its report has if there is something to show, its screen)
+SCREENS = {
+    "about": ("version", about.format_about),
+    "status": ("state", cluster.status),
+    "plan": ("steps", cluster.plan),
+    "apply": ("steps", cluster.apply),
+    "failover": ("phases", cluster.failover),
+    "failback": ("phases", cluster.failover),
+    "restart": ("steps", cluster.apply),
+    "report": ("text", lambda report: [report.text.splitlines()]),
+    "watch": ("watch", cluster.watch),
+    "fleet": ("clusters", fleet.fleet),
+    "many": ("clusters", fleet.many),
+    "journal": ("runs", history.journal),
+    "ready": ("nodes", members.ready),
+    "reboot": ("nodes", members.ready),
+}
+#: what is worth a colour in a line: the first pattern that is in it counts.
+COLOURS = {
+    "LIGHT_RED": r"\bNO [A-Z]{4,}|\bERROR\b|\bFAIL(ED)?\b|\bDOWN\b|CLOSED|READ-ONLY|DISARMED|cannot reach",
+    "YELLOW": r"\bWARNING\b|one more failure|, but if |does not answer|DRIFT|WITHOUT|SILENT|BLOCKED",
+    "GREEN": r"is healthy on|reached and verified|reached already|already active|items ok",
+    "CYAN": r"^ +(salt-run|salt-call|salt) |^(go on|do it): ",
+}
+
+
+def format_report(report: dict[str, Any], width: int = WIDTH) -> list[str]:
+    """Return the lines of a report of the runner, whatever it is about, fit for a terminal."""
+    return screen(Report.read(report), width)
+
+
+def screen(report: Report, width: int = WIDTH) -> list[str]:
+    """Return the lines of a report that was read."""
+    key, show = SCREENS.get(report.do, ("", cluster.work))
+    if key not in report.keys or "phase" in report.keys:
+        show = cluster.work
+    with within(width):
+        if report.result == "interrupted" and "again" in report.keys:
+            blocks = [interrupted(report.summary, report.again)]
+        else:
+            blocks = [block for block in show(report) if block]
+    lines = []
+    for block in blocks:
+        lines += ["", *block]
+    return [clean(line) for line in lines[1:]]  # whatever a node's text still has in it
+
+
+def coloured(lines: list[str], colours: dict[str, str]) -> list[str]:
+    """Return the lines with colours, for a terminal.
+
+    :param colours: ``{name: escape sequence}`` as Salt's ``get_colors`` returns them; empty ones in a pipe.
+    """
+    painted = []
+    for line in lines:
+        name = next((colour for colour, pattern in COLOURS.items() if re.search(pattern, line)), "")
+        painted.append(f"{colours[name]}{line}{colours['ENDC']}" if name and line else line)
+    return painted

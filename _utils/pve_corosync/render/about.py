@@ -1,0 +1,60 @@
+"""The screen of ``corosync.about``. Pure."""
+
+from __future__ import annotations
+
+from pve_corosync.render.parts import Block
+from pve_corosync.render.report import Report
+from pve_corosync.render.tables import wrapped
+
+#: the functions of the runner that a person types, by task.
+TASKS = {
+    "Check": "status verify fleet",
+    "Change a link": "plan apply confirm",
+    "A network is down": "failover failback many",
+    "Prepare": "pillar probe watch device",
+    "Maintain nodes": "ready reboot restart rebuild remove",
+    "Repeat one phase": "move_primary update_certs reload_services replicate",
+    "Past runs": "journal report",
+}
+#: why a node reported no version.
+PROBLEMS = {"unreachable": "unreachable", "old": "older than 0.4.0, or not synced", "error": "error"}
+INDENT = 21
+
+
+def format_about(report: Report) -> list[Block]:
+    """Show the commands, the versions and the folders."""
+    commands = ["Commands: salt-run corosync.NAME    Help: salt-run -d corosync.NAME"]
+    for task, names in TASKS.items():
+        commands += _format_row(task, ", ".join(names.split()))
+    return [commands, _format_versions(report), _format_folders(report)]
+
+
+def _format_versions(report: Report) -> Block:
+    lines = ["Versions", *_format_row("master", f"{report.version} (Salt {report.salt})")]
+    groups: dict[tuple[str, str], list[str]] = {}
+    for minion, row in report.nodes.items():
+        groups.setdefault((row["cluster"], row["version"] or PROBLEMS[row["problem"]]), []).append(minion)
+    for (cluster, version), minions in sorted(groups.items()):
+        lines += _format_row(cluster, f"{', '.join(minions)}: {version}")
+    if not report.nodes:
+        lines += _format_row("nodes", f"not known: {report.summary}")
+    return lines
+
+
+def _format_folders(report: Report) -> Block:
+    folders = {
+        "manual": report.manual or "the folder docs of the Git repository",
+        "alert rules": report.alerts,
+        "example pillar": report.example,
+        "states": report.states,
+        "code": report.code,
+    }
+    lines = ["Files"]
+    for name, path in folders.items():
+        if path:
+            lines.append(f"  {name}".ljust(INDENT) + path)  # a path is copied, so it stays on one line
+    return lines
+
+
+def _format_row(title: str, text: str) -> Block:
+    return wrapped(text, " " * INDENT, f"  {title} ".ljust(INDENT))

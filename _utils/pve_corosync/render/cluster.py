@@ -1,0 +1,191 @@
+"""Screens about one cluster: its status, its watch, a plan, a run. Pure."""
+
+from __future__ import annotations
+
+import time
+from dataclasses import replace
+
+from pve_corosync.findings import SEVERITIES, advice
+from pve_corosync.messages import format_message
+from pve_corosync.render import parts
+from pve_corosync.render.parts import Block
+from pve_corosync.render.report import Report, Verdict, WatchRow
+from pve_corosync.render.tables import (
+    command_lines,
+    done_table,
+    matrix_table,
+    state_table,
+    steps_table,
+    ways_table,
+    word,
+    wrapped,
+)
+
+#: kinds of a verdict with which all links are up.
+WELL = ("healthy", "away", "no-failover")
+
+
+def status(report: Report) -> list[Block]:
+    """Show what is true of a cluster now, and what to type."""
+    verdict = report.verdict or Verdict("")
+    no_pillar = "unknown, as there is no pillar that can be read"
+    none = no_pillar if verdict.kind == "pillar" else "none of the pillar's"
+    if report.state and not any(row["answers"] for row in report.state):
+        none = "unknown"
+    in_force = ["active layout: " + (", ".join(report.in_force) or none)]
+    in_force += _format_traffic(report)
+    in_force += _next_outage(verdict)
+    if report.watch and report.watch.policy is not None:
+        in_force += wrapped(f"watch: {report.watch.text}", "    ") + _watch_more(report.watch)
+    tips = advice(report.findings)
+    found = [item for item in report.findings if item not in tips]
+    if verdict.kind == "healthy":  # what is as it should be needs no remark
+        found = [item for item in found if item["severity"] != "info"]
+    lines = parts.findings(replace(report, findings=found))
+    for tip in tips:
+        command = tip.get("command")
+        lines += wrapped(f"TIP {tip['text']}: {command}" if command else f"TIP {tip['remedy']}", "    ")
+    return [
+        parts.verdict_lines(verdict),
+        in_force,
+        *_cluster_tables(report),
+        lines,
+        parts.next_steps(report),
+    ]
+
+
+def _format_traffic(report: Report) -> Block:
+    """Name the links that Corosync sends on, if it has more than one."""
+    numbers: set[int] = set()
+    for peers in filter(None, report.matrix.values()):
+        numbers.update(*peers.values())
+    if len(numbers) < 2 or not report.traffic:
+        return []
+    return wrapped(
+        format_message("traffic", links=[format_message("traffic/link", **row) for row in report.traffic]),
+        "    ",
+    )
+
+
+def _next_outage(verdict: Verdict) -> Block:
+    """Say what the next failure would do, if the first line is not about that, or about something worse."""
+    if verdict.kind not in ("healthy", "away"):
+        return []
+    return wrapped(verdict.next.get("text", ""), "    ")
+
+
+def _cluster_tables(report: Report) -> list[Block]:
+    """Return one table with the networks if all links are up, else the state and the matrix of all links."""
+    if report.verdict and report.verdict.kind in WELL and report.networks:
+        return [state_table(report.state, report.networks)]
+    return [state_table(report.state), matrix_table(report.matrix)]
+
+
+def watch(report: Report) -> list[Block]:
+    return [parts.head(report) + _watch_more(report.watch or WatchRow()), parts.findings(report)]
+
+
+def _watch_more(watch: WatchRow) -> Block:
+    """What the watch did last, and whether anything has ever had it look."""
+    lines = []
+    if watch.last_check:
+        lines += wrapped(f"last check: {watch.last_check}", "    ")
+    if last := watch.last:
+        when = time.strftime("%Y-%m-%d %H:%M", time.localtime(last["time"]))
+        done = word(last["ok"], "done", "FAILED")
+        lines += wrapped(f"last move: {last['do']} to {last['layout']}, {done} {when}", "    ")
+    if watch.policy is not None and not watch.said and watch.state != "silent":
+        text = "no check yet: it needs the beacon on the nodes and the reactor on the master"
+        lines += wrapped(text, "    ")
+    return lines
+
+
+def plan(report: Report) -> list[Block]:
+    """Show the steps to a layout, or why there are none."""
+    return [
+        parts.verdict_of(report),
+        parts.head(report),
+        steps_table(report.steps),
+        parts.ha(report),
+        *parts.diffs(report),
+        _format_later_phases(report),
+        matrix_table(report.matrix),
+        parts.findings(report),
+        parts.next_steps(report),
+    ]
+
+
+def _format_later_phases(report: Report) -> Block:
+    """Show what the phases after the one in a preview would do."""
+    lines = []
+    for phase, text in (report.changes.get("later") or {}).items():
+        lines += wrapped(f"then {phase}: {text}")
+    return lines
+
+
+def apply(report: Report) -> list[Block]:
+    if report.result in ("refused", "test"):
+        return plan(report)
+    if report.networks and report.verdict:
+        return _format_applied(report, report.verdict)
+    blocks = [parts.verdict_of(report), parts.head(report), done_table(report.done)]
+    if report.expected_loss_s:
+        blocks.append(parts.ha(report))
+    if report.verdict and report.verdict.kind == "waiting":
+        # what other nodes are to do now is all that is open: the layout cannot be reached before
+        blocks.append(parts.findings(report, ("error",)))
+    else:
+        blocks += [parts.checklist(report), parts.findings(report, ("error", "warning"))]
+    # the confirmation comes last, as it is what has to be typed now
+    return [*blocks, *parts.state_now(report), parts.next_steps(report), _confirm(report)]
+
+
+def _format_applied(report: Report, verdict: Verdict) -> list[Block]:
+    """Show a change of links that succeeded: its proof, and how the cluster is now."""
+    return [
+        parts.head(report) + parts.checklist(report),
+        parts.verdict_lines(verdict) + _next_outage(verdict),
+        parts.ha(report) if report.expected_loss_s else [],
+        parts.findings(report, ("error", "warning")),
+        *_cluster_tables(report),
+        _confirm(report),
+    ]
+
+
+def _confirm(report: Report) -> Block:
+    if not (confirm := report.confirm):
+        return []
+    text = "The nodes go back to {layout} {seconds:g} s after the last step, unless:"
+    return [*wrapped(text.format_map(confirm)), *command_lines(confirm["command"])]
+
+
+def failover(report: Report) -> list[Block]:
+    """Show where the cluster is after all phases, with the proof; or what failed, and how to go on."""
+    text = f"{report.cluster}, {report.failed}: {report.summary}"
+    blocks = [
+        parts.verdict_of(report, report.again) or parts.still_open(text, report, report.again),
+        _next_outage(report.verdict or Verdict("")),
+    ]
+    if report.failed:
+        blocks += [done_table(report.done), parts.checklist(report), parts.findings(report, ("error",))]
+    else:
+        blocks.append(parts.findings(report, ("error", "warning")))
+    return blocks + _cluster_tables(report)
+
+
+def work(report: Report) -> list[Block]:
+    """Show all other work on one cluster, and what was refused before there was anything to show: a report
+    has what there is to say."""
+    blocks = [parts.verdict_of(report), parts.head(report)]
+    if report.ways:
+        blocks.append(ways_table(report.ways))
+    elif report.result in ("failed", "interrupted"):
+        blocks.append(done_table(report.done))
+    if report.result == "test":
+        blocks += [*parts.diffs(report), _format_later_phases(report)]
+    severities = ("error", "warning") if "phase" in report.keys else SEVERITIES
+    blocks += [parts.ha(report), parts.checklist(report), parts.findings(report, severities)]
+    blocks += parts.state_now(report)
+    if report.open:
+        blocks.append(["still open: " + ", ".join(report.open)])
+    return [*blocks, parts.next_steps(report)]

@@ -1,0 +1,144 @@
+"""Screens about several clusters: all of them at a glance, one orchestration for many. Pure."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Sequence
+from dataclasses import dataclass
+
+from pve_corosync.render.parts import Block, verdict_lines
+from pve_corosync.render.report import Report, Verdict, WatchRow
+from pve_corosync.render.tables import command_lines, room, table, word, wrapped
+
+#: the widest that the table of the fleet shows a name.
+NAME_W = 16
+LAYOUT_W = 20
+#: how many clusters the fleet's report explains.
+EXPLAINED = 5
+#: kinds of a verdict as words of a table, if they are others.
+KINDS = {
+    "no-quorum": "NO QUORUM",
+    "cut-off": "CUT OFF",
+    "halves": "SPLIT BRAIN",
+    "unreachable": "NO ANSWER",
+    "no-code": "NO CODE",
+    "no-facts": "NO FACTS",
+    "lacks-code": "lacks code",
+    "no-pillar": "NO PILLAR",
+    "stopped": "STOPPED",
+    "read-only": "READ-ONLY",
+    "ha-released": "HA OFF",
+    "dead-link": "link down",
+    "other-code": "code differs",
+    "last-run": "run failed",
+    "no-failover": "NO FAILOVER",
+    "pillar-changed": "pillar changed",
+    "upgrade": "upgrading",
+}
+
+
+@dataclass(frozen=True)
+class ClusterRow(Verdict):
+    """One cluster of the fleet, as ``fleet.fleet`` returns it."""
+
+    cluster: str = ""
+    ok: bool = False
+    answers: int = 0
+    nodes: int = 0
+    votes: str = "?"
+    dead: Sequence[int] = ()  #: links
+    in_force: Sequence[str] = ()
+    wanted: str | None = None
+    planned: dict | None = None  #: as ``diagnosis.pinned_layout.planned`` returns it
+    drift: bool | None = None  #: the copies of the configuration differ, or daemons run another one
+    since: float | None = None
+    watch: WatchRow | None = None  #: None if nothing is known of it
+
+    @property
+    def layout(self) -> str:
+        """The active layout, and the wanted one if that is another."""
+        if self.wanted is None or self.wanted in self.in_force:
+            return self.wanted or "?"
+        return f"{self.in_force[0] if self.in_force else 'none'}, not {self.wanted}"
+
+    @property
+    def watched(self) -> str:
+        """The watch as a word of a table."""
+        if not self.watch or self.watch.state == "off":
+            return "-"
+        if self.watch.state == "paused":
+            return f"until {_since(time.time() + self.watch.paused_s)}"
+        return "SILENT" if self.watch.state == "silent" else self.watch.state
+
+
+def fleet(report: Report) -> list[Block]:
+    """Show one line a cluster, then what to type for the worst ones."""
+    clusters = [ClusterRow.read(row) for row in report.clusters]
+    rows = {
+        "cluster": [_cut(row.cluster, NAME_W) for row in clusters],
+        "state": [in_words(row.kind) for row in clusters],
+        "nodes": [f"{row.answers}/{row.nodes}" for row in clusters],
+        "votes": [row.votes for row in clusters],
+        "down": [",".join(map(str, row.dead)) or "-" for row in clusters],
+        "layout": [_cut(row.layout, LAYOUT_W) for row in clusters],
+        "files": [word(row.drift, "DRIFT", "-") for row in clusters],
+        "since": [_since(row.since) for row in clusters],
+        "rehearsed": [_since(row.next.get("tested")) for row in clusters],
+        "watch": [row.watched for row in clusters],
+    }
+    rows = {head: cells for head, cells in rows.items() if {*cells} != {"-"}}
+    blocks = [[report.summary], table(tuple(rows), zip(*rows.values()))]
+    blocks += [verdict_lines(row) for row in clusters if not row.ok or row.kind == "no-failover"]
+    del blocks[2 + EXPLAINED :]
+    blocks += [wrapped(row.text) for row in clusters if row.ok and row.planned]
+    if report.command:
+        title = "To fail over every cluster that needs it, all at once:"
+        blocks.append([title, *command_lines(report.command)])
+    silent = {row.cluster: row.watch.text for row in clusters if row.watch and row.watch.state == "silent"}
+    if silent:  # mostly of one cause, the reactor of this master
+        blocks.append(wrapped(f"The watch of {_first([*silent])} is {next(iter(silent.values()))}"))
+    if report.advised and not report.retcode:
+        blocks.append(wrapped(f"corosync.status has recommendations for {_first(report.advised)}"))
+    return blocks
+
+
+def many(report: Report) -> list[Block]:
+    """Show one line a cluster, then what the failed ones said last, and in a test run what the others would
+    do."""
+    rows = []
+    for row in report.clusters:
+        run = word(row["ok"], "done", "FAILED")
+        now = in_words(row["kind"]) or "?"
+        rows.append((_cut(row["cluster"], NAME_W), run, row["retcode"], f"{row['seconds']} s", now))
+    blocks = [[report.summary], table(("cluster", "run", "exit", "took", "now"), rows)]
+    for row in [row for row in report.clusters if row["said"] or not row["ok"]][:EXPLAINED]:
+        block = [f"{_cut(row['cluster'], NAME_W)}: all of it is in {row['log']}"]
+        for line in row["said"]:
+            indent = " " * (len(line) - len(line.lstrip()) + 4)
+            block += [_cut(part, room()) for part in wrapped(f"  {line}", indent)]
+        blocks.append(block)
+    return blocks
+
+
+def in_words(kind: str) -> str:
+    """Return a kind of verdict as a word of a table."""
+    return KINDS.get(kind, kind)
+
+
+def _first(names: Sequence[str]) -> str:
+    """The first of some clusters, and how many more there are."""
+    shown = ", ".join(_cut(name, NAME_W) for name in names[:EXPLAINED])
+    more = len(names) - EXPLAINED
+    return f"{shown} and {more} more" if more > 0 else shown
+
+
+def _cut(text: str, width: int) -> str:
+    text = "".join(char if char.isprintable() else "?" for char in text)
+    return text if len(text) <= width else text[: width - 1] + "…"
+
+
+def _since(at: float | None) -> str:
+    if not at:
+        return "-"
+    form = "%H:%M" if abs(time.time() - at) < 20 * 3600 else "%m-%d"
+    return time.strftime(form, time.localtime(at))

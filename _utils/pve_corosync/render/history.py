@@ -1,0 +1,110 @@
+"""Screens about past runs. Pure."""
+
+from __future__ import annotations
+
+import re
+import time
+from dataclasses import dataclass
+from typing import Any
+
+from pve_corosync.render.parts import Block
+from pve_corosync.render.report import Part, Report, Rows
+from pve_corosync.render.tables import seconds, table, wrapped
+
+#: what a screen calls some results; programs rely on their values.
+OUTCOMES = {"already": "no change", "reached": "ok", "done": "ok", "true": "ok", "not true": "check failed"}
+
+
+@dataclass(frozen=True)
+class PastRun(Part):
+    """A past run, as ``diagnosis.journal.past_run`` returns it."""
+
+    jid: str
+    cluster: str
+    layout: str
+    result: str
+    begun: str
+    seconds: float | None = None
+    by: str = ""
+    command: str = ""
+    notes: Rows | None = None  #: its journal, if that was asked for
+
+    @property
+    def outcome(self) -> str:
+        """Its result, as a screen shows it."""
+        return OUTCOMES.get(self.result, self.result)
+
+    @property
+    def in_short(self) -> str:
+        """Its function and the layout, which an orchestration implies."""
+        name = re.search(r"\borch\.\w+|(?<= corosync\.)\w+", self.command)
+        return name[0] if name and "." in name[0] else f"{name[0] if name else 'to'} {self.layout}"
+
+
+def journal(report: Report) -> list[Block]:
+    """Show all runs, a line each, or one in full."""
+    runs = [PastRun.read(row) for row in report.runs]
+    if not runs:
+        return [["no run is in the journal"]]
+    if runs[0].notes is not None:
+        return _in_full(runs[0], runs[0].notes)
+    rows = {
+        "run": [run.jid for run in runs],
+        "cluster": [run.cluster for run in runs],
+        "begun": [run.begun.partition("-")[2][:11] or run.begun for run in runs],
+        "by": [run.by or "?" for run in runs],
+        "command": [run.in_short for run in runs],
+        "result": [run.outcome for run in runs],
+        "took": [seconds(run.seconds) for run in runs],
+    }
+    if len(set(rows["cluster"])) == 1:  # the line has room for one of a usual name
+        rows.pop("cluster")
+    lines = table(tuple(rows), zip(*rows.values()), whole=(0,))
+    return [lines, ["one run in full: salt-run corosync.journal RUN"]]
+
+
+def _in_full(run: PastRun, notes: Rows) -> list[Block]:
+    """Everything that a run noted, one line a note, and what it says in a text of its own below."""
+    head = f"run {run.jid} of {run.cluster} to {run.layout}: {run.outcome}, {run.begun}"
+    if run.command:
+        head += f", by {run.by}: {run.command}"
+    lines = []
+    for note in in_one_time(notes):
+        clock = time.strftime("%H:%M:%S", time.localtime(note["time"]))
+        shown = ("phase", "layout", "result", "text", "summary")
+        text = " ".join(str(note[key]) for key in shown if note.get(key))
+        lines += wrapped(f"{clock} {note['at']:7.2f}s  {note['event']}: {text}".rstrip(": "), " " * 19)
+        for text in _below(note):
+            lines += wrapped(f"{'':19}{text}", " " * 21)
+    return [wrapped(head), lines]
+
+
+def _below(note: dict[str, Any]) -> list[str]:
+    """What stands below the line of a note: nodes, steps, findings, items of a checklist, the error."""
+    nodes = note["nodes"] if isinstance(note.get("nodes"), dict) else {}
+    texts = [f"{name}: {text}" for name, text in sorted(nodes.items()) if text != "ok"]
+    texts += [f"step {step['number']}: {step['text']}" for step in note.get("steps") or ()]
+    texts += [
+        f"{item.get('code') or item.get('item')}: {item.get('text') or item.get('seen')}"
+        for item in [*(note.get("findings") or ()), *(note.get("items") or ())]
+    ]
+    if note.get("error"):
+        texts.append(str(note["error"]).strip().splitlines()[-1])
+    return texts
+
+
+def in_one_time(lines: Rows) -> list[dict[str, Any]]:
+    """Return the lines of the journal of a run with ``at`` in seconds since the start of the whole run.
+
+    Each phase counts its own seconds, and the clock of the machine tells how far apart the phases are. If it
+    is set back meanwhile, the order stays: a phase begins after the last line of the one before.
+    """
+    notes: list[dict[str, Any]] = []
+    offset = 0.0
+    for line in lines:
+        at = float(line.get("at") or 0.0)
+        if notes and line["event"] == "begun":
+            start = lines[0]["time"] - float(lines[0].get("at") or 0.0)
+            offset = max(line["time"] - at - start, notes[-1]["at"])
+        notes.append(line | {"at": round(offset + at, 2)})
+    return notes

@@ -1,0 +1,169 @@
+"""Parts that several screens have. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+
+from pve_corosync import commands
+from pve_corosync.findings import SEVERITIES, VERDICTS, errors, refusal
+from pve_corosync.render.progress import given_up
+from pve_corosync.render.report import Report, Verdict
+from pve_corosync.render.tables import checklist_table, command_lines, matrix_table, state_table, wrapped
+from pve_corosync.texts import split_lines
+
+#: lines that belong together; an empty one stands between two blocks.
+Block = list[str]
+
+#: findings that a verdict says in its own words, with the way out instead of a remark.
+IN_VERDICT = ("no-quorum", "cluster-split", "redundancy-lost", "quorate-halves", *VERDICTS)
+
+
+def verdict_lines(verdict: Verdict) -> Block:
+    """Return the lines of a verdict: the sentence, the command on lines of its own, what there is besides."""
+    title = f"on {', '.join(verdict.on)}: " if verdict.on else "  "
+    command = command_lines(verdict.command, title)
+    text = wrapped(verdict.text)
+    lines = command + text if verdict.kind == "waiting" else text + command
+    for more in verdict.also:
+        lines += command_lines(more.strip()) if more.startswith("  ") else wrapped(more)
+    return lines
+
+
+def verdict_of(report: Report, again: str = "") -> Block:
+    """Return the lines of a report's verdict.
+
+    :param again: the command that goes on when what the verdict names is repaired.
+    """
+    if not (verdict := report.verdict):
+        return []
+    lines = verdict_lines(verdict)
+    if again and verdict.kind == "read-only" and again != verdict.command:
+        lines += ["Then go on:", *command_lines(again)]
+    return lines
+
+
+def head(report: Report) -> Block:
+    """Return what the report is about, and its summary."""
+    who = report.cluster or f"corosync.{report.do}"
+    if report.layout:
+        who += f", layout {report.layout}"
+    who += given_up(report.skip, report.force)
+    phase = f"{report.phase}: " if "phase" in report.keys else ""
+    return wrapped(f"{who}: {phase}{format_summary(report)}")
+
+
+def format_summary(report: Report) -> str:
+    """Return the summary; that of a refusal without its reason, if the findings below show that."""
+    if report.summary != refusal(report.findings, report.force) or _is_only_in_head(report):
+        return report.summary
+    return refusal([])
+
+
+def _is_only_in_head(report: Report) -> bool:
+    """Tell whether the first line has all that is wrong, as it does before any cluster was asked."""
+    return not report.cluster and len(report.findings) == 1 and report.findings[0]["text"] in report.summary
+
+
+def _said_above(report: Report) -> set[str]:
+    """Return the codes of findings that the first lines have said."""
+    codes = {"attention"}
+    if report.verdict:
+        codes.update(IN_VERDICT)
+        if report.verdict.kind == "dead-link":
+            codes.add("link-dead")
+    if report.watch and report.watch.state == "silent":
+        codes.add("watch-unheard")
+    return codes
+
+
+def findings(report: Report, severities: Sequence[str] = SEVERITIES) -> Block:
+    """Return what is wrong, and below it what to do."""
+    above = _said_above(report)
+    lines = []
+    for item in report.findings:
+        error = item["severity"] == "error"
+        if item["severity"] not in severities or (item["code"] in above and not error):
+            continue
+        forced = item["data"].get("forced")
+        kind = item["severity"].upper() + (" (forced)" if forced else "")
+        if not _is_only_in_head(report):
+            lines += wrapped(f"{kind} {item['code']}: {item['text']}", "    ")
+        remedy = item["remedy"]
+        if error and item["forceable"] and not forced:
+            force = commands.argument("force", item["code"])
+            remedy = "; or ".join(filter(None, [remedy, f"go on anyway: {force}"]))
+        elif item.get("command"):
+            lines += command_lines(item["command"], "    -> ")
+            continue
+        if remedy:
+            lines += wrapped(f"    -> {remedy}", " " * 7)
+    return lines
+
+
+def next_steps(report: Report) -> Block:
+    lines = []
+    for text in report.next:
+        what, _colon, rest = text.partition(":")
+        title = f"{what}:{' ' * (len(rest) - len(rest.lstrip()))}"
+        lines += command_lines(rest.strip(), title) if rest else wrapped(text)
+    return lines
+
+
+def checklist(report: Report) -> Block:
+    if "checklist" not in report.keys:
+        return []
+    return checklist_table(report.checklist, not report.full)
+
+
+def ha(report: Report) -> Block:
+    if not report.ha.get("text"):
+        return []
+    return wrapped(f"HA: {report.ha['text']}", "    ")
+
+
+def state_now(report: Report) -> list[Block]:
+    """Return the state in which a failed run has left the cluster."""
+    if report.result != "failed" or not report.state:
+        return []
+    state = ["the cluster is in this state now:", *state_table(report.state)]
+    return [state, matrix_table(report.matrix)]
+
+
+def diffs(report: Report) -> list[Block]:
+    """Return what changes in each file."""
+    return [
+        [*wrapped(f"in {places}:"), *("  " + row for row in split_lines(text))]
+        for places, text in changes(report).items()
+    ]
+
+
+def changes(report: Report) -> dict[str, str]:
+    """Return what changes in the files, or did: of the links, or of the names after them."""
+    hosts = report.changes.get("diffs") or {}
+    found = {f"/etc/hosts of {node}": diff for node, diff in hosts.items()}
+    if data := report.changes.get("datacenter"):
+        found["datacenter.cfg of the cluster"] = data
+    return alike(report.diffs or found)
+
+
+def alike(diffs: Mapping[str, str]) -> dict[str, str]:
+    """Return ``{places: diff}``: the same change stands once, with all the files that it is in.
+
+    :param diffs: ``{place: unified diff}``; a place is a node, ``cluster``, or ``FILE of NODE``.
+    """
+    by_body: dict[str, list[str]] = {}
+    for place, text in sorted(diffs.items()):
+        body = "\n".join(row for row in split_lines(text) if not row.startswith(("--- ", "+++ ")))
+        file = "the cluster file" if place == "cluster" else f"the local file of {place}"
+        by_body.setdefault(body, []).append(place if " of " in place else file)
+    return {", ".join(places): body for body, places in by_body.items()}
+
+
+def still_open(text: str, report: Report, again: str) -> Block:
+    """Return what failed, and the next command: what is refused is refused again until its reason is gone."""
+    item = next(iter(errors(report.findings)), None)
+    if report.result != "refused" or not item or not item["remedy"]:
+        return [*wrapped(f"{text}. Go on:"), *command_lines(again)]
+    if item.get("command"):
+        return [*wrapped(f"{text}. Next:"), *command_lines(item["command"])]
+    return wrapped(f"{text}. Next: {item['remedy']}")

@@ -1,0 +1,68 @@
+"""What an operator reads while work is under way. Pure."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Sequence
+from typing import Any
+
+from pve_corosync.render.tables import wrapped
+from pve_corosync.texts import clean
+
+
+def given_up(skip: Sequence[str], force: Sequence[str]) -> str:
+    """Return who is skipped and what is forced: it stays in sight."""
+    without = f", WITHOUT {', '.join(skip)}" if skip else ""
+    return without + (f", forced {', '.join(force)}" if force else "")
+
+
+def line(text: str, seconds: float, now: float | None = None) -> str:
+    """Return progress: the time of day, the seconds since the start, what happens; no line is too wide."""
+    text = clean(text)
+    head = f"{time.strftime('%H:%M:%S', time.localtime(now))} {seconds:7.2f}s  "
+    inside = text[: len(text) - len(text.lstrip())]
+    return "\n".join(wrapped(text.strip(), " " * (len(head + inside) + 2), head + inside)) or head
+
+
+def answer(name: str, outcome: Any, missing: list[str]) -> str:
+    """Return the line of progress on a node's answer to a step: an outcome, or an error's text.
+
+    :param missing: what the outcome lacks, in words; [] if it is good.
+    """
+    if not isinstance(outcome, dict):
+        lines = clean(str(outcome)).strip().splitlines() or ["an empty answer"]
+        return f"  {name}: {lines[-1]}"
+    known = ("connected", "quorate", "writable", "version")
+    took = sorted((value, key) for key, value in (outcome.get("seconds") or {}).items() if key in known)
+    times = ", ".join(f"{key} {value:.2f} s" for value, key in took)
+    result = f"FAILED: {clean('; '.join(missing))}" if missing else "ok"
+    return f"  {name}: {result}" + (f" ({times})" if times else "")
+
+
+def interrupted(what: str, again: str) -> list[str]:
+    """Return what an operator is told who ended a command, with the one that goes on."""
+    return wrapped(f"{what}. Go on: {again}")
+
+
+def plan_in_short(steps: Sequence[dict], lost: bool) -> str:
+    """Return what a plan does, for the line of its phase.
+
+    :param lost: whether the cluster has no quorum now.
+    """
+    text = "1 step" if len(steps) == 1 else f"{len(steps)} steps"
+    back = next((step["number"] for step in steps if step["wait"]["quorate"]), None)
+    return f"{text}; quorum returns after step {back}" if lost and back else text
+
+
+def result_of_phase(report: dict[str, Any]) -> str:
+    """Return what became of a phase, for its line.
+
+    A checklist says itself what failed, and steps that are left with quorum are no failure for an operator.
+    """
+    failed = report["retcode"] and report["result"] not in ("refused", "not true") and "left" not in report
+    return ("FAILED: " if failed else "") + report["summary"]
+
+
+def folded(text: str, first: str) -> str:
+    """Return a text behind the beginning of its first line, folded to the width of a terminal."""
+    return "\n".join(wrapped(clean(text), " " * 8, first)) or first

@@ -1,0 +1,175 @@
+"""Reports as comments of states: those of highstate on a node, and of an orchestration. Pure."""
+
+from __future__ import annotations
+
+import time
+from dataclasses import replace
+from typing import Any
+
+from pve_corosync import timespec
+from pve_corosync.render import parts, screen
+from pve_corosync.render.parts import Block
+from pve_corosync.render.report import Report
+from pve_corosync.render.tables import WIDTH, command_lines, within, wrapped
+from pve_corosync.texts import clean
+
+#: Salt puts a comment of a state behind so many letters.
+IN_STATE = WIDTH - 14
+#: keys of a report that its short form has, too.
+KEPT = ("cluster", "layout", "jid", "result", "retcode", "phases", "open")
+#: what leaves everything as it was; a replication that ran is no change of the configuration.
+SAME = ("already", "true", "planned")
+NO_CHANGE = ("replicate", "verify", "probe")
+#: of a test run: what cannot be planned yet, and what it does not ask for.
+LATER = "would follow; it is planned when the phases before it are done"
+UNASKED = "a test run does not ask for it"
+
+
+# ---- highstate ---------------------------------------------------------------------------------------------
+
+
+def comment(row: dict[str, Any]) -> str:
+    """Return the report of ``corosync.apply`` on a node as the comment of its state."""
+    report = Report.read(row)
+    with within(IN_STATE):
+        lines = parts.verdict_of(report) + wrapped(report.summary)
+        bad = [item for item in report.findings if item["severity"] == "error"]
+        if report.result not in ("waiting", "failed", "refused"):
+            lines = away(report.away) + lines
+        elif not bad:
+            bad = [item for item in report.findings if item["severity"] == "warning"]
+        for item in bad:
+            command = item.get("command")
+            lines += wrapped(item["text"])
+            lines += command_lines(command, "-> ") if command else wrapped(f"-> {item['remedy']}")
+        if report.result != "test":
+            lines += parts.next_steps(report)
+        return "\n".join(map(clean, lines))
+
+
+def away(row: dict[str, Any] | None) -> Block:
+    """Return the lines on a cluster that highstate leaves where a run has moved it: since when, by whom, and
+    the command that goes back.
+
+    :param row: ``away`` of a report: the note of ``diagnosis.pinned_layout``, and the command.
+    """
+    if not row:
+        return []
+    by = "the watch" if row["by"] == "watch" else row["by"]
+    until = f"until {timespec.zoned(row['until'], row.get('offset'))}" if row["until"] else ""
+    more = "; ".join(filter(None, [row["why"], until, f"run {row['run']}"]))
+    since = time.strftime("%Y-%m-%d at %H:%M", time.localtime(row["since"]))
+    text = f"{row['cluster']} stays on {row['layout']}: {by} moved it there on {since}"
+    text += f" ({more}). To fail back to {row['wanted']}:"
+    with within(IN_STATE):
+        return [*wrapped(text), *command_lines(row["command"])]
+
+
+def for_state(text: str) -> str:
+    """Return the comment of a state in lines that fit a terminal.
+
+    :param text: sentences, a line each; a line that begins with two spaces is a command.
+    """
+    lines = []
+    with within(IN_STATE):
+        for line in text.splitlines():
+            lines += command_lines(line.strip()) if line.startswith("  ") else wrapped(line) or [""]
+    return "\n".join(lines)
+
+
+# ---- an orchestration --------------------------------------------------------------------------------------
+
+
+def brief(row: dict[str, Any]) -> dict[str, Any]:
+    """Return the text of a report with its most important keys, for the output of an orchestration."""
+    report = Report.read(row)
+    kept: dict[str, Any] = {key: row[key] for key in KEPT if key in row}
+    steps = report.done
+    if not steps and report.result == "test":
+        steps = report.steps
+    kept["steps"] = [step["text"] for step in steps if step.get("ok", True) and step.get("changed", True)]
+    if diffs := parts.changes(report):
+        kept["diffs"] = diffs
+    if later := report.changes.get("later"):
+        kept["later"] = later
+    if not report.command or report.result == "interrupted":  # that is no comment of a state
+        return kept | {"report": "\n".join(screen(report))}
+    # the diffs stand in the changes of the state
+    text = screen(replace(report, diffs={}, changes={}), IN_STATE)
+    return kept | {"end": ending(report), "report": "\n".join(text)}
+
+
+def of_work(report: dict[str, Any], function: str) -> dict[str, Any]:
+    """Return what the state of some work returns besides its name.
+
+    :param report: of :func:`brief`.
+    """
+    ret: dict[str, Any] = {"comment": report["report"], "result": not report["retcode"]}
+    if report["retcode"]:
+        return ret
+    if report["result"] == "test":
+        ret["result"] = None
+    if report["result"] not in SAME and function not in NO_CHANGE:
+        ret["changes"] = {key: report[key] for key in ("steps", "diffs") if report.get(key)}
+    return ret
+
+
+def of_phase(report: dict[str, Any] | None, phase: str) -> dict[str, Any]:
+    """Return what the state of one phase of a failover returns besides its name.
+
+    The whole report stands in the first phase that failed, or else in the last one.
+
+    :param report: of :func:`brief`, on the failover so far; None if no state has carried it out.
+    """
+    if report is None:
+        return {"comment": "the failover was not carried out", "result": False}
+    rows = {row["phase"]: row for row in report.get("phases") or ()}
+    if not rows:  # refused before it began
+        return of_work(report, phase)
+    if not (row := rows.get(phase)):
+        result = None if report["result"] == "test" else not report["retcode"]
+        later = report.get("later", {}).get(phase, LATER)
+        return {"comment": UNASKED if result else for_state(later), "result": result}
+    told = next((name for name, row in rows.items() if row["retcode"]), [*rows][-1])
+    if phase == told and report["result"] == "test":
+        return of_work(report, phase)
+    is_told = phase == told and (row["retcode"] or not report.get("open"))
+    ret = {"comment": report["report"] if is_told else for_state(row["summary"])}
+    return ret | {
+        "result": not row["retcode"],
+        "changes": {"steps": row["changed"]} if row["changed"] else {},
+    }
+
+
+def of_stopped_phase(blocked: str) -> dict[str, Any]:
+    """Return what the state of a phase returns after an earlier phase was kept from running."""
+    return {"comment": for_state(f'not carried out, because the phase "{blocked}" was not'), "result": False}
+
+
+def ending(report: Report) -> list[str]:
+    """Return the last word of a phase: where the cluster is, or what is open and the next command.
+
+    :param report: ``command`` does the rest of the orchestration.
+    """
+    if report.open and not report.retcode:  # it stands last only if no later state runs
+        stopped = f"{report.cluster}: STOPPED HALF-WAY, not carried out: {', '.join(report.open)}"
+        return parts.still_open(stopped, report, report.command)
+    if report.verdict:
+        return parts.verdict_of(report, report.command)
+    if report.result == "test":
+        return ["Nothing was changed. To do it:", *command_lines(report.command)]
+    name = report.cluster or "corosync"
+    text = report.summary or report.result
+    if report.retcode:
+        phases = {"apply": "links", "verify": "exit checklist"}
+        phase = report.failed or report.phase or phases.get(report.do, report.do)
+        return parts.still_open(f"{name}, {phase}: {text}", report, report.command)
+    if not report.checklist or report.do not in ("apply", "restart", "verify"):
+        return wrapped(f"{name}: {text}.")
+    left = [item["remedy"] for item in report.findings if item["severity"] == "warning" and item["remedy"]]
+    if all(item["ok"] for item in report.checklist):
+        text = f"all {len(report.checklist)} checks passed"
+    lines = wrapped(f"{name} is on {report.layout}, {text}")
+    if left:
+        lines += wrapped(f"Open: {left[0]}")
+    return lines

@@ -1,0 +1,295 @@
+"""Lines and tables of reports, no wider than a terminal. Pure."""
+
+from __future__ import annotations
+
+import contextlib
+import contextvars
+import itertools
+import re
+import textwrap
+from collections.abc import Iterable, Iterator, Sequence
+from typing import Any
+
+WIDTH = 80
+_ROOM = contextvars.ContextVar("room", default=WIDTH)
+#: no column of a table becomes narrower than this.
+NARROW = 6
+#: what a screen calls some checks; programs rely on their ``item``.
+CHECK_LABELS = {
+    "links exact": "no extra links",
+    "one ring": "same ring ID",
+    "same bytes": "identical files",
+    "next start": "survives a reboot",
+}
+#: a short command, which stays in one line of any text, be it a node's or an older release's.
+_COMMAND = re.compile(
+    r"pillar='[^']*'|systemctl \w+ \S+|salt (?:-L )?\S+ \w+\.\w+"
+    r"|(?:salt-run|salt-call --local) [\w.]+(?: [\w.-]+)?(?: \w+=[^\s';]+)*"
+)
+#: a word of a command line, with what stands in quotes in it.
+_WORD = re.compile(r"(?:'[^']*'|[^\s'])+")
+
+
+@contextlib.contextmanager
+def within(width: int) -> Iterator[None]:
+    """Have all lines that are made in this context be no wider."""
+    token = _ROOM.set(width)
+    try:
+        yield
+    finally:
+        _ROOM.reset(token)
+
+
+def room() -> int:
+    """Return how wide a line may be in this context."""
+    return _ROOM.get()
+
+
+def wrapped(text: str, indent: str = "", first: str = "") -> list[str]:
+    """Return a text in lines as wide as a terminal; words and commands stay whole.
+
+    :param indent: what the lines after the first one begin with. :param first: what that one begins with.
+    """
+    lines = textwrap.wrap(
+        _COMMAND.sub(lambda match: match[0].replace(" ", "\0"), text),
+        room(),
+        initial_indent=first,
+        subsequent_indent=indent,
+        break_long_words=False,
+        break_on_hyphens=False,
+    )
+    return [line.replace("\0", " ") for line in lines]
+
+
+def words(line: str) -> list[str]:
+    """Return the words of a command line as a shell reads them, quotes included."""
+    return _WORD.findall(line)
+
+
+def command_lines(command: str, title: str = "  ") -> list[str]:
+    """Return the lines of a command behind its title; one that is too long goes on after a backslash."""
+    if not command:
+        return []
+    lines = [title[:-1]]
+    for part in words(command):
+        if len(lines[-1]) + len(part) + 3 > room() and lines[-1] != title[:-1]:
+            lines[-1] += " \\"
+            lines.append("     ")
+        lines[-1] += f" {part}"
+    return lines
+
+
+def table(head: Sequence[str], rows: Iterable[Iterable[Any]], whole: Sequence[int] = ()) -> list[str]:
+    """Return the lines of a table, none without rows; its columns are as wide as they need.
+
+    If they do not fit a terminal, the widest ones become narrower, and their cells go on in the next line.
+
+    :param whole: numbers of columns whose cells are copied, and never break.
+    """
+    texts = [list(head), *([str(cell) for cell in row] for row in rows)]
+    if len(texts) == 1:
+        return []
+    width = room()
+    widths = [max(map(len, column)) for column in zip(*texts)]
+    gap = "  " if sum(widths) + 2 * (len(widths) - 1) <= width or width >= WIDTH else " "
+    foldable = [at for at in range(len(widths)) if at not in whole]
+    while sum(widths) + len(gap) * (len(widths) - 1) > width:
+        widest = max(foldable, key=lambda at: widths[at])
+        if widths[widest] <= NARROW:
+            break
+        widths[widest] -= 1
+    lines = []
+    for row in [texts[0], ["-" * size for size in widths], *texts[1:]]:
+        cells = [textwrap.wrap(cell, size, break_on_hyphens=False) for cell, size in zip(row, widths)]
+        for parts in itertools.zip_longest(*cells, fillvalue=""):
+            lines.append(gap.join(part.ljust(size) for part, size in zip(parts, widths)).rstrip())
+    return lines
+
+
+def word(value: Any, yes: str = "yes", no: str = "NO", unknown: str = "?") -> str:
+    """Return yes, no or unknown of a value as a word of a table."""
+    if value is None:
+        return unknown
+    return yes if value else no
+
+
+def seconds(value: float | None) -> str:
+    """Return a time of a table; "?" if there is none."""
+    return "?" if value is None else f"{value:.1f} s"
+
+
+def state_table(state: Sequence[dict], networks: dict[str, dict[str, str]] | None = None) -> list[str]:
+    """Return the table with one row a node: quorum, /etc/pve, HA; the versions of the three copies if they
+    differ.
+
+    :param state: what ``diagnosis.situation.state_now`` returns.
+    :param networks: what ``diagnosis.situation.networks`` returns; each is a column.
+    """
+    if not state:
+        return []
+    versions = set()
+    for row in state:
+        versions |= {row["runtime"], row["local"], row["cluster_file"]} - {None}
+    reloads = {row["reload"] for row in state} - {None, 1}
+    unknown = dict.fromkeys(next(iter((networks or {}).values()), {}), "?")
+    rows = []
+    for row in state:
+        known = {key: "?" if value is None else value for key, value in row.items()}
+        again = f" (reload {row['reload']})" if row["reload"] not in (None, 1) else ""
+        cells = {
+            "node": row["node"],
+            "corosync": row["corosync"] or "?",
+            "quorate": word(row["quorate"]),
+            "votes": f"{known['total']}/{known['expected']}",
+        }
+        if len(versions) > 1 or reloads:
+            cells |= {"runs": f"{known['runtime']}{again}", "local": known["local"]}
+            cells["cluster"] = known["cluster_file"]
+        cells |= {
+            "/etc/pve": word(row["writable"], "writable", "READ-ONLY"),
+            "HA": word(row["ha"], "armed", "-"),
+        }
+        cells |= unknown | (networks or {}).get(row["node"], {})
+        if not row["answers"]:
+            answer = "AN ERROR" if row.get("error") else "NO ANSWER"
+            cells = dict.fromkeys(cells, "?") | {"node": row["node"], "corosync": answer}
+        rows.append(cells)
+    return table([*rows[0]], (cells.values() for cells in rows))
+
+
+def matrix_table(matrix: dict | None) -> list[str]:
+    """Return the table of all links: a row says what that node sees of each other node.
+
+    If it is too wide, each link is a line, with the pairs that lack it.
+
+    :param matrix: what ``diagnosis.situation.matrix`` returns.
+    """
+    if not matrix:
+        return []
+    if not any(matrix.values()):
+        return ["no node reports its links"]
+    names = set(matrix)
+    for seen in filter(None, matrix.values()):
+        names.update(seen)
+    peers = sorted(names)
+    rows = [
+        [name, *("." if name == peer else _links(row, peer) for peer in peers)]
+        for name, row in matrix.items()
+    ]
+    with within(10_000):
+        lines = table(["link from \\ to", *peers], rows)
+    return lines if max(map(len, lines)) <= room() else _down_pairs(matrix)
+
+
+def _links(row: dict | None, peer: str) -> str:
+    if row is None:
+        return "?"
+    links = row.get(peer) or {}
+    states = (f"{link} {'ok' if state == 'connected' else state.upper()}" for link, state in links.items())
+    return ", ".join(states) or "none"
+
+
+def _down_pairs(matrix: dict[str, Any]) -> list[str]:
+    links: dict[int, list[tuple[str, str]]] = {}
+    for one, row in matrix.items():
+        for two, states in (row or {}).items():
+            for number, state in states.items():
+                links.setdefault(number, []).append((f"{one}->{two}", state))
+    lines = []
+    for number, rows in sorted(links.items()):
+        bad = [pair for pair, state in rows if state != "connected"]
+        down = f"; DOWN: {', '.join(bad)}" if bad else ""
+        text = f"link {number}: {len(rows) - len(bad)} of {len(rows)} ways connected{down}"
+        lines += wrapped(text, "    ")
+    if silent := [name for name, row in matrix.items() if row is None]:
+        lines += wrapped(f"no report from {', '.join(silent)}", "    ")
+    return lines
+
+
+def steps_table(steps: Sequence[dict]) -> list[str]:
+    rows = []
+    for step in steps:
+        wait = waits(step["wait"])
+        most = f"{step['deadline_s']:g} s"
+        place = "/etc/pve" if step["act"] in ("cluster", "publish") else "each node"
+        rows.append((step["number"], place, step["version"], step["text"], wait, most))
+    return table(("step", "written to", "version", "what", "waits for", "timeout"), rows)
+
+
+def waits(wait: dict) -> str:
+    """Return what a step waits for, short; the version always."""
+    links = sorted(int(link) for link, pairs in wait.get("connected", {}).items() if pairs)
+    parts = []
+    if links:
+        parts.append(f"link {', '.join(map(str, links))} up")
+    if wait.get("quorate"):
+        parts.append("quorum")
+    if wait.get("writable"):
+        parts.append("/etc/pve")
+    return "; ".join(parts) or "version"
+
+
+def done_table(done: Iterable[dict]) -> list[str]:
+    """Return the table of the steps that were carried out, as ``run.Run.add_row`` makes them."""
+    rows = []
+    for row in done:
+        bad = ", ".join(name for name, text in sorted(row["nodes"].items()) if text != "ok")
+        result = "ok" if row["ok"] else f"FAILED on {bad}"
+        rows.append((row["number"], row["text"], result, seconds(row["seconds"])))
+    return table(("step", "what", "result", "took"), rows)
+
+
+def ways_table(ways: Iterable[dict]) -> list[str]:
+    """Return the table of what a test of links saw, one row a link.
+
+    :param ways: as ``run.probe.judge`` returns them.
+    """
+    links: dict[tuple[str, int], list[dict]] = {}
+    for way in ways:
+        links.setdefault((way["link"], way["port"]), []).append(way)
+    rows = []
+    for (key, port), own in links.items():
+        shut = [f"{way['from']}->{way['to']}" for way in own if way["arrives"] is False]
+        untested = [f"{way['from']}->{way['to']}" for way in own if way["arrives"] is None]
+        directions = f"CLOSED {', '.join(shut)}" if shut else "open both ways"
+        if len(shut) == len(own):
+            directions = "CLOSED both ways"
+        if untested:
+            directions = f"not tested {', '.join(untested)}"
+        latency = max((way["latency_us"] for way in own if way["latency_us"] is not None), default=None)
+        mtu = min((way["mtu"] for way in own if way["mtu"]), default="-")
+        took = "-" if latency is None else f"{latency / 1000:.1f} ms"
+        number, network = key.split()[:2]
+        rows.append((number, network, port, directions, took, mtu))
+    return table(("link", "network", "UDP", "directions", "latency", "MTU"), rows)
+
+
+def label_check(row: dict) -> str:
+    """Return the name of a row of the checklist, as a screen shows it."""
+    return CHECK_LABELS.get(row["item"], row["item"])
+
+
+def checklist_table(items: Sequence[dict], only_bad: bool = False) -> list[str]:
+    """Return the exit checklist, what is not true first; what is true may be folded into one line."""
+    bad = [item for item in items if not item["ok"]]
+    good = [item for item in items if item["ok"]]
+    if not items:
+        return ["the exit checklist could not be run"]
+    if only_bad and not bad:
+        return [f"exit checklist: all {len(items)} items ok"]
+    unasked = [item for item in bad if only_bad and item.get("unasked")]
+    shown = [item for item in bad if item not in unasked] if only_bad else bad + good
+    size = max((len(label_check(item)) for item in shown), default=0)
+    lines = []
+    for item in shown:
+        mark = "ok" if item["ok"] else "?" if item.get("unknown") else "FAIL"
+        text = f"{mark:<4}  {label_check(item):<{size}}  {item['seen']}"
+        if mark == "FAIL":
+            text += f"; expected: {item['expected']}"
+        lines += wrapped(text, " " * (size + 8))
+    if unasked:  # by the same nodes, as it is one checklist
+        what = ", ".join(map(label_check, unasked))
+        lines += wrapped(f"?     {', '.join(unasked[0]['unasked'])} could not be asked: {what}", " " * 6)
+    if only_bad and good:
+        lines += wrapped(f"ok    {', '.join(map(label_check, good))}", " " * 6)
+    return lines

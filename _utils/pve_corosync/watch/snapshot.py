@@ -1,0 +1,226 @@
+"""What the watch decides on, read from the answers of the nodes' daemons."""
+
+from __future__ import annotations
+
+import functools
+import itertools
+from collections.abc import Collection, Iterable
+from dataclasses import dataclass, field, replace
+from typing import Any
+
+from pve_corosync import addresses as ip
+from pve_corosync.cluster import answers as answers_of_nodes
+from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.cluster.node import Node
+from pve_corosync.cluster.usage import Usage, find_usage
+from pve_corosync.diagnosis import situation
+from pve_corosync.diagnosis.failover import search
+from pve_corosync.pillar.layout import Layout
+
+#: by peer and link; both are texts, as in what the beacon keeps.
+OfLinks = dict[str, dict[str, Any]]
+
+
+@dataclass(frozen=True)
+class Daemon:
+    """What the daemon of a node told."""
+
+    state: str  #: ``running``, ``busy``, ``stopped``, …
+    age: float | None = None  #: in seconds
+    quorate: bool = False
+    ago: float = 0.0  #: seconds since it was asked
+    busy: str = ""  #: the run that holds the node
+    armed: bool = False  #: HA
+    links: OfLinks = field(default_factory=dict)  #: whether they are connected
+    downs: OfLinks = field(default_factory=dict)  #: how often they died
+    pongs: OfLinks = field(default_factory=dict)  #: how many pings were answered
+    dead_for: OfLinks = field(default_factory=dict)  #: for how many seconds they are known to be dead
+    interval: dict[str, float] = field(default_factory=dict)  #: seconds between two pings, by link
+
+    @classmethod
+    def read(cls, row: dict, over: Collection[str]) -> Daemon:
+        """Take one of the values of :func:`read`; ``over``: names of runs that are no longer alive."""
+        node = Node("", row["facts"])
+        look = row["look"]
+        ago = row.get("ago") or 0
+        run = node.busy.get("txn") or ""
+        dead_for = {
+            peer: {number: seconds + ago for number, seconds in links.items()}
+            for peer, links in (look.get("dead_for") or {}).items()
+        }
+        return cls(
+            state=look["state"],
+            age=look.get("age"),
+            quorate=bool(look.get("quorate")),
+            ago=ago,
+            busy="" if run in over else run,
+            armed=node.armed,
+            dead_for=dead_for,
+            **{key: look.get(key) or {} for key in ("links", "downs", "pongs", "interval")},
+        )
+
+    def of_link(self, peer: str, number: str) -> list[Any]:
+        """Return what is told of a link: connected, downs, pongs, dead_for; None where it is not."""
+        return [of.get(peer, {}).get(number) for of in (self.links, self.downs, self.pongs, self.dead_for)]
+
+
+@dataclass(frozen=True)
+class WatchedLink:
+    """A link between two nodes, with what each of its ends tells, None where it does not."""
+
+    pair: tuple[str, str]
+    number: str
+    network: str | None
+    interval: float  #: seconds between two pings
+    connected: list[bool]
+    downs: list[int | None]  #: how often it died
+    pongs: list[int | None]  #: how many pings were answered
+    dead_for: list[float | None]  #: for how many seconds it is known to be dead
+
+    def __str__(self) -> str:
+        return f"{self.network or f'link {self.number}'} {'-'.join(self.pair)}"
+
+
+@dataclass(frozen=True)
+class ClusterSnapshot:
+    """A cluster as the watch sees it."""
+
+    layout: str | None  #: the one in force
+    networks: dict[str, str | None]  #: by running link; None for addresses that the pillar does not know
+    nodes: dict[str, Daemon | None]  #: those that the layouts need; None for no answer
+    locked: bool = False  #: whether a run of this master is under way
+    without: tuple[str, ...] = ()  #: nodes that are left out
+    upgraded: tuple[str, ...] = ()  #: nodes that get new code of this project now
+    planned: dict[str, Any] | None = None  #: ``{"layout", "until", "why"}`` of a planned failover
+    usage: dict[str, Usage] = field(default_factory=dict)  #: by network
+    fitting: str | None = None  #: the layout that fits what is down, if the watch may choose
+
+    def now(
+        self, values: dict[str, dict], locked: bool = False, over: Collection[str] = ()
+    ) -> ClusterSnapshot:
+        """Return the cluster with its daemons as they are now; ``over``: names of runs that are dead.
+
+        :param values: ``{node: value}``, of :func:`read`.
+        """
+        nodes = {name: Daemon.read(values[name], over) if name in values else None for name in self.nodes}
+        return replace(self, nodes=nodes, locked=locked)
+
+    @property
+    def answered(self) -> dict[str, Daemon]:
+        return {name: row for name, row in self.nodes.items() if row}
+
+    def get_usage(self, links: list[WatchedLink]) -> list[Usage]:
+        """Return the users of the networks of some links."""
+        networks = {link.network for link in links}
+        return [usage for name, usage in self.usage.items() if name in networks]
+
+    @functools.cached_property
+    def links(self) -> list[WatchedLink]:
+        """The links that both ends have, of daemons that run."""
+        rows = {name: row for name, row in self.answered.items() if row.state == "running"}
+        links = []
+        for one, two in itertools.combinations(sorted(rows), 2):
+            ends = ((rows[one], two), (rows[two], one))
+            for number in sorted(rows[one].links.get(two, {}).keys() & rows[two].links.get(one, {}).keys()):
+                interval = max(end.interval.get(number, 0) for end, _peer in ends)
+                told = map(list, zip(*(end.of_link(peer, number) for end, peer in ends)))
+                links.append(WatchedLink((one, two), number, self.networks.get(number), interval, *told))
+        return links
+
+
+def read(minions: dict[str, str], answers: dict) -> tuple[dict, dict]:
+    """Return ``{node: value}`` of the nodes whose answer can be used; and all answers as if they were of
+    corosync.facts.
+
+    :param minions: ``{node: minion id}``.
+    :param answers: ``{minion id: return event}`` of corosync.watch_facts.
+    """
+    values = {}
+    facts = {}
+    for name, minion in minions.items():
+        if (event := answers.get(minion)) is None:
+            continue
+        value, error = _checked(event, answers_of_nodes.WATCHED)
+        if value:
+            values[name] = value
+        facts[minion] = event | {"return": value["facts"] if value else error or event.get("return")}
+    return values, facts
+
+
+def renewed(minions: dict[str, str], values: dict, looks: dict) -> dict | None:
+    """Return the values of nodes with a new look; None where the rest of them is no longer true.
+
+    It is true of a node whose running configuration, local file and links are what they were. A node that is
+    silent now, or busy, is shown as such. A run that holds a node refuses another one by itself.
+
+    :param values: of :func:`read`. :param looks: ``{minion id: return event}`` of corosync_look.look, of now.
+    """
+    fresh = {}
+    for name, old in values.items():
+        if look := _checked(looks.get(minions[name]), answers_of_nodes.LOOK)[0]:
+            if look["state"] != "busy" and not _same(old, look):
+                return None
+            fresh[name] = old | {"look": look, "ago": 0}
+    return fresh
+
+
+def _same(old: dict, look: dict) -> bool:
+    copies = Node("", old["facts"]).copies
+    links = look.get("links")
+    versions = look.get("version"), look.get("local")
+    return (
+        look["state"] == "running"
+        and versions == (copies["runtime"].version, copies["local"].version)
+        and links == (old["look"].get("links") or links)
+    )
+
+
+def _checked(event: dict | None, shape: Any) -> tuple[Any, str]:
+    """Return what a node returned and "", or None and what is wrong with its shape."""
+    if not event or situation.answer_error(event):
+        return None, ""
+    return answers_of_nodes.checked(event.get("return"), shape)
+
+
+def without(cluster: Cluster, layout: Layout, skip: list[str], values: Iterable[dict]) -> list[str]:
+    """Return the nodes without which the others can fail over to a layout; none while a node has quorum.
+
+    The search chooses: the others have more than half of all votes, so that no second side can have quorum.
+
+    :param skip: nodes that are skipped anyway. :param values: of :func:`read`.
+    """
+    busy = any(row["look"]["state"] == "busy" for row in values)  # for a second around a new membership
+    if busy or any(node.quorate for node in cluster.answered.values()):
+        return []
+    way = search({layout.name: layout}, cluster, layout.name, skip=skip)
+    if way.strategy != "live":
+        return []
+    return [*way.price]
+
+
+def observe(
+    layouts: dict[str, Layout], preferred: list[str], nodes: list[str], cluster: Cluster
+) -> ClusterSnapshot:
+    """Return the cluster without its daemons, for :meth:`Watched.now`.
+
+    :param layouts: all of the pillar, resolved. :param preferred: which of them counts as in force where
+        several are. :param nodes: those that the layouts need, without those that are left out.
+    """
+    cluster = cluster.as_seen_by(*nodes)
+    names = cluster.in_force(layouts)
+    layout = next((name for name in [*preferred, *names] if name in names), None)
+    networks = _networks(next(iter(layouts.values())), cluster.answered.values())
+    usage = find_usage(cluster.toward(next(iter(layouts.values()))))
+    return ClusterSnapshot(layout, networks, dict.fromkeys(nodes), usage=usage)
+
+
+def _networks(layout: Layout, nodes: Iterable[Node]) -> dict[str, str | None]:
+    """Return ``{link: network}`` of the running links; None for addresses that the pillar does not know."""
+    known: dict[str, str] = {}
+    for network, addresses in layout.networks.items():
+        known |= dict.fromkeys(map(ip.canonical, addresses.values()), network)
+    networks: dict[str, set] = {}
+    for node in nodes:
+        for number, rows in node.running.items():
+            networks.setdefault(str(number), set()).update(map(known.get, rows.values()))
+    return {number: names.pop() if len(names) == 1 else None for number, names in networks.items()}

@@ -1,0 +1,131 @@
+"""The watch as an operator sees it: what it would do, its last answer, and nodes that send no events."""
+
+from __future__ import annotations
+
+import shlex
+import time
+from typing import Any
+
+from pve_corosync import timespec
+from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.diagnosis import status, verdict
+from pve_corosync.findings import Finding, found, ordered
+from pve_corosync.messages import format_message
+from pve_corosync.pillar import schema
+from pve_corosync.texts import lasting
+from pve_corosync.watch.fitting import may_choose
+from pve_corosync.watch.state import State
+
+
+def with_watch(
+    report: dict[str, Any], pillar: object, kept: dict[str, Any], cluster: Cluster
+) -> dict[str, Any]:
+    """Return the status of a cluster with what its watch does.
+
+    :param report: of ``diagnosis.status.judge``. :param pillar: the value of its pillar key ``corosync``.
+    :param kept: what ``watch.store.known`` returned.
+    """
+    loaded = status.load(pillar)[0]
+    now = kept["now"]
+    policy = loaded["watch"] if loaded else None
+    answered = report["observed"]["nodes"]
+    heard = {node: at for node, at in kept["heard"].items() if node in answered}
+    unheard = check_heard(policy, heard, kept["minions"], now)
+    report |= {"watch": shown(policy, kept["state"], now, unheard)}
+    if loaded and report["watch"]["state"] == "armed" and _blocked(report, loaded, cluster):
+        report["watch"] |= {"state": "blocked", "armed": False, "text": format_message("watch/blocked")}
+    if unheard and report["verdict"]["ok"]:
+        report["findings"] = ordered([*report["findings"], unheard])
+    return report
+
+
+def _blocked(report: dict[str, Any], loaded: dict[str, Any], cluster: Cluster) -> bool:
+    """Tell whether the next outage would find no failover among the layouts that the watch takes."""
+    coming = report["verdict"].get("next")
+    own = {loaded["watch"]["failover"], loaded["layout"], *report["in_force"]}
+    is_limited = not may_choose(loaded["watch"], loaded["layouts"])
+    if is_limited and coming and coming["layout"] and coming["layout"] not in own:
+        layouts = {name: schema.resolve(loaded, name) for name in sorted(own)}
+        how = {"skip": loaded["skip"], "fast": loaded["fast_ping"], "may_derive": False}
+        coming = verdict.verdict(cluster, layouts, loaded["layout"], **how).get("next")
+    return bool(coming and not coming["ok"] and not coming["skip"])
+
+
+def shown(policy: dict | None, state: State, now: float, unheard: Finding | None = None) -> dict:
+    """Return the watch as an operator sees it: ``{"state", "armed", "text", "policy", "last", …}``.
+
+    ``state`` is ``off``, ``silent``, ``paused``, ``reports`` or ``armed``; of :func:`with_watch` also
+    ``blocked``, if a failover would not work now.
+
+    :param policy: None where the pillar has none. :param state: what is kept.
+    :param unheard: what ``check_heard`` returned.
+    """
+    paused = max(0, round(state.paused_until - now))
+    used = len(state.of_a_day(now))
+    said = state.said
+    armed = bool(policy and policy["failover"] and not paused and used < policy["at_most"])
+    kind = "armed" if armed else "reports"
+    if policy is None:
+        kind = "off"
+        text = format_message("watch/off")
+    elif unheard and unheard["severity"] == "warning":
+        kind = "silent"
+        text = format_message("watch/silent", text=unheard["text"], remedy=unheard["remedy"])
+    elif paused:
+        kind = "paused"
+        text = format_message("watch/paused", time=timespec.short(state.paused_until, now))
+    elif not policy["failover"]:
+        text = format_message("watch/no-failover")
+    else:
+        text = format_message("watch/armed" if armed else "watch", used=used, most=policy["at_most"])
+    last_check = ""
+    if said and kind not in ("off", "silent", "paused"):
+        remedy = format_message("watch/remedy", remedy=said["remedy"]) if said.get("remedy") else ""
+        last_check = format_message(
+            "watch/last", ago=lasting(now - said["time"]), why=said["text"], remedy=remedy
+        )
+    return {
+        "state": kind,
+        "armed": armed,
+        "text": text,
+        "last_check": last_check,
+        "policy": policy,
+        "paused_s": paused,
+        "failovers": used,
+        "last": state.last,
+        "said": said or None,
+        "goal": state.to_dict()["goal"],
+    }
+
+
+#: so many seconds without one are no chance: five are lost then.
+SILENT_S = 300
+
+
+def check_heard(
+    policy: dict | None, heard: dict[str, float], minions: dict[str, str], now: float
+) -> Finding | None:
+    """Return the finding on nodes whose events do not reach the master, None if all do.
+
+    It is a warning if no node's do, as with a broken reactor. One node is enough for a look at all of them.
+
+    :param policy: what ``schema.check`` returned; None without a watch.
+    :param heard: what ``watch.store.known`` has of it, of the nodes that answer the master now.
+    :param minions: ``{node: minion id}``.
+    """
+    silent = sorted(node for node, at in heard.items() if now - at > SILENT_S)
+    if policy is None or not silent:
+        return None
+    none = len(silent) == len(heard)
+    last = max(heard[node] for node in silent)
+    since = (
+        format_message("since", time=time.strftime("%Y-%m-%d %H:%M", time.localtime(last))) if last else ""
+    )
+    return found(
+        "watch-unheard",
+        "all" if none else "",
+        severity="warning" if none else "info",
+        words={"time": since, "minions": shlex.quote(",".join(minions[node] for node in silent))},
+        nodes=silent,
+        since=last or None,
+    )
