@@ -6,14 +6,18 @@ from pve_corosync.fleet import metrics
 from pve_corosync.pillar import schema
 
 
-def test_the_consoles_of_two_nodes_lead_to_a_derived_layout_that_lasts():
-    layout = "avoid-private-via-public"
-    with build_site(DESIGNS["guide"], 2, "bare") as site:
+@pytest.mark.parametrize(
+    ("design", "count", "layout"),
+    [("guide", 2, "avoid-private-via-public"), ("recommended", 3, "avoid-ring0+ring1-via-lan")],
+)
+def test_one_command_on_every_console_leads_to_a_derived_layout_that_lasts(design, count, layout):
+    with build_site(DESIGNS[design], count, "bare") as site:
         before = site.state()
         site.sim.dead = set(site.design.links)
-        assert f"corosync.apply {layout}" in site.verdict_on("pve1")["command"]
+        command = site.verdict_on("pve1")["command"]
+        assert f"corosync.apply {layout}" in command
         for name in site.nodes:
-            site.type_on(name, site.verdict_on(name)["command"])
+            site.type_on(name, command)
         assert site.has_quorum()
         site.reboot()
         site.highstate()
