@@ -1,10 +1,10 @@
-"""The search for a failover: to which layout, by which strategy, and without whom. Pure.
+"""Failover search: the layout, the strategy and the nodes to skip. Pure.
 
-An error about a node is a price, not a veto: the layout is tried again without that node, until it works or
-the votes run out. Of several ways the one that skips the fewest nodes wins. A reload comes before a restart.
+An error about a node is a cost, not a veto: the layout is tried again without that node, until it works or
+the votes run out. The failover that skips the fewest nodes wins. A reload is preferred to a restart.
 
-Nobody is skipped where that could end with quorum on two sides: neither a node that has quorum now, nor any
-node of a cluster in which less than a majority of all votes can be enough.
+No node is skipped if that could cause a split brain: neither a node that has quorum now, nor any node of a
+cluster in which a minority of the votes can have quorum.
 """
 
 from __future__ import annotations
@@ -24,36 +24,36 @@ from pve_corosync.pillar.link_options import whole
 from pve_corosync.plan import planner
 from pve_corosync.plan.plan import Plan
 
-#: errors that do not go away without the nodes that they name.
+#: errors that skipping the nodes they name does not resolve.
 OF_ALL = (
     "absent-cut goal-cannot-carry primary-dead quorate-halves run-busy skip-no-quorum skip-runs skip-unknown"
 ).split()
 #: switches of votequorum with which a minority can have quorum (votequorum(5)).
 LOOSE = {"two_node", "last_man_standing", "allow_downscale"}
-#: reasons that are no findings: the layout is active already; it connects too few votes.
+#: reasons without a finding: the layout is already active; it connects too few votes.
 ACTIVE = "layout-active"
 TOO_FEW = "votes-too-few"
 
 
 @dataclass(frozen=True)
 class Reason:
-    """Why a node is skipped, or a layout does not help."""
+    """The reason for skipping a node or rejecting a layout."""
 
     code: str
     data: dict[str, Any] = field(default_factory=dict)
-    #: the finding that has this code and data, if one has.
+    #: the finding with this code and data, if any.
     finding: Finding | None = None
 
 
 @dataclass(frozen=True)
 class Failover:
-    layout: str = ""  #: none if no layout helps
+    layout: str = ""  #: empty if no layout helps
     strategy: str = "live"
-    skip: tuple[str, ...] = ()  #: all nodes to skip, those that were given first
-    price: dict[str, Reason] = field(default_factory=dict)  #: why each of the others is skipped
-    gaps: int = 0  #: pairs of nodes that will not see each other directly
+    skip: tuple[str, ...] = ()  #: all nodes to skip, the requested ones first
+    price: dict[str, Reason] = field(default_factory=dict)  #: the reason for each additional skipped node
+    gaps: int = 0  #: pairs of nodes that will have no direct connection
     complete: bool = False  #: whether the layout is reached at the end
-    #: ``{layout: what is in its way}``, if none helps
+    #: ``{layout: obstacles}``, if no layout helps
     reasons: dict[str, tuple[Reason, ...]] = field(default_factory=dict)
 
 
@@ -68,9 +68,9 @@ def search(
 ) -> Failover:
     """Return the best failover.
 
-    :param layouts: ``{name: layout}``, resolved. :param first: the one that counts before its equals.
+    :param layouts: ``{name: layout}``, resolved. :param first: the layout that wins a tie.
     :param skip: nodes that are skipped anyway.
-    :param force: codes that refuse nothing. :param fast: as for ``plan.planner.plan``.
+    :param force: error codes to override. :param fast: as for ``plan.planner.plan``.
     """
     rest = cluster.without(skip)
     lost = {name for name, node in rest.answered.items() if not (node.quorate or node.fresh)}
@@ -91,13 +91,14 @@ def search(
 
 
 def _cost(way: Failover, layout: Layout) -> tuple:
-    """Return what speaks against a way, the worst first; if nodes stay apart, more links are better."""
+    """Return the sort key of a failover, worst drawback first; if gaps remain, more links are better."""
     return len(way.skip), way.gaps, not way.complete, -len(layout.links) if way.gaps else 0
 
 
 def _may_restart(cluster: Cluster) -> bool:
-    """Tell whether a restart of all can help: a daemon is stopped, nobody has quorum to lose, and no HA
-    watchdog waits for it."""
+    """Return whether restarting all nodes can help: a daemon is stopped, no node has quorum to lose, and no
+    HA watchdog is waiting for quorum.
+    """
     nodes = cluster.nodes.values()
     stopped = any(not node.runs and not node.fresh for node in nodes)
     return stopped and not any(node.quorate or node.armed and node.lost_quorum for node in nodes)
@@ -115,10 +116,10 @@ def _skippable(cluster: Cluster) -> set[str]:
 
 
 def _with_most(cluster: Cluster, free: set[str], lost: set[str], how: dict[str, Any]) -> Failover:
-    """Return the failover to the cluster's layout that skips the fewest nodes, else what is in its way.
+    """Return the failover to the cluster's layout that skips the fewest nodes, or else its obstacles.
 
-    :param free: the nodes that may be skipped. :param lost: those without quorum. :param how: more for the
-        plan.
+    :param free: the nodes that may be skipped. :param lost: the nodes without quorum.
+    :param how: further arguments of the planner.
     """
     name = cluster.layout.name
     price = dict[str, Reason]()
@@ -147,10 +148,10 @@ def _with_most(cluster: Cluster, free: set[str], lost: set[str], how: dict[str, 
 
 
 def named(reason: Reason) -> list[str]:
-    """Return the nodes without which an error goes away.
+    """Return the nodes to skip to resolve an error.
 
-    It is the one that the error is about; those that have a file; all groups of nodes but the largest; the
-    node that most pairs have in common; or those that a skipped node keeps from the others.
+    Depending on the error: the node it names, the nodes with a given file, all groups but the largest, the
+    node common to most pairs, or the nodes that a skipped node separates from the others.
     """
     data = reason.data
     if reason.code in OF_ALL:
@@ -167,13 +168,13 @@ def named(reason: Reason) -> list[str]:
 
 
 def _useless(plan: Plan, view: Topology, lost: set[str]) -> Reason | None:
-    """Return why a plan that nothing refuses brings quorum to none of those without, None if it does."""
+    """Return why an error-free plan restores quorum on no node; None if it does restore it."""
     # a derived layout may move names or migration, and no link
     moves_more = view.layout.avoids and view.joined and not view.cluster.is_active(view.layout)
     if not plan.steps and not moves_more:
         return Reason(ACTIVE)
     have = {name for name, node in view.members.items() if node.quorate}
-    # who does not see all of those with quorum cannot be a member beside them
+    # a node must reach all quorate nodes to join their membership
     apart = set[str]().union(*(pair for pair in view.apart(view.goal) if have.intersection(pair)))
     groups = view.quorate_groups(view.goal)
     return None if any(not lost or (lost - apart) & {*group} for group in groups) else Reason(TOO_FEW)

@@ -1,4 +1,4 @@
-"""What the journal of a run says of it in short: its phases, how it ended, when. Pure."""
+"""Summary of a run's journal: its phases, result and times. Pure."""
 
 from __future__ import annotations
 
@@ -10,33 +10,33 @@ from pve_corosync.diagnosis import phases
 from pve_corosync.pillar.layout import Layout
 from pve_corosync.results import BAD, BROKEN_OFF, OPEN, UNDER_WAY
 
-#: in journals of earlier releases, the end of links that the watch staged for nothing: others count before it
+#: result, in older journals, of links that the watch staged but did not need; other phases take precedence
 WITHDRAWN = "withdrawn"
-#: the phase that an orchestration to a layout ends with, the first one, and the one of a quorum device.
+#: the last and the first phase of an orchestration to a layout, and the phase of a quorum device.
 LAST = phases.PHASES["verify"]
 LINKS = phases.PHASES["apply"]
 DEVICE = "quorum device"
-#: what is done to nodes, whose names the first line has; it is one phase.
+#: single-phase operations on members; the journal's first line has the node names.
 ON_MEMBERS = ("rebuild", "remove", "reboot")
-#: phases that tell whether the links of a layout connect, and how they end then.
+#: ``{(phase, result): passed}`` of the phases that test whether a layout's links connect.
 TESTS = {("probe", "done"): True, ("probe", "failed"): False, (LINKS, "reached"): True}
-#: the event of a test of the layout that is active: it says nothing of a later change to that layout.
+#: the event that marks a test of the active layout, which proves nothing about a later change to it.
 ACTIVE = "the layout is active"
-#: a run that continues another one begins within this: the watch tries again after 10 minutes at most.
+#: seconds within which a run can continue the previous one: the watch retries after 10 minutes at most.
 CONTINUED_S = 660
-#: after so long the same command means a new piece of work, in seconds.
+#: seconds after which the same command starts anew instead of resuming.
 LEFT_OPEN_S = 4 * 3600
 
 
 def past_run(lines: list[dict], over: bool) -> dict:
-    """Return one run in short.
+    """Return the summary of one run.
 
-    :param lines: the journal of the run, in its order; not empty.
-    :param over: whether it is no longer at work: without an end it was broken off then.
+    :param lines: the journal of the run, in order; not empty.
+    :param over: whether the run is no longer running; a journal without an end then means an interruption.
     :returns: ``{"jid", "cluster", "layout", "by", "command", "result", "seconds", "begun", "begun_at",
         "ended_at", "codes", "summary", "phases", "does", "node"}``; times in seconds, ``begun`` as text.
-        ``by`` and ``command`` are "" if the journal does not have them, as those of earlier releases.
-        ``does`` is the function of the runner that does the same again, ``apply`` for a run to a layout.
+        ``by`` and ``command`` are "" if the journal lacks them, as in earlier releases.
+        ``does`` is the runner function that repeats the run, ``apply`` for a run to a layout.
     """
     first = lines[0]
     rows = [_in_short(part) for part in parts(lines)]
@@ -47,10 +47,10 @@ def past_run(lines: list[dict], over: bool) -> dict:
     result = last["result"] or BROKEN_OFF
     if not over and not (rows[-1]["result"] and rows[-1]["phase"] == LAST):
         result = UNDER_WAY
-    elif not bad and last["result"]:  # of several phases the first one tells whether the links were moved
+    elif not bad and last["result"]:  # the first phase shows whether the links were moved
         result = rows[0]["result"]
     elif bad and last is not rows[0] and result == "refused":
-        result = "failed"  # the phases before it were carried out, so the run is half done
+        result = "failed"  # the earlier phases were carried out, so the run is half done
     does, node = _work(first)
     codes = []
     for row in rows:
@@ -75,14 +75,14 @@ def past_run(lines: list[dict], over: bool) -> dict:
 
 
 def left_open(past: Iterable[dict], now: float) -> dict | None:
-    """Return the last run that changed something, if it did not end well.
+    """Return the last run that changed something, if it did not succeed.
 
     :param past: runs as :func:`past_run` returns them, the newest first. :param now: seconds of the epoch.
     """
     for run in past:
         phases_of_run = {row["phase"] for row in run.get("phases") or ()}
         if run["result"] == "refused" or phases_of_run in ({"probe"}, {LAST}):
-            continue  # it only asked
+            continue  # it changed nothing
         over = run.get("does") == "reboot" and now - run["begun_at"] > LEFT_OPEN_S
         return run if run["result"] in OPEN and not over else None
     return None
@@ -109,10 +109,10 @@ def last_test(past: Iterable[dict], layout: Layout) -> dict[str, Any] | None:
 
 
 def continues(lines: list[dict], before: list[dict]) -> bool:
-    """Tell whether a run continued the one before it in their cluster: both are about one outage.
+    """Return whether a run continues the previous run of its cluster, during the same outage.
 
-    A failover that stopped is tried again. The watch of earlier releases moved the links in one run, and did
-    the rest in another.
+    A failover that stopped is retried. The watch of earlier releases moved the links in one run, and did the
+    rest in another.
     """
     first = lines[0]
     last = before[-1]
@@ -124,7 +124,7 @@ def continues(lines: list[dict], before: list[dict]) -> bool:
 
 
 def _work(first: dict) -> tuple[str, str | None]:
-    """Return what a run was for, by the first line of its journal, and the node that it was for."""
+    """Return a run's operation and its target node, from the first line of its journal."""
     for does in ON_MEMBERS:
         if does in first:
             return does, first[does]
@@ -134,7 +134,7 @@ def _work(first: dict) -> tuple[str, str | None]:
 
 
 def parts(lines: list[dict]) -> list[list[dict]]:
-    """Return the lines of each phase of a run, from its line "begun" on."""
+    """Return the journal lines grouped by phase; each phase starts at its "begun" line."""
     grouped: list[list[dict]] = []
     for line in lines:
         if line["event"] == "begun" or not grouped:

@@ -1,6 +1,4 @@
-"""The last good pillar `corosync`, if today's does not compile or cannot be had: when it counts, its age in
-words. Pure.
-"""
+"""The last good pillar `corosync`, a fallback if the current one is broken or unavailable. Pure."""
 
 from __future__ import annotations
 
@@ -16,7 +14,7 @@ from pve_corosync.texts import lasting
 def counts(last: Any, compiled: Any) -> bool:
     """Return whether the last good pillar replaces one that did not compile completely.
 
-    What is left may pass its own checks, and lack the layout to fail over to.
+    A partial pillar may pass validation and still lack the failover layout.
     """
     if not isinstance(last, dict):
         return False
@@ -29,15 +27,15 @@ def counts(last: Any, compiled: Any) -> bool:
 
 
 def used(since: float | None) -> str:
-    """Return the end of a sentence on a pillar that does not compile.
+    """Return the text to append to a compile error when the last good pillar is used.
 
-    :param since: when the last good one came, in seconds of the epoch; None if that is not known.
+    :param since: when that pillar was received, in seconds since the epoch; None if unknown.
     """
     return format_message("last-pillar/of", age=_age(since)) if since else format_message("last-pillar")
 
 
 def alone(since: float) -> Finding:
-    """Return the finding on a node that has no master to ask."""
+    """Return the finding that a masterless run uses the last good pillar."""
     return found("pillar-last", words={"age": _age(since)}, since=since)
 
 

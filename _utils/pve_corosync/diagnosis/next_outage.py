@@ -1,5 +1,7 @@
-"""The next outage, played on the facts of now: who keeps quorum if a network fails, and whether the failover
-that status would name then would work. Pure; no node is asked."""
+"""Simulation of the next outage from the current facts. Pure; no node is queried.
+
+It shows which nodes keep quorum if a network fails, and whether the failover named by status would work.
+"""
 
 from __future__ import annotations
 
@@ -23,34 +25,34 @@ from pve_corosync.texts import lasting
 
 @dataclass(frozen=True)
 class NextOutage:
-    """What follows if a network fails now."""
+    """The predicted effect of one network failing now."""
 
     network: str
-    lost: tuple[str, ...] = ()  #: the nodes without quorum then
+    lost: tuple[str, ...] = ()  #: the nodes that would lose quorum
     way: Failover | None = None  #: the failover that status would name; None if none is needed
-    obstacles: tuple[Finding, ...] = ()  #: what refuses it, or keeps nodes out of it
-    test: dict[str, Any] | None = None  #: of ``journal.last_test``
-    up: bool = False  #: whether links use the networks of the failover already
+    obstacles: tuple[Finding, ...] = ()  #: errors that block the failover or make it skip nodes
+    test: dict[str, Any] | None = None  #: from ``journal.last_test``
+    up: bool = False  #: whether links are already up on the failover's networks
 
     @property
     def ok(self) -> bool | None:
-        """Whether all nodes come through it; None if the pillar has no layout for it."""
+        """Whether all nodes survive the outage; None if there is no layout to fail over to."""
         if self.obstacles or (self.test and not self.test["ok"]):
             return False
         return True if not self.way or self.way.layout else None
 
 
 def play(case: Diagnosis) -> NextOutage | None:
-    """Return the worst that the failure of a network would do now; None if none is in use."""
+    """Return the worst outage that one network could cause now; None if no network is in use."""
     outages = [_play(case, network) for network in case.view.alive()]
-    # what does not work comes first, then what has no layout, then what needs a failover
+    # worst first: the failover would fail, no layout exists for it, a failover is needed
     return min(outages, key=lambda row: (row.ok is not False, row.ok is True, not row.way), default=None)
 
 
 def list_failovers(case: Diagnosis) -> list[str]:
     """Return the layouts that status would name if any one network failed now, the pillar's first.
 
-    If a failover is refused, the pillar's other layouts are among them: a rehearsal shows the reason.
+    If a failover is refused, the pillar's other layouts are included: a rehearsal shows the reason.
     """
     with_traffic = [network for network in case.layout.networks if has_traffic_on(case, [network])]
     names = []
@@ -79,7 +81,7 @@ def _play(case: Diagnosis, network: str) -> NextOutage:
     else:
         return NextOutage(network)
     if lost and way.layout and way.layout not in case.layouts:
-        # by day, a derived layout must not hide a fault of the layout that the operator relies on
+        # before an outage, a derived layout must not hide a fault in the layout that the operator relies on
         own = later.search(layouts, case.wanted)
         way = own if not own.layout and obstacles(later, own) else way
     hindering = [reason.finding for reason in way.price.values() if reason.finding]
@@ -88,12 +90,12 @@ def _play(case: Diagnosis, network: str) -> NextOutage:
     up = bool(way.layout) and {*case.networks(way.layout)} <= {*case.up()}
     test = last_test(case.past, case.layouts[way.layout]) if way.layout else None
     if up and test and "port-filtered" in test["codes"]:
-        test = None  # it is open now
+        test = None  # the port is open now
     return NextOutage(network, tuple(lost), way, tuple(hindering), test, up)
 
 
 def _select_layouts(case: Diagnosis, failed: str) -> dict[str, Layout]:
-    """Return the pillar's layouts but those that need a bridge without a port, or the failed card."""
+    """Return the pillar's layouts, except those that need a bridge without a port or the failed NIC."""
     others = case.layout.networks.keys() - {failed}
     useless = {network for network in others if not reach.can_replace(case.view.cluster, network, failed)}
     selected = {}
@@ -118,7 +120,7 @@ def _without(failed: list[str], view: Topology) -> Cluster:
     nodes = []
     for group in sorted(votes, key=lambda group: -votes[group]):
         total = votes[group] + device
-        device = 0  # it votes for one side
+        device = 0  # the quorum device votes for one side only
         ids = [view.layout.nodes[name].nodeid for name in group]
         for name in group:
             if name in view.members:
@@ -128,7 +130,7 @@ def _without(failed: list[str], view: Topology) -> Cluster:
 
 
 def in_words(case: Diagnosis, outage: NextOutage) -> str:
-    """Return what would happen, as a part of a sentence."""
+    """Return the description of a predicted outage, as part of a sentence."""
     network = outage.network
     way = outage.way or Failover()
     test = outage.test
@@ -142,7 +144,7 @@ def in_words(case: Diagnosis, outage: NextOutage) -> str:
     networks = [name for name in case.networks(way.layout) if name != network]
     if outage.up and outage.ok:
         return format_message("network-fails/up", network=network, networks=networks)
-    if not test:  # who knows of no run at all, as the end of one, does not say that none was a rehearsal
+    if not test:  # without a history, as at the end of a run, do not claim that it is untested
         key = "network-fails/untested" if case.past else "network-fails"
         return format_message(key, network=network, networks=networks)
     about = {"networks": networks, "ago": lasting(case.now - test["at"]), "why": test["summary"]}
@@ -152,7 +154,7 @@ def in_words(case: Diagnosis, outage: NextOutage) -> str:
 
 
 def report(case: Diagnosis) -> dict[str, Any]:
-    """Return ``{"ok", "network", "lost", "layout", "skip", "up", "tested", "text"}`` of what would happen."""
+    """Return ``{"ok", "network", "lost", "layout", "skip", "up", "tested", "text"}`` of the next outage."""
     outage = case.next_outage or play(case)
     if not outage:
         return {}
@@ -163,7 +165,7 @@ def report(case: Diagnosis) -> dict[str, Any]:
 
 
 def no_failover(case: Diagnosis) -> Answer:
-    """All is well until a network fails."""
+    """Diagnose a healthy cluster whose failover would not work if a network failed."""
     outage = play(case)
     case.next_outage = outage
     if not outage or outage.ok is not False:

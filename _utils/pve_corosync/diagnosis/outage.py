@@ -1,4 +1,4 @@
-"""What is true of a cluster of which nodes have no quorum, or two parts have it, and the failover. Pure."""
+"""Diagnosis of lost quorum and split brain, with the failover that helps. Pure."""
 
 from __future__ import annotations
 
@@ -16,12 +16,12 @@ from pve_corosync.findings import Finding, errors
 from pve_corosync.messages import MESSAGES, format_message
 from pve_corosync.rules import votes
 
-#: reasons that only a repair of the network, or of a silent node, removes.
+#: reasons that only a repair of the network, or of an unreachable node, removes.
 AWAY = ("corosync-stopped", "goal-cannot-carry", "node-silent", "nothing-to-add")
 
 
 def two_clusters(case: Diagnosis) -> Answer:
-    """The pillar has the nodes of two clusters: all have quorum, and none knows a node of the others."""
+    """Diagnose a pillar that mixes clusters: all nodes have quorum, but their nodelists are disjoint."""
     nodes = case.nodes
     groups = components(nodes, lambda one, two: two in nodes[one].nodelist or one in nodes[two].nodelist)
     if len(groups) < 2 or not all(node.quorate for node in nodes.values()):
@@ -30,7 +30,7 @@ def two_clusters(case: Diagnosis) -> Answer:
 
 
 def split_brain(case: Diagnosis) -> Answer:
-    """Split brain: a repair of the network would drop what one side wrote."""
+    """Diagnose a split brain: repairing the network would discard one side's writes."""
     halves = next((item for item in errors(case.findings) if item["code"] == votes.HALVES), None)
     if not halves:
         return None
@@ -53,7 +53,7 @@ def no_quorum(case: Diagnosis) -> Answer:
 
 
 def cut_off(case: Diagnosis) -> Answer:
-    """Some are quorate, some are not."""
+    """Diagnose a cluster in which only some nodes have quorum."""
     lost = case.lost()
     if not lost:
         return None
@@ -63,13 +63,13 @@ def cut_off(case: Diagnosis) -> Answer:
 
 
 def _way(case: Diagnosis, kind: str, state: str, there: Iterable[str] = ()) -> Answer:
-    """The failover; ``there`` are layouts that quorate nodes have, so that these stay where they are."""
+    """Return the verdict with a failover; ``there``, the quorate nodes' active layouts, are preferred."""
     way = choose_failover(case, situation.reference_layout(list(there), case.wanted))
     live = way.strategy == "live"
     if not way.layout or (not live and case.hung):
         return _no_way(case, kind, state, way)
-    # A restart of all would leave the silent ones behind, and is not needed beside daemons that run. But a
-    # node starts by itself only if it reaches all of those, which a network that is down may prevent.
+    # A restart of all would miss unreachable nodes, and is not needed while some daemons run. But a
+    # node can start alone only if it reaches all running ones, which a network that is down may prevent.
     start_alone = case.silent or (case.view.running and not case.dead)
     if not live and start_alone and _startable(case):
         return _start(case, kind, state)
@@ -91,17 +91,18 @@ def _way(case: Diagnosis, kind: str, state: str, there: Iterable[str] = ()) -> A
         if broken:
             case.also += [format_message("failover/price", nodes=broken)]
         return kind, f"{state} {text}:", how
-    if not live and not _startable(case):  # the nodes would refuse their part
+    if not live and not _startable(case):  # the nodes would refuse their local step
         return kind, f"{state} {format_message('failover/on-master', way=text)}:", how
-    if not case.on_node.over_ssh:  # who uses that has no minions to orchestrate
+    if not case.on_node.over_ssh:  # a salt-ssh user has no minions to orchestrate
         case.also += [format_message("failover/master"), f"  {how}"]
     return kind, f"{state} {format_message('failover/every', way=text)}:", case.by_each_node(way.layout)
 
 
 def restart_hung(case: Diagnosis) -> tuple[str, str]:
-    """Return how a daemon that cannot be asked is restarted, and the command.
+    """Return the advice and the command for restarting unresponsive daemons.
 
-    One that starts with an older file than its peers ends: it is stopped, and gets the current file next.
+    A daemon that starts with an older file than its peers exits, so it is stopped and gets the current file
+    next.
     """
     newest = max(node.version for node in case.nodes.values())
     older = [name for name in case.hung if (case.nodes[name].copies["local"].version or 0) < newest]
@@ -118,8 +119,8 @@ def _start(case: Diagnosis, kind: str, state: str) -> Answer:
 
 
 def _startable(case: Diagnosis) -> bool:
-    """Tell whether all stopped daemons may start beside the others, as they are."""
-    if case.quorate:  # who cannot reach all of those with quorum would cost one of them its place
+    """Return whether all stopped daemons can safely start without a change on the other nodes."""
+    if case.quorate:  # a node that cannot reach all quorate nodes would displace one of them
         return bool(case.stopped_on) and {*case.stopped_on} <= {*case.rejoining}
     for node in case.stopped_on:
         if not rejoin.file_to_start(case.view.cluster, node, case.name, case.members)[0]:
@@ -128,13 +129,13 @@ def _startable(case: Diagnosis) -> bool:
 
 
 def _why(reason: Reason) -> str:
-    """Why a node is skipped, in some words."""
+    """Return a short reason for skipping a node."""
     key = f"price/{reason.code}"
     return format_message(key if key in MESSAGES else "price/other")
 
 
 def _no_way(case: Diagnosis, kind: str, state: str, way: Failover) -> Answer:
-    """The master can do nothing: say what has to come back, and what the nodes can do themselves."""
+    """Return the verdict if no failover helps: what to repair, or what to run on the nodes."""
     if case.hung:
         how, command = restart_hung(case)
         return kind, f"{state} {how}", command
@@ -162,7 +163,7 @@ def _no_way(case: Diagnosis, kind: str, state: str, way: Failover) -> Answer:
 
 
 def _ask_for_silent(case: Diagnosis, kind: str, state: str) -> Answer:
-    """Say what to do about silent nodes. A member of Corosync to which a link is up is not off."""
+    """Return the verdict on unreachable nodes. A Corosync member with a link up is not offline."""
     cluster = case.view.cluster
     ids = set[int]().union(*(node.members for node in case.nodes.values()))
     running = [
@@ -178,7 +179,7 @@ def _ask_for_silent(case: Diagnosis, kind: str, state: str) -> Answer:
 
 
 def _repair(case: Diagnosis) -> str:
-    """Which networks have to be repaired: one is enough if it connects all nodes."""
+    """Return the advice on which networks to repair; one is enough if it connects all nodes."""
     apart = {pair for pair, links in case.view.connected.items() if not links}
     apart &= set().union(*case.dead.values())
     enough = [network for network, pairs in case.dead.items() if apart <= {*pairs}]
@@ -187,8 +188,7 @@ def _repair(case: Diagnosis) -> str:
 
 
 def _level(case: Diagnosis) -> str:
-    """The command that makes the files of those with quorum equal, if they are not: then the others can take
-    that file."""
+    """Return the command that aligns the quorate nodes' files, if they differ, so others can adopt one."""
     quorate = {name: case.nodes[name] for name in case.with_quorum}
     if not quorate or rejoin.current_file(quorate, quorate)[0]:
         return ""
@@ -198,7 +198,7 @@ def _level(case: Diagnosis) -> str:
 
 
 def obstacles(case: Diagnosis, way: Failover) -> list[Finding]:
-    """What a person can repair on a node that answers, or in the pillar, so that a layout helps."""
+    """Return the errors that block a failover and can be fixed on a reachable node or in the pillar."""
     return next(iter(obstacles_by_layout(case, way).values()), [])
 
 
@@ -213,7 +213,7 @@ def obstacles_by_layout(case: Diagnosis, way: Failover) -> dict[str, list[Findin
 
 
 def other_repairs(blocking: dict[str, list[Finding]]) -> list[str]:
-    """Return the lines on what rules out each of these layouts."""
+    """Return the lines that give each layout's first obstacle and its remedy."""
     lines = []
     for layout, findings in blocking.items():
         lines.append(format_message("blocked/or", layout=layout, why=first_of(findings)))
@@ -222,7 +222,7 @@ def other_repairs(blocking: dict[str, list[Finding]]) -> list[str]:
 
 
 def _cause(case: Diagnosis) -> str:
-    """Why nodes have no quorum, as far as that is known."""
+    """Return the known causes of the lost quorum."""
     known = {"stopped": case.stopped_on, "hangs": case.hung, "installed": case.are(Presence.FRESH)}
     causes = [format_message(key, nodes=nodes) for key, nodes in known.items() if nodes] + case.down()
     # nodes without quorum that run another configuration than the others

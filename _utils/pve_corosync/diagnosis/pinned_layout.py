@@ -1,6 +1,6 @@
-"""A failover stays until somebody says otherwise: which layout highstate holds. Pure.
+"""The layout that highstate enforces: a failover stays pinned until a failback. Pure.
 
-``loaded`` is what ``schema.load`` returned.
+``loaded`` is the result of ``schema.load``.
 """
 
 from __future__ import annotations
@@ -12,21 +12,20 @@ from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.layout_record import FORMAT, LayoutRecord
 from pve_corosync.pillar import schema
 
-#: what a planned failover has of its note.
+#: the fields of a layout record that describe a planned failover.
 PLANNED = ("layout", "until", "offset", "why")
 
 
 def newest(loaded: dict, cluster: Cluster) -> LayoutRecord | None:
-    """Return the newest note of all nodes that answer."""
+    """Return the newest layout record of all reachable nodes."""
     return cluster.find_newest_note(loaded["cluster_name"])
 
 
 def away(loaded: dict, cluster: Cluster) -> LayoutRecord | None:
-    """Return the note on the run that moved the cluster away from the pillar's layout; None if highstate
-    holds that one.
+    """Return the record of the run that left the pillar's layout; None if no other layout is pinned.
 
-    A changed ``layout`` in the pillar ends the stay. So does a return that left no note, by hand or by a
-    master with older code: then another layout is active.
+    Changing ``layout`` in the pillar ends the pin. So does a failback that left no record, by hand or by a
+    master with older code: another layout is active then.
     """
     note = newest(loaded, cluster)
     wanted = loaded["layout"]
@@ -40,25 +39,25 @@ def away(loaded: dict, cluster: Cluster) -> LayoutRecord | None:
 
 
 def outdated(loaded: dict, cluster: Cluster, named: str | None = None) -> bool:
-    """Tell whether the note has another layout as the configuration's than the one that it names now.
+    """Return whether the record's configured layout differs from the one configured now.
 
-    It is renewed then, also where the cluster has that layout already: else the next change, back to what was
-    noted, would be none.
+    The record is then renewed, even if that layout is already active. Otherwise a later change back to the
+    recorded layout would go unnoticed.
 
-    :param named: the layout that a state names; default the pillar's.
+    :param named: the layout that a state names; defaults to the pillar's.
     """
     note = newest(loaded, cluster)
     return note is not None and note.wanted != (named or loaded["layout"])
 
 
 def planned(loaded: dict, cluster: Cluster) -> dict[str, Any] | None:
-    """Return the keys :data:`PLANNED` of a planned failover, also when its time is over; else None."""
+    """Return the :data:`PLANNED` fields of a planned failover, even an expired one; else None."""
     moved = away(loaded, cluster)
     return {key: getattr(moved, key) for key in PLANNED} if moved and moved.until else None
 
 
 def held(loaded: dict, cluster: Cluster) -> str:
-    """Return the name of the layout that highstate holds."""
+    """Return the name of the layout that highstate enforces."""
     moved = away(loaded, cluster)
     return moved.layout if moved else loaded["layout"]
 
@@ -73,12 +72,12 @@ def note(
     wanted: str | None = None,
     planned: dict[str, Any] | None = None,
 ) -> dict[str, Any]:
-    """Return what the nodes are to note of a layout that was reached; they add the time.
+    """Return the layout record for the nodes to store once a layout is reached; they add the time.
 
-    :param before: the newest note before the run: it is right about when, by whom and why the cluster came to
-        the layout if it is there already.
-    :param wanted: the layout that the configuration asks for; default the pillar's.
-    :param planned: ``until`` and ``why``, as far as the run was given them.
+    :param before: the newest record before the run. If it has the same layout, its when, who and why are
+        kept.
+    :param wanted: the configured layout; defaults to the pillar's.
+    :param planned: ``until`` and ``why``, if the run was given them.
     """
     told: dict[str, Any] = {"since": None, "by": by, "run": run, "why": None, "until": None, "offset": None}
     if before and before.layout == layout:

@@ -1,7 +1,7 @@
-"""How one node comes back to its cluster: the file with which its Corosync may start. Pure.
+"""Rejoin of one node: the file with which its Corosync can safely start. Pure.
 
-A daemon that starts with an older file than its peers exits, and can hang ``/etc/pve`` on all nodes. One that
-cannot be asked is not a stopped one: it is never started.
+A daemon that starts with an older file than its peers exits, and can hang ``/etc/pve`` on all nodes. An
+unresponsive daemon does not count as stopped, and is never started.
 """
 
 from __future__ import annotations
@@ -17,17 +17,17 @@ from pve_corosync.conf import start
 from pve_corosync.messages import format_message
 from pve_corosync.rules.start import OF_KEY, not_back
 
-#: states of the unit in which no daemon runs, nor is about to.
+#: unit states in which the daemon is neither running nor starting.
 STOPPED = ("inactive", "failed")
 
 
 def is_stopped(node: Node) -> bool:
-    """Tell whether a node's corosync is known to be stopped, by its unit."""
+    """Return whether the unit's state shows that a node's Corosync is stopped."""
     return not node.runs and node.corosync.get("state") in STOPPED
 
 
 def local_files(nodes: dict[str, Node]) -> list[Text]:
-    """Return the distinct local files of nodes, and on which of them each is."""
+    """Return the distinct local files of the nodes, each with the nodes that have it."""
     return texts_of(dict(sorted(nodes.items())), "local")
 
 
@@ -36,11 +36,11 @@ def file_to_start(
 ) -> tuple[Text | None, list[str]]:
     """Return ``(the file to start a node's Corosync with, [])``, or ``(None, why it is not safe)``.
 
-    It is the one file of the nodes that have quorum, whoever else is silent. If nobody has quorum, it is that
-    of all daemons that run, else the newest of all, and no other node of the nodelist may run unseen. The
-    node has that file, or one that is not newer and is replaced before the start. No other has a newer one.
+    This is the quorate nodes' common file, even if other nodes are unreachable. Without quorum it is the
+    running daemons' common file, else the newest file, and no other node of the nodelist may be running
+    unseen. No node may have a newer file; the node's own is replaced before the start if it differs.
 
-    :param peers: the other nodes that take part.
+    :param peers: the other nodes that are not skipped.
     """
     nodes = cluster.answered
     others = {other: node for other, node in nodes.items() if other != name}
@@ -79,9 +79,9 @@ def file_to_start(
 
 
 def current_file(having: dict[str, Node], every: dict[str, Node]) -> tuple[Text | None, list[str]]:
-    """Return ``(the file that counts, [])`` or ``(None, [what is in the way])``.
+    """Return ``(the authoritative file, [])`` or ``(None, [the obstacle])``.
 
-    :param having: the nodes whose daemons count; none runs if there are none.
+    :param having: the nodes whose daemons are authoritative; empty if no daemon runs.
     """
     files = [file for file in local_files(having or every) if file.version]
     if not files:
@@ -97,10 +97,9 @@ def current_file(having: dict[str, Node], every: dict[str, Node]) -> tuple[Text 
 
 
 def able(cluster: Cluster, view: Topology) -> list[str]:
-    """Return the nodes without quorum that are back once their Corosync starts with the file of those that
-    have it: nobody else has to change anything.
+    """Return the nodes without quorum that only need to start Corosync with the quorate nodes' file.
 
-    :param view: of the same cluster, with its layout.
+    :param view: the topology of the same cluster, with its layout.
     """
     quorate = [name for name, node in view.members.items() if node.quorate]
     if not quorate or len(quorate) == len(view.members):
@@ -126,12 +125,12 @@ def _runs(node: Node, file: Text) -> bool:
 
 
 def _encrypts_otherwise(node: Node, file: Text) -> bool:
-    """Tell whether that alone can be why a node's links are down."""
+    """Return whether a node's encryption differs from the file's, which alone keeps its links down."""
     return start.crypto(node.conf.totem, node.encrypts) != start.crypto(file.view.totem, node.encrypts)
 
 
 def _reaches(view: Topology, name: str, peers: list[str]) -> bool:
-    """Tell whether a node could meet each of these over a link that they run."""
+    """Return whether a node could reach each peer over a link that the peer runs."""
     for peer in peers:
         if not address_sets(view.current[peer]) & view.carries[in_order(name, peer)]:
             return False
