@@ -1,4 +1,4 @@
-"""The status of all clusters of a master, in one row each."""
+"""Fleet overview: the status of all clusters of a master, one row each."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from pve_corosync.watch import store
 
 log = logging.getLogger(__name__)
 
-#: how many past runs of each cluster are read.
+#: the number of past runs read per cluster.
 PAST_OF_EACH = 3
 
 
@@ -39,5 +39,5 @@ def _row(here: master.Master, name: str, group: dict, accepted: set[str]) -> dic
         kept = store.known(here, name, minions)
         return judge_fleet.judge(name, group, accepted, past, kept)
     except Exception as exc:
-        log.exception("cluster %s", name)  # the answers of one cluster must not hide all others
+        log.exception("cluster %s", name)  # an error in one cluster must not hide the others
         return judge_fleet.broken(name, group, repr(exc))

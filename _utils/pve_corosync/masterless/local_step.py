@@ -1,6 +1,6 @@
-"""What one node does of the degraded path, where the nodes do not see each other.
+"""One node's local step of a degraded change, when the nodes cannot reach each other.
 
-A node without quorum does its share, and the others do theirs by their own run; all come to the same bytes.
+Each node without quorum carries out its step in its own run; all arrive at an identical file.
 """
 
 from __future__ import annotations
@@ -24,29 +24,28 @@ from pve_corosync.pillar.layout import Layout
 from pve_corosync.plan import planner, steps
 from pve_corosync.plan.plan import Plan, Step, Wait
 
-#: what a node that goes on without its peers gives up is known to who asked for it.
+#: findings that an operator expects when a node is told to proceed without its peers.
 EXPECTED = ("node-skipped", "skip-no-quorum", "quorum-not-expected")
 
 
 @dataclass(frozen=True)
 class LocalStep:
-    """What one node does of the degraded path."""
+    """One node's step of a degraded change."""
 
-    step: Step | None  #: none and no error: it has done its share
+    step: Step | None  #: None without an error: the step is already done
     findings: list[Finding]
     summary: str
     diffs: dict[str, str]
-    cut: list[str]  #: the nodes that must do theirs
+    cut: list[str]  #: the nodes that must run their own step
 
 
 def local_share(request: NodeRequest, observed: Cluster) -> LocalStep:
-    """Return this node's share of the degraded path: one step for it alone, which only adds links.
+    """Return this node's local step of a degraded change; it only adds links.
 
-    Nodes that do not see each other must come to the same bytes by themselves. So the step is planned from
-    nothing but this node's own files and daemon, which are the same on all nodes before anything went wrong,
-    with the version one above them. If another node can be asked and has a higher file, its share is done,
-    and that file is taken as it is, provided that it keeps every link that runs here; else the version goes
-    above all that was seen.
+    Disconnected nodes must arrive at identical files independently. So the step is planned only from this
+    node's files and daemon, which were the same on all nodes before the outage, and raises their version by
+    one. A reachable node with a higher version has done its step: its file is adopted unchanged if it keeps
+    every link that runs here. Otherwise the new version exceeds all versions seen.
     """
     nodes = dict(observed.answered)
     name = request.own
@@ -83,9 +82,9 @@ def local_share(request: NodeRequest, observed: Cluster) -> LocalStep:
 def _part(
     whose: str, step: Step | None, findings: list[Finding], cut: list[str], observed: Cluster
 ) -> LocalStep:
-    """Return a share of the degraded path.
+    """Return a local step with its summary and diffs.
 
-    :param whose: the phrase with its summary.
+    :param whose: the message key of the summary.
     """
     summary = (
         format_message(whose, text=step.text, version=step.version)
@@ -96,13 +95,13 @@ def _part(
 
 
 def quorate_share(request: NodeRequest, observed: Cluster, plan: Plan) -> LocalStep | None:
-    """Return the share of the degraded path of a quorate partition that other nodes are cut off from.
+    """Return the step of a degraded change for a quorate partition that other nodes are cut off from.
 
-    The first step of the plan for all nodes only adds links. The quorate ones take it through the cluster
-    file, and those that are cut off take the same bytes over in their own part.
+    The first step of the cluster-wide plan only adds links. The quorate nodes apply it through the cluster
+    file, and the cut-off nodes adopt the same file in their local step.
 
-    :param plan: for all nodes.
-    :returns: as of :func:`local_share`; None if that plan has no such step.
+    :param plan: the plan for all nodes.
+    :returns: as for :func:`local_share`; None if the plan has no such step.
     """
     step = plan.first
     if not step:
@@ -126,7 +125,7 @@ def quorate_share(request: NodeRequest, observed: Cluster, plan: Plan) -> LocalS
 
 
 def _has(step: Step, observed: Cluster, request: NodeRequest) -> bool:
-    """Tell whether all these nodes run the links of a step already, from one and the same file."""
+    """Return whether all these nodes already run a step's links, from identical files."""
     view = Topology(observed.toward(request.layout))
     nodes = view.cluster.answered
     texts = set()
@@ -140,7 +139,7 @@ def _has(step: Step, observed: Cluster, request: NodeRequest) -> bool:
 
 
 def _keeps(text: str, own: Node, request: NodeRequest) -> bool:
-    """Tell whether a file has every link that this node runs, as it runs, for the same cluster and nodes."""
+    """Return whether a file keeps this node's running links unchanged, for the same cluster and nodes."""
     try:
         doc = conf.parse(text)
     except conf.ConfError:
@@ -153,7 +152,7 @@ def _keeps(text: str, own: Node, request: NodeRequest) -> bool:
 
 
 def _adopted(text: str, version: int, source: str, request: NodeRequest, own: Node) -> Step:
-    """Return the step that takes the file of another node."""
+    """Return the step that adopts another node's file."""
     name = request.own
     links = conf.parse(text).links()
     networks = {
@@ -166,10 +165,9 @@ def _adopted(text: str, version: int, source: str, request: NodeRequest, own: No
 
 
 def turn_of_others(request: NodeRequest, observed: Cluster) -> dict | None:
-    """Return the verdict on a cluster without quorum if this node has done its part, and others have not.
+    """Return the verdict for a cluster without quorum if this node has done its step and others have not.
 
-    Its part is done if its own file has a link of a layout that the cluster file, which nobody can write now,
-    does not have.
+    The step is done if the local file has a link of a layout that the cluster file, now read-only, lacks.
     """
     own = request.here(observed)
     name = request.own
@@ -192,8 +190,7 @@ def turn_of_others(request: NodeRequest, observed: Cluster) -> dict | None:
 
 
 def _list_failovers(request: NodeRequest, observed: Cluster) -> list[Layout]:
-    """Return the layouts that this node may have begun a failover to, in the order in which status names
-    them."""
+    """Return the layouts that this node may have begun a failover to, in the order used by status."""
     wanted = request.loaded["layout"]
     case = Diagnosis(observed, request.layouts(), wanted, skip=request.skip, on_node=request.console)
     return list_candidates(case, commands.FAILOVER)

@@ -1,4 +1,4 @@
-"""What is asked for on one node, on a day without a master or from highstate."""
+"""The request of a run on one node, masterless or from highstate."""
 
 from __future__ import annotations
 
@@ -22,12 +22,12 @@ Same = TypeVar("Same", bound="NodeRequest")
 
 
 class NodeRequest(request_of_master.Request):
-    """A layout that is asked for on one node.
+    """A request for a layout, made on one node.
 
     :param minion: this minion's id. :param host: this node's name in corosync, or its host name.
-    :param over_ssh: the report is read on a master that asks by salt-ssh.
+    :param over_ssh: the report is read on a master that uses salt-ssh.
     :raises schema.LayoutError: bad pillar, or unknown layout.
-    :raises api.RunError: no pillar, or one that does not have this node.
+    :raises api.RunError: no pillar, or one without this node.
     """
 
     #: the name of this node.
@@ -54,18 +54,18 @@ class NodeRequest(request_of_master.Request):
             words = {"nodes": sorted(nodes)}
             raise api.RunError(found("alone-stranger", host=host, minion=minion, words=words))
         self.own = host if host in nodes else by_minion[0]
-        #: what is wrong in the pillar, and stops no work on this node.
+        #: pillar problems that do not block work on this node.
         self.findings = self._known_as(str(minion))
         self.console = Console(self.own, tuple(self.minions.items()) if over_ssh else ())
         self.skip = [name for name in self.skip if name != self.own]
         self.nodes = self._taking_part()
 
     def _taking_part(self) -> list[str]:
-        """Return the nodes that take part, this one first."""
+        """Return the nodes that are not skipped, this one first."""
         return sorted(super()._taking_part(), key=lambda name: name != self.own)
 
     def _known_as(self, minion: str) -> list[Finding]:
-        """Take this node's own word for its minion id: only a master finds it by the one in the pillar."""
+        """Use this node's actual minion id, and warn if the pillar's differs: only a master needs that."""
         listed = self.minions[self.own]
         if listed == minion:
             return []
@@ -76,17 +76,16 @@ class NodeRequest(request_of_master.Request):
 
     @property
     def peers(self) -> dict[str, str]:
-        """``{node: minion id}`` of the other nodes that take part."""
+        """``{node: minion id}`` of the other nodes that are not skipped."""
         return {name: self.minions[name] for name in self.nodes if name != self.own}
 
     def held(self: Same, observed: Cluster, home: bool = False) -> tuple[Same, dict | None]:
-        """Return the request for the layout that highstate holds: the one that a run has moved the cluster
-        to, or the configuration's.
+        """Return the request for the layout that highstate enforces: the pinned or the configured one.
 
-        :param home: the state goes back by itself. So does one that names a layout. As each highstate repeats
-            that, and nobody says so anew, a planned failover lasts until its time is over.
-        :returns: with it, the note on that run and the command that goes back; None for the configuration's
-            layout.
+        :param home: the state fails back automatically, as does a state that names a layout. Every highstate
+            repeats this without a new decision, so a planned failover still lasts until it expires.
+        :returns: the request, and the layout record with the failback command (None for the configured
+            layout).
         """
         away = pinned_layout.away(self.loaded, observed)
         if away and (home or self.named) and not away.planned(time.time()):
@@ -98,7 +97,7 @@ class NodeRequest(request_of_master.Request):
         return request._but(layout=schema.resolve(self.loaded, away.layout)), note
 
     def here(self, observed: Cluster) -> Node:
-        """Return this node as it was seen."""
+        """Return this node as observed."""
         return observed.answered[self.own]
 
     def command_again(self, function: str) -> str:
@@ -109,7 +108,7 @@ class NodeRequest(request_of_master.Request):
         return call(function, self.layout.name, self.skip, self.force)
 
     def left(self, observed: Cluster, cut: list[str]) -> list[str]:
-        """Return those of ``cut`` that have not done their part: who runs the file of this node has."""
+        """Return the nodes of ``cut`` whose step is pending: they do not run this node's file yet."""
 
         def runs(name: str) -> tuple:
             node = observed.node(name)
@@ -118,7 +117,7 @@ class NodeRequest(request_of_master.Request):
         return [name for name in cut if runs(name) != runs(self.own)]
 
     def turn_of(self, left: list[str], observed: Cluster) -> dict | None:
-        """Return the verdict that other nodes are to do their part now, as this one has done its own."""
+        """Return the verdict that this node has done its step and the nodes in ``left`` must do theirs."""
         if not left:
             return None
         here = [name for name in self.nodes if name not in left]
@@ -134,13 +133,13 @@ class NodeRequest(request_of_master.Request):
         return super().whole_job()
 
     def whole_job(self) -> str:
-        """Return the command line that does the links from this node."""
+        """Return the command line that applies the links from this node."""
         return self.command_again("apply")
 
     def plan(self, observed: Cluster, findings: Iterable[Finding] = ()) -> Plan:
         """Return the plan; this node is the writer of each step.
 
-        A plan that this node cannot carry out alone has no steps, and its first one in ``first``.
+        A plan that this node cannot carry out alone has no steps; its first step is kept in ``first``.
         """
         plan = super().plan(observed, findings)
         plan.steps = [replace(step, writers=[self.own]) for step in plan.steps]

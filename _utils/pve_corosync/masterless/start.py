@@ -1,4 +1,4 @@
-"""The start of a node's own Corosync, where that is safe."""
+"""Safe start of Corosync on the local node."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from pve_corosync.plan.plan import Step
 
 
 def unreadable(node: Node) -> Finding:
-    """Return the finding on a daemon that may run and cannot be asked."""
+    """Return the finding for a daemon that may be running but cannot be queried."""
     return found("runtime-unreadable", "alone", node=node.name, state=node.state)
 
 
@@ -39,7 +39,7 @@ def safe_start(request: NodeRequest, observed: Cluster) -> tuple[Step | None, li
 
 
 def expected(request: NodeRequest, observed: Cluster, step: Step) -> Cluster | None:
-    """Return the cluster once this node's daemon runs, None if no quorum is to be expected then."""
+    """Return the expected cluster once this node's daemon runs; None if it would have no quorum."""
     doc = conf.parse(step.conf)
     own = request.own
     answered = observed.answered
@@ -75,9 +75,9 @@ def expected(request: NodeRequest, observed: Cluster, step: Step) -> Cluster | N
 def advice(
     request: NodeRequest, observed: Cluster, why: list[str], only_rejoins: bool
 ) -> tuple[Finding, list[str]]:
-    """Return the finding on a start that is not safe, and the commands that get out of it.
+    """Return the finding for an unsafe start, and the commands to try next.
 
-    :param only_rejoins: no layout was asked for, so none is named.
+    :param only_rejoins: no layout was requested, so the commands name none.
     """
     own = request.own
     silent = [name for name in request.peers if name not in observed.answered]

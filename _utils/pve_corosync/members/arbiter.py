@@ -1,4 +1,4 @@
-"""The machine of an arbiter, which gives the quorum device its vote."""
+"""The arbiter: the host that provides the quorum device's vote."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from pve_corosync.members.procedure import WAIT, Procedure, Stopped
 from pve_corosync.messages import format_message
 from pve_corosync.texts import split_lines
 
-#: seconds: a package may be fetched, and what it depends on; for one connection to the arbiter's port.
+#: seconds to install a package with its dependencies, and to connect to the arbiter's port.
 INSTALL_WAIT = 300
 CONNECT_S = 5
 QNETD = "corosync-qnetd"
@@ -22,10 +22,10 @@ STORE = f"{FOLDER}/nssdb"
 
 
 class Arbiter:
-    """A Salt minion without any code of this project.
+    """The arbiter host, a Salt minion that needs no code of this project.
 
-    All goes through functions that Salt itself has. The daemon corosync-qnetd has an authority of its own,
-    and only root signs (corosync-qnetd-certutil(8)). One arbiter serves many clusters, each by its name.
+    Only Salt's built-in functions are used. corosync-qnetd has its own certificate authority, and only root
+    can sign (corosync-qnetd-certutil(8)). One arbiter serves many clusters, identified by name.
     """
 
     def __init__(self, run: Procedure, wanted: dict):
@@ -44,7 +44,7 @@ class Arbiter:
         return value
 
     def _program(self, *argv: str) -> str:
-        """Run a program there and return what it printed."""
+        """Run a program on the arbiter and return its standard output."""
         done = self._call("cmd.run_all", {"cmd": list(argv), "python_shell": False, "ignore_retcode": True})
         if done["retcode"]:
             error = done["stderr"] or done["stdout"] or format_message("exit-code", code=done["retcode"])
@@ -56,7 +56,7 @@ class Arbiter:
         return bool(self._call("cmd.has_exec", {"cmd": "corosync-qnetd-certutil"}))
 
     def install(self) -> None:
-        """Install the package; it makes the authority, and starts the daemon."""
+        """Install the package, which creates the certificate authority and starts the daemon."""
         run = self.run
         text = format_message("install/on", package=QNETD, node=self.minion)
         begun = run.ports.passed()
@@ -67,7 +67,7 @@ class Arbiter:
     def check(self, cluster: str, services: dict[str, dict]) -> list[Finding]:
         """Return why this arbiter cannot serve the cluster.
 
-        While no node works with this arbiter, no client is one of them, whatever its address became.
+        If no node uses this arbiter, a client with the cluster's name is foreign, whatever its address.
         """
         call = {"host": self.host, "port": PORT, "timeout": CONNECT_S}
         findings = []
@@ -84,12 +84,12 @@ class Arbiter:
         return findings
 
     def authority(self) -> str:
-        """Return the certificate of the arbiter's own authority, PEM."""
+        """Return the arbiter's CA certificate, as PEM."""
         text = self._program("certutil", "-L", "-d", f"sql:{STORE}", "-n", "QNet CA", "-a")
         return "\n".join(line.strip() for line in split_lines(text.strip()))
 
     def sign(self, request: str, cluster: str, node: str) -> str:
-        """Have a node's request signed; return the certificate. Both are base64."""
+        """Sign a node's certificate request and return the certificate. Both are base64."""
         path = f"{FOLDER}/{cluster}-{node}.crq"
         self._call("hashutil.base64_decodefile", {"instr": request, "outfile": path})
         try:

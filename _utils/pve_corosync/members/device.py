@@ -1,13 +1,13 @@
-"""The quorum device of a cluster: packages, certificates, the section of the file, the service; or its end.
+"""Setup and removal of a quorum device: packages, certificates, corosync.conf section and service.
 
-The order is the one that loses no quorum (measured, corosync 3.1.7): the service starts after every daemon
-has the section, and ends before the section goes.
+This order never loses quorum (measured, corosync 3.1.7): the service starts after every daemon has the
+section, and stops before the section is removed.
 
-Facts (corosync-qdevice(8), votequorum.c, pvecm(1)): the algorithm ffsplit gives its one vote to one half of
-a cluster, and needs one vote for each node; beside two_node corosync does not start; the arbiter knows a
-cluster by its name, which is that of its certificates.
+Facts (corosync-qdevice(8), votequorum.c, pvecm(1)): the ffsplit algorithm gives its single vote to one half
+of a cluster, and needs one vote per node; corosync does not start with both a device and two_node; the
+arbiter identifies a cluster by its name, which is also the name of its certificates.
 
-``wanted`` is ``corosync:device`` of the pillar, ``services`` is ``{node: what corosync.device returned}``.
+``wanted`` is the pillar's ``corosync:device``; ``services`` is ``{node: result of corosync.device}``.
 """
 
 from __future__ import annotations
@@ -42,9 +42,9 @@ VOTE_S = 40
 
 @procedure()
 def device(run: Procedure, test: bool = False) -> Result:
-    """Give a cluster the quorum device of its pillar, or take it out.
+    """Set up or remove the quorum device, as the pillar specifies.
 
-    Cut off at any point, the same command goes on from there: it does only what is open.
+    After an interruption, the same command resumes with the remaining work.
     """
     request = run.request
     wanted = request.loaded["device"]
@@ -108,7 +108,7 @@ def _set_up(run: Procedure, wanted: dict, cluster: Cluster, services: dict[str, 
 
 
 def _take_out(run: Procedure, cluster: Cluster, services: dict[str, dict], test: bool) -> Result:
-    """Take the device out, and what is left of it on the nodes."""
+    """Remove the device, and its leftovers on the nodes."""
     steps = _steps(run, cluster, {SECTION: None})
     runs = [node for node, row in services.items() if row["active"] or row["enabled"]]
     registered = [node for node, number in votes_of_device(cluster).items() if number is not None]
@@ -129,7 +129,7 @@ def _take_out(run: Procedure, cluster: Cluster, services: dict[str, dict], test:
 
 
 def equip(run: Procedure, node: str, wanted: dict) -> None:
-    """Have one node that joined use the quorum device that its cluster has."""
+    """Set up the cluster's quorum device on a node that has joined."""
     services = run.values([node], "corosync.device")
     new = _certify(run, Arbiter(run, wanted), services)
     if new or without_service(services, run.request.layout, wanted):
@@ -139,7 +139,7 @@ def equip(run: Procedure, node: str, wanted: dict) -> None:
 
 
 def _steps(run: Procedure, cluster: Cluster, settings: dict) -> list[Step]:
-    """Return the steps that bring the section into the file, or out of it, and nothing else."""
+    """Return the steps that add or remove the device section and change nothing else."""
     request = run.request.with_settings(settings)
     plan = request.plan(cluster)
     if errors(plan.findings, request.force):
@@ -153,9 +153,9 @@ def _would_do(run: Procedure, to_do: dict[str, Any], state: str) -> Result:
 
 
 def _certify(run: Procedure, arbiter: Arbiter, services: dict[str, dict]) -> list[str]:
-    """Give nodes the package and a certificate, where they lack one; return those that have a new one.
+    """Install the package and a certificate where missing; return the nodes with a new certificate.
 
-    One node after the other: what the arbiter signs has one name for the cluster.
+    One node at a time: the arbiter writes all of a cluster's signed certificates to the same file.
     """
     cluster = run.request.layout.cluster_name
     lacking = [name for name, row in services.items() if not row["installed"]]
@@ -172,12 +172,12 @@ def _certify(run: Procedure, arbiter: Arbiter, services: dict[str, dict]) -> lis
 
 
 def _until_votes(run: Procedure, right: Callable[[dict], Any]) -> Cluster:
-    """Gather until the votes of the device are right, and return the cluster as it was last."""
+    """Poll until the device's votes satisfy ``right``, and return the last observed cluster."""
     return run.until(VOTE_S, run.cluster_now, lambda cluster: right(votes_of_device(cluster)))
 
 
 def _done(run: Procedure, cluster: Cluster, text: str, changed: bool) -> Result:
-    """Return the result, if all nodes have quorum."""
+    """Return the result of the run, or raise :class:`Stopped` if a node has no quorum."""
     run.report.state = situation.state_now(cluster)
     nodes = cluster.answered
     lost = [name for name, node in nodes.items() if not node.quorate]

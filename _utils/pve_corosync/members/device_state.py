@@ -1,6 +1,6 @@
-"""The quorum device: what the file says of it, what nodes lack, and whether a cluster can have one. Pure.
+"""State of the quorum device: its corosync.conf section, what nodes lack, and its preconditions. Pure.
 
-``wanted`` is ``corosync:device`` of the pillar, ``services`` is ``{node: what corosync.device returned}``.
+``wanted`` is the pillar's ``corosync:device``; ``services`` is ``{node: result of corosync.device}``.
 """
 
 from __future__ import annotations
@@ -18,12 +18,12 @@ from pve_corosync.pillar.layout import Layout
 from pve_corosync.rules import start
 
 SECTION = "quorum.device"
-#: the certificate's name, and part of a file's: ``corosync-qnetd-certutil -n``.
+#: a valid certificate name, also used in a file name: ``corosync-qnetd-certutil -n``.
 NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9._-]{0,63}")
 
 
 def section(layout: Layout, wanted: dict) -> dict[str, str | None]:
-    """Return what corosync.conf is to say of a device, as ``conf.links.settings`` has it."""
+    """Return a device's corosync.conf settings, in the form of ``conf.links.settings``."""
     prefer = wanted["prefer"]
     return {
         f"{SECTION}.model": "net",
@@ -36,13 +36,13 @@ def section(layout: Layout, wanted: dict) -> dict[str, str | None]:
 
 
 def without_certificate(services: dict[str, dict], authority: str, cluster: str) -> list[str]:
-    """Return the nodes that the arbiter would not know."""
+    """Return the nodes that lack a certificate of this authority for this cluster."""
     known = (authority, cluster)
     return [name for name, row in services.items() if (row["authority"], row["cluster"]) != known]
 
 
 def without_service(services: dict[str, dict], layout: Layout, wanted: dict) -> list[str]:
-    """Return the nodes whose service does not run, or has read another section than the wanted one."""
+    """Return the nodes whose service is stopped or disabled, or runs with other settings than wanted."""
     prefer = wanted["prefer"]
     chosen = str(layout.nodes[prefer].nodeid) if prefer else "lowest"
     return [
@@ -58,12 +58,12 @@ def arbiter_of(service: dict) -> str:
 
 
 def votes_of_device(cluster: Cluster) -> dict[str, int | None]:
-    """Return the votes that the device gives each node; None where none is registered."""
+    """Return the votes that the device gives each node; None if no device is registered."""
     return {name: node.quorum.get("qdevice_votes") for name, node in cluster.answered.items()}
 
 
 def check_whole(view: Topology, in_force: list[str]) -> list[Finding]:
-    """Return why no device can be set up, changed or removed now: that takes a whole cluster."""
+    """Return why a device cannot be set up, changed or removed now; that needs all nodes healthy."""
     away = [name for name in sorted(view.layout.nodes) if name not in view.members]
     lost = read_only(view.members)
     why = []
@@ -79,7 +79,7 @@ def check_whole(view: Topology, in_force: list[str]) -> list[Finding]:
 
 
 def check_device(view: Topology, layout: Layout, wanted: dict) -> list[Finding]:
-    """Return why this cluster cannot have this device, all at once."""
+    """Return all reasons why this cluster cannot have this device."""
     findings = []
     name = view.layout.cluster_name
     if len(view.votes) % 2:
@@ -99,7 +99,7 @@ def check_device(view: Topology, layout: Layout, wanted: dict) -> list[Finding]:
 
 
 def _no_start(cluster: Cluster, settings: dict[str, str | None]) -> list[start.StartReason]:
-    """Return what would keep Corosync from starting with these settings, and does not now."""
+    """Return the new reasons why Corosync would not start with these settings."""
     if not cluster.base:
         return []
     document = cluster.document()
@@ -113,7 +113,7 @@ def _no_start(cluster: Cluster, settings: dict[str, str | None]) -> list[start.S
 
 
 def over_links(view: Topology, layout: Layout, host: str) -> str:
-    """Return the network by which every link dies together with the way to the arbiter, or ""."""
+    """Return the network whose failure would cut both all links and the route to the arbiter, or ""."""
     networks = {link.network for link in layout.links.values()}
     if len(networks) != 1:
         return ""

@@ -1,7 +1,6 @@
-"""What a node that joins and one that leaves have in common: the other nodes, what their files say of it, and
-the steps that take it out. Pure.
+"""A joining or leaving node's nodelist entry: its state on the other nodes, and its removal. Pure.
 
-``layout`` is any layout of the cluster, ``node`` the one that joins or leaves.
+``layout`` is any layout of the cluster; ``node`` is the node that joins or leaves.
 """
 
 from __future__ import annotations
@@ -33,7 +32,7 @@ def digests_of(others: dict[str, Node], kind: str) -> set[str | None]:
 
 
 def entries_of(others: dict[str, Node], node: str, *kinds: str) -> list[dict]:
-    """Return the node's row of each file that lists it."""
+    """Return the node's entry from each file that lists it."""
     rows = []
     for kind in kinds:
         for one in others.values():
@@ -51,11 +50,10 @@ def with_device(others: dict[str, Node]) -> list[str]:
 
 
 def not_level(code: str, others: dict[str, Node], node: str, fresh: Collection[str] = ()) -> list[Finding]:
-    """Return a finding if nodes that run have different configurations, apart from versions and from
-    nodes that are to join.
+    """Return a finding if the running nodes' configurations differ, ignoring versions and joining nodes.
 
-    Between the two steps of :func:`removal` the local files are without the node and the cluster file has
-    it; that is no difference which another rebuild cannot take further.
+    Between the two steps of :func:`removal` only the cluster file lists the node. That difference is ignored,
+    because another rebuild can resume from it.
     """
     gone = (node, *fresh)
     shapes = set()
@@ -85,7 +83,7 @@ def _shape(text: str | None, gone: Iterable[str]) -> str | None:
 def _without(text: str, gone: Iterable[str]) -> conf.Document:
     """Return a file without some nodes, and without ``expected_votes``.
 
-    votequorum reads that number in place of the nodelist's votes, and ``pvecm`` leaves it as it is.
+    votequorum uses that number instead of the nodelist's votes, and ``pvecm`` does not update it.
     """
     doc = conf.parse(text)
     for node in gone:
@@ -95,23 +93,23 @@ def _without(text: str, gone: Iterable[str]) -> conf.Document:
 
 
 def fixed_votes(cluster: Cluster) -> bool:
-    """Tell whether the file of a cluster has a number of votes that does not follow its nodelist."""
+    """Return whether the cluster's file sets ``expected_votes``, which does not follow the nodelist."""
     return "expected_votes" in cluster.view.quorum
 
 
 def links_without(links: dict[int, dict[str, str]], *gone: str) -> dict[int, dict[str, str]]:
-    """Return the links without some nodes, and without those that only they have."""
+    """Return the links without some nodes, dropping links that only those nodes have."""
     rows = {n: {name: a for name, a in row.items() if name not in gone} for n, row in links.items()}
     return {number: row for number, row in rows.items() if row}
 
 
 def listed(cluster: Cluster, node: str) -> bool:
-    """Tell whether a file of any other node still has the node."""
+    """Return whether a file of any other running node still lists the node."""
     return bool(entries_of(running_others(cluster, node), node, *copies.FILES))
 
 
 def votes_of(cluster: Cluster, node: str) -> int:
-    """Return the votes that the node has in the files of the others; 1, as PVE gives, if it is in none."""
+    """Return the node's votes in the other nodes' files; 1, PVE's default, if none lists it."""
     rows = entries_of(running_others(cluster, node), node, "cluster_file", "local")
     return rows[0]["votes"] if rows else 1
 
@@ -119,15 +117,14 @@ def votes_of(cluster: Cluster, node: str) -> int:
 def removal(
     layout: Layout, node: str, cluster: Cluster, only_publish: bool = False, fresh: Collection[str] = ()
 ) -> list[Step]:
-    """Return the steps that take a node out where the others have no quorum with it: ``local``, then
-    ``publish``.
+    """Return the steps ``local`` and ``publish`` that remove a node whose missing vote prevents quorum.
 
-    With the node gone from the nodelist its vote is not missing any more. That is safe only because the node
-    is known to be empty and to run nothing, and all others take part; ``pvecm delnode`` itself needs quorum,
-    and ``pvecm expected`` would last only until the next reload.
+    Once the node is out of the nodelist, its vote is no longer expected. This is safe only because the node
+    is known to be empty and to run nothing, and no other node is skipped. ``pvecm delnode`` itself needs
+    quorum, and ``pvecm expected`` would last only until the next reload.
 
-    :param only_publish: the local files are without the node already.
-    :param fresh: other nodes that are empty, too: their votes would be missing as well.
+    :param only_publish: the node is already removed from the local files.
+    :param fresh: other empty nodes, whose votes would be missing too.
     """
     others = [name for name in layout.nodes if name not in (node, *fresh)]
     files = (one.text("local") for one in running_others(cluster, node).values())

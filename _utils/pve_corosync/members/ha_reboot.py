@@ -1,6 +1,6 @@
-"""HA around the reboot of a node: its guests leave first, then HA is disarmed if it would reset the others.
+"""HA handling for a reboot: move the node's guests away, then disarm HA if it would reset other nodes.
 
-Afterwards HA is armed, and the guests come back. The order matters (pve-ha-manager LRM.pm, Manager.pm): while
+Afterwards HA is armed, and the guests move back. The order matters (pve-ha-manager LRM.pm, Manager.pm): while
 HA is disarmed it moves nothing, ignores the maintenance mode, and shuts down no guest with its node.
 """
 
@@ -27,7 +27,7 @@ ERROR_S = 30
 
 
 def by_hand(node: str, member: str, disarms: bool, force: Iterable[str]) -> list[str]:
-    """Return the same sequence as commands.
+    """Return the commands that perform this sequence manually.
 
     :param member: the minion of another node. :param disarms: the others would lose quorum, with HA armed.
     """
@@ -41,9 +41,9 @@ def by_hand(node: str, member: str, disarms: bool, force: Iterable[str]) -> list
 
 
 def empty(run: Procedure, node: str) -> None:
-    """Have HA move its guests off a node, and keep it free.
+    """Put a node into maintenance mode, and wait until HA has moved its guests away.
 
-    :raises Stopped: one stays there.
+    :raises Stopped: a guest remains on the node.
     """
     _tell_ha(run, node, enable=True)
     evacuation = Evacuation(run.ports.passed())
@@ -70,7 +70,7 @@ def empty(run: Procedure, node: str) -> None:
 
 
 def _describe_rest(report: dict) -> str:
-    """Return what keeps a node from being empty and in maintenance mode, by ``ha_manager.at_reboot``."""
+    """Return what keeps a node from being empty and in maintenance mode, from ``ha_manager.at_reboot``."""
     if services := report["services"]:
         return ", ".join(f"{name} ({state})" for name, state in services.items())
     return "" if is_in_maintenance(report) else format_message("reboot/not-clear")
@@ -90,9 +90,9 @@ def _format_end(run: Procedure, node: str) -> str:
 
 
 def release(run: Procedure, node: str, outage: float, guard: HaGuard) -> None:
-    """Disarm HA if the others lose quorum without a node; each node notes that it has to be armed again.
+    """Disarm HA if the others lose quorum without the node; each node records that HA must be rearmed.
 
-    :param outage: seconds that the node may be away. :raises Stopped: it stays armed.
+    :param outage: seconds that the node may be offline. :raises Stopped: HA stays armed.
     """
     cluster = run.cluster_in_force()
     loss = without(cluster, cluster.node(node))
@@ -102,7 +102,7 @@ def release(run: Procedure, node: str, outage: float, guard: HaGuard) -> None:
 
 
 def put_in_service(run: Procedure, node: str, guard: HaGuard, maintenance: bool) -> None:
-    """Arm HA if a run has disarmed it, and have it begin to move back what it has moved away."""
+    """Arm HA if a run disarmed it, and end the maintenance mode so that the guests move back."""
     if findings := guard.after():
         run.add_findings(*findings)
         stop_at(findings)
@@ -137,7 +137,7 @@ def _tell_ha(run: Procedure, node: str, enable: bool) -> None:
 
 @contextlib.contextmanager
 def naming_maintenance(run: Procedure, node: str) -> Iterator[None]:
-    """Report at the end of a block, also if the work stops in it, which guests stay away from a node."""
+    """Warn of a remaining maintenance mode and displaced guests after a block, even if it stops."""
     try:
         yield
     except Stopped:
@@ -156,6 +156,6 @@ def _warn_of_maintenance(run: Procedure, node: str) -> None:
 
 
 def arm_command(run: Procedure) -> str:
-    """Return what arms HA, "" if it is armed."""
+    """Return the command that arms HA; "" if HA is not disarmed."""
     off = [name for name, node in run.cluster_now().answered.items() if node.disarmed]
     return f"salt {run.request.minions[off[0]]} ha_manager.arm" if off else ""

@@ -1,4 +1,4 @@
-"""A reinstalled or a new node joins its cluster: what stands in the way, and how it joins. Pure."""
+"""Join of a reinstalled or new node: its preconditions and its plan. Pure."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ from pve_corosync.members.entry import (
 from pve_corosync.pillar.layout import Layout
 from pve_corosync.plan.plan import Step
 
-#: makes a node of which nothing is needed one that can join; pvecm add retires config.db likewise.
+#: resets a node whose data is not needed, so that it can join; pvecm add retires config.db likewise.
 CLEAN = (
     "systemctl stop corosync pve-cluster && rm -f /etc/corosync/corosync.conf /etc/corosync/authkey"
     " && mkdir -p /root/config.db.old && mv /var/lib/pve-cluster/config.db* /root/config.db.old/"
@@ -36,27 +36,27 @@ CLEAN = (
 
 @dataclass(frozen=True)
 class Join:
-    """How a node joins."""
+    """The plan for joining one node."""
 
     node: str
     others: list[str]  #: the members
-    member: str  #: the one by which it joins
-    host: str  #: the address of that one
-    key: str | None  #: digest of the cluster's
+    member: str  #: the member that it joins through
+    host: str  #: that member's address
+    key: str | None  #: digest of the cluster's authkey
     links: dict[int, str]  #: ``{link: address}`` of the node
-    old_entry: str  #: what becomes of it, see :func:`old_entry`
-    removal: list[Step]  #: of the old entry, if pvecm cannot do it
+    old_entry: str  #: the action on the old entry, see :func:`old_entry`
+    removal: list[Step]  #: steps that remove the old entry, if pvecm cannot
     identity: dict[str, int]  #: id and votes, if no old entry keeps them
 
     def fits(self, layout: Layout) -> bool:
-        """Tell whether a layout gives the node these links."""
+        """Return whether a layout gives the node these links."""
         return {number: link.addresses[self.node] for number, link in layout.links.items()} == self.links
 
 
 def plan_join(layout: Layout, node: str, others: list[str], fresh: list[str], cluster: Cluster) -> Join:
-    """Return how a node joins, once nothing stands in the way.
+    """Return the plan for joining a node that has passed :func:`check_join`.
 
-    :param others: the members. :param fresh: as of :func:`check_join`.
+    :param others: the members. :param fresh: as for :func:`check_join`.
     """
     links = links_of(layout, node, cluster)[0]
     member = situation.choose_writer(others, cluster)
@@ -79,9 +79,9 @@ def check_join(
     fresh: Collection[str] = (),
     skip: Collection[str] = (),
 ) -> list[Finding]:
-    """Return what stands in the way of a rebuild, all at once.
+    """Return all obstacles to a rebuild.
 
-    :param joinable: what ``pvecm.joinable`` returned on the node, or an error's text, or None.
+    :param joinable: the node's result of ``pvecm.joinable``, an error message, or None.
     :param fresh: other nodes that are freshly installed, too: they join later.
     :param skip: nodes that may be offline, as long as there is quorum, which is all that ``pvecm add`` needs.
     """
@@ -122,7 +122,7 @@ def check_join(
 
 
 def _device(layout: Layout, node: str, cluster: Cluster, others: dict[str, Node]) -> list[Finding]:
-    """A quorum device beside a join: a new node has to wait, one that comes back takes part again."""
+    """Check a join with a quorum device: a new node must wait, a returning one uses the device again."""
     have = with_device(others)
     if have and not listed(cluster, node):
         return [found("add-qdevice", nodes=have)]
@@ -132,7 +132,7 @@ def _device(layout: Layout, node: str, cluster: Cluster, others: dict[str, Node]
 
 
 def half_joined(node: str, cluster: Cluster, joinable: dict) -> bool:
-    """Tell whether an earlier join was cut off on the node: it has the key of the cluster, which lists it."""
+    """Return whether an earlier join was interrupted: the node has the cluster's key and is listed."""
     own = cluster.node(node)
     others = running_others(cluster, node)
     key = own.key
@@ -171,13 +171,13 @@ def links_of(layout: Layout, node: str, cluster: Cluster) -> tuple[dict[int, str
 
 
 def old_entry(layout: Layout, node: str, cluster: Cluster, links: dict[int, str]) -> str:
-    """Return what becomes of the node's old entry.
+    """Return the action to take on the node's old entry.
 
-    ``""``: there is none. ``keep``: ``pvecm add`` overwrites it and keeps id and votes, since it always
+    ``""``: there is no entry. ``keep``: ``pvecm add`` overwrites it and keeps id and votes, since it always
     passes ``--force 1`` to addnode (pve-cluster ClusterConfig.pm; captures add-linkmismatch). ``delnode``:
-    the id or an address is another one, which addnode refuses, or corosync does not reload. ``local``: the
-    others have no quorum with it, or do not have one file. ``publish``: an earlier rebuild took it out of
-    the local files only.
+    the id or an address differs, which addnode refuses or corosync does not reload. ``local``: the others
+    have no quorum with the entry, or their files differ. ``publish``: an earlier rebuild removed it from the
+    local files only.
 
     :param links: ``{link: address}`` of the node.
     """
@@ -196,10 +196,10 @@ def old_entry(layout: Layout, node: str, cluster: Cluster, links: dict[int, str]
 
 
 def guests_changed(before: dict[str, str], after: dict[str, str], node: str) -> list[Finding]:
-    """Return a finding if the configuration of a guest changed, came or went; it may have moved.
+    """Return a finding if a guest's configuration was changed, added or removed; moves are allowed.
 
     :param before, after: ``{path below /etc/pve/nodes: sha256}``.
-    :param node: the node that was rebuilt; what PVE kept of its old guests counts too.
+    :param node: the rebuilt node; the configurations that PVE kept of its old guests count too.
     """
 
     def on_any_node(rows: dict[str, str]) -> dict[tuple[str, str], str]:

@@ -1,4 +1,4 @@
-"""The ssh keys that a node had before it was reinstalled or removed: its cluster goes on trusting them."""
+"""Old SSH keys of a reinstalled or removed node, which its cluster still trusts."""
 
 from __future__ import annotations
 
@@ -7,11 +7,11 @@ from pve_corosync.members.procedure import Procedure, Stopped
 
 
 def old_keys(run: Procedure, node: str, member: str, joined: bool) -> list[Finding]:
-    """Return a warning on each.
+    """Return a warning for each old key.
 
-    None is taken out unasked: the name stands in them, and another machine may have the same.
+    No key is removed automatically: keys are matched by name, and another machine may have the same name.
 
-    :param member: a node that has them. :param joined: the node is there, and the keys that it has stay.
+    :param member: a node that stores the keys. :param joined: the node is a member; its current keys stay.
     """
     request = run.request
     findings = []

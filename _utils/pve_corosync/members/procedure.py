@@ -1,4 +1,4 @@
-"""Work on the members of a cluster, as a rebuild: one call after the other, up to the first that fails."""
+"""Procedures on cluster members, such as a rebuild: sequential calls that stop at the first failure."""
 
 from __future__ import annotations
 
@@ -18,14 +18,14 @@ from pve_corosync.run.checks import with_exit_facts
 from pve_corosync.run.request import Request
 from pve_corosync.run.run import Run, texts_by_node
 
-#: seconds for what takes no longer than a restart of a service.
+#: seconds for a call that takes no longer than a service restart.
 WAIT = 100
 
 
 class Stopped(Exception):
-    """The work cannot go on; the text says where and why.
+    """A procedure cannot continue; the message says where and why.
 
-    :param command: what helps, if that is not the same command again.
+    :param command: the next command to run, if it is not the same one again.
     """
 
     def __init__(self, text: str, command: str = ""):
@@ -34,10 +34,9 @@ class Stopped(Exception):
 
 
 class Procedure(Run):
-    """Such work while it is carried out.
+    """A running procedure.
 
-    :param does: the function of the runner. :param node: what the operator named: one node, or several with
-        commas between.
+    :param does: the runner function. :param node: the nodes that the operator named, separated by commas.
     """
 
     ports: MasterBackend
@@ -48,30 +47,29 @@ class Procedure(Run):
         super().__init__(request, ports, node=node or None)
 
     def stopped(self, error: Stopped) -> Result:
-        """Return the result of work that stopped half-way."""
+        """Return the result of a procedure that stopped halfway."""
         words = {"error": error, "again": commands.command(self.does, self.node)}
         item = found(f"{self.does}-failed", command=error.command, node=self.node, words=words)
         return self.ends("failed", format_message("stopped-after", count=self.acts), item)
 
     def cluster_now(self) -> Cluster:
-        """Return the cluster with all that its nodes can tell: work on members needs their next boot."""
+        """Return the cluster with full facts: procedures need the configuration of the next boot."""
         return self.ports.see()[0]
 
     def cluster_in_force(self) -> Cluster:
-        """Return the cluster as its nodes report it, with the request for the layout in force there; nodes
-        that have not joined are no part of that."""
+        """Return the observed cluster, and switch the request to the active layout and the joined nodes."""
         cluster = self.cluster_now()
         request = self.request.for_layout_in_force(cluster.in_force(self.request.layouts()))
         self.request = request.fitted(cluster)
         return cluster
 
     def without_dead_runs(self, test: bool) -> Cluster:
-        """Return what all nodes report, after what a run that was killed has left on them was taken over.
+        """Return the observed cluster, after taking over the locks that killed runs left on the nodes.
 
-        :param test: leave that to the run itself.
-        :raises Stopped: a node did not let go of it.
+        :param test: do not take them over; the real run does that.
+        :raises Stopped: a node did not release its lock.
         """
-        seen, findings = self.ports.see()  # it has left the dead runs out already if nobody holds the lock
+        seen, findings = self.ports.see()  # it already omits dead runs if nobody holds the lock
         cluster, held, dead = situation.dead_runs(seen, self.ports.over)
         self.add_findings(*dead, *(item for item in findings if item["code"] == "run-dead"))
         if not held or test:
@@ -87,21 +85,21 @@ class Procedure(Run):
         return _all_good(self.ask(nodes, function, kwarg, WAIT))
 
     def value(self, node: str, function: str, kwarg: dict | None = None) -> Any:
-        """Call a function on one node, and return what it returned."""
+        """Call a function on one node, and return its result."""
         return self.values([node], function, kwarg)[node]
 
     def on_all(self, nodes: Sequence[str], text: str, function: str, *args: Any) -> None:
-        """Do what :meth:`on` does on some nodes at once, or on none."""
+        """Like :meth:`on`, for several nodes at once; do nothing if there are none."""
         if nodes:
             _all_good(self.do(text, nodes, function, *args))
 
     def on(self, node: str, text: str, function: str, kwarg: dict | None = None, wait: float = WAIT) -> Any:
-        """Do what :meth:`value` does, as one line of the report."""
+        """Like :meth:`value`, and add a row to the report."""
         self.give_way(text)
         return _all_good(self.do(text, [node], function, kwarg, wait, progress=text))[node]
 
     def wait_for(self, node: str, text: str, seconds: float, missing: Callable[[], str]) -> str:
-        """Wait until nothing is missing on a node, as one line of the report; return what still is."""
+        """Wait until ``missing`` returns "", as one row of the report; return what is still missing."""
 
         def look() -> str:
             self.give_way()
@@ -113,16 +111,18 @@ class Procedure(Run):
         return left
 
     def give_way(self, text: str = "") -> None:
-        """End the work if an operator's command waits for the lock: the network may have died meanwhile.
+        """Stop if an operator's command is waiting for the lock: a network may have failed meanwhile.
 
-        :param text: what is not begun then.
+        :param text: the action that is then not started.
         """
         if self.ports.gives_way():
             raise Stopped(format_message("gives-way/before" if text else "gives-way", text=text))
 
     def exit_checklist(self) -> tuple[Cluster, list[checklist.Item], list[Finding]]:
-        """Return facts, exit checklist and warnings, for the layout in force; what costs ssh is asked only
-        where the links are in order."""
+        """Return the cluster, the exit checklist and the warnings for the active layout.
+
+        The checks that need SSH run only if the link checks pass.
+        """
         cluster = self.cluster_in_force()
         items, accepted = self.request.checklist(cluster)
         if not checklist.passed(items):
@@ -131,7 +131,7 @@ class Procedure(Run):
         return cluster, *self.request.checklist(cluster, full=True)
 
     def carry_out_steps(self, steps: list[Step], nodes: list[str], writer: str) -> None:
-        """Stage steps of a plan on nodes, and carry them out; one of them writes the cluster file."""
+        """Stage steps of a plan on nodes, and carry them out; ``writer`` writes the cluster file."""
         if not steps:
             return
         try:
@@ -147,10 +147,12 @@ class Procedure(Run):
 
 
 def procedure(tells_released: bool = False) -> Callable[..., Callable[..., dict]]:
-    """Make a command of a function that gets the :class:`Procedure` and the nodes that the operator named,
-    and returns the result. With ``test`` it only tells what it would do.
+    """Return a decorator that turns a function into a recorded command.
 
-    :param tells_released: see :class:`Run`.
+    The function takes the :class:`Procedure` and the named nodes, and returns the result. With ``test`` it
+    only reports what it would do.
+
+    :param tells_released: on failure, report HA that a dead run left disarmed; see :class:`Run`.
     """
 
     def decorate(work: Callable[..., Result]) -> Callable[..., dict]:

@@ -1,8 +1,8 @@
-"""May a node be rebooted now: what becomes of the others, of its guests, and of itself. Pure.
+"""Reboot readiness of a node: the effect on the other nodes, its guests and itself. Pure.
 
-A reboot takes minutes. The others keep the quorum if their votes are enough without the node
-(votequorum.c); an armed node that loses it resets itself after 60 s (``cluster.ha``). What nobody
-reported stands against a reboot as well.
+A reboot takes minutes. The others keep quorum if their votes suffice without the node (votequorum.c); an
+armed node that loses quorum resets itself after 60 s (``cluster.ha``). A fact that was not reported also
+blocks the reboot.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ from pve_corosync.messages import format_message
 from pve_corosync.rules import start
 from pve_corosync.rules.copies import in_file
 
-#: as ``corosync.ready_facts`` returns it; a part that could not be read is None.
+#: the schema of ``corosync.ready_facts``; a field that could not be read is None.
 FACTS = {
     "boot!": answers.text,
     "guests": GUESTS,
@@ -39,7 +39,7 @@ FACTS = {
     "incoming": answers.flag,
     "problems!": {answers.text: answers.text},
 }
-#: tasks that show a console: they end with it.
+#: console tasks, which last as long as the console is open.
 CONSOLES = ("vncproxy", "vncshell", "spiceproxy", "spiceshell", "termproxy")
 
 Row = TypeVar("Row", "Guest", "Job", "HaOnNode")
@@ -47,21 +47,21 @@ Row = TypeVar("Row", "Guest", "Job", "HaOnNode")
 
 @dataclass(frozen=True)
 class RebootFacts:
-    """What a node reports of itself beside its facts; None is what it could not read."""
+    """A node's additional facts for a reboot; a field that it could not read is None."""
 
     boot: str
     guests: list[Guest] | None
     jobs: list[Job] | None
     ha: HaOnNode | None
     tasks: list[str] | None  #: UPIDs
-    packages: list[str] | None  #: who installs some now
+    packages: list[str] | None  #: programs that are installing packages
     problems: Mapping[str, str]
     ceph: Mapping[str, Any] | None
     incoming: bool | None = None  #: a guest is migrating to it
 
     @classmethod
     def read(cls, row: dict[str, Any]) -> RebootFacts:
-        """Take what ``corosync.ready_facts`` returned, once it has passed :data:`FACTS`."""
+        """Build the facts from a result of ``corosync.ready_facts`` that has passed :data:`FACTS`."""
         guests = row.get("guests")
         jobs = row.get("jobs")
         if guests is not None:
@@ -84,7 +84,7 @@ class RebootFacts:
 
 
 def _read(kind: type[Row], row: dict[str, Any]) -> Row:
-    """A later release may report more."""
+    """Build a dataclass from a dict, ignoring keys that a later release may add."""
     return kind(**{one.name: row.get(one.name) for one in fields(kind)})  # type: ignore[arg-type]
 
 
@@ -96,7 +96,7 @@ class RebootReadiness:
     checks: tuple[Check, ...]
     running: int = 0  #: guests
     boot: str = ""
-    by_hand: tuple[str, ...] = ()  #: the commands around a reboot that HA needs, in their order
+    by_hand: tuple[str, ...] = ()  #: the commands that HA needs around a reboot, in order
 
     def against(self, force: Collection[str] = ()) -> list[Finding]:
         return errors([check.finding for check in self.checks if check.finding], force)
@@ -126,9 +126,9 @@ def judge(
     """Return whether a node may be rebooted.
 
     :param maintenance: HA moves its guests away first, and is disarmed if it would reset a node.
-    :param disarms: HA can be disarmed by a command; else only a run can take it out of service.
-    :param cluster: seen from the layout in force. :param own: None if the node did not report it.
-    :param runs: the ids of runs that are at work on the cluster. :param error: why it did not.
+    :param disarms: HA can be disarmed by a command; otherwise only a run can stop it.
+    :param cluster: resolved for the active layout. :param own: None if the node did not report it.
+    :param runs: the ids of runs in progress on the cluster. :param error: why ``own`` is None.
     """
     node = cluster.answered.get(name)
     minion = cluster.layout.nodes[name].minion
@@ -149,9 +149,9 @@ def judge(
 def report(
     by_node: Mapping[str, RebootReadiness], force: Collection[str] = (), last: str = ""
 ) -> dict[str, Any]:
-    """Return the report on some nodes: which may be rebooted, in which order, and what is against the others.
+    """Return the readiness report: which nodes may be rebooted, in which order, and what blocks the rest.
 
-    :param last: the node that the master runs on: it is away together with that.
+    :param last: the node that hosts the master, which goes down with it.
     """
     may = []
     findings = []
@@ -177,7 +177,7 @@ def report(
 
 @dataclass(frozen=True)
 class _Case(NodeChecks):
-    """One node that is to be rebooted."""
+    """The reboot checks of one node."""
 
     own: RebootFacts
     guest_checks: GuestChecks
@@ -199,10 +199,10 @@ class _Case(NodeChecks):
             self.node.name, tuple(checks), len(guests.list_running()), self.own.boot, by_hand
         )
 
-    # -- the others
+    # -- the other nodes
 
     def _quorum(self, loss: Loss | None) -> Iterator[Check]:
-        """The other members keep quorum, and report that themselves."""
+        """Check that the other members keep quorum, by their own reports."""
         subject = "quorum"
         skip = self.cluster.skip
         if loss is None:
@@ -233,12 +233,10 @@ class _Case(NodeChecks):
             return ""
         return "device" if self.cluster.layout.device else "two"
 
-    # -- what runs on the node
-
-    # -- the node afterwards, and what else is going on
+    # -- the node after the reboot, and work in progress
 
     def _comes_back(self) -> Iterator[Check]:
-        """The node is a whole member again afterwards."""
+        """Check that the node will be a full member again after the reboot."""
         subject = "next start"
         reasons = start.not_back(self.cluster).get(self.node.name, ())
         words = {"layout": self.cluster.layout.name, "in_file": in_file(self.cluster)}
@@ -258,7 +256,7 @@ class _Case(NodeChecks):
             yield Check(subject, format_message("ready-start"))
 
     def _links(self) -> Check:
-        """A link that is down takes no quorum from anybody; the next one might."""
+        """Report the links that are down. They cost no node its quorum, but the next failure might."""
         view = Topology(self.cluster)
         if not (dead := view.dead()):
             networks = [link.network for link in self.cluster.links.values()]
@@ -270,14 +268,14 @@ class _Case(NodeChecks):
         )
 
     def _check_networks(self) -> Iterator[Check]:
-        """Name what uses a network that is down. It stands against no reboot."""
+        """Report the users of each network that is down. This never blocks a reboot."""
         down = Topology(self.cluster).dead() | reach.find_unreachable(self.cluster)
         for name, usage in find_usage(self.cluster).items():
             if name in down and (users := list_users(usage)):
                 yield Check("networks", format_message("ready-network-down", network=name, users=users))
 
     def _other_work(self, runs: Sequence[str]) -> Check:
-        """Nothing is under way that the reboot would cut off."""
+        """Check that the reboot would interrupt no work in progress."""
         subject = "other work"
         tasks = self.own.tasks
         if self.node.busy:

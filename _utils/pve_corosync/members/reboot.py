@@ -1,6 +1,6 @@
-"""Nodes are rebooted, one after the other, each only if the cluster bears it.
+"""Rolling reboot: one node at a time, each only if the cluster tolerates it.
 
-Nothing is installed, and no guest is moved.
+Nothing is installed. Guests are moved only with ``maintenance``, by HA.
 """
 
 from __future__ import annotations
@@ -25,57 +25,57 @@ from pve_corosync.run.ha_guard import HaGuard
 from pve_corosync.run.ping import ping_networks
 from pve_corosync.run.request import Request, armed
 
-#: seconds for what a node knows of its reboot: up to four programs of PVE at once, and ``pvesr status`` alone
+#: seconds for a node to report its reboot facts: up to four PVE programs at once, and ``pvesr status`` alone
 #: took 12 s on a busy node.
 ASK_S = 45
-#: seconds for the short question whether a node is back, and between two of them.
+#: seconds for one poll of whether a node is back, and between two polls.
 BACK_S = 5.0
 PAUSE_S = 3.0
-#: the question for that, with its arguments.
+#: the function that is polled, with its arguments.
 WHICH_BOOT = ("corosync.ready_facts", {"brief": True})
 #: seconds by which the clocks of master and node may differ.
 CLOCKS_S = 60
-#: verdicts on an outage.
+#: verdict kinds that mean an outage.
 NO_QUORUM = ("no-quorum", "cut-off")
-#: seconds in which a node that answers all the time has begun its reboot.
+#: seconds after which a node that never stopped responding counts as not rebooting.
 BEGINS_S = 60
 #: seconds that an outage lasts before the run stops for it: links come up some seconds after Corosync starts.
 OUTAGE_S = 15
-#: seconds until a node that has started is a member with all links, and until its whole checklist is true.
+#: seconds until a booted node is a member with all links, and until its whole checklist passes.
 MEMBER_S = 180
 VERIFY_S = 120
-#: where an item was wrong if an earlier release noted it.
+#: the places of a failed item that has none recorded, as in earlier releases.
 ANYWHERE = ["*"]
 
 
 @dataclass(frozen=True)
 class Before:
-    """A node before its reboot."""
+    """The state of a node before its reboot."""
 
     boot: str
-    wrong: dict[str, list[str]]  #: items of the exit checklist, and where each was not as it should be
+    wrong: dict[str, list[str]]  #: failed items of the exit checklist, and where each failed
     maintenance: bool = False  #: HA has moved its guests away for the reboot
-    finished: bool = False  #: an interrupted run has seen it back, and gone on to the next node
-    ceph: Sequence[str] = ()  #: its daemons of Ceph that were up
+    finished: bool = False  #: an interrupted run saw it return, and moved on to the next node
+    ceph: Sequence[str] = ()  #: its Ceph daemons that were up
 
     @classmethod
     def read(cls, noted: dict[str, Any], finished: bool) -> Before:
-        """Take what the journal has; an earlier release notes the items alone."""
+        """Build the state from a journal line; earlier releases record the items without places."""
         wrong = noted.get("where")
         if wrong is None:
             wrong = dict.fromkeys(noted.get("wrong") or (), ANYWHERE)
         return cls(noted["boot"], wrong, noted.get("maintenance", False), finished, noted.get("ceph", ()))
 
     def excuses(self, row: checklist.Item) -> bool:
-        """Tell whether an item that fails was wrong before, in the same places."""
+        """Return whether a failing item already failed before the reboot, in the same places."""
         places = self.wrong.get(row["item"])
         return places is not None and (places == ANYWHERE or set(row.get("where") or ()) <= set(places))
 
 
 def chosen(request: Request, nodes: Sequence[str] | None) -> list[str]:
-    """Return the nodes that are meant; None means all.
+    """Return the selected nodes; None selects all.
 
-    :raises api.RunError: it is an empty list; a node is unknown, or skipped; a code cannot be forced.
+    :raises api.RunError: the list is empty; a node is unknown, or skipped; a code cannot be forced.
     """
     nodes = request.nodes if nodes is None else nodes
     why = format_message("nodes-allowed", nodes=request.nodes)
@@ -90,7 +90,7 @@ def chosen(request: Request, nodes: Sequence[str] | None) -> list[str]:
 def ask(
     request: Request, ports: MasterBackend, observed: Cluster, nodes: Sequence[str] | None
 ) -> dict[str, Any]:
-    """Return the report on :func:`may_reboot`; nodes as of :func:`chosen`."""
+    """Return the readiness report from :func:`may_reboot`; ``nodes`` as for :func:`chosen`."""
     nodes = chosen(request, nodes)
     request = request.for_layout_in_force(observed.in_force(request.layouts()))
     answers = may_reboot(request, ports, observed, nodes)
@@ -102,9 +102,9 @@ def ask(
 def may_reboot(
     request: Request, ports: MasterBackend, observed: Cluster, nodes: Sequence[str], maintenance: bool = False
 ) -> dict[str, RebootReadiness]:
-    """Return for each of some nodes whether it may be rebooted now.
+    """Return the reboot readiness of each given node.
 
-    :param observed: what all nodes report. :param maintenance: HA moves its guests away first.
+    :param observed: the observed cluster. :param maintenance: HA moves its guests away first.
     """
     request = request.for_layout_in_force(observed.in_force(request.layouts()))
     cluster = ping_networks(ports, observed.toward(request.layout, skip=request.skip))
@@ -127,7 +127,7 @@ def may_reboot(
 
 
 def _can_disarm(request: Request, ports: MasterBackend, cluster: Cluster) -> bool:
-    """Tell whether HA is armed and can be disarmed, for which every node needs a pve-ha-manager that can."""
+    """Return whether HA is armed and every node's pve-ha-manager supports disarming it."""
     nodes = list(cluster.members)
     if not armed(cluster, nodes):
         return False
@@ -139,12 +139,12 @@ def _can_disarm(request: Request, ports: MasterBackend, cluster: Cluster) -> boo
 def reboot(
     run: Procedure, *nodes: str, patience: float, maintenance: bool = False, test: bool = False
 ) -> Result:
-    """Reboot the nodes, up to the first that is not ready or does not come back.
+    """Reboot the nodes, stopping at the first that is not ready or does not come back.
 
-    The journal has how each node was before, so the same command, typed again after an interruption, goes on
-    with the node at which it stopped.
+    The journal records each node's prior state, so after an interruption the same command resumes
+    at the node where it stopped.
 
-    :param nodes: of :func:`chosen`.
+    :param nodes: from :func:`chosen`.
     :param patience: seconds for one node, from the command to its answer afterwards.
     :param maintenance: HA moves its guests off each node first, and back afterwards; see ``ha_reboot``.
     """
@@ -185,14 +185,14 @@ def _gate(run: Procedure, node: str, maintenance: bool) -> RebootReadiness:
     answer = may_reboot(run.request, run.ports, run.cluster_now(), [node], maintenance)[node]
     if not maintenance or answer.against(run.request.force):
         return answer
-    ha_reboot.empty(run, node)  # that may take an hour: what was true before is asked again
+    ha_reboot.empty(run, node)  # this may take an hour, so check again
     return may_reboot(run.request, run.ports, run.cluster_now(), [node], maintenance)[node]
 
 
 def _see_it_back(
     run: Procedure, node: str, before: Before, patience: float, outage: Outage, guard: HaGuard
 ) -> list[str]:
-    """Wait until a node is a whole member again; return the items of the checklist that fail as before."""
+    """Wait until a node is a full member again; return the checklist items that fail as before."""
     failing: list[checklist.Item] = []
 
     def new_failures(items: list[checklist.Item]) -> str:
@@ -240,15 +240,17 @@ def _summary(run: Procedure, nodes: Sequence[str], earlier: list[str], still_wro
 
 
 def _of_the_master(run: Procedure, nodes: Sequence[str]) -> list[Finding]:
-    """Return a finding on a node that is this master's own machine: it would take the run along."""
+    """Return a finding for a node that is this master's own machine: its reboot would end the run."""
     boots = run.ask(nodes, *WHICH_BOOT, BACK_S)[0] if run.ports.boot else {}
     own = [node for node, row in boots.items() if row.get("boot") == run.ports.boot]
     return [found("reboot-master", node=node) for node in own]
 
 
 def _rebooted_earlier(run: Procedure, nodes: Sequence[str], patience: float) -> dict[str, Before]:
-    """Return the nodes that are in the boot which the same command caused before it was interrupted; one that
-    does not answer may be on its way there."""
+    """Return the nodes whose current boot was caused by an interrupted run of the same command.
+
+    An unreachable node is included if it may still be rebooting.
+    """
     begun: dict[str, dict] = {}
     reached: dict[str, str] = {}
     finished: Sequence[str] = ()
@@ -275,7 +277,7 @@ def _rebooted_earlier(run: Procedure, nodes: Sequence[str], patience: float) -> 
 
 
 def _show(run: Procedure, answers: dict[str, RebootReadiness], rebooted: Sequence[str] = ()) -> Result:
-    """End with what each node answered; ``rebooted``: those that are back already."""
+    """End the run with each node's readiness; ``rebooted`` are the nodes that are already back."""
     shown = ready.report(answers, run.request.force)
     run.report.nodes = shown["nodes"]
     run.mark_forced(shown["findings"])
@@ -286,9 +288,9 @@ def _show(run: Procedure, answers: dict[str, RebootReadiness], rebooted: Sequenc
 
 
 def _begin(run: Procedure, node: str, patience: float, guard: HaGuard | None) -> Before:
-    """Have a node reboot, and return how it was.
+    """Start a node's reboot, and return its prior state.
 
-    :param guard: releases HA first, if HA has moved its guests away for the reboot.
+    :param guard: disarms HA first if needed; given if HA has moved the node's guests away.
     """
     items = run.exit_checklist()[1]
     wrong = {row["item"]: row.get("where") or ANYWHERE for row in items if not row["ok"]}
@@ -304,9 +306,9 @@ def _begin(run: Procedure, node: str, patience: float, guard: HaGuard | None) ->
 
 
 def _wait_for_boot(run: Procedure, node: str, before: Before, patience: float, outage: Outage) -> None:
-    """Wait until the node answers from another boot.
+    """Wait until the node reports a new boot id.
 
-    :raises Stopped: systemd refuses the reboot; it was swallowed; the node does not come back.
+    :raises Stopped: systemd refuses the reboot; the reboot never begins; the node does not come back.
     """
     begun = run.ports.passed()
     went = False
@@ -331,27 +333,27 @@ def _wait_for_boot(run: Procedure, node: str, before: Before, patience: float, o
 
 
 class Outage:
-    """Looks for a network that dies during a reboot: then a failover helps, and waiting does not."""
+    """Detector of a network failure during a reboot, which needs a failover rather than waiting."""
 
     def __init__(self, run: Procedure, node: str):
         self.run = run
         self.node = node
         cluster = run.cluster_now()
         loss = without(cluster.toward(run.request.layout), cluster.node(node))
-        #: the others lose quorum by the reboot itself, which the operator has accepted
+        #: the others lose quorum through the reboot itself, which the operator has accepted
         self.accepted = bool(loss and loss.losers)
         self.known = self._failover(cluster)
         self.since: float | None = None
 
     def _failover(self, cluster: Cluster) -> str:
-        """Return what status names to get the quorum back over other links, "" if that is no way."""
+        """Return the failover command that status names to regain quorum; "" if there is none."""
         self.judged = verdict.of_request(self.run.request, cluster)
         self.looked = self.run.ports.passed()
         command = self.judged["command"]
         return command if self.judged["kind"] in NO_QUORUM and "corosync." in command else ""
 
     def look(self) -> None:
-        """:raises Stopped: there has been an outage for some seconds that was not there before."""
+        """Raise :class:`Stopped` if a new outage has lasted for :data:`OUTAGE_S` seconds."""
         now = self.run.ports.passed()
         if now < self.looked + OUTAGE_S / 3:
             return
@@ -367,13 +369,13 @@ class Outage:
 
 
 def _link_items(run: Procedure, node: str) -> list[checklist.Item]:
-    """Return what the checklist says of links, quorum and files, and whether the node is a member again."""
+    """Return the checklist items for links, quorum and files, and for the node's membership."""
     cluster = run.cluster_in_force()
     return [_membership(cluster, node), *run.request.checklist(cluster)[0]]
 
 
 def _membership(cluster: Cluster, name: str) -> checklist.Item:
-    """Return whether a node is back in the membership that has quorum, whatever was wrong before."""
+    """Return the checklist item that a node is back in the quorate membership, whatever failed before."""
     node = cluster.node(name)
     nodes = cluster.answered.values()
     others = {other.nodeid for other in nodes if other.quorate}
@@ -383,7 +385,7 @@ def _membership(cluster: Cluster, name: str) -> checklist.Item:
 
 
 def _ha_item(run: Procedure, node: str) -> list[checklist.Item]:
-    """Return whether HA runs its services on the node again, and has moved back what it had moved away."""
+    """Return the checklist item that HA runs the node's services again and has moved them back."""
     good, bad = run.ask([node], "ha_manager.at_reboot")
     moving = [f"{name} {state}" for name, state in (good.get(node) or {}).get("unsettled", {}).items()]
     seen = bad.get(node) or ", ".join(moving)
@@ -396,7 +398,7 @@ def _all_items(run: Procedure, node: str) -> list[checklist.Item]:
 
 
 def _repeat_failed_replication(run: Procedure, node: str) -> None:
-    """Run the jobs that failed while the node was away: PVE tries them again only after minutes."""
+    """Rerun replication jobs that failed during the reboot: PVE retries them only after minutes."""
     wait = run.settings["replication_timeout"]
     for source, other in run.exit_checklist()[0].answered.items():
         for job, row in (other.exit.get("jobs") or {}).items():
