@@ -17,7 +17,7 @@ LEAST_PING_TIMEOUT = 200
 
 
 def token_timeout(totem: dict[str, Any], nodes: int) -> int:
-    """Return the token timeout: the file's, and the coefficient for each node above two."""
+    """Return the token timeout: the configured one plus the coefficient for each node above two."""
     given = whole(totem.get("token"))
     coefficient = whole(totem.get("token_coefficient"))
     base = given or DEFAULT_TOKEN  # 0 stands for the default
@@ -25,14 +25,14 @@ def token_timeout(totem: dict[str, Any], nodes: int) -> int:
 
 
 def consensus_timeout(totem: dict[str, Any], token: int) -> int:
-    """Return the consensus timeout: the file's, else 1.2 times the token."""
+    """Return the consensus timeout: the configured one, else 1.2 times the token timeout."""
     return whole(totem.get("consensus")) or token * 6 // 5
 
 
 def ping_timeout(options: dict[str, Any], token: int) -> int:
-    """Return the ping timeout of a link: its own, else the token divided by the pongs.
+    """Return a link's ping timeout: the configured one, else the token timeout divided by the pong count.
 
-    :param options: keys of corosync.conf.
+    :param options: the link's options, with the keys of corosync.conf.
     """
     pongs = whole(options.get("knet_pong_count")) or DEFAULT_PONG_COUNT
     return whole(options.get("knet_ping_timeout")) or token // pongs

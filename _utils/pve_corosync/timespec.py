@@ -1,4 +1,4 @@
-"""Times to come, as people type them. Pure."""
+"""Parsing and formatting of future times that users type. Pure."""
 
 from __future__ import annotations
 
@@ -8,9 +8,9 @@ from datetime import datetime, timedelta, timezone
 from typing import Any
 
 ALLOWED = "a time to come, within a year: 01:30, 2026-12-23T01:30 or 90m (m, h, d)"
-#: seconds of each unit.
+#: seconds per unit.
 UNITS = {"m": 60, "h": 3600, "d": 86400}
-#: a time within so many seconds needs no date.
+#: a time within this many seconds of now is shown without a date.
 DAY_S = 20 * 3600
 _CLOCK = re.compile(r"(?:([0-9]{4}-[0-9]{2}-[0-9]{2})[T ])?([0-9]{1,2}:[0-9]{2})")
 _LASTS = re.compile(r"([0-9]{1,6}) ?([mhd])")
@@ -19,10 +19,10 @@ _MINUTES = range(10 * 60, 24 * 60)
 
 
 def read(value: Any, now: float | None = None) -> float:
-    """Return a time in seconds of the epoch; one without a date is the next one in the local time zone.
+    """Parse a time into epoch seconds; a time without a date means its next occurrence in local time.
 
-    :param now: default the clock's.
-    :raises ValueError: it is none of :data:`ALLOWED`.
+    :param now: defaults to the current time.
+    :raises ValueError: the value does not match :data:`ALLOWED`.
     """
     now = time.time() if now is None else now
     value = restore_clock(value)
@@ -35,7 +35,7 @@ def read(value: Any, now: float | None = None) -> float:
         times = []
         for day in days:
             moment = datetime.strptime(f"{day} {clock[2]}", "%Y-%m-%d %H:%M")
-            # when summer time ends, an hour comes twice
+            # when daylight saving time ends, one hour occurs twice
             times += [moment.timestamp(), moment.replace(fold=1).timestamp()]
     else:
         raise ValueError(value)
@@ -46,29 +46,29 @@ def read(value: Any, now: float | None = None) -> float:
 
 
 def restore_clock(value: Any) -> Any:
-    """Return the time of day that a YAML file had where it gave a number; any other value as it is."""
+    """Convert a time of day that YAML read as a number back to ``HH:MM``; return other values unchanged."""
     return f"{value // 60}:{value % 60:02}" if type(value) is int and value in _MINUTES else value
 
 
 def typed(at: float) -> str:
-    """Return a time as :func:`read` takes it, on any later day, too."""
+    """Format a time with its date, so that :func:`read` parses it the same on a later day."""
     return time.strftime("%Y-%m-%dT%H:%M", time.localtime(at))
 
 
 def offset(at: float) -> float:
-    """Return by how much the local time zone is ahead of UTC at a time, in seconds."""
+    """Return the UTC offset of the local time zone at a time, in seconds."""
     return time.localtime(at).tm_gmtoff
 
 
 def zoned(at: float, ahead: float | None, now: float | None = None) -> str:
-    """Return a time with its time zone, which reads the same on every machine.
+    """Format a time with its time zone, so that it reads the same on every machine.
 
-    :param ahead: of :func:`offset`; None is UTC. :param now: leaves the date out, if it is the same day's.
+    :param ahead: from :func:`offset`; None is UTC. :param now: omit the date within :data:`DAY_S` of this.
     """
     moment = datetime.fromtimestamp(at, timezone(timedelta(seconds=ahead or 0)))
     return moment.strftime("%H:%M %Z" if now and abs(now - at) < DAY_S else "%Y-%m-%d %H:%M %Z")
 
 
 def short(at: float, now: float) -> str:
-    """Return a time for a sentence: the date only if it is another day's."""
+    """Format a time for a message; the date is omitted within :data:`DAY_S` of now."""
     return time.strftime("%H:%M" if abs(now - at) < DAY_S else "%Y-%m-%d %H:%M", time.localtime(at))

@@ -1,4 +1,4 @@
-"""What the screens read of a report: each key once, with what it means where a report lacks it. Pure."""
+"""The report keys that rendering reads, each with its default for reports that lack it. Pure."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from typing import Any, TypeVar
 from pve_corosync.findings import Finding
 
 Same = TypeVar("Same", bound="Part")
-#: rows of a table of ``render/tables.py``, which reads them.
+#: rows for one of the tables in ``render/tables.py``.
 Rows = Sequence[dict[str, Any]]
 
 
@@ -17,7 +17,7 @@ Rows = Sequence[dict[str, Any]]
 class Part:
     @classmethod
     def read(cls: type[Same], row: Mapping[str, Any]) -> Same:
-        """Take what the screens know; None is the same as nothing."""
+        """Build the record from the known keys; a value of None counts as missing."""
         known = {key: row[key] for key in cls.__dataclass_fields__ if row.get(key) is not None}
         parts: dict[str, type[Part]] = {"verdict": Verdict, "watch": WatchRow}
         return cls(**known | {key: part.read(known[key]) for key, part in parts.items() if known.get(key)})
@@ -25,37 +25,37 @@ class Part:
 
 @dataclass(frozen=True)
 class Verdict(Part):
-    """What is true of a cluster, and what to type."""
+    """The diagnosis of a cluster, and the command to run."""
 
     text: str
     command: str = ""
     also: Sequence[str] = ()
     kind: str = ""
-    on: Sequence[str] = ()  #: the nodes on whose consoles the command is typed
+    on: Sequence[str] = ()  #: the nodes on whose consoles to run the command
     next: dict[str, Any] = field(
         default_factory=dict
-    )  #: the next outage, of ``diagnosis.next_outage.report``
+    )  #: the next outage, from ``diagnosis.next_outage.report``
 
 
 @dataclass(frozen=True)
 class WatchRow(Part):
-    """The watch of a cluster, as ``watch.summary`` returns it."""
+    """The watch status of a cluster, from ``watch.summary``."""
 
     state: str = ""
     text: str = ""
-    policy: dict[str, Any] | None = None  #: None where the pillar has none
+    policy: dict[str, Any] | None = None  #: None if the pillar has no watch
     paused_s: float = 0
-    last: dict[str, Any] | None = None  #: its last move
-    said: dict[str, Any] | None = None  #: its last answer
-    last_check: str = ""  #: that answer as text, with its age
+    last: dict[str, Any] | None = None  #: the last failover or failback
+    said: dict[str, Any] | None = None  #: the last reported decision
+    last_check: str = ""  #: that decision as text, with its age
 
 
 @dataclass(frozen=True)
 class Report(Part):
-    """A report of the runner, or of a node."""
+    """A report from the runner or from a node."""
 
-    do: str = ""  #: the function
-    keys: frozenset[str] = frozenset()  #: all that the report has
+    do: str = ""  #: the name of the Salt function
+    keys: frozenset[str] = frozenset()  #: all keys of the original report
     cluster: str = ""
     layout: str = ""
     phase: str = ""
@@ -63,9 +63,9 @@ class Report(Part):
     summary: str = ""
     retcode: int = 0
     text: str = ""
-    command: str = ""  #: does the rest of an orchestration; of a fleet, fails over all that need it
-    again: str = ""  #: goes on
-    failed: str = ""  #: the phase
+    command: str = ""  #: finishes an orchestration; for a fleet, fails over all clusters that need it
+    again: str = ""  #: the command that resumes the run
+    failed: str = ""  #: the phase that failed
     skip: Sequence[str] = ()
     force: Sequence[str] = ()
     findings: Sequence[Finding] = ()
@@ -79,7 +79,7 @@ class Report(Part):
     ways: Rows = ()
     state: Rows = ()
     matrix: dict[str, Any] = field(default_factory=dict)
-    networks: dict[str, dict[str, str]] = field(default_factory=dict)  #: of ``diagnosis.situation.networks``
+    networks: dict[str, dict[str, str]] = field(default_factory=dict)  #: see ``diagnosis.situation.networks``
     traffic: Rows = ()  #: the links that Corosync sends on
     in_force: Sequence[str] = ()
     watch: WatchRow | None = None
@@ -93,7 +93,7 @@ class Report(Part):
     advised: Sequence[str] = ()
     runs: Rows = ()
     away: dict[str, Any] | None = None
-    # of corosync.about
+    # keys of corosync.about
     version: str = ""
     salt: str = ""
     code: str = ""
@@ -104,5 +104,5 @@ class Report(Part):
 
     @classmethod
     def read(cls, row: Mapping[str, Any]) -> Report:
-        """Take a report as it crossed Salt."""
+        """Build a report from the dict that Salt returned."""
         return super().read({**row, "keys": frozenset(row)})

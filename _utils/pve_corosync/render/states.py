@@ -1,4 +1,4 @@
-"""Reports as comments of states: those of highstate on a node, and of an orchestration. Pure."""
+"""Rendering of reports as state comments, for highstate on a node and for orchestrations. Pure."""
 
 from __future__ import annotations
 
@@ -13,14 +13,14 @@ from pve_corosync.render.report import Report
 from pve_corosync.render.tables import WIDTH, command_lines, within, wrapped
 from pve_corosync.texts import clean
 
-#: Salt puts a comment of a state behind so many letters.
+#: the width of a state comment, which Salt indents by 14 columns.
 IN_STATE = WIDTH - 14
-#: keys of a report that its short form has, too.
+#: report keys that are copied into the short form.
 KEPT = ("cluster", "layout", "jid", "result", "retcode", "phases", "open")
-#: what leaves everything as it was; a replication that ran is no change of the configuration.
+#: results and functions that report no changes; replication does not change the configuration.
 SAME = ("already", "true", "planned")
 NO_CHANGE = ("replicate", "verify", "probe")
-#: of a test run: what cannot be planned yet, and what it does not ask for.
+#: comments in a test run, for phases that cannot be planned yet or are not checked.
 LATER = "would follow; it is planned when the phases before it are done"
 UNASKED = "a test run does not ask for it"
 
@@ -48,10 +48,10 @@ def comment(row: dict[str, Any]) -> str:
 
 
 def away(row: dict[str, Any] | None) -> Block:
-    """Return the lines on a cluster that highstate leaves where a run has moved it: since when, by whom, and
-    the command that goes back.
+    """Return the notice that highstate keeps a pinned layout: since when, who set it, and the failback
+    command.
 
-    :param row: ``away`` of a report: the note of ``diagnosis.pinned_layout``, and the command.
+    :param row: the report's ``away``: the record from ``diagnosis.pinned_layout``, and the command.
     """
     if not row:
         return []
@@ -66,9 +66,9 @@ def away(row: dict[str, Any] | None) -> Block:
 
 
 def for_state(text: str) -> str:
-    """Return the comment of a state in lines that fit a terminal.
+    """Wrap a state comment to the terminal width.
 
-    :param text: sentences, a line each; a line that begins with two spaces is a command.
+    :param text: one sentence per line; a line that begins with two spaces is a command.
     """
     lines = []
     with within(IN_STATE):
@@ -92,17 +92,17 @@ def brief(row: dict[str, Any]) -> dict[str, Any]:
         kept["diffs"] = diffs
     if later := report.changes.get("later"):
         kept["later"] = later
-    if not report.command or report.result == "interrupted":  # that is no comment of a state
+    if not report.command or report.result == "interrupted":  # not shown as a state comment
         return kept | {"report": "\n".join(screen(report))}
-    # the diffs stand in the changes of the state
+    # the diffs are shown in the state's changes
     text = screen(replace(report, diffs={}, changes={}), IN_STATE)
     return kept | {"end": ending(report), "report": "\n".join(text)}
 
 
 def of_work(report: dict[str, Any], function: str) -> dict[str, Any]:
-    """Return what the state of some work returns besides its name.
+    """Return the state result of a runner function, without ``name``.
 
-    :param report: of :func:`brief`.
+    :param report: from :func:`brief`.
     """
     ret: dict[str, Any] = {"comment": report["report"], "result": not report["retcode"]}
     if report["retcode"]:
@@ -115,11 +115,11 @@ def of_work(report: dict[str, Any], function: str) -> dict[str, Any]:
 
 
 def of_phase(report: dict[str, Any] | None, phase: str) -> dict[str, Any]:
-    """Return what the state of one phase of a failover returns besides its name.
+    """Return the state result of one failover phase, without ``name``.
 
-    The whole report stands in the first phase that failed, or else in the last one.
+    The full report is shown in the first phase that failed, or else in the last phase.
 
-    :param report: of :func:`brief`, on the failover so far; None if no state has carried it out.
+    :param report: the failover so far, from :func:`brief`; None if no state has run it.
     """
     if report is None:
         return {"comment": "the failover was not carried out", "result": False}
@@ -142,16 +142,16 @@ def of_phase(report: dict[str, Any] | None, phase: str) -> dict[str, Any]:
 
 
 def of_stopped_phase(blocked: str) -> dict[str, Any]:
-    """Return what the state of a phase returns after an earlier phase was kept from running."""
+    """Return the state result of a phase that is skipped because an earlier phase did not run."""
     return {"comment": for_state(f'not carried out, because the phase "{blocked}" was not'), "result": False}
 
 
 def ending(report: Report) -> list[str]:
-    """Return the last word of a phase: where the cluster is, or what is open and the next command.
+    """Return the closing lines of a phase: the cluster's state, or the remaining work and the next command.
 
-    :param report: ``command`` does the rest of the orchestration.
+    :param report: its ``command`` finishes the orchestration.
     """
-    if report.open and not report.retcode:  # it stands last only if no later state runs
+    if report.open and not report.retcode:  # shown last only if no later state runs
         stopped = f"{report.cluster}: STOPPED HALF-WAY, not carried out: {', '.join(report.open)}"
         return parts.still_open(stopped, report, report.command)
     if report.verdict:

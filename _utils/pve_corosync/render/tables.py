@@ -1,4 +1,4 @@
-"""Lines and tables of reports, no wider than a terminal. Pure."""
+"""Text wrapping and tables for reports, limited to the terminal width. Pure."""
 
 from __future__ import annotations
 
@@ -12,27 +12,27 @@ from typing import Any
 
 WIDTH = 80
 _ROOM = contextvars.ContextVar("room", default=WIDTH)
-#: no column of a table becomes narrower than this.
+#: the minimum width to which a column is shrunk.
 NARROW = 6
-#: what a screen calls some checks; programs rely on their ``item``.
+#: display names of some checks; programs rely on their ``item``.
 CHECK_LABELS = {
     "links exact": "no extra links",
     "one ring": "same ring ID",
     "same bytes": "identical files",
     "next start": "survives a reboot",
 }
-#: a short command, which stays in one line of any text, be it a node's or an older release's.
+#: a short command, which is never wrapped, even in text from a node or an older release.
 _COMMAND = re.compile(
     r"pillar='[^']*'|systemctl \w+ \S+|salt (?:-L )?\S+ \w+\.\w+"
     r"|(?:salt-run|salt-call --local) [\w.]+(?: [\w.-]+)?(?: \w+=[^\s';]+)*"
 )
-#: a word of a command line, with what stands in quotes in it.
+#: a word of a command line, including its quoted parts.
 _WORD = re.compile(r"(?:'[^']*'|[^\s'])+")
 
 
 @contextlib.contextmanager
 def within(width: int) -> Iterator[None]:
-    """Have all lines that are made in this context be no wider."""
+    """Limit the width of all lines rendered in this context."""
     token = _ROOM.set(width)
     try:
         yield
@@ -41,14 +41,14 @@ def within(width: int) -> Iterator[None]:
 
 
 def room() -> int:
-    """Return how wide a line may be in this context."""
+    """Return the maximum line width in this context."""
     return _ROOM.get()
 
 
 def wrapped(text: str, indent: str = "", first: str = "") -> list[str]:
-    """Return a text in lines as wide as a terminal; words and commands stay whole.
+    """Wrap a text to the current width, without breaking words or commands.
 
-    :param indent: what the lines after the first one begin with. :param first: what that one begins with.
+    :param indent: the prefix of continuation lines. :param first: the prefix of the first line.
     """
     lines = textwrap.wrap(
         _COMMAND.sub(lambda match: match[0].replace(" ", "\0"), text),
@@ -62,12 +62,12 @@ def wrapped(text: str, indent: str = "", first: str = "") -> list[str]:
 
 
 def words(line: str) -> list[str]:
-    """Return the words of a command line as a shell reads them, quotes included."""
+    """Split a command line into words as a shell does, but keep the quotes."""
     return _WORD.findall(line)
 
 
 def command_lines(command: str, title: str = "  ") -> list[str]:
-    """Return the lines of a command behind its title; one that is too long goes on after a backslash."""
+    """Return the lines of a command after its title; a long command is continued with a backslash."""
     if not command:
         return []
     lines = [title[:-1]]
@@ -80,11 +80,11 @@ def command_lines(command: str, title: str = "  ") -> list[str]:
 
 
 def table(head: Sequence[str], rows: Iterable[Iterable[Any]], whole: Sequence[int] = ()) -> list[str]:
-    """Return the lines of a table, none without rows; its columns are as wide as they need.
+    """Return the lines of a table with columns sized to fit; no lines if there are no rows.
 
-    If they do not fit a terminal, the widest ones become narrower, and their cells go on in the next line.
+    If the table is too wide, the widest columns shrink and their cells wrap.
 
-    :param whole: numbers of columns whose cells are copied, and never break.
+    :param whole: indexes of columns that never wrap, because users copy their cells.
     """
     texts = [list(head), *([str(cell) for cell in row] for row in rows)]
     if len(texts) == 1:
@@ -107,23 +107,22 @@ def table(head: Sequence[str], rows: Iterable[Iterable[Any]], whole: Sequence[in
 
 
 def word(value: Any, yes: str = "yes", no: str = "NO", unknown: str = "?") -> str:
-    """Return yes, no or unknown of a value as a word of a table."""
+    """Format a true, false or None value as a table cell."""
     if value is None:
         return unknown
     return yes if value else no
 
 
 def seconds(value: float | None) -> str:
-    """Return a time of a table; "?" if there is none."""
+    """Format a duration as a table cell; "?" for None."""
     return "?" if value is None else f"{value:.1f} s"
 
 
 def state_table(state: Sequence[dict], networks: dict[str, dict[str, str]] | None = None) -> list[str]:
-    """Return the table with one row a node: quorum, /etc/pve, HA; the versions of the three copies if they
-    differ.
+    """Return the node table: quorum, /etc/pve, HA, and the three config versions if they differ.
 
-    :param state: what ``diagnosis.situation.state_now`` returns.
-    :param networks: what ``diagnosis.situation.networks`` returns; each is a column.
+    :param state: from ``diagnosis.situation.state_now``.
+    :param networks: from ``diagnosis.situation.networks``; each network is a column.
     """
     if not state:
         return []
@@ -158,11 +157,11 @@ def state_table(state: Sequence[dict], networks: dict[str, dict[str, str]] | Non
 
 
 def matrix_table(matrix: dict | None) -> list[str]:
-    """Return the table of all links: a row says what that node sees of each other node.
+    """Return the link matrix: each row has one node's link states to every other node.
 
-    If it is too wide, each link is a line, with the pairs that lack it.
+    If it is too wide, return one line per link instead, with the pairs that are down.
 
-    :param matrix: what ``diagnosis.situation.matrix`` returns.
+    :param matrix: from ``diagnosis.situation.matrix``.
     """
     if not matrix:
         return []
@@ -217,7 +216,7 @@ def steps_table(steps: Sequence[dict]) -> list[str]:
 
 
 def waits(wait: dict) -> str:
-    """Return what a step waits for, short; the version always."""
+    """Summarize a step's wait conditions; the version, which every step awaits, is named only if alone."""
     links = sorted(int(link) for link, pairs in wait.get("connected", {}).items() if pairs)
     parts = []
     if links:
@@ -230,7 +229,7 @@ def waits(wait: dict) -> str:
 
 
 def done_table(done: Iterable[dict]) -> list[str]:
-    """Return the table of the steps that were carried out, as ``run.Run.add_row`` makes them."""
+    """Return the table of executed steps, from the rows of ``run.run.Run.add_row``."""
     rows = []
     for row in done:
         bad = ", ".join(name for name, text in sorted(row["nodes"].items()) if text != "ok")
@@ -240,9 +239,9 @@ def done_table(done: Iterable[dict]) -> list[str]:
 
 
 def ways_table(ways: Iterable[dict]) -> list[str]:
-    """Return the table of what a test of links saw, one row a link.
+    """Return the results of a link test as a table, one row per link.
 
-    :param ways: as ``run.probe.judge`` returns them.
+    :param ways: the result per direction, from ``run.probe.judge``.
     """
     links: dict[tuple[str, int], list[dict]] = {}
     for way in ways:
@@ -265,12 +264,12 @@ def ways_table(ways: Iterable[dict]) -> list[str]:
 
 
 def label_check(row: dict) -> str:
-    """Return the name of a row of the checklist, as a screen shows it."""
+    """Return the display name of a checklist item."""
     return CHECK_LABELS.get(row["item"], row["item"])
 
 
 def checklist_table(items: Sequence[dict], only_bad: bool = False) -> list[str]:
-    """Return the exit checklist, what is not true first; what is true may be folded into one line."""
+    """Return the exit checklist, failed checks first; ``only_bad`` folds the passed ones into one line."""
     bad = [item for item in items if not item["ok"]]
     good = [item for item in items if item["ok"]]
     if not items:
@@ -287,7 +286,7 @@ def checklist_table(items: Sequence[dict], only_bad: bool = False) -> list[str]:
         if mark == "FAIL":
             text += f"; expected: {item['expected']}"
         lines += wrapped(text, " " * (size + 8))
-    if unasked:  # by the same nodes, as it is one checklist
+    if unasked:  # all items of one checklist lack the same nodes
         what = ", ".join(map(label_check, unasked))
         lines += wrapped(f"?     {', '.join(unasked[0]['unasked'])} could not be asked: {what}", " " * 6)
     if only_bad and good:

@@ -1,8 +1,8 @@
-"""What a node needs to come back into its cluster: :func:`not_back` is the one answer to that.
+"""Rules on whether a node would rejoin its cluster after a reboot; :func:`not_back` alone decides that.
 
-A refused reload leaves a daemon with its old configuration, and everything works until a reboot. A daemon
-that starts leaves again when it meets a higher config_version (corosync 3.1.7 ``exec/cmap.c``).
-``conf.start`` knows what is wrong with a file that ``corosync -t`` accepts.
+A refused reload leaves a daemon with its old configuration, and everything works until a reboot. A starting
+daemon exits when it sees a higher config_version (corosync 3.1.7 ``exec/cmap.c``). ``conf.start`` finds the
+faults in a file that ``corosync -t`` accepts.
 """
 
 from __future__ import annotations
@@ -24,30 +24,30 @@ from pve_corosync.rules import nodes, totem
 from pve_corosync.rules.copies import in_file
 from pve_corosync.tools import system
 
-#: the reason that stands for what nobody reported.
+#: the reason for facts that were not reported.
 UNREAD = "unread"
-#: the reason that stands for an address that will be lost.
+#: the reason for an address that a reboot would lose.
 ADDRESS = "address"
-#: the causes of such a loss that have a message of their own.
+#: the causes of a lost address that have their own message.
 CAUSES = ("card", "no-port", "down", "prefix", "refused")
-#: codes of a key with which a node meets nobody, whatever its file is.
+#: finding codes for an authkey that isolates a node, whatever its corosync.conf.
 OF_KEY = ("authkey-missing", "authkey-differs")
-#: codes of names that do not lead to an address.
+#: finding codes for names that do not resolve to a usable address.
 NAMELESS = ("name-unknown", "name-loopback")
-#: states of a unit that does not start with the node; without a state there is no such unit.
+#: states of a unit that does not start at boot; an empty state means that the unit is missing.
 NOT_STARTED = {"": "missing", "disabled": "disabled", "masked": "masked"}
 
 
 @dataclass(frozen=True)
 class StartReason:
-    """Why a node would not come back as it is."""
+    """A reason why a node would not rejoin after a reboot."""
 
-    reason: str  #: for programs: a word, or the code of a finding
-    why: str  #: in words
-    key: str = ""  #: of corosync.conf to change
-    remedy: str = ""  #: where a run of the links does not correct it
-    known: bool = True  #: False: nobody reported whether it is so
-    reported: bool = False  #: by a rule of its own
+    reason: str  #: for programs: a keyword or a finding code
+    why: str  #: for people
+    key: str = ""  #: the corosync.conf key to change
+    remedy: str = ""  #: set if applying the layout does not fix it
+    known: bool = True  #: False if the facts to decide it were not reported
+    reported: bool = False  #: another rule already reports it
 
 
 def _because(reason: str, key: str = "", /, **values: Any) -> StartReason:
@@ -56,14 +56,14 @@ def _because(reason: str, key: str = "", /, **values: Any) -> StartReason:
 
 
 def next_start(cluster: Cluster) -> Iterator[Finding]:
-    """Each daemon would start with its local file and meet those that it sees now; the run keeps it so."""
+    """Check that each daemon would start with its local file and rejoin its peers, now and after the run."""
     encrypts = any(node.encrypts for node in cluster.members.values())
     runs = any(node.runs for node in cluster.members.values())
     goal: list[StartReason] = []
     known: list[StartReason] = []
     if cluster.base and cluster.wanted_file:
         goal = of_file(cluster.wanted_file.text, encrypts)
-        if runs:  # what the daemons run with is no reason to refuse the change that brings quorum back
+        if runs:  # an existing fault must not block the change that restores quorum
             known = of_file(cluster.base.text, encrypts)
     at: dict[StartReason, list[str]] = {}
     for name, reasons in not_back(cluster).items():
@@ -86,13 +86,12 @@ def next_start(cluster: Cluster) -> Iterator[Finding]:
 
 
 def of_file(text: str, encrypts: bool = False) -> list[StartReason]:
-    """Return what keeps Corosync from starting with a file that ``corosync -t`` accepts."""
+    """Return the reasons why Corosync would not start with a file that ``corosync -t`` accepts."""
     return [_because(one.reason, one.path, **one.values) for one in start.obstacles(text, encrypts)]
 
 
 def not_back(cluster: Cluster) -> dict[str, list[StartReason]]:
-    """Return ``{node: reasons}`` why nodes would not come back into their cluster as they are, if they were
-    rebooted now; also what nobody reported."""
+    """Return ``{node: reasons}`` for nodes that would not rejoin if rebooted now, unknowns included."""
     members = {name: node for name, node in cluster.members.items() if not node.fresh}
     reasons: dict[str, list[StartReason]] = {}
     for name, node in members.items():
@@ -114,14 +113,14 @@ def not_back(cluster: Cluster) -> dict[str, list[StartReason]]:
 
 
 def _of_other_rules(cluster: Cluster) -> Iterator[tuple[str, StartReason]]:
-    """Yield ``(node, reason)``: the key is missing or another one, or the own name leads to no address."""
+    """Yield ``(node, reason)`` for a missing or different authkey, or a node name that does not resolve."""
     for item in (*totem.keys(cluster), *nodes.names(cluster)):
         reason = StartReason(item["code"], item["text"], remedy=item["remedy"], reported=True)
-        own_name = item["code"] in NAMELESS and item["severity"] == "warning"  # as the node itself sees it
+        own_name = item["code"] in NAMELESS and item["severity"] == "warning"  # resolved on that node
         if own_name or item["code"] == "authkey-missing":
             yield item["data"]["node"], reason
         elif item["code"] == "authkey-differs" and item["severity"] == "error":
-            # which one the daemons have in memory is not known; likely the one that most with quorum share
+            # the key in the daemons' memory is unknown; assume the one that most quorate nodes have
             keys = multimode(node.key for node in cluster.nodes.values() if node.quorate)
             for name, node in cluster.nodes.items():
                 if node.authkey:
@@ -129,7 +128,7 @@ def _of_other_rules(cluster: Cluster) -> Iterator[tuple[str, StartReason]]:
 
 
 def _after_boot(node: Node) -> Iterator[StartReason]:
-    """Yield what the files and units that the next boot goes by make of a node."""
+    """Yield the problems in a node's boot configuration: units, host name and network interfaces."""
     boot = node.next_boot
     about = {"node": node.name, "minion": node.minion or node.name}
     units = boot.get("units") or {}
@@ -169,14 +168,14 @@ def _get_fates(node: Node) -> dict[str, Fate] | None:
 
 
 def _needed(node: Node) -> list[str]:
-    """Return the addresses that a node has now, and that its links and its name lead to."""
+    """Return the node's current addresses that its links use or that its name resolves to."""
     links = [row.get(node.name) for row in (node.configured or node.running).values()]
     needed = dict.fromkeys([*links, *node.resolved(node.name)[:1]])
     return [address for address in needed if address in node.own]
 
 
 def _trouble(view: Topology, node: Node) -> StartReason | None:
-    """Return why a node would not come back whose file is not the one that it runs, None if it would."""
+    """Return why a node would not rejoin with a local file that it does not run; None if it would."""
     if node.text("local") is None:
         return _because("no-file", lacking=node.lacking("local"))
     if not node.conf:

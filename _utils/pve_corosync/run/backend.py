@@ -1,4 +1,4 @@
-"""What a run needs from outside, so that a test can be the cluster; the room ``ports`` has it."""
+"""The I/O interfaces of a run, implemented in ``adapters`` and ``masterless``, and simulated by tests."""
 
 from __future__ import annotations
 
@@ -14,22 +14,22 @@ Heard = Callable[[str, dict], None]
 
 
 class RunBackend(Protocol):
-    """Of any run: the nodes, a clock, journal and progress."""
+    """The backend of any run: node calls, a clock, the journal and progress output."""
 
     @property
     def jid(self) -> str:
-        """The name of the run."""
+        """The ID of the run."""
 
     @property
     def settings(self) -> dict[str, Any]:
-        """The times of ``api.SETTINGS``."""
+        """The timeouts of ``api.SETTINGS``."""
 
     @property
     def over(self) -> frozenset[str]:
-        """The names of runs for this cluster that are known to be dead."""
+        """The IDs of this cluster's runs that are known to have ended."""
 
     def gather(self) -> Seen:
-        """Return the cluster as its nodes report it, and findings on their answers."""
+        """Return the cluster as its nodes report it, and findings about their responses."""
 
     def ask(
         self,
@@ -40,17 +40,17 @@ class RunBackend(Protocol):
         heard: Heard | None = None,
         grace: float | None = None,
     ) -> dict[str, dict]:
-        """Call a function on nodes at once and return ``{minion id: return event}``.
+        """Call a function on nodes in parallel and return ``{minion id: return event}``.
 
-        Gives up ``wait`` seconds after the call, or ``grace`` seconds after the last answer if some have
-        come; ``heard(node, event)`` is called at once for each.
+        Times out ``wait`` seconds after the call, or ``grace`` seconds after the latest response if there was
+        one. ``heard(node, event)`` is called as each response arrives.
         """
 
     def lost(self) -> bool:
-        """Tell whether someone else has taken the lock of the cluster from this run."""
+        """Return whether this run has lost the cluster lock to another."""
 
     def came_from(self) -> list[str]:
-        """Return the layouts that the last run began with, if it ended half-way."""
+        """Return the layouts that were active before the last run, if that run stopped halfway."""
 
     def note(self, event: str, tag: str | int = "run", **data: Any) -> None:
         """Write one line of the journal."""
@@ -66,17 +66,17 @@ class RunBackend(Protocol):
 
 
 class MasterBackend(RunBackend, Protocol):
-    """Of a run on a master."""
+    """The backend of a run on a master."""
 
-    #: writes progress that an operator has to see at once, such as nodes that are slow; a screen sets it.
+    #: writes urgent progress, such as a notice about slow nodes; ``ScreenBackend`` sets it.
     warn: Callable[[str], None]
 
     @property
     def boot(self) -> str:
-        """The boot of the master's machine."""
+        """The boot ID of the master's machine."""
 
     def see(self) -> Seen:
-        """Return what :meth:`gather` does, without the locks of dead runs, for who holds no lock.
+        """Like :meth:`gather`, for callers that hold no lock; the locks of dead runs are ignored.
 
         Unlike :meth:`gather`, it waits until the nodes have read their network configuration.
         """
@@ -85,26 +85,26 @@ class MasterBackend(RunBackend, Protocol):
         """Hold the cluster's lock on this master."""
 
     def elsewhere(self, minion: str, function: str, kwarg: dict, wait: float) -> dict | None:
-        """Call a function on a minion that is no node; return the return event, None without one."""
+        """Call a function on a minion outside the cluster; return its return event, or None."""
 
     def at_work(self) -> list[str]:
-        """Return the names of other runs at work on this cluster."""
+        """Return the IDs of other active runs on this cluster."""
 
     def left_open(self, does: str, node: str) -> list[dict]:
-        """Return the lines of the journals of the same work since it was last done."""
+        """Return the recent journal lines of this operation on a node since it last succeeded."""
 
     def gives_way(self) -> bool:
-        """Tell whether an operator's command waits for the end of this work."""
+        """Return whether an operator's command is waiting for this run to end."""
 
 
 class NodeBackend(RunBackend, Protocol):
-    """Of a run from one node."""
+    """The backend of a masterless run on one node."""
 
     def locked(self, layout: str) -> AbstractContextManager:
-        """Hold this node's lock, and the cluster's, for a change to a layout."""
+        """Hold this node's lock and the cluster lock for a change to a layout."""
 
     def idle(self) -> Seen:
-        """Gather once nobody else is at work."""
+        """Gather the facts once no other run is active, or the wait has timed out."""
 
     def start(self) -> str:
-        """Start this node's daemon; return what went wrong, or ""."""
+        """Start this node's daemon; return the error, or "" on success."""

@@ -1,4 +1,4 @@
-"""Keep a change of layout that was made for a time: no node rolls back any more."""
+"""Confirmation of a provisional layout change, which cancels the rollback on the nodes."""
 
 from __future__ import annotations
 
@@ -10,13 +10,13 @@ from pve_corosync.run.backend import MasterBackend
 
 
 def confirm(cluster: str, minions: dict[str, str], skip: list[str], ports: MasterBackend) -> dict:
-    """Have all nodes give up their rollback, and return the report.
+    """Cancel the pending rollback on all nodes, and return the report.
 
-    :param cluster: its name. :param minions: ``{node: minion id}``. :param skip: nodes that are not asked.
+    :param cluster: its name. :param minions: ``{node: minion id}``. :param skip: nodes to skip.
     """
     nodes = [name for name in minions if name not in skip]
     answers = ports.ask(nodes, "corosync.disarm_back", {}, ports.settings["gather_timeout"])
-    # a plain text would count as an error; a node that kept nothing ready answers None
+    # a bare string would count as an error; a node with no pending rollback returns None
     good_answers = {
         minion: event | {"return": {"layout": event.get("return")}}
         for minion, event in answers.items()

@@ -1,8 +1,8 @@
-"""A failover, or a failback, as one run: the links of a layout, and everything that follows them.
+"""A failover or failback as one run: the link change and all phases that follow it.
 
-``corosync.failover`` and ``failback`` carry out all phases at once, and so do ``corosync.many`` and the
-watch. ``orch.failover`` and ``orch.nominal`` carry out one phase in each state. An operator sees a line for
-each phase, and the moment at which quorum is back.
+``corosync.failover``, ``failback``, ``corosync.many`` and the watch run all phases in one call.
+``orch.failover`` and ``orch.nominal`` run one phase per state. The operator sees a line for each phase, and
+the moment when quorum returns.
 """
 
 from __future__ import annotations
@@ -22,13 +22,13 @@ from pve_corosync.run.forecast import forecast_phases
 from pve_corosync.run.request import Request
 from pve_corosync.run.screen import Screen, ScreenBackend
 
-#: keys that the report has from the phase that failed, or else from the last one.
+#: report keys taken from the failed phase, or else from the last phase.
 KEPT = ("cluster", "layout", "skip", "force", "summary", "verdict", "checklist", "done")
 #: phases that change no configuration.
 ONLY_ASK = ("replicate", "verify")
-#: phases without which nothing can follow. The others do as much as they can.
+#: phases whose failure stops the run. The others are best effort.
 ESSENTIAL = ("apply", "move_primary")
-#: results of a phase that changed nothing, or that ended with a look at the nodes.
+#: results of a phase that changed nothing, or that ended by gathering the facts.
 LOOK_IS_CURRENT = ("already", "reached")
 
 
@@ -41,19 +41,21 @@ def carry_out(
     seen: Seen | None = None,
     **about: Any,
 ) -> dict:
-    """Take a cluster to a layout with everything that follows its links, and return the report.
+    """Move a cluster to a layout, run the phases that follow the link change, and return the report.
 
-    :param command: the command line that goes on with the run if it stops.
+    :param command: the command line that resumes the run if it stops.
     :param replication_timeout: seconds to wait for one replication job.
-    :param seen: what ``ports.gather`` returned a moment ago, if that is known: the run begins from this.
-    :param about: more for the first line of the journal.
+    :param seen: a fresh result of ``ports.gather`` to start from, if there is one.
+    :param about: extra fields for the first line of the journal.
     """
     return Phases(request, ports, screen, command, replication_timeout, seen, **about).carry_out_all()
 
 
 def preview(request: Request, ports: MasterBackend) -> dict:
-    """Return what :func:`carry_out` would do: the first phase that has work in detail, and in
-    ``changes["later"]`` a line for each phase after it."""
+    """Return a dry run of :func:`carry_out`.
+
+    The first phase with work is shown in detail; ``changes["later"]`` has a line for each later phase.
+    """
     report = _preview_first_phase(request, ports)
     if report["result"] != "test":
         return report
@@ -77,7 +79,7 @@ def _preview_first_phase(request: Request, ports: MasterBackend) -> dict:
 
 
 class Phases:
-    """The phases of a run, and what became of each; the arguments are those of :func:`carry_out`."""
+    """The phases of a run and their reports; the arguments are those of :func:`carry_out`."""
 
     def __init__(
         self,
@@ -101,14 +103,14 @@ class Phases:
             "replicate": partial(follow.replicate, timeout=replication_timeout),
             "verify": checks.noted_exit_checklist,
         }
-        #: ``{function of the runner: its report}``.
+        #: ``{runner function: its report}``.
         self.reports: dict[str, dict] = {}
 
     def carry_out_all(self) -> dict:
-        """Carry out the phases in their order, and return the report.
+        """Run the phases in order, and return the report.
 
-        A phase begins with the last look of the one before it, if that changed nothing after its look. The
-        exit checklist always looks for itself.
+        A phase reuses the previous phase's facts if that phase changed nothing after gathering them. The exit
+        checklist always gathers its own.
         """
         for do in phases.PHASES:
             if not self._carry_out(do) and do in ESSENTIAL:
@@ -117,17 +119,17 @@ class Phases:
         return self.report()
 
     def carry_out_one(self, title: str) -> dict:
-        """Carry out one phase, and return the report so far; ``open`` lists the phases that are to come."""
+        """Run one phase, and return the report so far; ``open`` lists the remaining phases."""
         do = next(do for do, name in phases.PHASES.items() if name == title)
         went_well = self._carry_out(do)
         later = phases.after(do)[1:]
         return self.report(later if went_well or do not in ESSENTIAL else ())
 
     def _carry_out(self, do: str) -> bool:
-        """Carry out one phase; tell whether it went well."""
+        """Run one phase; return whether it succeeded."""
         title = phases.PHASES[do]
         request = self.request
-        if not self.reports:  # the first line says what all of it is about
+        if not self.reports:  # the first line names the target layout
             title += f" to {request.layout.name}{progress.given_up(request.skip, request.force)}"
         self.ports.begin_phase(title)
         try:
@@ -139,9 +141,9 @@ class Phases:
         return not report["retcode"]
 
     def report(self, later: Sequence[str] = ()) -> dict:
-        """Return where the cluster is now, and what became of each phase.
+        """Return the report: the current state of the cluster and the result of each phase.
 
-        :param later: the phases that are to come; there is no verdict on the cluster before them.
+        :param later: the remaining phases; the report has no verdict while any remain.
         """
         if not later:
             self.screen.write("\n")  # the report follows
@@ -150,7 +152,7 @@ class Phases:
         findings: list[Finding] = []
         for row in rows:
             findings += row["findings"]
-        # of two that say the same, the later phase has the newer data
+        # of duplicate findings, keep the later phase's, which has newer data
         findings = ordered({(item["code"], item["text"]): item for item in findings}.values())
         failed = next((do for do, row in self.reports.items() if row["retcode"]), "")
         last_word = self.reports[failed] if failed else rows[-1]

@@ -1,4 +1,4 @@
-"""The rehearsal of a failover: what status cannot know is tried on all nodes, and nothing is changed."""
+"""Failover rehearsal: tests on all nodes what status cannot know, and changes nothing."""
 
 from __future__ import annotations
 
@@ -18,8 +18,8 @@ from pve_corosync.run.ssh_ports import ask_ssh_ports
 
 @phase
 def probe(run: Phase, needs_failover: bool = False) -> Result:
-    """Try what a layout needs: the ports of links that it or a step to it adds, the files of the steps, and
-    ssh over its primary network.
+    """Test a layout's prerequisites: the ports of the links that it or its steps add, the files of the steps,
+    and SSH over its primary network.
 
     :param needs_failover: with nothing to test, fail unless the cluster survives the loss of any one network.
     """
@@ -97,7 +97,7 @@ def _merge_reports(reports: list[dict]) -> dict:
 
 
 def _is_active(request: Request, observed: Cluster) -> bool:
-    """Tell whether the cluster has the layout's links, and its primary network."""
+    """Return whether the layout's links and its primary network are active."""
     moved = phases.movers(observed.toward(request.layout, request.away))
     return not moved and request.layout.name in observed.in_force(request.layouts())
 
@@ -113,7 +113,7 @@ def _test_ports(run: Phase, links: dict[str, LinkTest], observed: Cluster) -> Re
 
 
 def _try_nodes(run: Phase, plan: Plan, observed: Cluster) -> Result:
-    """Try the files and ssh on all nodes, and ask what status knows besides."""
+    """Test the files and SSH on all nodes, then check the diagnosis of the next outage."""
     minions = run.request.minions
     addresses = phases.wanted_primary(run.request.layout, run.request.away)
     run.ports.say(format_message("rehearse"))

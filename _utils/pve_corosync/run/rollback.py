@@ -1,7 +1,7 @@
-"""The rollback of a run: to the layout that it came from, if it costs the quorum, or nobody confirms it.
+"""Rollback of a run to the previous layout, if the run costs quorum or is not confirmed.
 
-The master does it if it can (:func:`.apply.roll_back`). The nodes keep it ready for the case that the master
-is lost, or that no confirmation comes.
+The master rolls back if it can (:func:`.apply.roll_back`). The nodes prepare the rollback too, in case the
+master is lost or no confirmation arrives.
 """
 
 from __future__ import annotations
@@ -17,15 +17,15 @@ from pve_corosync.run.ha_guard import MEMBERS_S
 from pve_corosync.run.layout_run import LayoutRun, not_ready
 from pve_corosync.run.request import armed
 
-#: seconds beyond what the runner may take for one step, after which a node takes it for dead.
+#: seconds beyond the runner's time limit for one step, after which a node considers the runner dead.
 RESERVE_S = 10.0
 
 
 class Rollback:
     """The rollback of one run.
 
-    :param wanted: roll back where the run ends with less quorum than it began with.
-    :param confirm: seconds in which the run is to be confirmed after its last step; 0 without.
+    :param wanted: roll back if nodes lose quorum in the run.
+    :param confirm: seconds allowed for confirmation after the last step; 0 if none is required.
     """
 
     def __init__(self, run: LayoutRun, wanted: bool = True, confirm: float = 0):
@@ -35,7 +35,7 @@ class Rollback:
 
     @property
     def layout(self) -> str | None:
-        """The layout to return to; None where the run keeps its layout, or had no quorum to lose."""
+        """The layout to roll back to; None if the run keeps its layout or had no quorum to lose."""
         run = self.run
         if not (self.confirm or (self.wanted and run.quorate_before)):
             return None
@@ -49,14 +49,14 @@ class Rollback:
         return outcomes.lost_quorum(run.quorate_before, run.observed)
 
     def for_nodes(self, plan: Plan) -> dict[str, Any] | None:
-        """Return what the nodes are to keep ready, None without a layout to return to."""
+        """Return the rollback for the nodes to prepare; None if there is no layout to roll back to."""
         run = self.run
         if not self.layout:
             return None
         silence = max(outcomes.step_wait(step, run.settings) for step in plan.steps)
         silence += run.settings["outcome_patience"] + RESERVE_S
         if plan.expected_loss_s and armed(run.observed, run.request.nodes):
-            # released before the first step, and in service again after the last one: no step renews the lock
+            # HA is disarmed before the first step and rearmed after the last; no step renews the lock then
             silence += run.settings["ha_timeout"] + MEMBERS_S
         pillar = run.request.pillar | {"skip": run.request.skip}
         return {"layout": self.layout, "pillar": pillar, "quiet": silence, "confirm": bool(self.confirm)}
@@ -69,8 +69,10 @@ class Rollback:
         run.ports.say(format_message("to-confirm", **about))
 
     def not_ready(self, answers: dict) -> list[Finding]:
-        """Return findings on nodes that do not roll back if nobody confirms; one that does not answer rolls
-        back as from a run that is lost."""
+        """Return findings for nodes that would not roll back without confirmation.
+
+        An unreachable node is not listed: it rolls back as it does after losing the master.
+        """
         request = self.run.request
         heard = [name for name in request.nodes if request.minions[name] in answers]
         bad = phases.values(request.minions, heard, answers)[1]
@@ -78,15 +80,14 @@ class Rollback:
 
 
 def decide(record: dict | None, now: float, run: dict | None, quorate: bool) -> str:
-    """Return ``wait``, ``done`` (there is no reason any more) or ``go``.
+    """Decide whether this node rolls back: ``go``, ``wait`` or ``done`` (no longer needed).
 
-    A run that is over and waits to be confirmed is rolled back at once: the timer that asks has counted
-    the seconds, whatever the clock did meanwhile. A run whose master is lost is rolled back if it cost
-    this node its quorum, or was to be confirmed; one that lost nothing is left where it is, and the next run
-    goes on with it.
+    A finished run that awaits confirmation is rolled back at once: the calling timer has counted the seconds,
+    even if the clock changed. A run whose master is lost is rolled back if it cost this node its quorum or
+    required confirmation. Otherwise it is left as it is, and the next run resumes it.
 
-    :param record: what the node keeps ready (``node.systemd_timer``). :param now: the time.
-    :param run: the run that holds this node, ``node.runs.holder``; every step renews it.
+    :param record: the node's pending rollback (``node.systemd_timer``). :param now: the current time.
+    :param run: the run that locks this node, ``node.runs.holder``; every step renews the lock.
     :param quorate: whether this node has quorum now.
     """
     if not record:

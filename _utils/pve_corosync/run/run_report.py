@@ -15,9 +15,9 @@ Rows = list[dict[str, Any]]
 
 @dataclass
 class RunReport:
-    """What a run tells, key by key; None is left out.
+    """The report of a run, one field per key; fields that are None are omitted.
 
-    A run only fills it: what decides anything is a return value, or a field of the run.
+    A run only writes to it. Decisions use return values or fields of the run.
     """
 
     cluster: str
@@ -34,8 +34,8 @@ class RunReport:
     findings: list[Finding] = field(default_factory=list)
     done: Rows = field(default_factory=list)
     seconds: dict[str, float] = field(default_factory=dict)
-    next: list[str] | None = None  #: how to go on
-    state: Rows | None = None  #: of the nodes at the end
+    next: list[str] | None = None  #: the operator's next steps
+    state: Rows | None = None  #: the final state of the nodes
     matrix: dict[str, Any] | None = None
     checklist: list[Item] | None = None
     ha: dict[str, str] | None = None
@@ -51,9 +51,9 @@ class RunReport:
     diffs: dict[str, str] | None = None
 
     # a run to a layout
-    first: dict[str, Any] | None = None  #: what became of its first plan
-    before: list[Finding] | None = None  #: on the state before the run
-    left: int | None = None  #: steps that were not done, though quorum is back
+    first: dict[str, Any] | None = None  #: the outcome of the first plan
+    before: list[Finding] | None = None  #: findings on the state before the run
+    left: int | None = None  #: the number of unfinished steps, if quorum is back anyway
     back: dict[str, Any] | None = None  #: its rollback
     confirm: dict[str, Any] | None = None
     rings: list[str] | None = None
@@ -71,7 +71,7 @@ class RunReport:
     ways: Rows | None = None
     untested: list[str] | None = None
 
-    # work on members
+    # membership operations
     guests: int | None = None
     nodes: dict[str, Any] | None = None
 
@@ -79,5 +79,5 @@ class RunReport:
         vars(self).update(keys)
 
     def to_dict(self) -> dict[str, Any]:
-        """Return the report as it crosses Salt."""
+        """Return the report as the dict that Salt transmits."""
         return {key: value for key, value in vars(self).items() if value is not None}

@@ -1,4 +1,4 @@
-"""What an operator sees of a failover while it happens: a line for each phase, and when quorum is back."""
+"""Live progress of a failover: a line for each phase, and one when quorum returns."""
 
 from __future__ import annotations
 
@@ -10,24 +10,24 @@ from pve_corosync.messages import format_message
 from pve_corosync.render import progress
 from pve_corosync.run.backend import MasterBackend, Seen
 
-#: seconds without a new line after which the next progress of a phase is shown, too.
+#: seconds without output after which a phase's detailed progress is shown, too.
 SLOW_S = 20.0
-#: what a node answers with the outcome of a step.
+#: the node functions that return the outcome of a step.
 STEP = ("corosync.step", "corosync.outcome")
 
 
 class Screen:
-    """Lines with the seconds since Enter, which ``passed`` returns."""
+    """A writer of progress lines, each prefixed with the elapsed seconds that ``passed`` returns."""
 
     def __init__(self, write: Callable[[str], None], passed: Callable[[], float]):
         self.write = write
         self.passed = passed
-        #: the line that waits for its end, and when the last text was written.
+        #: the unfinished line, and the time of the last write.
         self.open = ""
         self.last = 0.0
 
     def begin(self, title: str) -> None:
-        """Begin a line with what is under way; its result ends it."""
+        """Start a line with a title; :meth:`end` appends the result."""
         self.end()
         self.open = f"{self._clock()}{title}: "
         self._put(self.open)
@@ -50,9 +50,9 @@ class Screen:
 
 
 class ScreenBackend:
-    """The ports of a run whose progress is shown on a screen.
+    """A backend wrapper that shows a run's progress on a screen.
 
-    Each phase counts its own seconds in the journal.
+    Times in the journal are relative to the start of each phase.
     """
 
     def __init__(self, ports: MasterBackend, screen: Screen):
@@ -60,18 +60,18 @@ class ScreenBackend:
         self.screen = screen
         ports.warn = self._warn_once
         self.warned: set[str] = set()
-        #: the phase under way, when it began, and whether it has noted its end.
+        #: the current phase, its start time, and whether its end is in the journal.
         self.title = ""
         self.begun = 0.0
         self.ended = False
-        #: what the nodes reported last.
+        #: the cluster as last observed.
         self.observed = Cluster()
-        #: what :meth:`gather` returned last; whether the next call does so again, as nothing was changed.
+        #: the last result of :meth:`gather`, and whether the next call reuses it as nothing changed.
         self.last_look: Seen | None = None
         self.reuses_look = False
-        #: whether progress was shown since the line of the phase began: its result needs a line of its own.
+        #: whether progress interrupted the phase's line, so that its result needs a new line.
         self.slow = False
-        #: whether no node had quorum before; after how many seconds it was back, and /etc/pve took a write.
+        #: whether no node had quorum at first; seconds until quorum returned and /etc/pve was writable.
         self.quorum_lost = False
         self.quorum_back = self.writes_back = 0.0
 
@@ -79,14 +79,14 @@ class ScreenBackend:
         return getattr(self.ports, name)
 
     def begin_phase(self, title: str) -> None:
-        """Begin to count the seconds of a phase, and its line."""
+        """Start a phase's timer and its progress line."""
         self.title = title
         self.begun = self.ports.passed()
         self.ended = self.slow = False
         self.screen.begin(title)
 
     def end_phase(self, report: dict) -> None:
-        """Show what became of a phase, unless its line has the plan and all went as planned."""
+        """Show the result of a phase, unless its line shows the plan and all went as planned."""
         if self.screen.open or self.slow or report["retcode"]:
             self._show_result(progress.result_of_phase(report))
 
@@ -146,14 +146,14 @@ class ScreenBackend:
         return self.ports.ask(names, function, kwarg, wait, listener, grace=grace)
 
     def _tell_what_is_back(self, outcome: Any) -> None:
-        """Say that quorum is back, and that /etc/pve takes writes, as soon as the first node has it again."""
+        """Announce that quorum is back and that /etc/pve is writable, as soon as one node reports it."""
         if not isinstance(outcome, dict):
             return
         lost = self.quorum_lost or outcome.get("without_quorum_s")
         if lost and not self.quorum_back and (outcome.get("seen") or {}).get("quorate") is True:
             self.quorum_back = self.screen.passed()
             self.screen.line(format_message("quorum-back", seconds=self.quorum_back))
-        # a step that waits for it has tested it: the mode bits say so some seconds too early
+        # rely on a step's write test: the mode bits show writable some seconds too early
         written = (outcome.get("seconds") or {}).get("writable") is not None
         if written and self.quorum_back and not self.writes_back:
             self.writes_back = self.screen.passed()

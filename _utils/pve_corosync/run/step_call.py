@@ -1,4 +1,4 @@
-"""The call of one round of a step on the nodes, in bounded time."""
+"""Execution of one round of a step on the nodes, with a time limit."""
 
 from __future__ import annotations
 
@@ -11,20 +11,20 @@ from pve_corosync.plan.plan import Step
 from pve_corosync.render import progress
 from pve_corosync.run.backend import RunBackend
 
-#: seconds of silence after which a call may be lost, and the nodes are asked: a step takes up to 2.4 s, a
-#: restart of the daemon 5 to 8.
+#: seconds without a response after which a call may be lost and the nodes are polled: a step takes up to
+#: 2.4 s, a restart of the daemon 5 to 8 s.
 SILENCE_S = 4.0
 RESTART_SILENCE_S = 10.0
-#: seconds that a node waits for the end of a step that is under way there before it says so.
+#: seconds that a polled node waits for a running step to end before it reports it as still running.
 LOOK_S = 3.0
 
 
 class StepCall:
-    """One round of a step: the call, then the question for outcomes that are missing, in bounded time.
+    """One round of a step: call the nodes, then poll for missing outcomes until a deadline.
 
-    A node that carries the step out says so, and is asked again; one that does not know of it lost the call,
-    or its minion was restarted, and is called again. A step that was done is not done twice: the node keeps
-    its outcome. What an outcome took besides the work on the node is its ``delivery_s``.
+    A node that reports the step as running is polled again. A node that does not know the step (the call was
+    lost, or its minion restarted) is called again. No step runs twice, because the node stores its outcome.
+    An outcome's ``delivery_s`` is the elapsed time minus the work on the node.
     """
 
     def __init__(
@@ -38,7 +38,7 @@ class StepCall:
         self.nodes = nodes
         self.begun = ports.passed()
         self.outcomes: dict[str, Any] = {}
-        #: of the nodes that were asked last: those that know nothing of the step, and those that work on it
+        #: from the last poll: the nodes that do not know the step, and those that are running it
         self.idle: set[str] = set()
         self.at_work: set[str] = set()
         self.said: set[str] = set()
@@ -70,14 +70,14 @@ class StepCall:
         return self.outcomes
 
     def _say(self, key: str, names: set[str]) -> None:
-        """Say something of nodes, once."""
+        """Write a progress message about nodes, only once."""
         line = "  " + format_message(key, nodes=sorted(names))
         if names and line not in self.said:
             self.said.add(line)
             self.ports.say(line)
 
     def _missing(self) -> list[str]:
-        """Return the nodes that are waited for: none that waits for a cluster file which was not written."""
+        """Return the nodes with no outcome yet; none if the writer failed to write the cluster file."""
         missing = [n for n in self.nodes if n not in self.outcomes]
         written = self.outcomes.get(self.writer)
         failed = written is not None and not (isinstance(written, dict) and written["ok"])

@@ -1,7 +1,7 @@
-"""What ``qm list`` and ``pct list`` print of the guests of a node, and what a guest's file says of its start.
+"""Parsers for ``qm list``, ``pct list`` and the ``onboot`` setting of a guest.
 
 Sources: qemu-server 9.2.6 ``PVE/CLI/qm.pm`` and ``QemuServer.pm`` (vmstatus); pve-container 6
-``PVE/CLI/pct.pm`` and ``LXC.pm`` (vmstatus). Both print nothing where a node has none.
+``PVE/CLI/pct.pm`` and ``LXC.pm`` (vmstatus). Both commands print nothing on a node without guests.
 """
 
 from __future__ import annotations
@@ -15,16 +15,16 @@ from pve_corosync.tools.corosync import matched
 KINDS = {"qemu-server": "vm", "lxc": "ct"}
 #: VMID NAME STATUS MEM(MB) BOOTDISK(GB) PID; a guest without a name is "VM 100".
 _QM = re.compile(r"\s*(\d+) (.+?) +(\S+) +\d+(?:\.\d+)? +[\d.]+ \d+\s*\Z")
-#: VMID Status Lock Name; the lock is mostly empty, and no name has a blank.
+#: VMID Status Lock Name; the lock is usually empty, and names contain no spaces.
 _PCT = re.compile(r"(\d+) +(\S+) +(?:\S+ +)?(\S+)\s*\Z")
 
 
 def qm_list(text: str) -> dict[str, dict]:
-    """Return the virtual machines of ``qm list``: ``{"100": {"kind", "name", "runs"}}``.
+    """Parse ``qm list`` into virtual machines: ``{"100": {"kind", "name", "runs"}}``.
 
-    One that is paused, or about to start, runs as well.
+    A VM that is paused or about to start counts as running.
 
-    :raises OutputError: a line that does not fit.
+    :raises OutputError: a line has an unexpected format.
     """
     return {
         match[1]: {"kind": "vm", "name": match[2].strip(), "runs": match[3] != "stopped"}
@@ -33,9 +33,9 @@ def qm_list(text: str) -> dict[str, dict]:
 
 
 def pct_list(text: str) -> dict[str, dict]:
-    """Return the containers of ``pct list``, as :func:`qm_list` does.
+    """Parse ``pct list`` into containers, in the form of :func:`qm_list`.
 
-    :raises OutputError: a line that does not fit.
+    :raises OutputError: a line has an unexpected format.
     """
     return {
         match[1]: {"kind": "ct", "name": match[3], "runs": match[2] != "stopped"}
@@ -48,9 +48,9 @@ def _rows(text: str) -> list[str]:
 
 
 def starts_at_boot(text: str) -> bool:
-    """Tell whether a guest is started with its node.
+    """Return whether a guest starts when its node boots.
 
-    :param text: its file; what follows the first ``[`` belongs to snapshots (PVE/AbstractConfig.pm).
+    :param text: its config file; sections from the first ``[`` on are snapshots (PVE/AbstractConfig.pm).
     """
     current = re.split(r"^\[", text, maxsplit=1, flags=re.MULTILINE)[0]
     return re.search(r"^onboot:\s*1\s*$", current, re.MULTILINE) is not None

@@ -1,4 +1,4 @@
-"""``ifquery`` of ifupdown2: how it is asked about ``/etc/network/interfaces``, and what it prints.
+"""Commands and parsers for ifupdown2's ``ifquery``, which reads ``/etc/network/interfaces``.
 
 Measured with ifupdown2 3.0.0; ``tests/contract/test_ifupdown2.py`` compares the result with ``ifup -a``.
 """
@@ -20,7 +20,7 @@ _IFQUERY = ("prlimit", "--data=268435456", "env", "--chdir=/", "ifquery")
 DYNAMIC_METHODS = ("dhcp", "dhcp6", "auto", "ppp")
 #: Address methods with which ifupdown2 ignores ``address`` lines.
 _IGNORING_METHODS = ("dhcp", "ppp")
-#: Beginnings of the keys that make ifupdown2 create an interface.
+#: Prefixes of the keys that make ifupdown2 create an interface.
 _CREATING_KEYS = (
     "bridge-ports",
     "bond-slaves",
@@ -37,7 +37,7 @@ _CREATED_OVS_TYPES = ("OVSBridge", "OVSBond", "OVSIntPort", "OVSTunnel", "OVSPat
 
 @dataclass
 class Interface:
-    """All stanzas of one interface, reduced to what decides about its addresses."""
+    """All stanzas of one interface, reduced to the settings that affect its addresses."""
 
     #: The static addresses, without prefix.
     addresses: list[str] = field(default_factory=list)
@@ -53,9 +53,9 @@ class Interface:
 
 
 def build_commands(path: str) -> tuple[dict[str, list[str]], dict[str, bytes]]:
-    """Return the questions about a file, and the standard input of those that need one.
+    """Return the ``ifquery`` commands for a file, and the standard input of those that need one.
 
-    ``-a`` omits interfaces that only start as a part of others. Behind ``auto all`` it prints every stanza.
+    ``-a`` omits interfaces that only start as a part of others. After ``auto all`` it prints every stanza.
     """
     commands = {
         "auto": [*_IFQUERY, "-a", "-l", "-d", "-i", path],
@@ -67,7 +67,7 @@ def build_commands(path: str) -> tuple[dict[str, list[str]], dict[str, bytes]]:
 
 
 def build_hotplug_command(path: str) -> list[str]:
-    """Return the question for the ``allow-hotplug`` interfaces, which a boot starts if they are cards."""
+    """Return the command that lists ``allow-hotplug`` interfaces, which start at boot if they are cards."""
     return [*_IFQUERY, "-l", "--allow=hotplug", "-i", path]
 
 
@@ -80,9 +80,9 @@ def parse_sources(log: str) -> list[str]:
 
 
 def parse_refusal(log: str) -> str | None:
-    """Return why ifupdown2 gave up on a file that it had opened.
+    """Return the error with which ifupdown2 rejected a file that it had opened.
 
-    The text is empty if the file starts nothing. None means that ifupdown2 did not give up on the file.
+    The text is empty if the file starts nothing. None means that ifupdown2 did not reject the file.
     """
     match = re.search(r"processing interfaces file .*error: main exception: ([^\n]*)", log, re.DOTALL)
     if not match:
@@ -116,7 +116,7 @@ def parse_stanzas(text: str) -> dict[str, Interface]:
 
 
 def parse_applied(text: str) -> dict[str, Interface]:
-    """Return what ifupdown2 has brought up since the boot, from ``ifquery --print-savedstate``."""
+    """Return the interfaces that ifupdown2 has brought up since boot, from ``ifquery --print-savedstate``."""
     interfaces: dict[str, Interface] = {}
     interface = Interface()
     for words in map(str.split, split_lines(text)):
@@ -144,7 +144,7 @@ def _add_addresses(interface: Interface, config: dict[str, list[str]]) -> None:
         try:
             ipaddress.ip_interface(value)
         except ValueError:
-            continue  # such as a comment behind the address, which ifupdown2 rejects
+            continue  # such as a comment after the address, which ifupdown2 rejects
         interface.addresses.append(canonical(host))
         if not prefix and not netmasks.get(index):
             interface.bare.append(canonical(host))

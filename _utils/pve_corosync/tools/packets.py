@@ -1,8 +1,8 @@
-"""The exchange of UDP packets that tests a link's port: one node's part of it, without sockets and clock.
+"""The UDP protocol that tests a link's port: one node's state machine, without sockets or clock.
 
-All nodes run it at the same time on the link's own port, from that port to that port, as knet does: does it
-work in both directions, how fast, and how large may a packet be. ``_modules/pve_probe.py`` has the sockets
-and the clock. A packet: magic, :class:`Packet`, then padding.
+All nodes run it at the same time, with the link's port as source and destination, as knet does. It measures
+reachability in both directions, latency and MTU. ``_modules/pve_probe.py`` has the sockets and the clock. A
+packet consists of the magic, :class:`Packet` and padding.
 """
 
 from __future__ import annotations
@@ -17,45 +17,45 @@ from typing import NamedTuple
 MAGIC = b"pvcp"
 PROBE = 1
 ECHO = 2
-#: the sender has an answer from the one it writes to, and needs nothing more.
+#: flag: the sender has finished measuring the recipient.
 DONE = 1
 _HEAD = struct.Struct("!4sBBHI8sQ")
 
 PING_EVERY = 0.1
 MTU_EVERY = 0.3
 MTU_ROUNDS = 3
-#: seconds that a node listens and asks at most. The nodes have no common clock and begin when the master's
-#: call reaches them, so it is much longer than the exchange takes, which ends when everybody knows all.
+#: the maximum seconds that a node listens and probes. The nodes share no clock and start when the master's
+#: call arrives, so this is much longer than the exchange, which ends once all nodes have their results.
 WINDOW = 4.0
-#: still answering and telling after everything is known, for a peer that began later.
+#: seconds to keep replying and probing after completion, for a peer that started later.
 LINGER = 0.15
-#: sizes of IP packets that links in use have; the interface's own MTU comes on top.
+#: IP packet sizes that are common on real links; the interface's own MTU is tried as well.
 SIZES: tuple[int, ...] = (9000, 8950, 8000, 4000, 2000, 1500, 1492, 1480, 1476, 1460, 1450, 1440, 1430, 1420)
 SIZES += (1412, 1400, 1390, 1380, 1360, 1340, 1320, 1300, 1280, 1200, 1100, 1000, 800, 576)
 
 
 def token(run: str) -> bytes:
-    """Return the 8 bytes that mark the packets of one run; others are not answered."""
+    """Return the 8 bytes that mark the packets of one run; other packets are ignored."""
     return hashlib.sha256(str(run).encode()).digest()[:8]
 
 
 class Packet(NamedTuple):
-    """The head of a packet."""
+    """The header of a packet."""
 
     kind: int
     flags: int
     unused: int
-    size: int  #: that was sent, or seen
-    mark: bytes  #: of the run
-    clock: int  #: of who asked
+    size: int  #: the size sent (probe) or received (echo)
+    mark: bytes  #: the run's token
+    clock: int  #: the prober's clock
 
     def pack(self, length: int = 0) -> bytes:
-        """Return its bytes, padded to a length."""
+        """Serialize the packet, padded to a length."""
         return _HEAD.pack(MAGIC, *self).ljust(length, b"\0")
 
 
 def unpack(data: bytes, mark: bytes) -> Packet | None:
-    """Return a packet of this run, None for anything else."""
+    """Parse a packet of this run; return None for any other data."""
     if len(data) < _HEAD.size or data[: len(MAGIC)] != MAGIC:
         return None
     packet = Packet(*_HEAD.unpack_from(data)[1:])
@@ -64,18 +64,18 @@ def unpack(data: bytes, mark: bytes) -> Packet | None:
 
 @dataclass
 class Peer:
-    """What is known of one node on the other side."""
+    """The test results for one peer."""
 
     arrived: bool = False  #: its packets arrive here
-    answered: bool = False  #: ours arrive there, and the answers come back
+    answered: bool = False  #: our packets arrive there, and the echoes return
     mtu: int = 0  #: the largest size that arrived there
-    rounds: int = 0  #: in which the sizes were tried
-    done: bool = False  #: it knows everything
-    trips: list[float] = field(default_factory=list)  #: in microseconds
+    rounds: int = 0  #: the number of MTU probe rounds
+    done: bool = False  #: it has sent ``DONE``
+    trips: list[float] = field(default_factory=list)  #: round-trip times in microseconds
 
 
 class Session:
-    """One node's part of the exchange; ``now`` is a clock in nanoseconds, packets are ``(peer, bytes)``."""
+    """One node's side of the exchange; ``now`` is a clock in nanoseconds, packets are ``(peer, bytes)``."""
 
     def __init__(self, run: str, peers: Iterable[str], mtu: int, version: int = 4):
         self.mark = token(run)
@@ -87,7 +87,7 @@ class Session:
         self.complete_since: int | None = None
 
     def due(self, now: int) -> list[tuple[str, bytes]]:
-        """Return what is to be sent now."""
+        """Return the packets that are due now."""
         packets = []
         if now >= self.next_ping:
             self.next_ping = now + int(PING_EVERY * 1e9)
@@ -107,7 +107,7 @@ class Session:
         return min(self.next_ping, self.next_mtu)
 
     def receive(self, now: int, name: str, data: bytes) -> bytes | None:
-        """Take a packet from a peer and return the answer to send, None if there is none."""
+        """Process a packet from a peer; return the reply to send, or None."""
         packet = unpack(data, self.mark)
         peer = self.peers.get(name)
         if packet is None or peer is None:
@@ -118,7 +118,7 @@ class Session:
             size = len(data) + self.headers
             return packet._replace(kind=ECHO, flags=self._flags(peer), size=size).pack()
         if not peer.answered:
-            self.next_mtu = now  # the way is open: try the sizes at once
+            self.next_mtu = now  # the path works: probe the MTU at once
         peer.answered = True
         peer.mtu = max(peer.mtu, packet.size)
         if packet.size < SIZES[-1]:
@@ -126,7 +126,7 @@ class Session:
         return None
 
     def over(self, now: int) -> bool:
-        """Tell whether every peer knows everything, and had the time to learn it."""
+        """Return whether this node and all peers are done, and the linger time has passed."""
         if not all(self._flags(peer) and peer.done for peer in self.peers.values()):
             self.complete_since = None
             return False

@@ -1,4 +1,4 @@
-"""What the watch decides on, read from the answers of the nodes' daemons."""
+"""The cluster snapshot on which the watch decides, built from the status of the nodes' daemons."""
 
 from __future__ import annotations
 
@@ -17,29 +17,29 @@ from pve_corosync.diagnosis import situation
 from pve_corosync.diagnosis.failover import search
 from pve_corosync.pillar.layout import Layout
 
-#: by peer and link; both are texts, as in what the beacon keeps.
+#: values by peer and link number; both keys are strings, as in the beacon's data.
 OfLinks = dict[str, dict[str, Any]]
 
 
 @dataclass(frozen=True)
 class Daemon:
-    """What the daemon of a node told."""
+    """The reported status of one node's Corosync daemon."""
 
     state: str  #: ``running``, ``busy``, ``stopped``, …
     age: float | None = None  #: in seconds
     quorate: bool = False
-    ago: float = 0.0  #: seconds since it was asked
-    busy: str = ""  #: the run that holds the node
-    armed: bool = False  #: HA
-    links: OfLinks = field(default_factory=dict)  #: whether they are connected
-    downs: OfLinks = field(default_factory=dict)  #: how often they died
+    ago: float = 0.0  #: seconds since it was queried
+    busy: str = ""  #: the run that locks the node
+    armed: bool = False  #: whether HA is armed
+    links: OfLinks = field(default_factory=dict)  #: whether each link is connected
+    downs: OfLinks = field(default_factory=dict)  #: how often each link went down
     pongs: OfLinks = field(default_factory=dict)  #: how many pings were answered
-    dead_for: OfLinks = field(default_factory=dict)  #: for how many seconds they are known to be dead
+    dead_for: OfLinks = field(default_factory=dict)  #: seconds that each link is known to be down
     interval: dict[str, float] = field(default_factory=dict)  #: seconds between two pings, by link
 
     @classmethod
     def read(cls, row: dict, over: Collection[str]) -> Daemon:
-        """Take one of the values of :func:`read`; ``over``: names of runs that are no longer alive."""
+        """Build the status from one value of :func:`read`; ``over`` has the IDs of dead runs."""
         node = Node("", row["facts"])
         look = row["look"]
         ago = row.get("ago") or 0
@@ -60,22 +60,22 @@ class Daemon:
         )
 
     def of_link(self, peer: str, number: str) -> list[Any]:
-        """Return what is told of a link: connected, downs, pongs, dead_for; None where it is not."""
+        """Return a link's connected, downs, pongs and dead_for; None for each that is not reported."""
         return [of.get(peer, {}).get(number) for of in (self.links, self.downs, self.pongs, self.dead_for)]
 
 
 @dataclass(frozen=True)
 class WatchedLink:
-    """A link between two nodes, with what each of its ends tells, None where it does not."""
+    """A link between two nodes; each list has one value per end, None if that end did not report it."""
 
     pair: tuple[str, str]
     number: str
     network: str | None
     interval: float  #: seconds between two pings
     connected: list[bool]
-    downs: list[int | None]  #: how often it died
+    downs: list[int | None]  #: how often it went down
     pongs: list[int | None]  #: how many pings were answered
-    dead_for: list[float | None]  #: for how many seconds it is known to be dead
+    dead_for: list[float | None]  #: seconds that it is known to be down
 
     def __str__(self) -> str:
         return f"{self.network or f'link {self.number}'} {'-'.join(self.pair)}"
@@ -83,24 +83,24 @@ class WatchedLink:
 
 @dataclass(frozen=True)
 class ClusterSnapshot:
-    """A cluster as the watch sees it."""
+    """The state of a cluster at one check of the watch."""
 
-    layout: str | None  #: the one in force
+    layout: str | None  #: the active layout
     networks: dict[str, str | None]  #: by running link; None for addresses that the pillar does not know
-    nodes: dict[str, Daemon | None]  #: those that the layouts need; None for no answer
+    nodes: dict[str, Daemon | None]  #: the nodes that the layouts need; None if unreachable
     locked: bool = False  #: whether a run of this master is under way
-    without: tuple[str, ...] = ()  #: nodes that are left out
-    upgraded: tuple[str, ...] = ()  #: nodes that get new code of this project now
+    without: tuple[str, ...] = ()  #: skipped nodes
+    upgraded: tuple[str, ...] = ()  #: nodes on which this extension is being upgraded
     planned: dict[str, Any] | None = None  #: ``{"layout", "until", "why"}`` of a planned failover
     usage: dict[str, Usage] = field(default_factory=dict)  #: by network
-    fitting: str | None = None  #: the layout that fits what is down, if the watch may choose
+    fitting: str | None = None  #: the layout that suits the outage, if the watch may choose
 
     def now(
         self, values: dict[str, dict], locked: bool = False, over: Collection[str] = ()
     ) -> ClusterSnapshot:
-        """Return the cluster with its daemons as they are now; ``over``: names of runs that are dead.
+        """Return a copy with the current daemon status; ``over`` has the IDs of dead runs.
 
-        :param values: ``{node: value}``, of :func:`read`.
+        :param values: ``{node: value}``, from :func:`read`.
         """
         nodes = {name: Daemon.read(values[name], over) if name in values else None for name in self.nodes}
         return replace(self, nodes=nodes, locked=locked)
@@ -116,7 +116,7 @@ class ClusterSnapshot:
 
     @functools.cached_property
     def links(self) -> list[WatchedLink]:
-        """The links that both ends have, of daemons that run."""
+        """The links between running daemons that both ends report."""
         rows = {name: row for name, row in self.answered.items() if row.state == "running"}
         links = []
         for one, two in itertools.combinations(sorted(rows), 2):
@@ -129,8 +129,7 @@ class ClusterSnapshot:
 
 
 def read(minions: dict[str, str], answers: dict) -> tuple[dict, dict]:
-    """Return ``{node: value}`` of the nodes whose answer can be used; and all answers as if they were of
-    corosync.facts.
+    """Return ``{node: value}`` for the valid responses, and all responses in the form of corosync.facts.
 
     :param minions: ``{node: minion id}``.
     :param answers: ``{minion id: return event}`` of corosync.watch_facts.
@@ -148,12 +147,13 @@ def read(minions: dict[str, str], answers: dict) -> tuple[dict, dict]:
 
 
 def renewed(minions: dict[str, str], values: dict, looks: dict) -> dict | None:
-    """Return the values of nodes with a new look; None where the rest of them is no longer true.
+    """Return the nodes' values with fresh daemon status; None if their other facts are outdated.
 
-    It is true of a node whose running configuration, local file and links are what they were. A node that is
-    silent now, or busy, is shown as such. A run that holds a node refuses another one by itself.
+    A node's facts stay valid while its running configuration, local file and links are unchanged. A node that
+    is now unreachable or busy is shown as such. A run that locks a node blocks other runs by itself.
 
-    :param values: of :func:`read`. :param looks: ``{minion id: return event}`` of corosync_look.look, of now.
+    :param values: from :func:`read`.
+    :param looks: the current ``{minion id: return event}`` of corosync_look.look.
     """
     fresh = {}
     for name, old in values.items():
@@ -176,20 +176,21 @@ def _same(old: dict, look: dict) -> bool:
 
 
 def _checked(event: dict | None, shape: Any) -> tuple[Any, str]:
-    """Return what a node returned and "", or None and what is wrong with its shape."""
+    """Validate a node's return value against a shape; return ``(value, "")`` or ``(None, error)``."""
     if not event or situation.answer_error(event):
         return None, ""
     return answers_of_nodes.checked(event.get("return"), shape)
 
 
 def without(cluster: Cluster, layout: Layout, skip: list[str], values: Iterable[dict]) -> list[str]:
-    """Return the nodes without which the others can fail over to a layout; none while a node has quorum.
+    """Return the nodes to skip so that the others can fail over to a layout; none while a node has quorum.
 
-    The search chooses: the others have more than half of all votes, so that no second side can have quorum.
+    The failover search chooses them. The others keep more than half of all votes, which rules out split
+    brain.
 
-    :param skip: nodes that are skipped anyway. :param values: of :func:`read`.
+    :param skip: nodes that are skipped anyway. :param values: from :func:`read`.
     """
-    busy = any(row["look"]["state"] == "busy" for row in values)  # for a second around a new membership
+    busy = any(row["look"]["state"] == "busy" for row in values)  # lasts a second after a membership change
     if busy or any(node.quorate for node in cluster.answered.values()):
         return []
     way = search({layout.name: layout}, cluster, layout.name, skip=skip)
@@ -201,10 +202,11 @@ def without(cluster: Cluster, layout: Layout, skip: list[str], values: Iterable[
 def observe(
     layouts: dict[str, Layout], preferred: list[str], nodes: list[str], cluster: Cluster
 ) -> ClusterSnapshot:
-    """Return the cluster without its daemons, for :meth:`Watched.now`.
+    """Return a snapshot without daemon status, which :meth:`ClusterSnapshot.now` adds.
 
-    :param layouts: all of the pillar, resolved. :param preferred: which of them counts as in force where
-        several are. :param nodes: those that the layouts need, without those that are left out.
+    :param layouts: all layouts of the pillar, resolved.
+    :param preferred: the layouts to prefer if several are active.
+    :param nodes: the nodes that the layouts need, without skipped nodes.
     """
     cluster = cluster.as_seen_by(*nodes)
     names = cluster.in_force(layouts)

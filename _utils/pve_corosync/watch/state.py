@@ -1,6 +1,6 @@
-"""What the watch remembers between two checks: typed here, plain data on the master's disk.
+"""The state of the watch between checks: typed here, plain data on the master's disk.
 
-Times are seconds of the epoch.
+Times are epoch seconds.
 """
 
 from __future__ import annotations
@@ -16,47 +16,47 @@ DAY_S = 86400
 
 @dataclass(frozen=True)
 class Suspicion:
-    """Links that were down at a check, until another one confirms it."""
+    """A suspected outage: links that were down at one check, pending confirmation by another."""
 
-    kind: str  #: ``quorum`` or ``primary``: what the cluster loses with them
-    first: float  #: when a check saw it first
-    links: list[list]  #: of each: its nodes, its number, how often it went down, how many pings were answered
-    seen: float  #: when a check saw it last
-    since: float  #: since when they are down
-    due: float  #: when the next check is
+    kind: str  #: ``quorum`` or ``primary``: what the outage costs the cluster
+    first: float  #: when it was first detected
+    links: list[list]  #: per link: its nodes, its number, its down count and its pong count
+    seen: float  #: when it was last detected
+    since: float  #: when the links went down
+    due: float  #: when the next check is due
 
 
 @dataclass(frozen=True)
 class Goal:
-    """A failover or failback that is not done yet."""
+    """A pending failover or failback."""
 
     layout: str
     kind: str  #: ``failover`` or ``home``
     next: float  #: when the next try is due
     skip: list[str] = field(default_factory=list)
     tries: int = 0
-    links: bool | None = None  #: whether its links were reached
+    links: bool | None = None  #: whether the link change succeeded
 
 
 @dataclass(frozen=True)
 class State:
-    """All that is kept between two checks; a watch that has seen nothing yet has the defaults."""
+    """The state saved between checks; the defaults are those of a new watch."""
 
     suspect: Suspicion | None = None
     goal: Goal | None = None
-    away: dict[str, Any] | None = None  #: ``{"since", "layout"}`` of a failover that is to be undone
+    away: dict[str, Any] | None = None  #: ``{"since", "layout"}`` of a failover that awaits failback
     healthy: dict[str, Any] | None = None  #: ``{"since", "marks"}`` of the networks to fail back to
-    told: float | None = None  #: when the command to fail back was reported
-    lost: float | None = None  #: since when a node is without quorum
-    last: dict[str, Any] | None = None  #: ``{"do", "layout", "ok", "time"}`` of the last act
-    failovers: list[float] = field(default_factory=list)  #: when, so that there are not too many
+    told: float | None = None  #: when the failback command was reported
+    lost: float | None = None  #: when a node lost quorum
+    last: dict[str, Any] | None = None  #: ``{"do", "layout", "ok", "time"}`` of the last action
+    failovers: list[float] = field(default_factory=list)  #: their times, for the rate limit
     paused_until: float = 0.0
     said: dict[str, Any] | None = None  #: ``{"code", "text", "remedy", "time"}`` of the last event
-    times: dict[str, float] = field(default_factory=dict)  #: when what happened in the last act
+    times: dict[str, float] = field(default_factory=dict)  #: the timeline of the last action
 
     @classmethod
     def read(cls, row: dict) -> State:
-        """Return what :meth:`to_dict` returned, also that of another release."""
+        """Build the state from the output of :meth:`to_dict`, also from that of another release."""
         parts = {"suspect": Suspicion, "goal": Goal}
         return _known(cls, row | {key: _known(kind, row[key]) for key, kind in parts.items() if row.get(key)})
 
@@ -67,12 +67,12 @@ class State:
         return row
 
     def of_a_day(self, now: float) -> list[float]:
-        """Return when it failed over since yesterday."""
-        # the clock may have gone back since
+        """Return the times of the failovers in the last 24 hours."""
+        # the clock may have been set back
         return [at for at in self.failovers if abs(now - at) < DAY_S]
 
 
 def _known(kind: type[T], row: dict) -> T:
-    """Return plain data as a record, without the keys that it does not know."""
+    """Build a dataclass from a dict, ignoring unknown keys."""
     names = [part.name for part in dataclasses.fields(kind)]  # type: ignore[arg-type]
     return kind(**{name: row[name] for name in names if name in row})

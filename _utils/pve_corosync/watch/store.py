@@ -1,8 +1,8 @@
-"""What the watch keeps on its master, and its events.
+"""The watch's files on the master, and its events.
 
-All of it lies in the cluster's folder (``adapters.master.ManagedCluster.folder``), so that it outlives the
-master. The notes for the reactor lie beside, one file a minion, because it knows no more than the minion of
-an event.
+The files are in the cluster's folder (``adapters.master.ManagedCluster.folder``), so they survive a restart
+of the master. The notes for the reactor are in a sibling folder, one file per minion, because the reactor
+knows only the minion of an event.
 """
 
 from __future__ import annotations
@@ -24,9 +24,9 @@ PAUSE = "watch-pause.json"
 LOCK = "watch.lock"
 NOTES = "watch"
 
-#: the same answer is reported again after this.
+#: seconds after which an unchanged decision is reported again.
 SAID_S = 300
-#: a cluster that is not watched, or whose pillar is broken, is checked again after this.
+#: seconds until the next check of a cluster that is not watched, or whose pillar is broken.
 REST_S = 600
 
 _PAUSE_FORM = {"until!": answers.number}
@@ -43,9 +43,9 @@ _STATE_FORM = {
 
 
 class WatchStore:
-    """The files of one cluster's watch, and its events.
+    """The files and events of one cluster's watch.
 
-    :param name: of the cluster.
+    :param name: the cluster's name.
     """
 
     def __init__(self, here: master.Master, name: str):
@@ -56,7 +56,7 @@ class WatchStore:
 
     @contextlib.contextmanager
     def lock(self) -> Iterator[bool]:
-        """Hold the right to check this cluster, and give whether it was free."""
+        """Try to lock this cluster for a check; yield whether the lock was acquired."""
         os.makedirs(self.folder, mode=0o700, exist_ok=True)
         with open(self._path(LOCK), "a", encoding="ascii") as file:
             try:
@@ -67,37 +67,37 @@ class WatchStore:
             yield True
 
     def load(self) -> State:
-        """Return the state of the last check, a new one if there is none or none that can be read."""
+        """Return the state of the last check, or a new state if the file is missing or unreadable."""
         pause = stored.read(self._path(PAUSE), _PAUSE_FORM) or {"until": 0.0}
         saved = stored.read(self._path(STATE), _STATE_FORM) or {}
         known = {key: value for key, value in saved.items() if value is not None}
         return State.read(known | {"paused_until": float(pause["until"])})
 
     def save(self, state: State) -> None:
-        """Keep the state; it is on the disk when this returns."""
+        """Save the state; it is on disk when this returns."""
         files.write_json(self._path(STATE), state.to_dict())
 
     def pause(self, until: float) -> None:
-        """Let the watch do nothing until a time; one that is past lets it go on."""
+        """Pause the watch until a time; a time in the past resumes it."""
         files.write_json(self._path(PAUSE), {"until": until})
 
     def note(self, minions: Iterable[str], due: float | None, asked: float) -> None:
-        """Tell the reactor of a check: its lock, when the next one is due without anything new, and when it
-        asked the nodes: what happened after that it did not see.
+        """Record a check for the reactor: its lock, when the next routine check is due, and when it queried
+        the nodes (it missed any later event).
 
-        :param minions: ids that the pillar's schema lets pass: a file's name may have all that is in them.
+        :param minions: ids that passed the pillar's schema, and so are safe in a file name.
         """
         row = {"lock": self._path(LOCK), "due": due, "looked": asked}
         for minion in minions:
             lookup.write(os.path.join(self.base, NOTES, f"{minion}.json"), row)
 
     def rest(self, minions: Iterable[str]) -> None:
-        """Let no sign of life start a check for a time: there is nothing that it could do."""
+        """Keep beacon events from starting a check for :data:`REST_S`, as it would have nothing to do."""
         now = time.time()
         self.note(minions, now + REST_S, now)
 
     def say(self, state: State, decision: dict) -> State:
-        """Send a decision as an event, unless the check before came to the same; return the state with it."""
+        """Fire a decision's event, unless it is a repeat within :data:`SAID_S`; return the new state."""
         now = time.time()
         if state.said and state.said["code"] == decision["code"] and now - state.said["time"] < SAID_S:
             return state
@@ -115,13 +115,13 @@ class WatchStore:
 
 
 def known(here: master.Master, name: str, minions: dict[str, str]) -> dict:
-    """Return what a master knows of a cluster's watch: ``{"state", "heard", "minions", "now"}``.
+    """Return the master's data on a cluster's watch: ``{"state", "heard", "minions", "now"}``.
 
-    ``state`` is that of the last check. ``heard`` tells since when nothing was heard of each node's beacon,
-    in seconds of the epoch: that is when the reactor (``corosync_heard.event``) heard it last, or the start
-    of the master after that; 0 if neither is known.
+    ``state`` is from the last check. ``heard`` has, per node and in epoch seconds, when the reactor
+    (``corosync_heard.event``) last received its beacon, or when the master started if that is later; 0 if
+    neither is known.
 
-    :param name: of the cluster. :param minions: ``{node: minion id}``.
+    :param name: the cluster's name. :param minions: ``{node: minion id}``.
     """
     notes = os.path.join(here.state_dir(), NOTES)
     started = here.started()

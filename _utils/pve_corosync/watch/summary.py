@@ -1,4 +1,4 @@
-"""The watch as an operator sees it: what it would do, its last answer, and nodes that send no events."""
+"""The watch status for operators: its mode, its last decision, and nodes that send no events."""
 
 from __future__ import annotations
 
@@ -20,10 +20,10 @@ from pve_corosync.watch.state import State
 def with_watch(
     report: dict[str, Any], pillar: object, kept: dict[str, Any], cluster: Cluster
 ) -> dict[str, Any]:
-    """Return the status of a cluster with what its watch does.
+    """Add the watch status to the status report of a cluster.
 
-    :param report: of ``diagnosis.status.judge``. :param pillar: the value of its pillar key ``corosync``.
-    :param kept: what ``watch.store.known`` returned.
+    :param report: from ``diagnosis.status.judge``. :param pillar: the value of the pillar key ``corosync``.
+    :param kept: from ``watch.store.known``.
     """
     loaded = status.load(pillar)[0]
     now = kept["now"]
@@ -40,7 +40,7 @@ def with_watch(
 
 
 def _blocked(report: dict[str, Any], loaded: dict[str, Any], cluster: Cluster) -> bool:
-    """Tell whether the next outage would find no failover among the layouts that the watch takes."""
+    """Return whether none of the layouts that the watch may use would work in the next outage."""
     coming = report["verdict"].get("next")
     own = {loaded["watch"]["failover"], loaded["layout"], *report["in_force"]}
     is_limited = not may_choose(loaded["watch"], loaded["layouts"])
@@ -52,13 +52,13 @@ def _blocked(report: dict[str, Any], loaded: dict[str, Any], cluster: Cluster) -
 
 
 def shown(policy: dict | None, state: State, now: float, unheard: Finding | None = None) -> dict:
-    """Return the watch as an operator sees it: ``{"state", "armed", "text", "policy", "last", …}``.
+    """Return the watch status: ``{"state", "armed", "text", "policy", "last", …}``.
 
-    ``state`` is ``off``, ``silent``, ``paused``, ``reports`` or ``armed``; of :func:`with_watch` also
-    ``blocked``, if a failover would not work now.
+    ``state`` is ``off``, ``silent``, ``paused``, ``reports`` or ``armed``. :func:`with_watch` changes it to
+    ``blocked`` if a failover would not work now.
 
-    :param policy: None where the pillar has none. :param state: what is kept.
-    :param unheard: what ``check_heard`` returned.
+    :param policy: None if the pillar has no watch. :param state: the saved state.
+    :param unheard: from :func:`check_heard`.
     """
     paused = max(0, round(state.paused_until - now))
     used = len(state.of_a_day(now))
@@ -98,19 +98,20 @@ def shown(policy: dict | None, state: State, now: float, unheard: Finding | None
     }
 
 
-#: so many seconds without one are no chance: five are lost then.
+#: seconds without a beacon event that cannot be chance: five in a row are then lost.
 SILENT_S = 300
 
 
 def check_heard(
     policy: dict | None, heard: dict[str, float], minions: dict[str, str], now: float
 ) -> Finding | None:
-    """Return the finding on nodes whose events do not reach the master, None if all do.
+    """Return the finding for nodes whose events do not reach the master, or None.
 
-    It is a warning if no node's do, as with a broken reactor. One node is enough for a look at all of them.
+    It is a warning only if all nodes are affected, as with a broken reactor, because one node's event
+    triggers a check of all nodes.
 
-    :param policy: what ``schema.check`` returned; None without a watch.
-    :param heard: what ``watch.store.known`` has of it, of the nodes that answer the master now.
+    :param policy: the watch settings from ``schema.check``; None without a watch.
+    :param heard: ``heard`` of ``watch.store.known``, for the nodes that are reachable now.
     :param minions: ``{node: minion id}``.
     """
     silent = sorted(node for node, at in heard.items() if now - at > SILENT_S)
