@@ -1,4 +1,4 @@
-"""A reinstalled or a new node joins its cluster."""
+"""Joining a reinstalled or new node to its cluster."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from pve_corosync.messages import format_message
 from pve_corosync.results import Result
 from pve_corosync.rules.nodes import busy, not_member
 
-#: seconds: pvecm add takes 10 to 12, and waits for quorum itself; an rsa key of 4096 bits is made by the way.
+#: seconds: pvecm add takes 10 to 12, waits for quorum itself, and generates a 4096-bit RSA key.
 JOIN_WAIT = 320
 RESUME_WAIT = 150
 VERIFY_S = 60
@@ -25,10 +25,10 @@ VERIFY_S = 60
 
 @procedure(tells_released=True)
 def rebuild(run: Procedure, node: str, test: bool = False) -> Result:
-    """Have a node join its cluster, with the id and the votes that its old entry has.
+    """Join a node to its cluster, with the id and the votes of its old entry.
 
-    Cut off at any point, the same command goes on from there: a join is resumed on the node, or begins anew
-    if only the key had arrived; a node that is a member already gets what follows the join.
+    The same command resumes after an interruption at any point: the join is resumed on the node, or starts
+    over if only the key had arrived. For a node that is already a member, only the later steps run.
     """
     request = run.request
     cluster = run.without_dead_runs(test)
@@ -36,7 +36,7 @@ def rebuild(run: Procedure, node: str, test: bool = False) -> Result:
     request = run.request = request.skipping(fresh)  # they join later
     run.add_findings(*(not_member(name) | {"severity": "warning"} for name in fresh))
     own = cluster.node(node)
-    if own.version and own.quorate and own.writable:  # an earlier rebuild was cut off after the join
+    if own.version and own.quorate and own.writable:  # an earlier rebuild was interrupted after the join
         run.request = request.for_layout_in_force(cluster.in_force(request.layouts()))
         if test:
             return run.ends("test", format_message("join/already", node=node))
@@ -60,7 +60,7 @@ def rebuild(run: Procedure, node: str, test: bool = False) -> Result:
         return run.ends("test", format_message("join/test", entry=entry, **words))
 
     guests = run.value(join.member, "pvecm.guests")
-    _set_names(run, node, [node] if join.old_entry else [node, *others])  # nobody has a new node's name yet
+    _set_names(run, node, [node] if join.old_entry else [node, *others])  # no peer knows a new node yet
     resumed = joinable["reasons"] and _resume(run, join)
     if not resumed:
         _remove_old_entry(run, join)
@@ -76,7 +76,7 @@ def rebuild(run: Procedure, node: str, test: bool = False) -> Result:
 
 
 def _ask_joinable(run: Procedure, node: str, cluster: Cluster) -> tuple[Any, list[str]]:
-    """Return what ``pvecm.joinable`` says of the node, and the other nodes that are empty, too."""
+    """Return the node's ``pvecm.joinable`` result, and the other nodes that are also empty."""
     if node not in run.request.layout.nodes:
         return None, []
     others = [name for name in run.request.nodes if name != node and cluster.node(name).fresh]
@@ -85,7 +85,7 @@ def _ask_joinable(run: Procedure, node: str, cluster: Cluster) -> tuple[Any, lis
 
 
 def _set_names(run: Procedure, node: str, names: list[str]) -> None:
-    """Set /etc/hosts before pmxcfs and the certificate take the names from it."""
+    """Update /etc/hosts before pmxcfs and the certificate take the names from it."""
     layout = run.request.layout
     for name in names:
         key = "names-to" if name == node else "names-to/node"
@@ -94,7 +94,7 @@ def _set_names(run: Procedure, node: str, names: list[str]) -> None:
 
 
 def _resume(run: Procedure, join: Join) -> bool:
-    """Finish a join that was cut off on the node; return whether it is a member now."""
+    """Resume an interrupted join on the node; return whether it is a member now."""
     text = format_message("join/resume", node=join.node)
     joined = run.on(join.node, text, "pvecm.resume", {"key": join.key}, RESUME_WAIT)["joined"]
     if not joined:
@@ -103,14 +103,14 @@ def _resume(run: Procedure, join: Join) -> bool:
 
 
 def _remove_old_entry(run: Procedure, join: Join) -> None:
-    """Take the node's old entry out where the join does not overwrite it."""
+    """Remove the node's old entry, unless the join overwrites it."""
     if join.old_entry == "delnode":
         run.on(join.member, format_message("take-out", node=join.node), "pvecm.delnode", {"name": join.node})
     run.carry_out_steps(join.removal, join.others, join.member)
 
 
 def _exchange_ssh_keys(run: Procedure, join: Join) -> None:
-    """Carry the keys by which the node gets in at the member over Salt: ``pvecm add`` can ask nobody."""
+    """Exchange the SSH keys of the node and the member through Salt: ``pvecm add`` cannot prompt."""
     node = join.node
     member = join.member
     host = join.host
@@ -140,11 +140,11 @@ def _join(run: Procedure, join: Join, text: str) -> None:
 
 
 def _has_joined(run: Procedure, join: Join) -> bool:
-    """Tell whether the node is a member in spite of pvecm's error; what is still open is done then.
+    """Return whether the node joined despite pvecm's error, and finish the join if it did.
 
-    Corosync may be quorate some seconds before pmxcfs of a member, which left its group as its quorum went
-    with the new entry, is back: what pvecm writes meanwhile is lost, and its certificate does not match its
-    key (seen in the lab).
+    The new entry costs a member its quorum, so its pmxcfs leaves the group. Corosync may be quorate some
+    seconds before pmxcfs is back. Whatever pvecm writes meanwhile is lost, and the certificate then does not
+    match its key (seen in the lab).
     """
     node = join.node
     cluster = run.cluster_now()
@@ -158,9 +158,9 @@ def _has_joined(run: Procedure, join: Join) -> bool:
 
 
 def _put_in_service(run: Procedure, node: str, result: Result, new_keys: bool = False) -> Result:
-    """Have Proxmox VE use the new member, and check the whole cluster; return the result.
+    """Put the new member into service, verify the whole cluster, and return the result.
 
-    :param new_keys: those of the node are new, even if its certificate is right.
+    :param new_keys: the node has new keys, even if its certificate is correct.
     """
     request = run.request
     settings = run.settings
@@ -179,7 +179,7 @@ def _put_in_service(run: Procedure, node: str, result: Result, new_keys: bool = 
 
 
 def _use_quorum_device(run: Procedure, node: str) -> None:
-    """Have the node use the quorum device, if there is one; a dead arbiter undoes no join."""
+    """Set up the quorum device, if any, on the node. An unreachable arbiter does not undo the join."""
     wanted = run.request.loaded["device"]
     if not (wanted and wanted["minion"] and with_device(run.cluster_now().answered)):
         return
@@ -190,7 +190,7 @@ def _use_quorum_device(run: Procedure, node: str) -> None:
 
 
 def _verify(run: Procedure, node: str, result: Result) -> Result:
-    """Ask the exit checklist until it is true, for the layout that is in force."""
+    """Repeat the exit checklist for the active layout until it passes or times out."""
     cluster, items, accepted = run.until(
         VERIFY_S, lambda: _checklist(run, node), lambda seen: checklist.passed(seen[1])
     )
@@ -209,10 +209,10 @@ def _verify(run: Procedure, node: str, result: Result) -> Result:
 
 
 def _checklist(run: Procedure, rebuilt: str) -> tuple[Cluster, list[checklist.Item], list[Finding]]:
-    """Return facts, exit checklist and warnings.
+    """Return the facts, the exit checklist and the warnings.
 
-    Replication to the node is a warning if nothing else is untrue: its copies went with the old disk, and
-    PVE's schedule sends them again, which takes as long as it takes.
+    Failed replication to the node is only a warning if all other checks pass: the replicas were lost with the
+    old disk, and PVE's schedule resends them, which can take any length of time.
     """
     cluster, items, accepted = run.exit_checklist()
     if checklist.passed(items):

@@ -1,4 +1,4 @@
-"""The Corosync daemon of this node: what its tools say, its reload, and its check of a file."""
+"""The local Corosync daemon: status queries, reload, and validation of a configuration."""
 
 from __future__ import annotations
 
@@ -17,21 +17,21 @@ from pve_corosync.cluster import servers
 from pve_corosync.node import children, etc_pve, etc_pve_client, files
 from pve_corosync.tools import corosync, system
 
-#: one deadline for all questions together; each is answered in some milliseconds by a healthy node. It must
-#: lie well below what the runner waits for a node (``api``: gather_timeout), or a node on which one
-#: tool hangs is taken for silent, and cannot say what hangs.
+#: timeout for all queries together; a healthy node answers each in milliseconds. It must be well below the
+#: runner's timeout (``api``: gather_timeout), or a node on which one tool hangs counts as unreachable and
+#: cannot report which tool it is.
 TIMEOUT = api.FACTS_S
 CHECK_TIMEOUT = 20.0
 RELOAD_TIMEOUT = 30.0
-#: between two tries of a reload that is put off, and what the last of them has at least.
+#: the pause between attempts at a deferred reload, and the minimum timeout of an attempt.
 AGAIN_S = 0.1
 LEAST_S = 0.5
-#: would keep all but syntax errors from standard error.
+#: this setting would hide all but syntax errors from standard error.
 QUIET = re.compile(rb"to_stderr\s*:\s*no\b")
 
 
 def ask(*keys: str, timeout: float = TIMEOUT) -> dict[str, children.Result]:
-    """Ask these questions at the same time; those about the daemon are asked of a peer by the same words."""
+    """Run the given queries in parallel. Daemon queries use the same commands as on a peer."""
     lines = dict(node_facts.COMMANDS)
     own = {
         "pve": etc_pve.command(),
@@ -44,8 +44,10 @@ def ask(*keys: str, timeout: float = TIMEOUT) -> dict[str, children.Result]:
 
 
 def parsed(parse: Callable, result: children.Result) -> Any:
-    """Return what a tool printed, parsed; None if it is late, silent or not understood: a daemon that just
-    starts or stops leaves half an answer."""
+    """Parse a tool's output; return None if it timed out, or the output is empty or invalid.
+
+    A daemon that is starting or stopping gives partial output.
+    """
     try:
         return None if result.late or not result.out.strip() else parse(result.out)
     except corosync.OutputError:
@@ -53,25 +55,25 @@ def parsed(parse: Callable, result: children.Result) -> Any:
 
 
 def runtime(answers: dict[str, children.Result]) -> dict | None:
-    """Return what the running daemon has in cmap; None if it does not run."""
+    """Return the daemon's runtime configuration from cmap; None if it is not running."""
     cmap = parsed(corosync.cmap, answers["cmap"])
     return corosync.runtime(cmap) if cmap else None
 
 
 def links(answers: dict[str, children.Result], running: dict | None) -> dict:
-    """Return the links to every other node as the running daemon sees them."""
+    """Return the status of the links to every peer, as the running daemon reports it."""
     stats = parsed(corosync.cmap, answers["stats"])
     return corosync.link_stats(stats, running) if running and stats else {}
 
 
 def running_version() -> int | None:
-    """Return the version that the daemon runs, None if it does not run: one short process."""
+    """Return the daemon's config version, None if it is not running. Costs one short process."""
     result = children.run(["corosync-cmapctl", "totem.config_version"], timeout=TIMEOUT)
     return (parsed(corosync.cmap, result) or {}).get("totem.config_version")
 
 
 def unit() -> dict:
-    """Return the state of its service: ``{"state", "result", "exit_status"}``."""
+    """Return the state of the corosync service: ``{"state", "result", "exit_status"}``."""
     rows = system.blocks(ask("unit")["unit"].out)[0]
     status = rows.get("ExecMainStatus", "")
     return {
@@ -82,9 +84,9 @@ def unit() -> dict:
 
 
 def own_name(text: str | None) -> str:
-    """Return this node's name: from the running daemon, else the one in a configuration that fits.
+    """Return this node's name, from the running daemon or else from its entry in a configuration.
 
-    :param text: of the configuration.
+    :param text: the content of that configuration.
     """
     answers = ask("cmap", "addresses")
     known = node_facts.known_nodes(node_facts.described(text, "", []))
@@ -93,12 +95,14 @@ def own_name(text: str | None) -> str:
 
 
 def check(data: bytes, timeout: float = CHECK_TIMEOUT) -> dict:
-    """Run ``corosync -t`` on a copy in a private directory, beside this node's own ``uidgid.d``; return
-    ``{"ok", "text", "rc", "warnings"}``, with the reason in ``text``."""
+    """Validate a configuration with ``corosync -t``, in a private directory with this node's ``uidgid.d``.
+
+    Return ``{"ok", "text", "rc", "warnings"}``, with the reason for a failure in ``text``.
+    """
     with tempfile.TemporaryDirectory(prefix="pve-corosync-check.", ignore_cleanup_errors=True) as folder:
         path = os.path.join(folder, "corosync.conf")
         with open(path, "wb") as file:
-            # what the grammar does not catch goes through the log, which is to reach us (measured)
+            # errors other than syntax errors go to the log, so send the log to stderr (measured)
             file.write(QUIET.sub(b"to_stderr: yes", data))
         os.symlink(files.path("/etc/corosync/uidgid.d"), os.path.join(folder, "uidgid.d"))
         result = children.run(["corosync", "-t", "-c", path], timeout=timeout)
@@ -115,8 +119,7 @@ def check(data: bytes, timeout: float = CHECK_TIMEOUT) -> dict:
 
 
 def reload(timeout: float = RELOAD_TIMEOUT) -> dict:
-    """Have every node of this partition read its own local file again; ``corosync.reload`` says what this
-    returns."""
+    """Make every node of this partition reload its local file. See ``corosync.reload`` for the result."""
     start = time.monotonic()
     end = start + timeout
     while True:

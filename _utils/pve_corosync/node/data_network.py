@@ -1,4 +1,4 @@
-"""The network of replication and migration in ``datacenter.cfg``: it follows the links to another layout."""
+"""Switching the replication and migration networks in ``datacenter.cfg`` to match a layout."""
 
 from __future__ import annotations
 
@@ -10,18 +10,19 @@ from pve_corosync.node import cluster_file, etc_pve_client, files, stored
 from pve_corosync.tools import datacenter
 
 CONFIG = "datacenter.cfg"
-#: what is replaced in it; in /etc/pve, so that every node has it, and it is lost only with that file.
+#: the record of replaced values. It is in /etc/pve, so every node has it and it is lost only together with
+#: datacenter.cfg.
 NOTE = "priv/pve-corosync-datacenter.json"
-#: where a damaged note is kept, so that a failover can write a new one.
+#: a damaged record is saved here, so that a failover can write a new one.
 DAMAGED_NOTE = f"{NOTE}.damaged"
 _NOTE_FORM = {answers.text: {"value! layout!": answers.text}}
-#: under which PVE's API writes that file (PVE/Cluster.pm cfs_lock_file).
+#: the lock that PVE's API holds to write datacenter.cfg (PVE/Cluster.pm cfs_lock_file).
 LOCK = "file-datacenter_cfg"
 WRITE_TIMEOUT = 30.0
 
 
 def follow(layout: str, home: str, left: Collection[str], test: bool) -> dict:
-    """Write the file as a layout needs it; ``pve_node.data_network`` says what this takes and returns."""
+    """Update the file for a layout. See ``pve_node.data_network`` for the arguments and the result."""
     texts = etc_pve_client.read([CONFIG, NOTE, DAMAGED_NOTE], cluster_file.READ_TIMEOUT)
     old = texts[CONFIG] or ""
     note = texts[NOTE]
@@ -32,11 +33,11 @@ def follow(layout: str, home: str, left: Collection[str], test: bool) -> dict:
         replaced = {}
         damaged = NOTE
     new, still = datacenter.follow(old, replaced, layout, home, left)
-    # a damaged note does not stand in the way of a failover, and stays in place if nothing has to be noted
+    # a damaged record does not block a failover, and stays in place if there is nothing to record
     if not test and (damaged != NOTE or still):
         if damaged == NOTE:
             _write(DAMAGED_NOTE, texts[DAMAGED_NOTE], (texts[DAMAGED_NOTE] or "") + (note or ""))
-        # what undoes a change is noted before it, and forgotten after it was undone
+        # record the old values before the change, and drop them only after they are restored
         note = _write(NOTE, note, _note(replaced | still))
         if new != old:
             files.back_up(CONFIG, old.encode("latin-1"))
@@ -61,7 +62,7 @@ def _note(replaced: dict) -> str | None:
 
 
 def _write(name: str, old: str | None, new: str | None) -> str | None:
-    """Replace a file of ``/etc/pve``, unless it has this text; return the text."""
+    """Replace a file in ``/etc/pve`` if its content differs; return the new content."""
     if new != old:
         before, after = (None if text is None else text.encode("latin-1") for text in (old, new))
         etc_pve_client.replace(WRITE_TIMEOUT, name, before, after, LOCK)

@@ -1,8 +1,8 @@
-"""Single changes of ``/etc/pve``, and what an answer of pmxcfs says about them.
+"""Single changes to ``/etc/pve``, and the meaning of the errors that pmxcfs returns for them.
 
-Part of the program :mod:`.node.etc_pve`: it does I/O, may hang, and uses the standard library only. Each call
-here is one message to all nodes. pmxcfs may not know whether the others have carried one out: then the same
-change is made again until there is a clear answer (:func:`confirmed`), as messages keep their order.
+Part of the program :mod:`.node.etc_pve`: it does I/O, may hang, and uses only the standard library. Each call
+here is one message to all nodes. If pmxcfs does not know whether the other nodes applied a change, it is
+retried until the result is definite (:func:`confirmed`). That is safe because messages keep their order.
 """
 
 from __future__ import annotations
@@ -16,26 +16,26 @@ from typing import TypeVar
 
 _T = TypeVar("_T")
 
-#: errno of a change that is made again. pve-cluster 9.1.10 answers EIO where it was sent and not confirmed,
-#: EBUSY where it was not sent; older ones EBUSY to both. A broken database answers EIO once, and takes no
-#: change after that (dcdb.c dcdb_send_fuse_message, dcdb_deliver).
+#: errors after which a change is retried. pve-cluster 9.1.10 returns EIO if it was sent but not confirmed,
+#: and EBUSY if it was not sent; older versions return EBUSY for both. A broken database returns EIO once and
+#: then accepts no change (dcdb.c dcdb_send_fuse_message, dcdb_deliver).
 UNCONFIRMED = (errno.EIO, errno.EBUSY)
-#: the same with what older ones answer to a change that was in flight when quorum was lost.
+#: those errors, and the one that older versions return for a change in flight when quorum was lost.
 MAY_BE_APPLIED = (*UNCONFIRMED, errno.EPERM)
-#: between two tries to make such a change.
+#: the pause between retries.
 PAUSE_S = 0.25
 
 
 class Refused(Exception):
-    """The work was not done; the text says why and what to do."""
+    """The operation was refused; the message gives the reason and the remedy."""
 
 
 def confirmed(base: str, change: Callable[[], _T], end: float) -> _T:
-    """Make a change until pmxcfs confirms or refuses it, and return what it returns.
+    """Retry a change until pmxcfs confirms or refuses it, and return its result.
 
-    :param base: where ``/etc/pve`` is. :param change: sees by itself what an earlier try has done.
-    :param end: when to give up, on the monotonic clock.
-    :raises OSError: the last answer; EIO if that was among them, as the database may be broken.
+    :param base: the path of ``/etc/pve``. :param change: must detect the effect of an earlier attempt.
+    :param end: the deadline, on the monotonic clock.
+    :raises OSError: the last error; at the deadline EIO if one occurred, as the database may be broken.
     """
     unclear: OSError | None = None
     while True:
@@ -52,20 +52,20 @@ def confirmed(base: str, change: Callable[[], _T], end: float) -> _T:
 
 
 def require_mounted(base: str) -> None:
-    """Raise OSError where pmxcfs is not mounted: a file that is written there then keeps it from starting."""
+    """Raise OSError if pmxcfs is not mounted: a file written to the mount point would block its start."""
     if not os.path.islink(os.path.join(base, "local")):
         raise OSError(errno.ENOTCONN, "not mounted", base)
 
 
 def make_parents(folder: str) -> None:
-    """Make ``priv`` and ``priv/lock`` where they do not exist."""
+    """Create ``priv`` and ``priv/lock`` if they are missing."""
     for parent in (os.path.dirname(os.path.dirname(folder)), os.path.dirname(folder)):
-        if not os.path.isdir(parent):  # a message to the cluster less
+        if not os.path.isdir(parent):  # saves a message to the cluster
             mkdir(parent)
 
 
 def mkdir(path: str) -> bool:
-    """Make a directory and tell whether it was made; false if it exists."""
+    """Create a directory; return False if it already exists."""
     try:
         os.mkdir(path)
     except FileExistsError:
@@ -74,7 +74,7 @@ def mkdir(path: str) -> bool:
 
 
 def create(path: str, data: bytes) -> None:
-    """Make a new file with one write: each write() to pmxcfs is one message to the cluster."""
+    """Create a file with a single write: each write() to pmxcfs is one message to the cluster."""
     unlink(path)
     handle = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o640)
     try:
@@ -85,6 +85,6 @@ def create(path: str, data: bytes) -> None:
 
 
 def unlink(path: str) -> None:
-    """Remove a file that may be gone."""
+    """Remove a file if it exists."""
     with contextlib.suppress(FileNotFoundError):
         os.unlink(path)

@@ -1,4 +1,4 @@
-"""What this node reports of itself, in one call."""
+"""Gathering this node's facts in one call."""
 
 from __future__ import annotations
 
@@ -34,10 +34,10 @@ WATCHDOG = "/run/watchdog-mux.active"
 
 
 def facts(minion: str | None, timeout: float = daemon.TIMEOUT, quick: bool = False) -> dict[str, Any]:
-    """Return what rules and plans need to know; ``corosync.facts`` says what is in it.
+    """Return the facts that rules and plans need. See ``corosync.facts`` for the keys.
 
-    :param minion: the id of its Salt minion. :param timeout: seconds that all tools together may take.
-    :param quick: do not wait for ifupdown2. A node without quorum never does.
+    :param minion: this node's minion id. :param timeout: seconds for all tools together.
+    :param quick: do not wait for ifupdown2. A node without quorum never waits.
     """
     answers = daemon.ask("version", "unit", "cmap", "stats", "quorum", "pve", "addresses", timeout=timeout)
     rows = {name: _row(result) for name, result in answers.items() if name != "pve"}
@@ -63,9 +63,9 @@ def facts(minion: str | None, timeout: float = daemon.TIMEOUT, quick: bool = Fal
 
 
 def watchdog_open() -> bool:
-    """Tell whether HA holds this node's watchdog open: it resets the node 60 s after quorum is lost.
+    """Return whether HA holds this node's watchdog open, which resets it 60 s after quorum is lost.
 
-    ``ha-manager status`` and the states of the daemons only tell what should be.
+    ``ha-manager status`` and the daemons' states show only the intended state.
     """
     return os.path.isdir(files.path(WATCHDOG))
 
@@ -76,9 +76,9 @@ def local_conf() -> str:
 
 
 def _find_damaged() -> list[stored.DamagedFile]:
-    """Return the stored files that are damaged, or were; those that hold facts are checked now."""
+    """Return the stored files that are or were damaged. Files that hold facts are validated now."""
     for row, name in _locate_records().items():
-        with contextlib.suppress(OSError):  # one that cannot be read cannot be backed up either
+        with contextlib.suppress(OSError):  # an unreadable file cannot be backed up either
             stored.read(files.path(name), node_facts.RECORDS[row])
     return stored.find_damaged(files.path(files.STATE_DIR), files.path(files.RUN_DIR))
 
@@ -107,12 +107,12 @@ def _describe_servers(node: Node, rows: dict[str, node_facts.Row], routes: str) 
 
 
 def _row(result: children.Result) -> node_facts.Row:
-    """Return the result of a child as a row of facts."""
+    """Convert a child process's result to a row of facts."""
     return node_facts.Row(result.rc, result.out, "" if result.late else result.complaint)
 
 
 def _pve_rows(result: children.Result, timeout: float) -> dict[str, node_facts.Row]:
-    """Return the rows of what the child read in ``/etc/pve``; one that hangs gives no answer to any."""
+    """Return the rows read from ``/etc/pve``. If the child process hung, every row is an error."""
     Row = node_facts.Row
     names = node_facts.PVE_FILES | {name: name for name in servers.PVE_FILES}
     try:
@@ -129,7 +129,7 @@ def _pve_rows(result: children.Result, timeout: float) -> dict[str, node_facts.R
 
 
 def _file_rows() -> dict[str, node_facts.Row]:
-    """Return the rows of what is read on this node's own disk."""
+    """Return the rows read from the local disk."""
     names = {"local": files.LOCAL_CONF, "hosts": "/etc/hosts", "hostname": "/etc/hostname"}
     names |= _locate_records()
     return {
@@ -153,7 +153,7 @@ def _file_row(name: str) -> node_facts.Row:
 
 
 def _key_rows() -> dict[str, node_facts.Row]:
-    """Return the rows of the cluster's key: its digest, mode and owner; the key itself stays here."""
+    """Return the rows for the authkey's digest, mode and owner. The key itself never leaves the node."""
     try:
         with open(files.path(AUTHKEY), "rb") as file:
             digest = files.sha256(file.read())
@@ -177,7 +177,7 @@ def _name_of(lookup: Callable, number: int) -> str:
 
 
 def _routes(running: dict | None, links: dict) -> list[dict]:
-    """Return where the kernel sends what goes over dead links: the cause may be a rule of another network."""
+    """Return the kernel's route for each link that is down; another network's rule may be the cause."""
     if not running:
         return []
     dead = system.dead_links(running, links)
@@ -186,8 +186,10 @@ def _routes(running: dict | None, links: dict) -> list[dict]:
 
 
 def _database(quorum: dict | None, running: dict, problems: list[str]) -> dict | None:
-    """Return what ``/etc/pve`` holds, where this node is quorate without some of the others: the rule about
-    halves compares it. None elsewhere."""
+    """Return the index of ``/etc/pve`` for the split-brain rule to compare.
+
+    Return None unless this node is quorate without some of its peers.
+    """
     if not quorum or not quorum["quorate"] or len(quorum["members"]) >= max(2, len(running["nodes"])):
         return None
     try:
@@ -198,9 +200,9 @@ def _database(quorum: dict | None, running: dict, problems: list[str]) -> dict |
 
 
 def _refused(node: Node) -> str | None:
-    """Return why corosync would not start with the local file; None where it runs that one, or is late."""
+    """Return why corosync would refuse the local file; None if it runs that file or the check times out."""
     if node.text("local") is None or node.runs and node.runs_its_file():
         return None
-    # with the key that the facts do not have
+    # read the file again, because the text in the facts has the key removed
     result = daemon.check(local_conf().encode("latin-1"), timeout=1.0)
     return None if result["rc"] is None else result["text"]

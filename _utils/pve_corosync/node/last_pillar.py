@@ -1,9 +1,8 @@
-"""The pillar `corosync` that this node had last from its master, on its own disk.
+"""An on-disk copy of the last `corosync` pillar that this node received from its master.
 
-For the day on which the master is unreachable, or makes a pillar that does not compile: a minion that is
-refreshed then has nothing left in its memory. A master's question for the facts has it written
-(``_modules/corosync.py``), so no installation step is needed, and nobody can pass one in. It holds the key
-`corosync` alone, for root's eyes.
+It is used when the master is unreachable or the pillar does not compile: a minion that is refreshed then has
+no pillar left in memory. It is written when a master gathers facts (``_modules/corosync.py``), so it needs no
+installation step and no caller can supply one. It holds only the key `corosync`, readable only by root.
 """
 
 from __future__ import annotations
@@ -25,12 +24,12 @@ _FORM = {
 
 
 def kept() -> dict[str, Any]:
-    """Return ``{"pillar", "since", "digest"}``, empty if there is none that can be read."""
+    """Return ``{"pillar", "since", "digest"}``; empty if there is no readable copy."""
     return stored.read(files.path(PLACE), _FORM) or {}
 
 
 def keep(pillar: dict, digest: str) -> None:
-    """Keep a pillar; ``digest`` tells the next one apart."""
+    """Store a pillar, with the ``digest`` that detects a later change."""
     files.write_json(
         files.path(PLACE), {"format": FORMAT, "since": time.time(), "digest": digest, "pillar": pillar}
     )

@@ -1,4 +1,4 @@
-"""Whether packages are being installed on this node: a reboot would end that half-way."""
+"""Detecting package installations in progress, which a reboot would interrupt."""
 
 from __future__ import annotations
 
@@ -9,16 +9,16 @@ import struct
 
 from pve_corosync.node import files
 
-#: held by apt from its first question to its end, and by dpkg (apt 1.9.11, dpkg 1.19.1).
+#: held by apt from its first prompt until it exits, and by dpkg (apt 1.9.11, dpkg 1.19.1).
 LOCKS = ("/var/lib/dpkg/lock-frontend", "/var/lib/dpkg/lock")
 #: a file for each inhibitor lock of systemd-logind, with lines ``KEY=value``.
 INHIBITORS = "/run/systemd/inhibit"
-#: struct flock(2) of 64 bits: type, whence, start, length, process.
+#: 64-bit struct flock: type, whence, start, length, pid.
 FLOCK = "hhqqi4x"
 
 
 def at_work() -> list[str]:
-    """Return who installs packages now or forbids a shutdown, in words."""
+    """Describe the processes that are installing packages or blocking a shutdown."""
     found = _inhibitors()
     for path in LOCKS:
         if (pid := _holder(files.path(path))) not in (0, *found):
@@ -27,7 +27,7 @@ def at_work() -> list[str]:
 
 
 def _holder(path: str) -> int:
-    """Return the process that has a POSIX lock on a file, 0 if there is none; the lock is left alone."""
+    """Return the pid that holds a POSIX lock on a file (0: none, -1: unknown), without taking the lock."""
     try:
         with open(path, "rb+") as file:
             asked = struct.pack(FLOCK, fcntl.F_WRLCK, os.SEEK_SET, 0, 0, 0)
@@ -38,14 +38,14 @@ def _holder(path: str) -> int:
 
 
 def _inhibitors() -> dict[int, str]:
-    """Return ``{process: program}`` of the locks that block a shutdown; others only delay it."""
+    """Return ``{pid: program}`` for the locks that block a shutdown, not those that only delay it."""
     found: dict[int, str] = {}
     for path in sorted(pathlib.Path(files.path(INHIBITORS)).glob("*")):
-        if not path.name.isdigit():  # beside each lies a FIFO, which would block a reader
+        if not path.name.isdigit():  # each lock also has a FIFO, which would block a reader
             continue
         lines = (files.read(str(path)) or b"").decode("utf-8", "replace").splitlines()
         lock = dict(line.split("=", 1) for line in lines if "=" in line)
         blocks = lock.get("MODE") == "block" and "shutdown" in lock.get("WHAT", "").split(":")
-        if blocks and os.path.exists(f"/proc/{lock.get('PID')}"):  # else logind has not noticed its end
+        if blocks and os.path.exists(f"/proc/{lock.get('PID')}"):  # logind may not have seen it exit
             found[int(lock["PID"])] = lock.get("WHO", "systemd-inhibit")
     return found

@@ -1,4 +1,4 @@
-"""The primary network on this node: what the nodes' names resolve to, and which address pmxcfs publishes."""
+"""The primary network on this node: name resolution, and the address that pmxcfs publishes."""
 
 from __future__ import annotations
 
@@ -17,14 +17,14 @@ from pve_corosync.tools import corosync, hosts, pve
 log = logging.getLogger(__name__)
 
 HOSTS = "/etc/hosts"
-#: a resolver that asks a dead DNS server takes its time.
+#: the resolver is slow if a DNS server is down.
 RESOLVE_TIMEOUT = 8.0
 MAX_WAIT = 600.0
 PAUSE = 0.2
 
 
 def names(addresses: dict, test: bool) -> dict:
-    """Have the nodes' names resolve to these addresses; ``pve_node.names`` says what this returns."""
+    """Point the node names to these addresses in /etc/hosts. See ``pve_node.names`` for the result."""
     wanted = _checked_addresses(addresses)
     name = files.host()
     if name not in wanted:
@@ -71,7 +71,7 @@ def names(addresses: dict, test: bool) -> dict:
 def resolve(name: str) -> list[str]:
     """Return the addresses that a name resolves to now, in the order of getaddrinfo.
 
-    :raises files.Failed: it has none.
+    :raises files.Failed: the name does not resolve.
     """
     result = children.run(["getent", "ahosts", name], timeout=RESOLVE_TIMEOUT)
     words = [line.split()[0] for line in split_lines(result.out) if line.strip()]
@@ -82,7 +82,7 @@ def resolve(name: str) -> list[str]:
 
 
 def members() -> dict:
-    """Return ``/etc/pve/.members``, as ``tools.pve.pmxcfs_members`` has it."""
+    """Return ``/etc/pve/.members``, parsed by ``tools.pve.pmxcfs_members``."""
     text = etc_pve_client.read([".members"], cluster_file.READ_TIMEOUT)[".members"]
     if text is None:
         raise files.Failed("/etc/pve/.members does not exist: is pmxcfs mounted?")
@@ -90,7 +90,7 @@ def members() -> dict:
 
 
 def wait_members(addresses: dict, timeout: float) -> dict:
-    """Wait until ``.members`` shows these addresses; ``pve_node.wait_members`` says what this returns."""
+    """Wait until ``.members`` shows these addresses. See ``pve_node.wait_members`` for the result."""
     wanted = _checked_addresses(addresses)
     start = time.monotonic()
     end = start + min(timeout, MAX_WAIT)
@@ -102,9 +102,9 @@ def wait_members(addresses: dict, timeout: float) -> dict:
 
 
 def restart(address: str, timeout: float, always: bool) -> dict:
-    """Restart pve-cluster, and wait until it is whole again with its new address.
+    """Restart pve-cluster, and wait until it is writable and publishes its new address.
 
-    ``pve_node.restart_pve_cluster`` says what this takes and returns.
+    See ``pve_node.restart_pve_cluster`` for the arguments and the result.
     """
     name = files.host()
     wanted = _checked_addresses({name: address})
@@ -153,7 +153,7 @@ def restart(address: str, timeout: float, always: bool) -> dict:
 def interfaces(up: bool = False) -> dict[str, list[str]]:
     """Return the addresses of this node's interfaces: ``{"eth0": ["10.66.0.1/24"]}``.
 
-    :param up: only of interfaces that are up.
+    :param up: include only interfaces that are up.
     """
     command = ["ip", "-j", "address", "show"]
     if up:
@@ -183,8 +183,7 @@ def _interface_of(address: str) -> str:
 
 
 def _check_own_name(name: str, wanted: str) -> list[str]:
-    """Resolve this node's own name and require ``wanted`` to be what pmxcfs would take: the first that is not
-    loopback."""
+    """Resolve this node's name. The first non-loopback address, which pmxcfs uses, must be ``wanted``."""
     addresses = resolve(name)
     usable = [ip.canonical(address) for address in addresses if ip.unusable(address) != "loopback"]
     if not usable:
@@ -207,10 +206,10 @@ def _write_hosts(path: str, data: bytes) -> None:
 
 
 def _look_members(wanted: dict[str, str]) -> tuple[dict, list[str]]:
-    """Return ``({name: ip|None}, [what is missing])`` of ``.members`` now."""
+    """Read ``.members`` and return ``({name: ip|None}, [mismatches])``."""
     try:
         nodes = {name: row["ip"] for name, row in members()["nodelist"].items()}
-    except files.Failed as exc:  # in the middle of its restart
+    except files.Failed as exc:  # pve-cluster is restarting
         return {}, [str(exc)]
     seen = {name: ip.canonical(nodes[name]) if nodes.get(name) else None for name in wanted}
     return seen, [

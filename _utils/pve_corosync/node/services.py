@@ -1,4 +1,4 @@
-"""The services of Proxmox VE on this node that hold on to addresses, and the tasks that run in them."""
+"""The Proxmox VE services on this node that cache addresses, and the tasks that run in them."""
 
 from __future__ import annotations
 
@@ -10,17 +10,17 @@ from pve_corosync.cluster import answers
 from pve_corosync.node import certificate, children, cluster_file, files, stored
 from pve_corosync.tools import system
 
-#: memoises the local network in its process (PVE/Firewall.pm local_network). Its reload executes it again and
-#: keeps the rules; its stop, so a restart too, takes them away (pve-firewall.service).
+#: memoises the local network in its process (PVE/Firewall.pm local_network). A reload re-executes it and
+#: keeps the rules; a stop or restart removes them (pve-firewall.service).
 FIREWALL = "pve-firewall"
-#: which start of pve-cluster pve-firewall has looked at since.
+#: records the start time of pve-cluster as of the last reload of pve-firewall.
 STAMP = f"{files.STATE_DIR}/services-looked.json"
-#: look .members up at each request by themselves; reloaded so that their open connections go too.
+#: these read .members on each request; they are reloaded to close their open connections.
 RELOADED = ("pvestatd", "pvedaemon", "pveproxy")
 
 
 def units(names: Iterable[str]) -> dict[str, dict]:
-    """Return what systemd tells about units; ``pve_node.units`` says what this returns."""
+    """Return the state of systemd units. See ``pve_node.units`` for the result."""
     return system.show(children.output(system.command(names), 10.0))
 
 
@@ -28,13 +28,13 @@ def tasks() -> list[str]:
     """Return the UPIDs of the PVE tasks that run on this node now."""
     upids: set[str | None] = set()
     for pid in filter(str.isdigit, os.listdir(files.path("/proc"))):
-        with contextlib.suppress(OSError):  # it ended between the listing and now
+        with contextlib.suppress(OSError):  # the process has exited since the listing
             upids.add(system.task(files.read(files.path(f"/proc/{pid}/cmdline")) or b""))
     return sorted(filter(None, upids))
 
 
 def reload() -> dict:
-    """Reload them where that is right; ``pve_node.reload_services`` says what this does and returns."""
+    """Reload the services that can safely be reloaded. See ``pve_node.reload_services`` for details."""
     names = (FIREWALL, *RELOADED)
     was = units(("pve-cluster", *names))
     why_not = cluster_file.why_not()
@@ -47,7 +47,7 @@ def reload() -> dict:
     touched = {name: entry for name, entry in report.items() if entry["done"] != "left alone"}
     failed = [name for name, entry in touched.items() if entry["why"] or not entry["active"]]
     if FIREWALL in touched and FIREWALL not in failed:
-        # the start of pve-cluster that it has looked at; systemd counts it from boot
+        # systemd counts the start time from boot, so store the boot id with it
         files.write_json(
             files.path(STAMP), {"boot": files.boot_id(), "pve_cluster": was["pve-cluster"]["since"]}
         )
@@ -60,14 +60,13 @@ def reload() -> dict:
 
 
 def looked() -> int | None:
-    """Return which start of pve-cluster pve-firewall has looked at, None if that is not known."""
+    """Return the start time of pve-cluster as of the last reload of pve-firewall; None if unknown."""
     noted = stored.read(files.path(STAMP), {"boot": answers.text, "pve_cluster": answers.number}) or {}
     return noted.get("pve_cluster") if noted.get("boot") == files.boot_id() else None
 
 
 def _refresh(name: str, unit: dict, why_not: str) -> dict:
-    """Restart or reload one service if that is right for it now: ``{"done", "why"}``, ``why`` empty if it was
-    done."""
+    """Reload or restart one service if that is safe. Return ``{"done", "why"}``; no ``why`` on success."""
     why = ""
     if not unit["loaded"]:
         why = "not installed"

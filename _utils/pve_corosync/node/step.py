@@ -1,7 +1,7 @@
-"""One step of a plan, carried out on this node: act, wait for the effect, and keep the outcome.
+"""Executing one step of a plan on this node: act, wait for the effect, and store the outcome.
 
-Nothing is believed because of an exit code: ``corosync-cfgtool -R`` ends with 0 for a refused reload from
-3.1.9 on, and answers for this node only.
+Exit codes are not trusted: since 3.1.9 ``corosync-cfgtool -R`` exits with 0 after a refused reload, and it
+reports on this node only.
 """
 
 from __future__ import annotations
@@ -17,17 +17,17 @@ from pve_corosync.tools.corosync import OutputError
 
 log = logging.getLogger(__name__)
 
-#: pmxcfs writes the local files and has the partition reloaded 1 s later; after this long it did not happen
-#: here.
+#: pmxcfs writes the local files and reloads the partition 1 s later. After this many seconds, that reload
+#: counts as missed on this node.
 RELOAD_OVERDUE = 2.5
-#: how long beyond the step's deadline a write or a restart under way is waited for; it goes on then, and the
-#: outcome says so. The runner asks for the outcome for 33 s after the deadline (``api``: step_margin,
-#: outcome_patience), and the last looks and the journal of a failed step take up to 14 s of them.
+#: grace period after the step's deadline for a write or restart in progress. After that it keeps running, and
+#: the outcome reports this. The runner polls for the outcome for 33 s after the deadline (``api``:
+#: step_margin, outcome_patience); the final checks and the journal of a failed step take up to 14 s of that.
 LATE_S = 15.0
 
 
 def carry_out(txn: str, step: dict, writer: str, phase: str) -> dict:
-    """Carry out a step of a staged run; ``corosync.step`` says what this takes and returns."""
+    """Execute a step of a staged run. See ``corosync.step`` for the arguments and the result."""
     runs.check_step(step)
     phase = phase or step.get("phase") or ""
     if step["act"] == "restart" and not phase:
@@ -43,8 +43,10 @@ def carry_out(txn: str, step: dict, writer: str, phase: str) -> dict:
 
 
 def _require_stage(txn: str, data: bytes) -> set[str]:
-    """Refuse a step of a run that is not staged here, renew the lock, and check a configuration that was not
-    checked; return the digests of all that this run writes."""
+    """Require that the run is staged here, validate the configuration if it is new, and renew the lock.
+
+    Return the digests of all files that this run writes.
+    """
     digest = files.sha256(data)
     with runs.locked("run", 10.0):
         runs.refuse_other(txn)
@@ -61,7 +63,7 @@ def _require_stage(txn: str, data: bytes) -> set[str]:
 
 
 class StepExecutor:
-    """One step while it is carried out: its clock, and the outcome as it fills."""
+    """The execution of one step, with its clock and its outcome so far."""
 
     def __init__(
         self, txn: str, step: dict, data: bytes, writer: str, phase: str, budget: float, known: set[str]
@@ -70,7 +72,7 @@ class StepExecutor:
         self.data = data
         self.version = int(step["version"])
         seen = set(step.get("starts_from") or ())
-        #: digests of what the plan saw and of what this run writes; none if the step does not say
+        #: digests of the files that the plan saw or this run writes; empty if the step lists none
         self.may_replace = seen | known if seen else set()
         self.path = files.path(files.LOCAL_CONF)
         self.clock = time.monotonic()
@@ -96,8 +98,10 @@ class StepExecutor:
         }
 
     def carry_out(self) -> dict:
-        """Act and wait; whatever goes wrong on the way becomes the outcome's error. The outcome is kept, and
-        told too where the disk does not take it, as the step is done."""
+        """Act, wait, and store and return the outcome, with any failure as its error.
+
+        The outcome is returned even if it cannot be stored, because the step has been executed.
+        """
         result = self.outcome
         acts = {
             "local": self.local,
@@ -127,7 +131,7 @@ class StepExecutor:
     # -- the four acts
 
     def local(self) -> None:
-        """Write the local file, reload this partition, wait. A refused file is taken back."""
+        """Write the local file, reload this partition, and wait. A refused file is rolled back."""
         before = self.write_local()
         refusals, text = self.reload_until_seen()
         if refusals is None:
@@ -165,7 +169,7 @@ class StepExecutor:
             self.fail(f"{self.path} {text}")
 
     def publish(self) -> None:
-        """The writer puts the bytes into the cluster file; the others wait until they see them there."""
+        """The writer replaces the cluster file; every node waits until it reads the new content."""
         if self.is_writer:
             self.write_cluster()
         late = []
@@ -174,7 +178,7 @@ class StepExecutor:
                 present = cluster_file.read()
                 has = f"has version {present['version']}" if present else "does not exist"
             except files.Failed as exc:
-                # it may stand still for some seconds
+                # pmxcfs may stall for some seconds
                 present = None
                 has = f"could not be read ({exc})"
             if present and present["sha256"] == files.sha256(self.data):
@@ -188,8 +192,10 @@ class StepExecutor:
         self.outcome["missing"] = late + self.outcome["missing"]
 
     def restart(self) -> None:
-        """Write the local file, and nothing else: no daemon may start before every node has it. In the second
-        phase, restart corosync on it, and wait."""
+        """In phase ``files``, write the local file; in the second phase, restart corosync and wait.
+
+        The phases are separate because no daemon may start before every node has the file.
+        """
         if self.outcome["phase"] == "files":
             self.write_local()
             self.outcome["seen"] = {"file_version": self.version}
@@ -225,13 +231,15 @@ class StepExecutor:
         self.outcome["backups"].append(files.back_up(files.LOCAL_COPIES, data))
 
     def write_local(self) -> bytes | None:
-        """Replace the local file, with a backup, and return the bytes it had; refuse to go back in versions,
-        and to overwrite what someone else has written since the plan was made."""
+        """Back up and replace the local file, and return its previous content.
+
+        Refuse to lower the version, or to overwrite an edit made since planning.
+        """
         before = files.read(self.path)
         if before != self.data:
             runs.refuse_edited(self.path, before, self.may_replace)
             has = None if before is None else runs.version_of(before.decode("latin-1"))
-            # a daemon that starts with the same version meets its peers; a reload could not be read back
+            # a restart may reuse the version and still join its peers; a reload could not be verified
             same_will_do = self.step["act"] == "restart" and self.may_replace
             if has is not None and (has > self.version or (has == self.version and not same_will_do)):
                 raise files.Failed(
@@ -246,7 +254,7 @@ class StepExecutor:
         return before
 
     def write_cluster(self) -> None:
-        """Replace the cluster file as PVE does; its own bytes are kept too."""
+        """Replace the cluster file as PVE does, with a backup of its previous content."""
         written = cluster_file.write(
             self.step["conf"],
             wait=max(0.0, self.left()),
@@ -262,11 +270,10 @@ class StepExecutor:
     # -- the daemon
 
     def reload_until_seen(self) -> tuple[list[str] | None, str]:
-        """Reload, and again if the version does not show; return None once it runs, else the refusals seen,
-        and what the last reload said.
+        """Reload until the daemon runs the version. Return the refusals (None on success) and last message.
 
-        A peer's reload can come before this node's file is written, or after it, so a look decides, and a
-        first refusal is not final.
+        A peer's reload can come before or after this node's file is written. So the running version decides,
+        and a first refusal is not final.
         """
         refusals: list[str] = []
         for _attempt in range(3):
@@ -289,8 +296,7 @@ class StepExecutor:
         return refusals, text
 
     def take_back(self, before: bytes | None, refusal: str) -> None:
-        """Put the previous local file back after a refused reload, which leaves cmap damaged until a good
-        one."""
+        """Restore the previous local file: a refused reload leaves cmap damaged until one succeeds."""
         text = f"corosync refused version {self.version} ({refusal})"
         if before is None or conf.says_nothing(before.decode("latin-1")):
             self.fail(f"{text}; there was no local file before, so the refused one stays: plan again")
@@ -307,7 +313,7 @@ class StepExecutor:
         )
 
     def wait(self, limit: float = MAX_DEADLINE) -> None:
-        """Wait for what the step names, as far as this node is concerned."""
+        """Wait for the step's conditions that concern this node."""
         wanted = self.step.get("wait") or {}
         offset = self.passed()
         connected = {}
@@ -330,11 +336,11 @@ class StepExecutor:
             self.outcome["seconds"].setdefault(part, round(offset + seconds, 3))
 
     def look(self) -> None:
-        """Note what is there now, without waiting."""
+        """Record the current state, without waiting."""
         self.outcome["seen"] = wait(deadline=0)["seen"]
 
     def has_version(self) -> bool:
-        """Tell whether the running daemon has this step's version, and note when it first had."""
+        """Return whether the daemon runs this step's version, and record when that was first seen."""
         if daemon.running_version() != self.version:
             return False
         self.note_time("version")
@@ -349,7 +355,7 @@ class StepExecutor:
         return self.end - time.monotonic()
 
     def late(self) -> float:
-        """Return how long beyond the deadline something under way is waited for: less in a short step."""
+        """Return the grace period after the deadline; it is shorter for a short step."""
         return min(LATE_S, 2.0 + self.end - self.clock)
 
     def note_time(self, part: str) -> None:

@@ -1,4 +1,4 @@
-"""What Corosync wrote into the system's log when it refused something."""
+"""Corosync's error messages in the system journal."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ import re
 from pve_corosync.node import children
 from pve_corosync.texts import split_lines
 
-#: lines that name a refusal; those that only say that it ends follow them.
+#: lines that report an error; an "exiting" line only follows the one with the reason.
 _TELLING = re.compile(
     r"unable|not changed|cannot|can't|not valid|error|exiting|refus|different", re.IGNORECASE
 )
@@ -16,7 +16,7 @@ _PART = re.compile(r"\[\w+ *\] *")
 
 
 def refusals(since: float) -> list[str]:
-    """Return the lines that name a refusal since a time, in seconds since the epoch."""
+    """Return the last error lines logged after ``since``, in seconds since the epoch."""
     argv = ["journalctl", "-t", "corosync", f"--since=@{int(since)}", "-o", "cat", "--no-pager", "-n", "200"]
     result = children.run(argv, timeout=5.0)
     lines = [line.strip() for line in split_lines(result.out) if _TELLING.search(line)]
@@ -24,6 +24,6 @@ def refusals(since: float) -> list[str]:
 
 
 def why(since: float) -> str:
-    """Return "; " and the reason that Corosync gives for a start that failed, "" if it gives none."""
+    """Return Corosync's reason for a failed start, prefixed with "; ", or "" if it logged none."""
     named = [line for line in refusals(since) if not _ENDS.search(line)]
     return f"; Corosync: {_PART.sub('', named[-1], count=1)}" if named else ""

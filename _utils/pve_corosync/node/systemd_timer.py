@@ -1,7 +1,7 @@
-"""Calls that this node makes by itself after some time, unless they are cancelled.
+"""Delayed calls that this node runs on its own unless they are cancelled.
 
-The timer is a transient one of systemd, so that it needs neither minion nor master nor network. It does not
-outlive a reboot, and neither does what is kept for the call: after one, what is on the disk holds.
+They use transient systemd timers, so they need no minion, master or network. Neither a timer nor its record
+survives a reboot; after a reboot, the configuration on disk applies.
 """
 
 from __future__ import annotations
@@ -18,16 +18,16 @@ UNIT = "corosync-qdevice.service"
 
 
 class NotArmed(files.Failed):
-    """The timer could not be set; the text says why."""
+    """The timer could not be armed; the message gives the reason."""
 
 
 @dataclass(frozen=True)
 class SystemdTimer:
-    """A call that this node makes by itself.
+    """A delayed call: a transient systemd timer, and a record with the data for the call.
 
-    :param unit: the transient unit. :param record: the file of what is kept for the call.
-    :param form: what that has to look like.
-    :param old_record: where 74b1a18 to cbbb383 kept it: there it outlives the timer.
+    :param unit: the transient unit. :param record: the path of the record.
+    :param form: the record's schema.
+    :param old_record: the path that 74b1a18 to cbbb383 used; a record there outlives the timer.
     """
 
     unit: str
@@ -36,21 +36,21 @@ class SystemdTimer:
     old_record: str = ""
 
     def place(self) -> str:
-        """Return the file that has what is kept: the old one if it was written since the last boot."""
+        """Return the path of the record: the old path if that file was written since the last boot."""
         booted = time.time() - time.clock_gettime(time.CLOCK_BOOTTIME)
         if self.old_record and files.changed(files.path(self.old_record)) >= booted:
             return self.old_record
         return self.record
 
     def kept(self) -> dict | None:
-        """Return what is kept for the call, None if none is due."""
+        """Return the record, None if no call is pending."""
         return stored.read(files.path(self.place()), self.form)
 
     def arm(self, keep: dict, command: list[str], after: float) -> None:
-        """Have a program started after some seconds, in place of what was due.
+        """Schedule a command to run after some seconds, replacing any pending call.
 
-        :param keep: plain data for the program.
-        :raises NotArmed: nothing is due then.
+        :param keep: the record, plain data for the command.
+        :raises NotArmed: arming failed, and no call is pending.
         """
         self.cancel(at_work=True)
         try:
@@ -58,16 +58,16 @@ class SystemdTimer:
         except OSError as exc:
             raise NotArmed(files.why(exc)) from exc
         how = ["--quiet", "--collect", f"--unit={self.unit}", f"--on-active={after:g}"]
-        how += ["--timer-property=AccuracySec=1s", "--property=Type=oneshot"]  # it is a minute by default
+        how += ["--timer-property=AccuracySec=1s", "--property=Type=oneshot"]  # default accuracy: 1 min
         result = children.run(["systemd-run", *how, *command], timeout=TIMEOUT)
         if result.rc != 0:
             self.forget()
             raise NotArmed(f"systemd-run: {result.complaint}")
 
     def cancel(self, at_work: bool = False) -> dict | None:
-        """Stop the timer, and return what was kept; None if no call was due.
+        """Stop the timer and return its record; None if no call was pending.
 
-        :param at_work: end a call that has begun, too.
+        :param at_work: also stop a call that is already running.
         """
         kept = self.kept()
         if kept is not None:
@@ -79,19 +79,19 @@ class SystemdTimer:
         return kept
 
     def forget(self) -> None:
-        """Drop what is kept, and leave the timer: for the process that it has started."""
+        """Delete the record without stopping the unit; for use by the process that the timer started."""
         for path in filter(None, (self.record, self.old_record)):
             files.remove(files.path(path))
 
 
-#: goes back to the firewall's table of before: ``pve_firewall.undo_change``.
+#: restores the previous firewall table: ``pve_firewall.undo_change``.
 FIREWALL = SystemdTimer(
     "pve-corosync-firewall-undo",
     f"{files.RUN_DIR}/undo/firewall.json",
     {"text!": answers.maybe(answers.raw), "confirm": answers.number},
 )
-#: goes back to the layout before a run that is lost: ``corosync.go_back``.
-#: Kept: ``{"txn", "layout", "pillar", "quorate", "quiet", "confirm", "due"}``.
+#: rolls back to the previous layout if a run is abandoned: ``corosync.go_back``.
+#: Record: ``{"txn", "layout", "pillar", "quorate", "quiet", "confirm", "due"}``.
 BACK = SystemdTimer(
     "pve-corosync-back",
     f"{files.RUN_DIR}/back.json",
@@ -101,7 +101,7 @@ BACK = SystemdTimer(
 
 
 def cancel_back(txn: str | None = None) -> dict | None:
-    """Give up the way back, with ``txn`` only that of this run; return what was kept for it."""
+    """Cancel the pending rollback and return its record; with ``txn``, only if it belongs to that run."""
     record = BACK.kept()
     if record is None or txn not in (None, record["txn"]):
         return None
@@ -112,8 +112,8 @@ def start_qdevice() -> None:
     """After a start of corosync, start the quorum device's service if it is enabled, without waiting.
 
     systemd restarts it together with corosync, but stopping corosync stops it too, and starting corosync
-    leaves it stopped (measured: corosync 3.1.7): the next cut would give its vote to the other half. What the
-    device votes is read back with the quorum, so that a service that does not start is found there.
+    leaves it stopped (measured: corosync 3.1.7). At the next split, the other side would get its vote. The
+    device's vote is read back with the quorum, so a service that fails to start is detected there.
     """
     if children.run(["systemctl", "is-enabled", "--quiet", UNIT]).rc == 0:
         children.run(["systemctl", "start", "--no-block", UNIT])

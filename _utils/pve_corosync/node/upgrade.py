@@ -1,19 +1,19 @@
-"""An upgrade under a running process.
+"""Reloading this package in a running process after an upgrade.
 
-A process that lives on, such as that of a minion, keeps what it has imported, and so does every job that it
-forks. After an upgrade, new files of Salt's folders would work with an old core. So each of them begins with
+A long-running process such as a minion keeps its imported modules, and so does every job that it forks.
+After an upgrade, new Salt modules would run against the old core. So each Salt module begins with
 
     from pve_corosync.node.upgrade import renew
 
     renew(globals())
 
-With an earlier release in memory that works, too: Python looks for this file in the folder of that release,
-where the new one lies by then. So does a downgrade, to a release whose files call this function.
+This also works with an earlier release in memory: Python looks for this file in that release's folder, which
+holds the new release by then. A downgrade works too, if the older release's modules call this function.
 
-``saltutil.sync_all`` copies ``_modules`` first and ``_utils`` among the last, seconds or minutes later. Files
-that do not fit the core yet say so.
+``saltutil.sync_all`` copies ``_modules`` first and ``_utils`` among the last, seconds or minutes later. Until
+then, a module that needs the new core reports that an upgrade is under way.
 
-The core as one ``.zip`` would not end that. Salt syncs such a file, but as late, and overwrites it in place
+Shipping the core as one ``.zip`` would not close that gap. Salt syncs it just as late, overwriting in place
 (salt/utils/extmods.py). It does not put it on ``sys.path``, and a checkout or GitFS would need it built.
 """
 
@@ -30,19 +30,19 @@ import time
 import types
 
 CORE = __name__.partition(".")[0]
-#: how long the imports of other threads are waited for, in seconds.
+#: seconds to wait for imports in other threads.
 PATIENCE_S = 5.0
-#: for so long after files of Salt's have come, the core may still be on its way, in seconds.
+#: seconds after a sync of Salt modules during which the core may still arrive.
 SYNC_S = 300.0
 UNDER_WAY = "an upgrade is under way here, try again in some seconds"
 
 
 def renew(salt_file: dict) -> None:
-    """Forget all of this package that was imported from other files than are on the disk now.
+    """Drop this package's imported modules if its files on disk have changed.
 
-    :param salt_file: ``globals()`` of a file that Salt is loading. Salt executes it in the module of its
-        predecessor, and would still offer functions that only that one had: they are taken out.
-    :raises ImportError: it was synced, and the core was not yet.
+    :param salt_file: ``globals()`` of a file that Salt is loading. Salt executes it in the module object of
+        its previous version and would still offer removed functions, so the old functions are deleted.
+    :raises ImportError: the file was synced, but the core was not yet.
     """
     if "_TRIED" in salt_file:
         return
@@ -51,7 +51,7 @@ def renew(salt_file: dict) -> None:
         known = getattr(sys.modules[CORE], "imported", None)
         now = _on_disk(folder)
         if known != now:
-            if known != {}:  # nothing is noted before the first of Salt's files
+            if known != {}:  # empty until the first Salt module is loaded
                 _import_anew(folder)
             sys.modules[CORE].imported = now  # type: ignore[attr-defined]
     kin = _kin(salt_file["__file__"])
@@ -63,7 +63,7 @@ def renew(salt_file: dict) -> None:
 
 
 def is_under_way(salt_file: dict) -> bool:
-    """Tell whether a file of Salt's has come, and the core that belongs to it may still come."""
+    """Return whether a Salt module was synced and its core may still be pending."""
     return _lacks_core(_on_disk(sys.modules[CORE].__path__[0]), _kin(salt_file["__file__"]))
 
 
@@ -73,16 +73,16 @@ def _lacks_core(core: dict, kin: dict) -> bool:
 
 
 def _kin(path: str) -> dict:
-    """Return what :func:`_on_disk` does of the files beside one that can be parts of the same module."""
+    """Return :func:`_on_disk` entries for the sibling files that may belong to the same Salt module."""
     folder, name = os.path.split(path)
     begin = os.path.join(folder, re.split(r"[_.]", name)[0])
     return {path: row for path, row in _on_disk(folder, deep=False).items() if path.startswith(begin)}
 
 
 def _try_out(salt_file: dict, kin: dict) -> None:
-    """Execute this project's files among some apart from the process.
+    """Execute this project's files among ``kin`` in a scratch namespace, to test that they load.
 
-    If one fails, all do: of a module that is there in part, Salt would say that its function is not there.
+    If one fails, all fail: for a partly loaded module, Salt would report that the function is not available.
     """
     try:
         for path in kin:
@@ -91,18 +91,18 @@ def _try_out(salt_file: dict, kin: dict) -> None:
             if b"\nrenew(globals())" in source:
                 exec(compile(source, path, "exec", dont_inherit=True), salt_file | {"_TRIED": True})
     except Exception as exc:
-        raise ImportError(UNDER_WAY) from exc  # Salt logs no traceback of this one
+        raise ImportError(UNDER_WAY) from exc  # Salt logs no traceback for an ImportError
 
 
 def _beside(path: str) -> str | None:
-    """Return the folder of the package that came with a file of Salt's; synced code wins over installed."""
+    """Return the package folder that belongs to a Salt module; synced code wins over installed code."""
     base = os.path.dirname(os.path.dirname(os.path.realpath(path)))
     folders = [os.path.join(base, name, CORE) for name in ("utils", "_utils")]
     return next(filter(os.path.isdir, folders), None)
 
 
 def _on_disk(folder: str, deep: bool = True) -> dict:
-    """Return ``{path: (time of change, size)}`` of all source files below a folder, or in it."""
+    """Return ``{path: (mtime, size)}`` for the source files in a folder; recursively if ``deep``."""
     found = {}
     for entry in os.scandir(folder):
         with contextlib.suppress(FileNotFoundError):  # a sync is removing it
@@ -114,13 +114,13 @@ def _on_disk(folder: str, deep: bool = True) -> dict:
 
 
 def _import_anew(folder: str) -> None:
-    """Put the package of a folder in place of the one that was imported, without any of its parts."""
+    """Replace the imported package with the one in a folder, and drop all imported submodules."""
     end = time.monotonic() + PATIENCE_S
     while True:
         _imp.acquire_lock()  # no thread begins an import now
         try:
             parts = [name for name in list(sys.modules) if name.startswith(f"{CORE}.")]
-            # a thread that is importing one would fail if that were gone
+            # a thread that is importing a submodule would fail if it were removed
             if not any(map(_is_loading, parts)) or time.monotonic() > end:
                 for name in parts:
                     del sys.modules[name]
@@ -139,6 +139,6 @@ def _is_loading(name: str) -> bool:
 
 def _take_out_functions(salt_file: dict) -> None:
     for name, value in list(salt_file.items()):
-        # of what Salt left there, some can no longer be asked for its class
+        # not isinstance(): some objects that Salt left here fail when asked for their class
         if type(value) is types.FunctionType and value.__module__ == salt_file["__name__"]:
             del salt_file[name]

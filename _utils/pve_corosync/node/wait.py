@@ -1,4 +1,4 @@
-"""Wait on this node until something is there, and return the evidence."""
+"""Waiting for conditions on this node, and returning the observed state."""
 
 from __future__ import annotations
 
@@ -8,20 +8,20 @@ from collections.abc import Callable, Iterable, Iterator
 from pve_corosync.node import daemon, etc_pve_client, files
 from pve_corosync.tools import corosync, pve
 
-#: for one look of ``wait`` at the daemon: cmapctl alone retries for 10 s while the daemon starts.
+#: timeout of one daemon check in ``wait``: cmapctl alone retries for 10 s while the daemon starts.
 LOOK_TIMEOUT = 3.0
-#: for ``/etc/pve`` where nobody waits for it: the answer only helps to choose the next writer.
+#: timeout for ``/etc/pve`` if it is not a condition: the result only helps to choose the next writer.
 EVIDENCE_TIMEOUT = 1.0
-#: between two looks: short while the effect is due, longer when it is late.
+#: pauses between checks, as (elapsed limit, pause): short while the effect is due, longer once it is late.
 PAUSES = ((3.0, 0.05), (10.0, 0.15), (float("inf"), 0.4))
 MAX_DEADLINE = 600.0
 
 
 def until(missing: Callable[[], str], seconds: float, pause: float = 0.2) -> float:
-    """Look until nothing is missing, and return the seconds that it took.
+    """Poll until nothing is missing, and return the elapsed seconds.
 
-    :param missing: returns what is missing, and what to do, as one text.
-    :raises files.Failed: the time is over; the text is the last one.
+    :param missing: returns one message with the unmet condition and the remedy, or "".
+    :raises files.Failed: on timeout, with the last message.
     """
     start = time.monotonic()
     while text := missing():
@@ -40,8 +40,7 @@ def wait(
     writable: bool = False,
     deadline: float = 20.0,
 ) -> dict:
-    """Wait until everything asked for is seen at the same time; ``corosync.wait`` says what it takes and
-    returns."""
+    """Wait until all conditions hold at once. See ``corosync.wait`` for the arguments and the result."""
     try:
         connected = {int(link): list(peers) for link, peers in (connected or {}).items()}
         gone = [int(link) for link in gone]
@@ -63,7 +62,7 @@ def wait(
     while True:
         last = time.monotonic() >= end
         reached = reached or daemon.running_version() == version
-        if reached or last:  # the rest is worth its processes only now
+        if reached or last:  # the other checks cost processes, so they run only now
             seen, why = _seen(writable)
             passed = time.monotonic() - begun
             if lost is not None:
@@ -77,7 +76,7 @@ def wait(
             for part in since:
                 since[part] = None if part in dict(missing) else since[part] or passed
             if writable and not missing:
-                # asked for last: a write that is under way while quorum is lost makes the outage longer
+                # checked last: a write in progress when quorum is lost makes the outage longer
                 why = etc_pve_client.why_no_write(max(LOOK_TIMEOUT, end - time.monotonic()))
                 seen["writable"] = not why
                 if why:
@@ -101,8 +100,10 @@ def wait(
 
 
 def _seen(with_pve: bool) -> tuple[dict, str]:
-    """Look at the daemon once; return what is seen, and why ``/etc/pve`` cannot be written. Only who waits
-    for that asks it: its answer may take all of the time."""
+    """Check the daemon once; return its state, and the reason why ``/etc/pve`` is not writable.
+
+    ``/etc/pve`` is checked only with ``with_pve``, because that check can use up the whole timeout.
+    """
     questions = ["cmap", "stats", "quorum"]
     if with_pve:
         questions.append("mount")
@@ -126,7 +127,7 @@ def _seen(with_pve: bool) -> tuple[dict, str]:
 def _missing(
     seen: dict, version: int | None, connected: dict, gone: list[int], quorate: bool
 ) -> Iterator[tuple[str, str]]:
-    """Yield what is asked for and not there yet, as ``(part, text)``."""
+    """Yield the unmet conditions as ``(part, text)``."""
     if version is not None and seen["version"] != version:
         has = "not running" if seen["version"] is None else f"at version {seen['version']}"
         yield "version", f"runtime {has}, version {version} wanted"

@@ -1,10 +1,10 @@
 # ruff: noqa: E501
-"""The keys of the pillar `corosync`, as a table.
+"""The keys of the `corosync` pillar, as a table.
 
-A line of the table is a key: name | kind | range | default | what it is. A kind is one of
-``pillar_reading.Reading.KINDS``. A default that is a number, or one word in backquotes, is a value, ``none`` is None,
-and a key that is ``needed`` has none; others are words for docs/pillar.md, which has the same rows (``python3
-scripts/make_rules.py``). Beside the name of a section stands the code for a wrong value in it.
+Each row is a key: name | kind | range | default | description. ``validation.Reading.KINDS`` lists the kinds.
+A default that is a number or one word in backquotes is a value, ``none`` is None, and ``needed`` marks a
+required key. Other defaults are prose for docs/pillar.md, which has the same rows
+(``python3 scripts/make_rules.py``). A section's heading also gives the finding code for an invalid value.
 """
 
 from __future__ import annotations
@@ -73,19 +73,19 @@ prefer | node | | the lowest `nodeid` | the node that keeps quorum if the cluste
 
 @dataclass(frozen=True)
 class Key:
-    """A line of the table."""
+    """One row of the table."""
 
     name: str
     kind: str
     range: str
     default: str
     what: str
-    #: of the finding on a wrong value.
+    #: the finding code for an invalid value.
     code: str
 
     @property
     def value(self) -> int | str | None:
-        """The default of a number or a choice, None if the table has words for it."""
+        """The default of a number or a choice; None if the table describes it in prose."""
         word = re.fullmatch(r"`(\w+)`", self.default)
         return int(self.default) if self.default.isdigit() else word[1] if word else None
 

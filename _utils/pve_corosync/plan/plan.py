@@ -1,4 +1,4 @@
-"""A plan and its steps, as the planner makes them and a run carries them out."""
+"""A plan and its steps, as the planner creates them and a run executes them."""
 
 from __future__ import annotations
 
@@ -7,13 +7,13 @@ from typing import Any
 
 from pve_corosync.findings import Finding
 
-#: keys that a step has on a node, in a report and in a journal only where they say something.
+#: keys that are omitted from a serialised step (for a node, a report or the journal) if they are empty.
 RARE = ("nodes", "writers", "mode", "starts_from")
 
 
 @dataclass(frozen=True)
 class Wait:
-    """What nodes wait for at the end of a step, besides its version."""
+    """The conditions that nodes wait for at the end of a step, besides its version."""
 
     connected: dict[int, list[list[str]]] = field(default_factory=dict)  #: ``{link: [[node, node]]}``
     quorate: bool = False
@@ -27,7 +27,7 @@ class Step:
     act: str  #: ``local``, ``cluster``, ``publish`` or ``restart``
     version: int  #: its ``config_version``
     conf: str  #: the whole file
-    text: str  #: what it does, in words
+    text: str  #: a description for the operator
     number: int = 1
     links: dict[int, str] = field(default_factory=dict)  #: ``{link: network}`` after it
     add: list[int] = field(default_factory=list)
@@ -36,10 +36,10 @@ class Step:
     wait: Wait = Wait()
     deadline_s: int = 20
     cost: str = ""
-    nodes: list[str] = field(default_factory=list)  #: those that take part, where not all do
-    writers: list[str] = field(default_factory=list)  #: who can write the cluster file, the best one first
-    mode: str = ""  #: of a restart: ``rolling`` or ``together``
-    starts_from: list[str] = field(default_factory=list)  #: digests of what it may replace
+    nodes: list[str] = field(default_factory=list)  #: the participating nodes; empty if all participate
+    writers: list[str] = field(default_factory=list)  #: nodes that can write the cluster file, best first
+    mode: str = ""  #: for a restart: ``rolling`` or ``together``
+    starts_from: list[str] = field(default_factory=list)  #: digests of the files it may replace
 
     @classmethod
     def read(cls, data: dict[str, Any]) -> Step:
@@ -47,7 +47,7 @@ class Step:
         return cls(**given)
 
     def to_dict(self, with_file: bool = True) -> dict[str, Any]:
-        """Return the step as a node gets it; without the file, as a report has it."""
+        """Serialise the step: with the file for a node, without it for a report."""
         data = asdict(self)
         return {
             key: value
@@ -58,7 +58,7 @@ class Step:
 
 @dataclass
 class Plan:
-    """The steps from what the nodes run to a layout."""
+    """The steps from the running configuration to a layout."""
 
     cluster: str
     layout: str
@@ -70,12 +70,12 @@ class Plan:
     to_version: int = 0
     partitions: list[list[str]] = field(default_factory=list)  #: nodes that see each other
     steps: list[Step] = field(default_factory=list)
-    expected_loss_s: float = 0.0  #: what a node may be without quorum
+    expected_loss_s: float = 0.0  #: seconds that a node may be without quorum
     complete: bool = False  #: whether the layout is reached at the end
-    #: the first step of one that needs all nodes, and so has no steps for a node alone
+    #: the first step of a plan that needs all nodes, and therefore has no steps in a masterless run
     first: Step | None = None
 
     @property
     def file(self) -> str:
-        """The corosync.conf at its end; "" without steps."""
+        """The final corosync.conf; "" if there are no steps."""
         return self.steps[-1].conf if self.steps else ""

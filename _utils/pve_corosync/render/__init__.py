@@ -1,7 +1,7 @@
-"""Reports as text, no wider than a terminal: a file for each kind of screen. Pure.
+"""Rendering reports as text that fits a terminal, with one file per kind of screen. Pure.
 
-A screen takes a report as :class:`.report.Report`, and returns blocks: lines that belong together, with an
-empty one between two of them.
+A screen takes a :class:`.report.Report` and returns blocks: groups of lines, printed with a blank line
+between them.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ from pve_corosync.render.report import Report
 from pve_corosync.render.tables import WIDTH, within
 from pve_corosync.texts import clean
 
-#: function of the runner -> (what its report has if there is something to show, its screen)
+#: runner function -> (the report key that its screen requires, the screen)
 SCREENS = {
     "about": ("version", about.format_about),
     "status": ("state", cluster.status),
@@ -32,7 +32,7 @@ SCREENS = {
     "ready": ("nodes", members.ready),
     "reboot": ("nodes", members.ready),
 }
-#: what is worth a colour in a line: the first pattern that is in it counts.
+#: the patterns that colour a line; the first one that matches wins.
 COLOURS = {
     "LIGHT_RED": r"\bNO [A-Z]{4,}|\bERROR\b|\bFAIL(ED)?\b|\bDOWN\b|CLOSED|READ-ONLY|DISARMED|cannot reach",
     "YELLOW": r"\bWARNING\b|one more failure|, but if |does not answer|DRIFT|WITHOUT|SILENT|BLOCKED",
@@ -42,12 +42,12 @@ COLOURS = {
 
 
 def format_report(report: dict[str, Any], width: int = WIDTH) -> list[str]:
-    """Return the lines of a report of the runner, whatever it is about, fit for a terminal."""
+    """Render any report of the runner as lines for a terminal."""
     return screen(Report.read(report), width)
 
 
 def screen(report: Report, width: int = WIDTH) -> list[str]:
-    """Return the lines of a report that was read."""
+    """Render a parsed report as lines."""
     key, show = SCREENS.get(report.do, ("", cluster.work))
     if key not in report.keys or "phase" in report.keys:
         show = cluster.work
@@ -59,13 +59,13 @@ def screen(report: Report, width: int = WIDTH) -> list[str]:
     lines = []
     for block in blocks:
         lines += ["", *block]
-    return [clean(line) for line in lines[1:]]  # whatever a node's text still has in it
+    return [clean(line) for line in lines[1:]]  # text from a node may have control characters
 
 
 def coloured(lines: list[str], colours: dict[str, str]) -> list[str]:
     """Return the lines with colours, for a terminal.
 
-    :param colours: ``{name: escape sequence}`` as Salt's ``get_colors`` returns them; empty ones in a pipe.
+    :param colours: ``{name: escape sequence}`` from Salt's ``get_colors``; empty sequences in a pipe.
     """
     painted = []
     for line in lines:

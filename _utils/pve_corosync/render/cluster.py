@@ -1,4 +1,4 @@
-"""Screens about one cluster: its status, its watch, a plan, a run. Pure."""
+"""Screens for one cluster: status, watch, plan and run. Pure."""
 
 from __future__ import annotations
 
@@ -21,12 +21,12 @@ from pve_corosync.render.tables import (
     wrapped,
 )
 
-#: kinds of a verdict with which all links are up.
+#: the verdict kinds in which all links are up.
 WELL = ("healthy", "away", "no-failover")
 
 
 def status(report: Report) -> list[Block]:
-    """Show what is true of a cluster now, and what to type."""
+    """Render a cluster's current state and the next command."""
     verdict = report.verdict or Verdict("")
     no_pillar = "unknown, as there is no pillar that can be read"
     none = no_pillar if verdict.kind == "pillar" else "none of the pillar's"
@@ -39,7 +39,7 @@ def status(report: Report) -> list[Block]:
         in_force += wrapped(f"watch: {report.watch.text}", "    ") + _watch_more(report.watch)
     tips = advice(report.findings)
     found = [item for item in report.findings if item not in tips]
-    if verdict.kind == "healthy":  # what is as it should be needs no remark
+    if verdict.kind == "healthy":  # a healthy cluster needs no info findings
         found = [item for item in found if item["severity"] != "info"]
     lines = parts.findings(replace(report, findings=found))
     for tip in tips:
@@ -55,7 +55,7 @@ def status(report: Report) -> list[Block]:
 
 
 def _format_traffic(report: Report) -> Block:
-    """Name the links that Corosync sends on, if it has more than one."""
+    """Render the links that Corosync sends on, if the cluster has more than one link."""
     numbers: set[int] = set()
     for peers in filter(None, report.matrix.values()):
         numbers.update(*peers.values())
@@ -68,7 +68,7 @@ def _format_traffic(report: Report) -> Block:
 
 
 def _next_outage(verdict: Verdict) -> Block:
-    """Say what the next failure would do, if the first line is not about that, or about something worse."""
+    """Render the effect of the next failure, unless the verdict is about that or something worse."""
     if verdict.kind not in ("healthy", "away"):
         return []
     return wrapped(verdict.next.get("text", ""), "    ")
@@ -86,7 +86,7 @@ def watch(report: Report) -> list[Block]:
 
 
 def _watch_more(watch: WatchRow) -> Block:
-    """What the watch did last, and whether anything has ever had it look."""
+    """Render the watch's last check and last move, or a hint if it has never run a check."""
     lines = []
     if watch.last_check:
         lines += wrapped(f"last check: {watch.last_check}", "    ")
@@ -101,7 +101,7 @@ def _watch_more(watch: WatchRow) -> Block:
 
 
 def plan(report: Report) -> list[Block]:
-    """Show the steps to a layout, or why there are none."""
+    """Render the steps to a layout, or the reason why there are none."""
     return [
         parts.verdict_of(report),
         parts.head(report),
@@ -116,7 +116,7 @@ def plan(report: Report) -> list[Block]:
 
 
 def _format_later_phases(report: Report) -> Block:
-    """Show what the phases after the one in a preview would do."""
+    """Render a preview of the later phases."""
     lines = []
     for phase, text in (report.changes.get("later") or {}).items():
         lines += wrapped(f"then {phase}: {text}")
@@ -132,16 +132,16 @@ def apply(report: Report) -> list[Block]:
     if report.expected_loss_s:
         blocks.append(parts.ha(report))
     if report.verdict and report.verdict.kind == "waiting":
-        # what other nodes are to do now is all that is open: the layout cannot be reached before
+        # only the other nodes' commands are pending, and the layout cannot be reached without them
         blocks.append(parts.findings(report, ("error",)))
     else:
         blocks += [parts.checklist(report), parts.findings(report, ("error", "warning"))]
-    # the confirmation comes last, as it is what has to be typed now
+    # the confirmation comes last, because it is the next command to type
     return [*blocks, *parts.state_now(report), parts.next_steps(report), _confirm(report)]
 
 
 def _format_applied(report: Report, verdict: Verdict) -> list[Block]:
-    """Show a change of links that succeeded: its proof, and how the cluster is now."""
+    """Render a successful link change: the checklist, and the cluster's current state."""
     return [
         parts.head(report) + parts.checklist(report),
         parts.verdict_lines(verdict) + _next_outage(verdict),
@@ -160,7 +160,7 @@ def _confirm(report: Report) -> Block:
 
 
 def failover(report: Report) -> list[Block]:
-    """Show where the cluster is after all phases, with the proof; or what failed, and how to go on."""
+    """Render the cluster's verified state after all phases, or the failure and how to resume."""
     text = f"{report.cluster}, {report.failed}: {report.summary}"
     blocks = [
         parts.verdict_of(report, report.again) or parts.still_open(text, report, report.again),
@@ -174,8 +174,7 @@ def failover(report: Report) -> list[Block]:
 
 
 def work(report: Report) -> list[Block]:
-    """Show all other work on one cluster, and what was refused before there was anything to show: a report
-    has what there is to say."""
+    """Render any other operation on one cluster, or an early refusal, from the fields its report has."""
     blocks = [parts.verdict_of(report), parts.head(report)]
     if report.ways:
         blocks.append(ways_table(report.ways))

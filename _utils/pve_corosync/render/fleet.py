@@ -1,4 +1,4 @@
-"""Screens about several clusters: all of them at a glance, one orchestration for many. Pure."""
+"""Screens for several clusters: the fleet overview, and one orchestration run on many. Pure."""
 
 from __future__ import annotations
 
@@ -10,12 +10,12 @@ from pve_corosync.render.parts import Block, verdict_lines
 from pve_corosync.render.report import Report, Verdict, WatchRow
 from pve_corosync.render.tables import command_lines, room, table, word, wrapped
 
-#: the widest that the table of the fleet shows a name.
+#: the maximum widths of names in the fleet table.
 NAME_W = 16
 LAYOUT_W = 20
-#: how many clusters the fleet's report explains.
+#: the maximum number of clusters that are explained in detail.
 EXPLAINED = 5
-#: kinds of a verdict as words of a table, if they are others.
+#: table labels for verdict kinds; other kinds are shown unchanged.
 KINDS = {
     "no-quorum": "NO QUORUM",
     "cut-off": "CUT OFF",
@@ -39,7 +39,7 @@ KINDS = {
 
 @dataclass(frozen=True)
 class ClusterRow(Verdict):
-    """One cluster of the fleet, as ``fleet.fleet`` returns it."""
+    """One cluster of the fleet, as ``fleet.fleet.judge`` returns it."""
 
     cluster: str = ""
     ok: bool = False
@@ -50,20 +50,20 @@ class ClusterRow(Verdict):
     in_force: Sequence[str] = ()
     wanted: str | None = None
     planned: dict | None = None  #: as ``diagnosis.pinned_layout.planned`` returns it
-    drift: bool | None = None  #: the copies of the configuration differ, or daemons run another one
+    drift: bool | None = None  #: the config files differ from each other or from the running config
     since: float | None = None
-    watch: WatchRow | None = None  #: None if nothing is known of it
+    watch: WatchRow | None = None  #: None if unknown
 
     @property
     def layout(self) -> str:
-        """The active layout, and the wanted one if that is another."""
+        """The active layout, followed by the desired one if they differ."""
         if self.wanted is None or self.wanted in self.in_force:
             return self.wanted or "?"
         return f"{self.in_force[0] if self.in_force else 'none'}, not {self.wanted}"
 
     @property
     def watched(self) -> str:
-        """The watch as a word of a table."""
+        """The watch's state as a table cell."""
         if not self.watch or self.watch.state == "off":
             return "-"
         if self.watch.state == "paused":
@@ -72,7 +72,7 @@ class ClusterRow(Verdict):
 
 
 def fleet(report: Report) -> list[Block]:
-    """Show one line a cluster, then what to type for the worst ones."""
+    """Render one line per cluster, then the commands for the worst ones."""
     clusters = [ClusterRow.read(row) for row in report.clusters]
     rows = {
         "cluster": [_cut(row.cluster, NAME_W) for row in clusters],
@@ -95,7 +95,7 @@ def fleet(report: Report) -> list[Block]:
         title = "To fail over every cluster that needs it, all at once:"
         blocks.append([title, *command_lines(report.command)])
     silent = {row.cluster: row.watch.text for row in clusters if row.watch and row.watch.state == "silent"}
-    if silent:  # mostly of one cause, the reactor of this master
+    if silent:  # usually one common cause: this master's reactor
         blocks.append(wrapped(f"The watch of {_first([*silent])} is {next(iter(silent.values()))}"))
     if report.advised and not report.retcode:
         blocks.append(wrapped(f"corosync.status has recommendations for {_first(report.advised)}"))
@@ -103,8 +103,7 @@ def fleet(report: Report) -> list[Block]:
 
 
 def many(report: Report) -> list[Block]:
-    """Show one line a cluster, then what the failed ones said last, and in a test run what the others would
-    do."""
+    """Render one line per cluster, then the last output of failed runs and the previews of a test run."""
     rows = []
     for row in report.clusters:
         run = word(row["ok"], "done", "FAILED")
@@ -121,12 +120,12 @@ def many(report: Report) -> list[Block]:
 
 
 def in_words(kind: str) -> str:
-    """Return a kind of verdict as a word of a table."""
+    """Return the table label of a verdict kind."""
     return KINDS.get(kind, kind)
 
 
 def _first(names: Sequence[str]) -> str:
-    """The first of some clusters, and how many more there are."""
+    """List the first few cluster names, and count the rest."""
     shown = ", ".join(_cut(name, NAME_W) for name in names[:EXPLAINED])
     more = len(names) - EXPLAINED
     return f"{shown} and {more} more" if more > 0 else shown

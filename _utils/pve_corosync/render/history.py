@@ -1,4 +1,4 @@
-"""Screens about past runs. Pure."""
+"""Screens for past runs. Pure."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from pve_corosync.render.parts import Block
 from pve_corosync.render.report import Part, Report, Rows
 from pve_corosync.render.tables import seconds, table, wrapped
 
-#: what a screen calls some results; programs rely on their values.
+#: display labels for some results; the values themselves must stay, as programs rely on them.
 OUTCOMES = {"already": "no change", "reached": "ok", "done": "ok", "true": "ok", "not true": "check failed"}
 
 
@@ -27,22 +27,22 @@ class PastRun(Part):
     seconds: float | None = None
     by: str = ""
     command: str = ""
-    notes: Rows | None = None  #: its journal, if that was asked for
+    notes: Rows | None = None  #: the run's journal, if requested
 
     @property
     def outcome(self) -> str:
-        """Its result, as a screen shows it."""
+        """The display label of the result."""
         return OUTCOMES.get(self.result, self.result)
 
     @property
     def in_short(self) -> str:
-        """Its function and the layout, which an orchestration implies."""
+        """The command in short: function and layout, or only the orchestration, which implies a layout."""
         name = re.search(r"\borch\.\w+|(?<= corosync\.)\w+", self.command)
         return name[0] if name and "." in name[0] else f"{name[0] if name else 'to'} {self.layout}"
 
 
 def journal(report: Report) -> list[Block]:
-    """Show all runs, a line each, or one in full."""
+    """Render all runs with one line each, or one run in full."""
     runs = [PastRun.read(row) for row in report.runs]
     if not runs:
         return [["no run is in the journal"]]
@@ -57,14 +57,14 @@ def journal(report: Report) -> list[Block]:
         "result": [run.outcome for run in runs],
         "took": [seconds(run.seconds) for run in runs],
     }
-    if len(set(rows["cluster"])) == 1:  # the line has room for one of a usual name
+    if len(set(rows["cluster"])) == 1:  # omit a constant column to save width
         rows.pop("cluster")
     lines = table(tuple(rows), zip(*rows.values()), whole=(0,))
     return [lines, ["one run in full: salt-run corosync.journal RUN"]]
 
 
 def _in_full(run: PastRun, notes: Rows) -> list[Block]:
-    """Everything that a run noted, one line a note, and what it says in a text of its own below."""
+    """Render a run's whole journal: one line per entry, with its details below."""
     head = f"run {run.jid} of {run.cluster} to {run.layout}: {run.outcome}, {run.begun}"
     if run.command:
         head += f", by {run.by}: {run.command}"
@@ -80,7 +80,7 @@ def _in_full(run: PastRun, notes: Rows) -> list[Block]:
 
 
 def _below(note: dict[str, Any]) -> list[str]:
-    """What stands below the line of a note: nodes, steps, findings, items of a checklist, the error."""
+    """Return the detail lines of a journal entry: nodes, steps, findings, checklist items and error."""
     nodes = note["nodes"] if isinstance(note.get("nodes"), dict) else {}
     texts = [f"{name}: {text}" for name, text in sorted(nodes.items()) if text != "ok"]
     texts += [f"step {step['number']}: {step['text']}" for step in note.get("steps") or ()]
@@ -94,10 +94,10 @@ def _below(note: dict[str, Any]) -> list[str]:
 
 
 def in_one_time(lines: Rows) -> list[dict[str, Any]]:
-    """Return the lines of the journal of a run with ``at`` in seconds since the start of the whole run.
+    """Return a run's journal entries with ``at`` in seconds since the start of the whole run.
 
-    Each phase counts its own seconds, and the clock of the machine tells how far apart the phases are. If it
-    is set back meanwhile, the order stays: a phase begins after the last line of the one before.
+    Each phase counts its own seconds, and the wall clock gives the offsets between phases. The order survives
+    a clock that is set back: a phase never starts before the last entry of the previous one.
     """
     notes: list[dict[str, Any]] = []
     offset = 0.0

@@ -1,4 +1,4 @@
-"""Screens about work on the members of a cluster. Pure."""
+"""Screens for operations on cluster members. Pure."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from pve_corosync.render.tables import command_lines, done_table, table, word, w
 
 
 def ready(report: Report) -> list[Block]:
-    """Show whether a node may be rebooted, with all that was looked at; of several nodes a row each."""
+    """Render a node's reboot readiness with all checks, or one row per node if there are several."""
     if len(report.nodes) > 1:
         return [wrapped(report.summary), *_several(report.nodes)]
     (node,) = report.nodes.values()

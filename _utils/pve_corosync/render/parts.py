@@ -1,4 +1,4 @@
-"""Parts that several screens have. Pure."""
+"""Blocks that several screens share. Pure."""
 
 from __future__ import annotations
 
@@ -11,15 +11,15 @@ from pve_corosync.render.report import Report, Verdict
 from pve_corosync.render.tables import checklist_table, command_lines, matrix_table, state_table, wrapped
 from pve_corosync.texts import split_lines
 
-#: lines that belong together; an empty one stands between two blocks.
+#: a group of lines; blocks are separated by a blank line.
 Block = list[str]
 
-#: findings that a verdict says in its own words, with the way out instead of a remark.
+#: codes of the findings that a verdict already covers, with a command instead of a remark.
 IN_VERDICT = ("no-quorum", "cluster-split", "redundancy-lost", "quorate-halves", *VERDICTS)
 
 
 def verdict_lines(verdict: Verdict) -> Block:
-    """Return the lines of a verdict: the sentence, the command on lines of its own, what there is besides."""
+    """Render a verdict: its sentence, its command on separate lines, and any further notes."""
     title = f"on {', '.join(verdict.on)}: " if verdict.on else "  "
     command = command_lines(verdict.command, title)
     text = wrapped(verdict.text)
@@ -30,9 +30,9 @@ def verdict_lines(verdict: Verdict) -> Block:
 
 
 def verdict_of(report: Report, again: str = "") -> Block:
-    """Return the lines of a report's verdict.
+    """Render a report's verdict.
 
-    :param again: the command that goes on when what the verdict names is repaired.
+    :param again: the command that resumes the run once the verdict's problem is fixed.
     """
     if not (verdict := report.verdict):
         return []
@@ -43,7 +43,7 @@ def verdict_of(report: Report, again: str = "") -> Block:
 
 
 def head(report: Report) -> Block:
-    """Return what the report is about, and its summary."""
+    """Render the headline: the report's subject and summary."""
     who = report.cluster or f"corosync.{report.do}"
     if report.layout:
         who += f", layout {report.layout}"
@@ -53,19 +53,19 @@ def head(report: Report) -> Block:
 
 
 def format_summary(report: Report) -> str:
-    """Return the summary; that of a refusal without its reason, if the findings below show that."""
+    """Return the summary; for a refusal, omit the reason if the findings below show it."""
     if report.summary != refusal(report.findings, report.force) or _is_only_in_head(report):
         return report.summary
     return refusal([])
 
 
 def _is_only_in_head(report: Report) -> bool:
-    """Tell whether the first line has all that is wrong, as it does before any cluster was asked."""
+    """Return whether the headline covers the only finding, as for an error before any cluster is queried."""
     return not report.cluster and len(report.findings) == 1 and report.findings[0]["text"] in report.summary
 
 
 def _said_above(report: Report) -> set[str]:
-    """Return the codes of findings that the first lines have said."""
+    """Return the codes of the findings that the first lines already cover."""
     codes = {"attention"}
     if report.verdict:
         codes.update(IN_VERDICT)
@@ -77,7 +77,7 @@ def _said_above(report: Report) -> set[str]:
 
 
 def findings(report: Report, severities: Sequence[str] = SEVERITIES) -> Block:
-    """Return what is wrong, and below it what to do."""
+    """Render the findings, each with its remedy below it."""
     above = _said_above(report)
     lines = []
     for item in report.findings:
@@ -122,7 +122,7 @@ def ha(report: Report) -> Block:
 
 
 def state_now(report: Report) -> list[Block]:
-    """Return the state in which a failed run has left the cluster."""
+    """Render the cluster's state after a failed run."""
     if report.result != "failed" or not report.state:
         return []
     state = ["the cluster is in this state now:", *state_table(report.state)]
@@ -130,7 +130,7 @@ def state_now(report: Report) -> list[Block]:
 
 
 def diffs(report: Report) -> list[Block]:
-    """Return what changes in each file."""
+    """Render the diff of each file."""
     return [
         [*wrapped(f"in {places}:"), *("  " + row for row in split_lines(text))]
         for places, text in changes(report).items()
@@ -138,7 +138,7 @@ def diffs(report: Report) -> list[Block]:
 
 
 def changes(report: Report) -> dict[str, str]:
-    """Return what changes in the files, or did: of the links, or of the names after them."""
+    """Return the planned or applied diffs: of the links, or else of /etc/hosts and datacenter.cfg."""
     hosts = report.changes.get("diffs") or {}
     found = {f"/etc/hosts of {node}": diff for node, diff in hosts.items()}
     if data := report.changes.get("datacenter"):
@@ -147,7 +147,7 @@ def changes(report: Report) -> dict[str, str]:
 
 
 def alike(diffs: Mapping[str, str]) -> dict[str, str]:
-    """Return ``{places: diff}``: the same change stands once, with all the files that it is in.
+    """Group identical diffs: return ``{places: diff}``, with each diff once.
 
     :param diffs: ``{place: unified diff}``; a place is a node, ``cluster``, or ``FILE of NODE``.
     """
@@ -160,7 +160,7 @@ def alike(diffs: Mapping[str, str]) -> dict[str, str]:
 
 
 def still_open(text: str, report: Report, again: str) -> Block:
-    """Return what failed, and the next command: what is refused is refused again until its reason is gone."""
+    """Render a failure and the next command; for a refusal the remedy, as a retry would be refused too."""
     item = next(iter(errors(report.findings)), None)
     if report.result != "refused" or not item or not item["remedy"]:
         return [*wrapped(f"{text}. Go on:"), *command_lines(again)]

@@ -1,4 +1,4 @@
-"""What an operator reads while work is under way. Pure."""
+"""Progress output during a run. Pure."""
 
 from __future__ import annotations
 
@@ -11,13 +11,13 @@ from pve_corosync.texts import clean
 
 
 def given_up(skip: Sequence[str], force: Sequence[str]) -> str:
-    """Return who is skipped and what is forced: it stays in sight."""
+    """Format the skipped nodes and the forced codes, so that they stay visible."""
     without = f", WITHOUT {', '.join(skip)}" if skip else ""
     return without + (f", forced {', '.join(force)}" if force else "")
 
 
 def line(text: str, seconds: float, now: float | None = None) -> str:
-    """Return progress: the time of day, the seconds since the start, what happens; no line is too wide."""
+    """Format a progress line, wrapped to the terminal: time of day, elapsed seconds and message."""
     text = clean(text)
     head = f"{time.strftime('%H:%M:%S', time.localtime(now))} {seconds:7.2f}s  "
     inside = text[: len(text) - len(text.lstrip())]
@@ -25,9 +25,9 @@ def line(text: str, seconds: float, now: float | None = None) -> str:
 
 
 def answer(name: str, outcome: Any, missing: list[str]) -> str:
-    """Return the line of progress on a node's answer to a step: an outcome, or an error's text.
+    """Format the progress line for a node's response to a step: an outcome or an error message.
 
-    :param missing: what the outcome lacks, in words; [] if it is good.
+    :param missing: descriptions of the outcome's failures; [] on success.
     """
     if not isinstance(outcome, dict):
         lines = clean(str(outcome)).strip().splitlines() or ["an empty answer"]
@@ -40,12 +40,12 @@ def answer(name: str, outcome: Any, missing: list[str]) -> str:
 
 
 def interrupted(what: str, again: str) -> list[str]:
-    """Return what an operator is told who ended a command, with the one that goes on."""
+    """Render the message for an interrupted command, with the command that resumes it."""
     return wrapped(f"{what}. Go on: {again}")
 
 
 def plan_in_short(steps: Sequence[dict], lost: bool) -> str:
-    """Return what a plan does, for the line of its phase.
+    """Summarise a plan for the progress line of its phase.
 
     :param lost: whether the cluster has no quorum now.
     """
@@ -55,14 +55,14 @@ def plan_in_short(steps: Sequence[dict], lost: bool) -> str:
 
 
 def result_of_phase(report: dict[str, Any]) -> str:
-    """Return what became of a phase, for its line.
+    """Format the result of a phase for its progress line.
 
-    A checklist says itself what failed, and steps that are left with quorum are no failure for an operator.
+    A checklist reports its own failures, and steps that remain once there is quorum are not a failure.
     """
     failed = report["retcode"] and report["result"] not in ("refused", "not true") and "left" not in report
     return ("FAILED: " if failed else "") + report["summary"]
 
 
 def folded(text: str, first: str) -> str:
-    """Return a text behind the beginning of its first line, folded to the width of a terminal."""
+    """Wrap a text to the terminal's width, with ``first`` as the prefix of its first line."""
     return "\n".join(wrapped(clean(text), " " * 8, first)) or first
