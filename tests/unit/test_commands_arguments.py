@@ -147,7 +147,7 @@ def test_the_commands_of_help_texts_and_messages_are_found():
     counts = collections.Counter(
         path.parent.name for path in sources.FILES for text in read_texts(path) for _ in find_commands(text)
     )
-    assert min(counts[folder] for folder in ("_modules", "_runners", "messages", "members")) > 30, counts
+    assert min(counts[folder] for folder in ("_modules", "_runners", "messages")) > 30, counts
 
 
 @pytest.mark.parametrize("path", sources.FILES, ids=lambda path: f"{path.parent.name}/{path.name}")

@@ -32,5 +32,5 @@ def loaded():
 
 def test_a_failover_loads_no_room_that_it_does_not_need():
     rooms = {path.parent.name for path in loaded()}
-    assert {"run", "plan", "judge"} <= rooms, "the imports were followed"
+    assert {"run", "plan", "diagnosis"} <= rooms, "the imports were followed"
     assert not rooms & {*EXTRAS}, "an import in a function is loaded with its command"

@@ -42,6 +42,7 @@ VALUES = {
     "'', files, restart": ("", ["x", 1, [], {}]),
     "live, restart": ("live", ["x", "", 1, [], {}]),
     "failover, nominal": ("failover", ["x", "", 1, [], {}]),
+    "links, primary network": ("links", ["x", "", 1, [], {}]),
     "peers, open": ("open", ["x", "", 1, [], {}]),
     "a time to come": ("90m", ["soon", "", "0m", 90, True, []]),
     "a reason of": ("OVH ticket 4711", ["", "x" * 201, True, [], {}]),

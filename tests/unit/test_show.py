@@ -94,7 +94,7 @@ def test_checklist():
     ]
     folded = ["FAIL  versions  5, 6; expected: one", "ok    quorum"]
     assert tables.checklist_table(items, only_bad=True) == folded
-    assert tables.checklist_table(items[:1], only_bad=True) == ["exit checklist: all 1 items ok"]
+    assert tables.checklist_table(items[:1], only_bad=True) == ["exit checklist: all 1 checks passed"]
     assert tables.checklist_table([]) == ["the exit checklist could not be run"]
 
 
@@ -173,7 +173,7 @@ def test_a_rebuild_ends_with_its_proof_or_names_what_is_open():
     assert render.format_report(rebuilt) == [
         "prod, layout nominal: pve3 is a member",
         "",
-        "exit checklist: all 1 items ok",
+        "exit checklist: all 1 checks passed",
     ]
     failed = report | {"result": "failed", "checklist": [good, bad], "findings": [], "next": ["go on: so"]}
     text = "\n".join(render.format_report(failed | {"brief": True}))

@@ -91,7 +91,8 @@ def findings(report: Report, severities: Sequence[str] = SEVERITIES) -> Block:
         remedy = item["remedy"]
         if error and item["forceable"] and not forced:
             force = commands.argument("force", item["code"])
-            remedy = "; or ".join(filter(None, [remedy, f"go on anyway: {force}"]))
+            if force not in remedy:
+                remedy = "; or ".join(filter(None, [remedy, f"go on anyway: {force}"]))
         elif item.get("command"):
             lines += command_lines(item["command"], "    -> ")
             continue

@@ -275,7 +275,7 @@ def checklist_table(items: Sequence[dict], only_bad: bool = False) -> list[str]:
     if not items:
         return ["the exit checklist could not be run"]
     if only_bad and not bad:
-        return [f"exit checklist: all {len(items)} items ok"]
+        return [f"exit checklist: all {len(items)} checks passed"]
     unasked = [item for item in bad if only_bad and item.get("unasked")]
     shown = [item for item in bad if item not in unasked] if only_bad else bad + good
     size = max((len(label_check(item)) for item in shown), default=0)
