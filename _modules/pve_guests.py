@@ -1,5 +1,5 @@
 """
-The guests of this Proxmox VE node: which run, and which start again with it.
+The guests of this Proxmox VE node: whether each is running, and whether it starts at boot.
 
 :depends: pve-cluster, qemu-server, pve-container
 
@@ -26,9 +26,9 @@ __virtualname__ = "pve_guests"
 
 __func_alias__ = {"list_": "list"}
 
-#: each is a Perl program that loads all of PVE's API.
+#: ``qm`` and ``pct`` are Perl programs that load all of PVE's API.
 LIST_TIMEOUT = 15.0
-#: type in ``/etc/pve/.vmlist`` -> folder of the configurations, what lists them, its parser.
+#: type in ``/etc/pve/.vmlist`` -> configuration folder, list command, parser of its output.
 TYPES = {
     "qemu": ("qemu-server", ["qm", "list"], guests.qm_list),
     "lxc": ("lxc", ["pct", "list"], guests.pct_list),

@@ -1,5 +1,5 @@
 """
-What earlier runs did: their journals, and a page about an outage.
+The history of runs: their journals, and the report of an outage.
 
 Part of the runner ``corosync``.
 
@@ -29,7 +29,7 @@ if TYPE_CHECKING:
 
 __virtualname__ = "corosync"
 
-#: ending of the file of an account -> what makes the page.
+#: file extension of a report -> its renderer.
 FORMS = {".html": run_report.html, ".md": run_report.markdown}
 
 
@@ -119,7 +119,7 @@ def report(run: Name | None = None, out: Line | None = None) -> dict:
 
 
 def _journals(run: str | None, last: int) -> list[tuple[str, list[dict], bool]]:
-    """Return the journals of the last runs, or of one, as ``cluster_folder.past_run`` takes them."""
+    """Return the journals of the latest runs, or of one run, as arguments for ``cluster_store.past_run``."""
     paths = []
     for folder in pathlib.Path(_state_dir()).glob("*/"):
         paths += [(path, place == 0) for place, path in enumerate(cluster_store.journals(str(folder)))]
@@ -131,8 +131,7 @@ def _journals(run: str | None, last: int) -> list[tuple[str, list[dict], bool]]:
 
 
 def _outage(journal: tuple[str, list[dict], bool]) -> list[tuple[str, list[dict], bool]]:
-    """Return the journals of all runs that dealt with the outage of one: those that it continued, itself, and
-    those that continued it."""
+    """Return the journals of all runs in the same outage as this run, oldest first."""
     paths = cluster_store.journals(os.path.dirname(journal[0]))
     found = [journal]
     at = paths.index(journal[0])

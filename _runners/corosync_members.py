@@ -1,5 +1,5 @@
 """
-Nodes that come, go and reboot, and the quorum device.
+Cluster membership: rebuilding, removing and rebooting nodes, and the quorum device.
 
 Part of the runner ``corosync``.
 

@@ -1,4 +1,4 @@
-"""Command lines that an operator copies, written for the place where they are typed. Pure."""
+"""Command lines for the operator to copy, in the form that works where they are typed. Pure."""
 
 from __future__ import annotations
 
@@ -13,36 +13,36 @@ from typing import Any
 
 from pve_corosync import timespec
 
-#: the layout that ``corosync.failover`` goes to if it is given none.
+#: the default layout of ``corosync.failover``.
 FAILOVER = "degraded"
-#: brings one node back to those with quorum. Without the argument, one that is back moves them all.
+#: rejoins one node to the nodes with quorum. Without the argument, a node that has rejoined moves them all.
 REJOIN = "corosync.apply rejoin=True"
 #: the arguments of a planned failover.
 PLANNED = ("until", "why")
-#: the functions of the runner that are of one cluster, and take its name.
+#: the runner functions that act on one cluster and accept its name.
 OF_ONE = (
     "apply confirm device failback failover move_primary plan probe ready reboot rebuild reload_services"
     " remove replicate restart status update_certs verify watch watch_look"
 ).split()
-#: what both a shell and Salt, which reads an argument as YAML, take for the text that it is.
+#: text that needs no quoting, either for a shell or for Salt, which parses arguments as YAML.
 _PLAIN = re.compile(r"[A-Za-z][A-Za-z0-9_.+-]*(?:,[A-Za-z][A-Za-z0-9_.-]*)*|[1-9][0-9]{0,17}")
 _WORDS = re.compile(r"[A-Za-z][A-Za-z0-9_.-]*(?: [A-Za-z0-9][A-Za-z0-9_.-]*)+")
 _YAML_WORDS = ("true", "false", "yes", "no", "on", "off", "null", "y", "n", "none")
 
 
 def typed(text: Any) -> str:
-    """Return a name, of a layout or a cluster, as it stands in a command line."""
+    """Return a name, such as a layout's or a cluster's, quoted for a command line."""
     text = str(text)
     if _PLAIN.fullmatch(text) and text.lower() not in _YAML_WORDS:
         return text
     if _WORDS.fullmatch(text):
         return f"'{text}'"
-    # Salt reads nothing as YAML that has a # in it
+    # Salt does not parse an argument as YAML if it contains a #
     return quoted(text).replace("#", r"\u0023")
 
 
 def quoted(value: Any) -> str:
-    """Return a value as JSON in single quotes, with none inside."""
+    """Return a value as JSON in single quotes, with any single quote inside escaped."""
     # Salt refuses the \ud83d that json.dumps makes of an emoji
     text = json.dumps(value, ensure_ascii=False).replace("'", r"\u0027")
     return f"'{text}'"
@@ -53,13 +53,13 @@ def quoted(value: Any) -> str:
 
 @dataclass(frozen=True)
 class _Reader:
-    """Who reads a report, as far as it matters for the commands in it."""
+    """The context in which a report is read, as far as it affects the report's commands."""
 
     #: the cluster as the operator named it, since the master may have several.
     cluster: str | None = None
-    #: the command line, if that is an orchestration: it takes arguments in its pillar.
+    #: the typed command line if it is an orchestration, which takes its arguments as pillar data.
     orchestration: str = ""
-    #: the command line, whatever it is.
+    #: the typed command line, of any kind.
     line: str = ""
 
 
@@ -68,10 +68,11 @@ _READER = contextvars.ContextVar("reader", default=_Reader())
 
 @contextlib.contextmanager
 def for_cluster(name: str | None, orchestration: str = "", line: str = "") -> Iterator[None]:
-    """Have all commands that are written in this context be about a cluster.
+    """Make all commands that are built in this context refer to a cluster.
 
-    :param name: None if the master has one only.
-    :param orchestration: the command line that was typed, if it is one. :param line: any other one.
+    :param name: None if the master has only one.
+    :param orchestration: the typed command line, if it is an orchestration.
+    :param line: the typed command line otherwise.
     """
     token = _READER.set(_Reader(name, orchestration, orchestration or line))
     try:
@@ -89,22 +90,22 @@ def salt_run(call: str) -> str:
 
 
 def argument(name: str, *values: str) -> str:
-    """Return what is to be added to the command that was typed: ``skip=pve3``."""
+    """Return an argument to append to the typed command, such as ``skip=pve3``."""
     if _READER.get().orchestration:
         return f"pillar={quoted({name: values[0] if name == 'cluster' else values})}"
     return f"{name}={','.join(map(typed, values))}"
 
 
 def go_on(command: str) -> str:
-    """Return the command line that goes on with work: the one that was typed, which has all its arguments.
+    """Return the command line that resumes a run: the typed one, which has all its arguments.
 
-    :param command: if nobody typed one.
+    :param command: the fallback if none was typed.
     """
     return _READER.get().line or command
 
 
 def do_it(command: str) -> str:
-    """Return the command line that does what was only shown: the orchestration that showed it, or this."""
+    """Return the command line that applies a preview: the typed orchestration, or else ``command``."""
     return _READER.get().orchestration or command
 
 
@@ -117,9 +118,9 @@ def call(
     until: float | None = None,
     why: str | None = None,
 ) -> str:
-    """Return a function of this project with its arguments, as Salt takes them from any command line.
+    """Return a function of this project with its arguments, in the form that any Salt command accepts.
 
-    :param subject: a layout, or a node.
+    :param subject: a layout or a node.
     """
     words = [f"corosync.{function}"]
     if subject:
@@ -143,11 +144,11 @@ def command(function: str, subject: str = "", *args: Any, **how: Any) -> str:
 
 
 def to_layout(layout: str, wanted: str, start: bool = False, **how: Any) -> str:
-    """Return the command line that takes a cluster to a layout, with everything that follows its links.
+    """Return the command line that moves a cluster to a layout, including the phases after the links.
 
-    :param wanted: the layout that the pillar wants.
-    :param start: ``corosync.restart``, which starts corosync on nodes on which it is stopped.
-    :param how: as for :func:`call`; ``until`` and ``why`` are those of a planned failover.
+    :param wanted: the pillar's layout.
+    :param start: use ``corosync.restart``, which starts corosync on nodes where it is stopped.
+    :param how: as for :func:`call`; ``until`` and ``why`` apply only to a planned failover.
     """
     if start:
         return command("restart", layout, **_without(how, "strategy", *PLANNED))
@@ -161,7 +162,7 @@ def _without(how: dict[str, Any], *names: str) -> dict[str, Any]:
 
 
 def next_commands(layout: str, in_force_before: Iterable[str], **how: Any) -> list[str]:
-    """Return how to go on, to look, and to go back, after a run to a layout that stopped half way.
+    """Return the commands to resume, check and roll back a run that stopped halfway.
 
     :param how: as for :func:`call`.
     """
@@ -182,25 +183,27 @@ def salt(minions: Iterable[str], call: str, program: str = "salt") -> str:
 
 @dataclass(frozen=True)
 class Console:
-    """A node's own console, or a master that asks its nodes by salt-ssh."""
+    """The place where masterless commands are typed: a node's console, or a master that uses salt-ssh."""
 
     own: str = ""
-    #: ``(node, minion id)`` of the whole cluster, as salt-ssh names them; none on a console.
+    #: ``(node, minion id)`` of the whole cluster, as salt-ssh names them; empty on a console.
     minions: tuple[tuple[str, str], ...] = ()
 
     @property
     def over_ssh(self) -> bool:
-        """Whether the report is read on a master that asks by salt-ssh."""
+        """Whether the report is read on a master that uses salt-ssh."""
         return bool(self.minions)
 
     def command(self, call: str, nodes: Iterable[str] = ()) -> str:
-        """Return the command line that calls a function on nodes, default this one; on a console it is typed
-        on each of them."""
+        """Return the command line that calls a function on nodes, by default this one.
+
+        Without salt-ssh, it must be typed on each node's console.
+        """
         if not self.over_ssh:
             return f"salt-call --local {call}"
         ids = dict(self.minions)
         return salt([ids.get(node, node) for node in nodes or [self.own]], call, "salt-ssh")
 
     def place(self, nodes: Iterable[str]) -> list[str]:
-        """Return the nodes on whose consoles such a command is typed; none if it is typed here."""
+        """Return the nodes on whose consoles the command must be typed; none with salt-ssh."""
         return [] if self.over_ssh else list(nodes)

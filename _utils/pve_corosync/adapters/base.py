@@ -1,7 +1,7 @@
-"""What a run has from outside on a master as on a node alone: a look at all nodes, a clock, progress.
+"""The part of a run's backend that master and masterless runs share: check retries, clock and progress.
 
-``run.backend`` lists all that it needs; ``adapters.master.ManagedCluster`` and
-``masterless.backend.LocalBackend`` have the rest.
+``run.backend`` defines the whole interface; ``adapters.master.ManagedCluster`` and
+``masterless.backend.LocalBackend`` implement the rest.
 """
 
 from __future__ import annotations
@@ -17,17 +17,17 @@ from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.node import Node
 from pve_corosync.render import progress
 
-#: how long a look is taken again, in seconds: beside a quorum device whose arbiter hangs, a change of
-#: membership takes 4 to 10 s (measured, 3.1.7), else less than one.
+#: how long a check is retried, in seconds. A membership change takes 4 to 10 s if the quorum device's
+#: arbiter hangs (measured, 3.1.7), otherwise less than one.
 CHANGE_S = 10.0
 PAUSE_S = 0.5
 
 
 def settled(look: Callable[[], tuple[Cluster, list]]) -> tuple[Cluster, list]:
-    """Return what a look brings, once every Corosync that runs has answered, or after a time.
+    """Repeat a check until every running Corosync has responded or the time is up, and return its result.
 
-    There is a second look also where the first one took all that time: on an overloaded node, a tool that
-    was too slow once may be in time now.
+    It is retried at least once even if the first check used up the time: on an overloaded node, a tool that
+    was too slow once may succeed now.
     """
     end = time.monotonic() + CHANGE_S
     cluster, findings = look()
@@ -40,14 +40,14 @@ def settled(look: Callable[[], tuple[Cluster, list]]) -> tuple[Cluster, list]:
 
 
 def _puts_off(node: Node) -> bool:
-    """Tell whether a node's daemon is active, and did not say what it runs, or whether it has quorum."""
+    """Return whether a node's daemon is active but did not report its configuration or its quorum."""
     return node.state == "active" and not (node.runs and node.tells_quorum)
 
 
 class BaseBackend:
-    """The clock of a run, and its progress.
+    """The clock and the progress output of a run.
 
-    :param progress: whether what happens is written to standard error.
+    :param progress: whether to write progress to standard error.
     """
 
     sleep = staticmethod(time.sleep)
@@ -61,12 +61,11 @@ class BaseBackend:
         return round(time.monotonic() - self.begun, 2)
 
     def lost(self) -> bool:
-        """Tell whether someone else took the cluster's lock from this run; nobody can on a master."""
+        """Return whether another process took the cluster's lock from this run; never true on a master."""
         return False
 
     def say(self, text: str) -> None:
-        """Write one line of progress to standard error; where that is gone (the terminal was closed, a pipe
-        has no reader), the run goes on without."""
+        """Write a progress line to standard error. A closed terminal or pipe does not stop the run."""
         if not self.progress:
             return
         try:
@@ -77,13 +76,13 @@ class BaseBackend:
 
 @contextlib.contextmanager
 def hangup_ignored() -> Iterator[None]:
-    """Let a run go on to its end when its terminal is closed.
+    """Ignore SIGHUP, so that a run finishes even if its terminal is closed.
 
-    The operator's ssh may die in the middle of a run, perhaps because of what the run does. SIGHUP would end
-    the process at once, without a ``finally``: locks kept on the nodes, HA released. Salt itself handles INT
-    and TERM only.
+    The operator's SSH session may drop during a run, perhaps because of the run. SIGHUP would end the process
+    without running any ``finally``, leaving the nodes locked and HA released. Salt itself handles only INT
+    and TERM.
     """
-    # no other thread can set a handler
+    # only the main thread can set a handler
     main = threading.current_thread() is threading.main_thread()
     before = signal.signal(signal.SIGHUP, signal.SIG_IGN) if main else None
     try:

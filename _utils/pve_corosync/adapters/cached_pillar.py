@@ -1,4 +1,4 @@
-"""The pillar that a node keeps of its master: what is kept, and what is reported of it."""
+"""A node's cached copy of the pillar from its master: saving it and reporting it."""
 
 from __future__ import annotations
 
@@ -17,8 +17,7 @@ log = logging.getLogger(__name__)
 
 
 def report(own: dict) -> dict:
-    """Return ``{"node", "cluster", "pillar", "since"}``; the last good pillar, if the present one does not
-    compile.
+    """Return ``{"node", "cluster", "pillar", "since"}``, with the last good pillar if compilation broke it.
 
     :param own: ``__pillar__``.
     """
@@ -37,11 +36,12 @@ def report(own: dict) -> dict:
 
 
 def keep(opts: Mapping, own: dict, node: Node) -> None:
-    """Keep the pillar that this minion has from its master, if it is whole and of the cluster that runs here.
+    """Cache the pillar from the master, if it is valid and describes this node's cluster.
 
-    Only a master's question comes here: within a state, the pillar may be one that the caller passed in.
+    Only a call from a master gets here: within a state, the pillar may be one that the caller passed in.
 
-    :param opts, own: ``__opts__`` and ``__pillar__``. :param node: this one.
+    :param opts, own: ``__opts__`` and ``__pillar__``.
+    :param node: this node.
     """
     if opts["file_client"] == "local" or own.get("_errors"):
         return

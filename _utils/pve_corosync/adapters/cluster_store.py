@@ -1,4 +1,4 @@
-"""What a Salt master keeps of a cluster in its folder: the lock of the run under way, the journals of all."""
+"""A cluster's folder on the Salt master: the lock of the current run, and the journals of all runs."""
 
 from __future__ import annotations
 
@@ -19,16 +19,16 @@ from pve_corosync.node import etc_pve_lock, files, stored
 log = logging.getLogger(__name__)
 
 LOCK = "lock"
-#: is locked while an operator's command waits for work that gives way.
+#: locked while an operator's command waits for a preemptible run to stop.
 WANTED = "lock.wanted"
 TRIES = 4
 PAUSE_S = 0.1
-#: how long that work may take to its end, in seconds: a step may be under way, which has 20 s.
+#: how long that run may take to stop, in seconds: it may be in a step, which can take 20 s.
 GIVE_WAY_S = 40
-#: how many journals of a cluster are kept, and the seconds after which nobody writes to one any more.
+#: how many journals are kept per cluster, and the seconds without a write after which one counts as closed.
 KEPT = 500
 LATELY_S = 86400
-#: how many rehearsals are passed over in search of other runs: those of a month, if there is one each night.
+#: how many rehearsals are skipped in the search for other runs: a month of nightly ones.
 REHEARSALS = 31
 #: only the head of a line is validated: journals are long, and a fleet has many.
 _LINE_FORM = answers.fits(
@@ -42,25 +42,24 @@ _LINE_FORM = answers.fits(
 
 
 def idle(folder: str) -> bool:
-    """Tell whether no run of this master holds the lock of a cluster."""
+    """Return whether the cluster's lock on this master is free."""
     return not files.is_locked(os.path.join(folder, LOCK))
 
 
 def holder(folder: str) -> str | None:
-    """Return the run that holds the lock of a cluster, None without one."""
+    """Return the job ID of the run that holds the cluster's lock, or None."""
     held = None if idle(folder) else files.read_json(os.path.join(folder, LOCK))
     return str(held["jid"]) if isinstance(held, dict) and held.get("jid") is not None else None
 
 
 @contextlib.contextmanager
 def locked(folder: str, jid: str, gives_way: bool = False) -> Iterator[Callable[[], bool]]:
-    """Hold the lock of a cluster, and give who holds it a function that tells whether to end: an operator's
-    command waits for the lock.
+    """Hold the cluster's lock, and yield a function that returns whether this run should stop for another.
 
-    The kernel holds it (``flock``), so it goes with its process. Who holds it signs the file.
+    The lock is a ``flock``, so it ends with its process. The holder writes its identity into the file.
 
-    :param gives_way: whether it is to end then; other work does not.
-    :raises api.RunError: another run holds it.
+    :param gives_way: whether this run is preemptible: it stops when an operator's command waits for the lock.
+    :raises api.RunError: another run holds the lock.
     """
     os.makedirs(folder, mode=0o700, exist_ok=True)
     wanted = os.path.join(folder, WANTED)
@@ -76,7 +75,7 @@ def locked(folder: str, jid: str, gives_way: bool = False) -> Iterator[Callable[
 
 
 def _taken(file: IO) -> bool:
-    """Take a lock and tell whether that went; more than once, as who looks at it holds it for a moment."""
+    """Try to take a lock, and return success. It retries, because testing a lock briefly holds it."""
     for left in range(TRIES, 0, -1):
         try:
             fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
@@ -88,7 +87,7 @@ def _taken(file: IO) -> bool:
 
 
 def _taken_from_who_gives_way(file: IO, wanted: str) -> bool:
-    """Ask the holder to end, if it gives way, and take the lock from it; tell whether that went."""
+    """Ask a preemptible holder to stop, take the lock after it, and return success."""
     held = files.read_json(file.name)
     if not isinstance(held, dict) or not held.get("gives_way"):
         return False
@@ -102,7 +101,7 @@ def _taken_from_who_gives_way(file: IO, wanted: str) -> bool:
 
 
 def journals(folder: str) -> list[str]:
-    """Return the journals of a cluster, the newest first."""
+    """Return the paths of a cluster's journals, newest first."""
     if not os.path.isdir(folder):
         return []
     names = sorted(os.listdir(folder), reverse=True)
@@ -110,7 +109,7 @@ def journals(folder: str) -> list[str]:
 
 
 def read_journal(path: str) -> list[dict]:
-    """Return the lines of a journal. A damaged one, as from a full disk, is left out and logged."""
+    """Return the lines of a journal. A damaged line, as from a full disk, is logged and skipped."""
     rows = []
     with open(path, "rb") as file:
         for number, line in enumerate(file, 1):
@@ -122,8 +121,7 @@ def read_journal(path: str) -> list[dict]:
 
 
 def drop_oldest(folder: str) -> None:
-    """Remove the journals of a cluster beyond the last :data:`KEPT`, but none in which a run may be at work:
-    one that was written to lately."""
+    """Remove all but the latest :data:`KEPT` journals, except recently written ones, which may be in use."""
     with contextlib.suppress(OSError):  # the next run does it
         for path in journals(folder)[KEPT:]:
             if os.stat(path).st_mtime < time.time() - LATELY_S:
@@ -131,9 +129,10 @@ def drop_oldest(folder: str) -> None:
 
 
 def past_runs(folder: str, most: int) -> list[dict]:
-    """Return the last runs of a cluster in short, the newest first.
+    """Return summaries of a cluster's latest runs, newest first.
 
-    Of the rehearsals of the same layouts, one a night, the newest is there, and does not count.
+    Of repeated rehearsals of the same layouts only the newest is listed, and it does not count toward
+    ``most``.
     """
     paths = journals(folder)[: most + REHEARSALS]
     runs = list[dict]()
@@ -154,15 +153,15 @@ def past_runs(folder: str, most: int) -> list[dict]:
 
 
 def past_run(path: str, lines: list[dict], last: bool) -> dict:
-    """Return the run with these lines in its journal in short, as ``diagnosis.journal.past_run`` has it.
+    """Return the summary of a run from its journal lines; see ``diagnosis.journal.past_run``.
 
-    :param last: whether it is the last run of its cluster: only that one can hold the lock.
+    :param last: whether it is the cluster's latest run, the only one that can hold the lock.
     """
     return journal.past_run(lines, over=not last or idle(os.path.dirname(path)))
 
 
 def process_begun(pid: int) -> float | None:
-    """Return when a process was started, in seconds of the epoch; None if it is gone."""
+    """Return the start time of a process in seconds since the epoch, or None if it is gone."""
     ticks = etc_pve_lock.started(pid)
     if ticks is None:
         return None

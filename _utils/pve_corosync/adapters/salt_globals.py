@@ -1,4 +1,4 @@
-"""What Salt's loader puts into each file that it loads, for mypy; nothing imports this at run time."""
+"""Declarations for mypy of the globals that Salt's loader injects; never imported at run time."""
 
 from __future__ import annotations
 

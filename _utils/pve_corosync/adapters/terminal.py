@@ -1,9 +1,9 @@
-"""The terminal of an operator who typed a command: what Ctrl-C shows there, and what Salt does not.
+"""The operator's terminal: handling Ctrl-C, and hiding Salt's own noise.
 
-The signals of a shutdown and of a closed terminal are answered as Ctrl-C is.
+SIGTERM (a shutdown) and SIGHUP (a closed terminal) are handled like Ctrl-C.
 
-Salt's own handler leaves the program wherever it is (``salt/scripts.py``), and Salt shows that as a traceback
-(``salt/client/mixins.py``). One line says what becomes of the work instead, and how to go on.
+Salt's own handler exits wherever the program is (``salt/scripts.py``), and Salt shows that as a traceback
+(``salt/client/mixins.py``). This module prints one line instead: what happens to the work, and how to resume.
 """
 
 from __future__ import annotations
@@ -27,16 +27,16 @@ from pve_corosync.run.run import Interrupted
 
 Handler = Callable[[int, FrameType | None], Any] | int | None
 
-#: what ends a command; ``adapters.base.hangup_ignored`` lets a run go on without its terminal.
+#: the signals that end a command; ``adapters.base.hangup_ignored`` lets a run outlive its terminal.
 ENDS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
-#: of an interrupt that found no node at work.
+#: the summary of an interrupt while no node was working.
 IDLE = "interrupted; no node is changing anything"
 
 
 def handle_interrupt(work: Callable[[], dict], command: str) -> Callable[[], dict]:
-    """Return the same work, with a report also for the case that the operator interrupts it.
+    """Wrap a function so that it returns a report even if the operator interrupts it.
 
-    :param command: what was typed, or "" if nobody did: then an interrupt is the caller's affair.
+    :param command: the typed command line, or "" if there is none: the caller then handles interrupts.
     """
 
     def interruptible() -> dict:
@@ -53,8 +53,7 @@ def handle_interrupt(work: Callable[[], dict], command: str) -> Callable[[], dic
 
 
 def hide_unclosed() -> None:
-    """Keep from the terminal what Salt 3008 says of its own objects when its process ends: it did not close
-    them (``salt/utils/resource_warnings.py``)."""
+    """Hide Salt 3008's exit warnings about its unclosed objects (``salt/utils/resource_warnings.py``)."""
     for handler in filter(None, (logging.lastResort, *logging.getLogger().handlers)):
         handler.addFilter(_of_use)
 
@@ -69,9 +68,9 @@ def typed(opts: Mapping) -> str:
 
 
 def loading(opts: Mapping) -> float:
-    """Return how many seconds ago Enter was pressed: ``salt-run`` has loaded Salt since.
+    """Return the seconds since ``salt-run`` was started, which it spent loading Salt.
 
-    A process of the master's own was started long ago; its options have no ``fun``.
+    Return 0 in the master's own processes, which started long ago; their options have no ``fun``.
     """
     begun = cluster_store.process_begun(os.getpid()) if "fun" in opts else None
     return max(0.0, time.time() - begun) if begun else 0.0
@@ -82,15 +81,17 @@ def say(text: str) -> None:
 
 
 def write(text: str) -> None:
-    """Write to standard error; a run goes on where its terminal is gone."""
+    """Write to standard error. A closed terminal does not stop the run."""
     with contextlib.suppress(OSError, ValueError):
         sys.stderr.write(text)
         sys.stderr.flush()
 
 
 def ends_process(command: str) -> None:
-    """Have Ctrl-C end this process with one line from now on, which names the command that goes on: Salt
-    would go on with an orchestration, or show all of its states."""
+    """Make Ctrl-C end this process from now on, with one line that names the command to resume.
+
+    Otherwise Salt would continue an orchestration, or show all of its states.
+    """
     if threading.current_thread() is not threading.main_thread():
         return
     _interrupt_at_signals()
@@ -107,14 +108,16 @@ def ends_process(command: str) -> None:
 
 
 def _interrupt(*_: object) -> None:
-    # Salt's event loop, left in the middle, logs a traceback for each socket that is closed from now on
+    # Salt's interrupted event loop logs a traceback for each socket that is closed from now on
     logging.getLogger("tornado.application").disabled = True
     raise Interrupted
 
 
 def _interrupt_at_signals() -> dict[signal.Signals, Handler]:
-    """Have :data:`ENDS` raise :class:`Interrupted`, but for those that ``nohup`` or a shell has switched off;
-    return what they did before."""
+    """Make the signals in :data:`ENDS` raise :class:`Interrupted`, and return their previous handlers.
+
+    Signals that ``nohup`` or a shell has disabled stay ignored.
+    """
     before = {number: signal.getsignal(number) for number in ENDS}
     for number, handler in before.items():
         if handler is not signal.SIG_IGN:
@@ -124,9 +127,9 @@ def _interrupt_at_signals() -> dict[signal.Signals, Handler]:
 
 @contextlib.contextmanager
 def raised() -> Iterator[None]:
-    """Have Ctrl-C raise :class:`Interrupted` in this block."""
+    """Make Ctrl-C raise :class:`Interrupted` in this block."""
     if threading.current_thread() is not threading.main_thread():
-        yield  # no other thread can set a handler, or is interrupted
+        yield  # only the main thread can set a handler or be interrupted
         return
     before = _interrupt_at_signals()
     try:

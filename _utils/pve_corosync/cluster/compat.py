@@ -1,12 +1,13 @@
-"""Support for earlier releases: what they answer and have stored gets today's form where it comes in.
+"""Compatibility with earlier releases: their responses and stored data are converted as they are read.
 
-A release is each state that was handed out: f11903f, 74b1a18, 2ead78c, cbbb383, 4a41133, 06d0202, d549978,
-196f9fa and 00eaaa4f. ``tests/compat`` has what they promised and stored. What has to be elsewhere:
+Every published state is a release: f11903f, 74b1a18, 2ead78c, cbbb383, 4a41133, 06d0202, d549978, 196f9fa,
+00eaaa4f and 05c8d87c. ``tests/compat`` records what they promised and stored. Some compatibility code must
+live elsewhere:
 
-- ``node.upgrade``: a process with old code in its memory imports it by that name;
-- ``node.systemd_timer``, ``corosync_alone.go_back``, ``pve_firewall``: what a timer that still runs is to do;
-- ``node.files``: the names of temporary files that a killed process has left;
-- ``diagnosis.journal``: the result ``withdrawn``, which a run can still have in the journal;
+- ``node.upgrade``: a process with old code in memory imports it by that name;
+- ``node.systemd_timer``, ``corosync_alone.go_back``, ``pve_firewall``: the commands of timers still armed;
+- ``node.files``: the names of temporary files left by a killed process;
+- ``diagnosis.journal``: the result ``withdrawn``, which a journal can still contain;
 - ``adapters.salt_master``: a master that was set up for f11903f;
 - arguments and functions that only earlier callers use: at the functions themselves.
 """
@@ -22,38 +23,41 @@ from pve_corosync.cluster.boot_addresses import BACK, DYNAMIC, ELSEWHERE, LOST, 
 from pve_corosync.cluster.copies import FILES
 from pve_corosync.findings import CODES
 
-#: arguments that a run can do without, and a key of the facts of every node whose code takes them.
+#: optional arguments, each with the key in a node's facts that shows that its code accepts the argument.
 SINCE = {
     "corosync.stage": {"back": "code"},
     "corosync.outcome": {"wait": "code"},
     "corosync.finish": {"reached": "reached"},
 }
-#: what each line of a journal has.
+#: the keys that every journal line has.
 HEAD = {"event", "time", "at", "jid", "cluster"}
 
 
 def calls(
     function: str, kwarg: dict[str, Any], names: Collection[str], reported: dict[str, Collection[str]]
 ) -> list[tuple[Collection[str], dict[str, Any]]]:
-    """Return the calls that ask nodes for the same, each with arguments that the code there takes.
+    """Split a call by node, so that each node gets only the arguments that its code accepts.
 
     :param reported: ``{node: keys of its facts}``.
     :returns: ``[(names, arguments)]``.
     """
     since = {name: key for name, key in SINCE.get(function, {}).items() if name in kwarg}
     older = [name for name in names if not set(since.values()) <= set(reported.get(name, since.values()))]
-    if not older or (kwarg.get("back") or {}).get("confirm"):  # this needs its way back, and is refused
+    if not older or (kwarg.get("back") or {}).get("confirm"):  # needs a rollback, so older nodes refuse
         return [(names, kwarg)]
     less = {name: value for name, value in kwarg.items() if name not in since}
-    if function == "corosync.stage":  # all nodes keep a way back, or none
+    if function == "corosync.stage":  # all nodes arm a rollback, or none
         return [(names, less)]
     others = [name for name in names if name not in older]
     return [call for call in ((older, less), (others, kwarg)) if call[0]]
 
 
 def facts(answer: dict[str, Any]) -> dict[str, Any]:
-    """Return the facts of a node. Up to 4a41133 only the version tells whether corosync encrypts by default:
-    it does after 3.1.10 (totem_get_crypto)."""
+    """Return a node's facts in the current form.
+
+    Up to 4a41133 only the version shows whether corosync encrypts by default: it does after 3.1.10
+    (totem_get_crypto).
+    """
     corosync = answer.get("corosync")
     if not corosync or "encrypts" in corosync:
         return answer
@@ -63,8 +67,9 @@ def facts(answer: dict[str, Any]) -> dict[str, Any]:
 
 
 def derive_fates(listed: dict[str, list[str]], own: dict[str, tuple[str, str]]) -> dict[str, Fate] | None:
-    """Return the fates of a node's addresses, or None if they are not known. Up to 05c8d87c a node only lists
-    the addresses in its file.
+    """Return what happens to each of a node's addresses at the next boot, or None if that is unknown.
+
+    Up to 05c8d87c a node only lists the addresses in its file.
 
     :param own: ``{address: (interface, address with prefix)}``.
     """
@@ -80,17 +85,17 @@ def derive_fates(listed: dict[str, list[str]], own: dict[str, tuple[str, str]]) 
 
 
 def certificates(answer: dict[str, Any]) -> dict[str, Any]:
-    """Return what a node found of its certificates. Up to 4a41133 all is one list."""
+    """Return a node's certificate check in the current form. Up to 4a41133 all problems are in one list."""
     return answer if answer.get("faults") is not None else answer | {"faults": answer["problems"]}
 
 
 def put_keys_back(nodes: Iterable[dict[str, Any]]) -> None:
-    """Give all copies of corosync.conf the key that nodes with an earlier release reported, if there is one.
+    """Restore the key in all copies of corosync.conf, if a node with an earlier release reported it.
 
-    Up to 196f9fa they write a file as they get it, and do not know the stand-in of the others
+    Up to 196f9fa nodes write a file as they receive it, and do not know the key's placeholder
     (``conf.secret``).
 
-    :param nodes: their facts, which are changed.
+    :param nodes: the nodes' facts, which are changed in place.
     """
     rows = []
     for node in nodes:
@@ -101,10 +106,10 @@ def put_keys_back(nodes: Iterable[dict[str, Any]]) -> None:
 
 
 def journal(lines: list[dict[str, Any]]) -> list[dict[str, Any]]:
-    """Return the lines of a journal.
+    """Return the lines of a journal in the current form.
 
-    Up to 4a41133 a rebuild notes the bare text of what was done, and a run that went well the codes of its
-    findings alone. f11903f notes no findings at all, and no state before the first step.
+    Up to 4a41133 a rebuild records only the text of each action, and a successful run only the codes of its
+    findings. f11903f records no findings, and no state before the first step.
     """
     notes = []
     back = any("quorate" in (line.get("seconds") or ()) for line in lines if line["event"] == "ended")
@@ -122,8 +127,10 @@ def journal(lines: list[dict[str, Any]]) -> list[dict[str, Any]]:
 
 
 def _state(partitions: list[list[str]], back: bool) -> list[dict[str, Any]]:
-    """Return the state of nodes before the first step, by who saw whom: where the quorum came back, every
-    part that is not a majority had begun without it. Of the others nothing is known."""
+    """Derive the nodes' state before the first step from their partitions.
+
+    If the run restored quorum, every partition without a majority started without it. The rest is unknown.
+    """
     count = sum(map(len, partitions))
     state = []
     for part in partitions:

@@ -1,10 +1,10 @@
-"""What a layout of the pillar comes to in the cluster that is there.
+"""The effective layout: a pillar's layout adapted to the actual cluster.
 
-The pillar may have a node that has not joined yet, and lack one that has. Its layout is for the nodes of the
-nodelist: no node is taken out of that to get a majority, and none comes in without joining.
+The pillar may list a node that has not joined yet, and lack one that has. The effective layout covers the
+nodes of the nodelist: no node is removed to get a majority, and none is added without joining.
 
-While a node is skipped that may run corosync, links that are down stay as they are: when their network is
-back, it meets the others over them. With other numbers or addresses it would stay cut off for good.
+While a skipped node may be running corosync, links that are down stay unchanged, so that it can rejoin over
+them when their network recovers. With other numbers or addresses it would stay cut off for good.
 """
 
 from __future__ import annotations
@@ -31,10 +31,10 @@ def fitted(cluster: Cluster, layout: Layout) -> Layout:
 
 
 def not_joined(cluster: Cluster, layout: Layout) -> list[str]:
-    """Return the nodes, of a layout or that answer, without a vote: in no nodelist, or only in their own.
+    """Return the layout's or responding nodes that have no vote: they are in no nodelist but their own.
 
-    A node that another one still lists is no such node: the nodelists contradict each other. Nor is one that
-    the nodelist has under another name, or the only one of a cluster that was cut down to a single node.
+    This excludes a node that another still lists (the nodelists conflict), a node that the nodelist has under
+    another name, and the only node of a cluster that was cut down to one.
     """
     rows = cluster.nodelist
     if not rows:
@@ -48,9 +48,9 @@ def not_joined(cluster: Cluster, layout: Layout) -> list[str]:
 
 
 def listed(cluster: Cluster, name: str) -> bool:
-    """Tell whether another node still has a node in its files or its daemon.
+    """Return whether another node still lists this node in its files or its daemon.
 
-    Who is left alone may have been cut down to that, to have a quorum in an emergency.
+    A node's own list counts if the nodelist has one entry: it may have been cut down to regain quorum.
     """
     lists = {node for node, other in cluster.nodes.items() if name in other.nodelist}
     for text in cluster.parsed:
@@ -60,7 +60,7 @@ def listed(cluster: Cluster, name: str) -> bool:
 
 
 def renamed(cluster: Cluster, layout: Layout) -> dict[str, str]:
-    """Return ``{name in the layout: name in the nodelist}`` of the nodes that have another one there."""
+    """Return ``{name in the layout: name in the nodelist}`` for the nodes whose names differ."""
     names = {}
     rows = cluster.nodelist
     for name in layout.nodes:
@@ -82,11 +82,10 @@ def unknown(cluster: Cluster, layout: Layout) -> list[str]:
 
 
 def _of_nodelist(cluster: Cluster, layout: Layout) -> Layout:
-    """Return a layout without the nodes that have not joined, and with those that it lacks, as ``unknown``:
-    no minion of them is known, so ``Cluster`` skips them.
+    """Return the layout without the nodes that have not joined, and with the members that it lacks.
 
-    While all have quorum there is time to correct the pillar: it stays without the latter, and a rule names
-    them.
+    Added members are marked ``unknown``: they have no known minion, so ``Cluster`` skips them. While all
+    nodes have quorum there is time to correct the pillar, so none is added and a rule reports them.
     """
     gone = not_joined(cluster, layout)
     new = unknown(cluster, layout)
@@ -108,8 +107,10 @@ def _of_nodelist(cluster: Cluster, layout: Layout) -> Layout:
 
 
 def _address(cluster: Cluster, name: str, network: dict[str, str]) -> str:
-    """Return the address of a node on a network by the nodelist, else another one that it has, since every
-    node needs one on every link; "" if it has none of the family."""
+    """Return a node's address on a network, according to the nodelist.
+
+    Every node needs an address on every link, so fall back to another one of the same family, or else "".
+    """
     rows = cluster.nodelist
     own = cluster.nodelist[name]["addresses"]
     for number, address in sorted(own.items()):
@@ -130,10 +131,10 @@ def network_of(layout: Layout, addresses: dict[str, str]) -> str:
 
 
 def waiting(cluster: Cluster, layout: Layout) -> list[str]:
-    """Return the nodes of a layout that are skipped and cut off, and may come back with these links.
+    """Return the layout's skipped nodes that are cut off and may rejoin over the current links.
 
-    Also one that reports a stopped Corosync: a run does not wait for the answer of a skipped node, and its
-    plan and its checklist must mean the same layout.
+    This includes a node that reports a stopped Corosync: a run does not wait for a skipped node's response,
+    and its plan and its checklist must use the same layout.
     """
     fresh = [name for name, node in cluster.answered.items() if node.fresh]
     away = [name for name in layout.nodes if name not in (*cluster.nodes, *fresh)]
@@ -141,11 +142,12 @@ def waiting(cluster: Cluster, layout: Layout) -> list[str]:
 
 
 def behind(cluster: Cluster, text: str) -> tuple[list[str], list[str]]:
-    """Return the skipped nodes that can be given a file, and those that keep an older one.
+    """Return the outdated skipped nodes: those that can receive the file, and those that cannot.
 
-    A node takes it if it answers as itself, and its daemon or a file of it is of this cluster.
+    A node can if it responds under its own name, and its daemon or one of its files belongs to this cluster.
 
-    :param cluster: with its layout. :param text: the file that the others have now.
+    :param cluster: with its layout.
+    :param text: the file that the other nodes have now.
     """
     older = [
         name
@@ -166,9 +168,9 @@ def _lacks(node: Node, text: str) -> bool:
 
 
 def _kept(cluster: Cluster, layout: Layout) -> Layout:
-    """Return a layout in which links that are down stay as they are while a node may wait for them.
+    """Return the layout with the links that are down left unchanged, while a skipped node may need them.
 
-    Without a majority there is nothing to keep them for: a plan only adds links then, until more nodes meet.
+    Without a majority there is no need to keep them: a plan then only adds links, until more nodes connect.
     """
     running = [cluster.nodes[name] for name in layout.nodes if name in cluster.nodes]
     running = [node for node in running if node.runs]
@@ -197,7 +199,7 @@ def _kept(cluster: Cluster, layout: Layout) -> Layout:
 
 
 def _is_down(cluster: Cluster, running: list[Node], number: int) -> bool:
-    """Tell whether a link does not connect all of these nodes; of a single one, whether it reaches nobody."""
+    """Return whether a link is down between any two of these nodes, or to every peer of a single node."""
     if len(running) == 1:
         return not any(links.get(number) for links in running[0].links.values())
     pairs = itertools.combinations([node.name for node in running], 2)

@@ -1,10 +1,10 @@
-"""Where HA has its services and where it moves them: what its manager keeps in /etc/pve.
+"""The placement and migration of HA services, read from the HA manager's files in /etc/pve.
 
-Facts (pve-ha-manager Manager.pm, LRM.pm, NodeStatus.pm): a service that leaves a node for a maintenance
-remembers it as its ``maintenance_node``. HA decides on moving it back in the round in which that node is
-``online`` again; if it decides against, the mark remains. A service is listed under the node that it leaves
-until it has arrived. While HA is disarmed nothing moves, and in mode ``freeze`` each service has the state
-``freeze`` until HA is armed again.
+Facts (pve-ha-manager Manager.pm, LRM.pm, NodeStatus.pm): a service that leaves a node for maintenance records
+it as its ``maintenance_node``. HA decides whether to move it back in the round in which that node is
+``online`` again; if it does not, the mark remains. A service is listed under its source node until it has
+arrived. While HA is disarmed nothing moves, and in mode ``freeze`` each service has the state ``freeze``
+until HA is armed again.
 """
 
 from __future__ import annotations
@@ -19,16 +19,16 @@ from pve_corosync.texts import split_lines
 
 MANAGER = "ha/manager_status"
 RESOURCES = "ha/resources.cfg"
-#: limits of services to nodes: of Proxmox VE 9, and before that.
+#: restrictions of services to nodes: rules in Proxmox VE 9, groups before that.
 RULES = "ha/rules.cfg"
 GROUPS = "ha/groups.cfg"
-#: the commands that the manager takes in its next round.
+#: the commands that the manager processes in its next round.
 QUEUE = "ha/crm_commands"
 FILES = (QUEUE, MANAGER, RESOURCES, RULES, GROUPS)
 
-#: such a service does not run, or HA does not manage it.
+#: the states of a service that is not running or not managed by HA.
 AT_REST = ("stopped", "error")
-#: what HA does with a service on its way.
+#: the states of a service in transition.
 MOVING = ("migrate", "relocate", "fence", "recovery", "request_stop", "request_start_balance")
 _STATUS = {
     "timestamp": answers.number,
@@ -43,30 +43,30 @@ _STATUS = {
 @dataclass(frozen=True)
 class Service:
     name: str  #: as ``vm:100``
-    state: str  #: of the manager; ``starting`` until its start was seen
+    state: str  #: the manager's state; ``starting`` until the service is seen running
     node: str
     target: str  #: the node to which it is moving
-    origin: str  #: the node that it has left for a maintenance
-    uid: str  #: of the manager's request to the node; new for each attempt to migrate
+    origin: str  #: the node that it left for maintenance
+    uid: str  #: the ID of the manager's request to the node; new for each migration attempt
 
 
 @dataclass(frozen=True)
 class Services:
-    """The services of HA in the whole cluster."""
+    """The HA services of the whole cluster."""
 
     rows: tuple[Service, ...]
     disarmed: str  #: the mode, ``freeze`` or ``ignore``, if HA is disarmed or about to be
-    active: bool  #: a manager is at work
+    active: bool  #: whether a manager is running
     nodes: Mapping[str, str]  #: ``{node: online, maintenance, unknown, …}``
-    kept_free: frozenset[str]  #: nodes for which an operator has asked for the maintenance mode
+    kept_free: frozenset[str]  #: nodes for which an operator requested maintenance mode
     master: str  #: the node of the manager
     written: float | None  #: when it last wrote its status
-    queued: tuple[str, ...]  #: commands that it has not taken yet
+    queued: tuple[str, ...]  #: commands that it has not processed yet
     bound: frozenset[str]  #: services that a strict rule or a restricted group names
 
     @classmethod
     def read(cls, texts: Mapping[str, str | None], now: float) -> Services:
-        """Read them from the texts of :data:`FILES`; all but the manager's status may be left out.
+        """Parse the contents of :data:`FILES`; only the manager's status is required.
 
         :raises ValueError: the manager's status cannot be read.
         """
@@ -98,7 +98,7 @@ class Services:
         )
 
     def on(self, node: str) -> dict[str, str]:
-        """Return what HA runs on a node, or is about to: ``{"vm:100": state}``."""
+        """Return the services that run on a node or are moving to it: ``{"vm:100": state}``."""
         rows = [service for service in self.rows if node in (service.node, service.target)]
         return {service.name: service.state for service in rows if service.state not in AT_REST}
 
@@ -107,7 +107,7 @@ class Services:
         return sorted(name for name, state in self.nodes.items() if state == "online" and name != node)
 
     def stuck(self, node: str) -> list[str]:
-        """Return the services on a node if HA moves nothing now, or has no other node."""
+        """Return the services on a node if HA cannot move them: it is inactive, disarmed or has no target."""
         can_move = self.active and not self.disarmed and self.list_targets(node)
         return [] if can_move else list(self.on(node))
 
@@ -116,14 +116,14 @@ class Services:
         return {row.name: row.uid for row in self.rows if row.node == node and row.target}
 
     def list_staying(self, node: str) -> dict[str, str]:
-        """Return the services that left a node for its maintenance and do not come back, with their nodes."""
+        """Return ``{service: its node}`` for the services that left a node for maintenance and stay away."""
         if self.disarmed or self.nodes.get(node) != "online":
             return {}
         away = [row for row in self.rows if row.origin == node != row.node]
         return {row.name: row.node for row in away if row.state not in (*MOVING, "freeze")}
 
     def unsettled(self, node: str) -> dict[str, str]:
-        """Return the services that HA still has to start on a node, or to move there, and how far each is."""
+        """Return ``{service: progress}`` for the services that HA must still start on or move to a node."""
         if self.disarmed:
             return {}
         staying = self.list_staying(node)
@@ -138,9 +138,9 @@ class Services:
         return found
 
     def needs_watchdog(self, node: str) -> bool:
-        """Tell whether a node with quorum opens its watchdog, which takes up to 20 s after HA was armed.
+        """Return whether a node with quorum will open its watchdog, which takes up to 20 s after HA is armed.
 
-        The manager's node does so for any service. A frozen service only starts under a living manager.
+        The manager's node opens it for any service. A frozen service starts only under an active manager.
         """
         if self.disarmed:
             return False
@@ -150,7 +150,7 @@ class Services:
         return any(row.node == node and row.state != "freeze" for row in rows)
 
     def find_queued(self, *commands: str) -> str:
-        """Return which of some commands is the last in the queue, "" if none is there."""
+        """Return whichever of these commands was queued last, or "" if none is queued."""
         for line in reversed(self.queued):
             for command in commands:
                 if f"{line} ".startswith(f"{command} "):
@@ -159,7 +159,7 @@ class Services:
 
 
 def _find_bound(texts: Mapping[str, str | None], config: dict[str, dict[str, str]]) -> frozenset[str]:
-    """Return the services that may be limited to some nodes. Which nodes these are is for HA to say."""
+    """Return the services that may be restricted to some nodes. Only HA can say to which."""
     groups = ha.sections(texts.get(GROUPS) or "")
     restricted = {name for name, group in groups.items() if group.get("restricted") == "1"}
     bound = {name for name, options in config.items() if f"group:{options.get('group')}" in restricted}

@@ -1,7 +1,7 @@
-"""The layout that the last run reached, as each node notes it on its disk: ``corosync.finish`` leaves it.
+"""The record of the layout that the last run reached, which ``corosync.finish`` saves on each node.
 
-Highstate goes by it (``diagnosis.pinned_layout``). A later release may add keys to the format; what this one
-could not understand right gets a new number, and counts as no note here.
+Highstate follows it (``diagnosis.pinned_layout``). A later release may add keys. A change that this release
+would misread gets a new format number, and such a record is ignored here.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ FORM = {
 
 @dataclass(frozen=True)
 class LayoutRecord:
-    """What a node has noted; times are in seconds of the epoch."""
+    """The layout record of one node; times are in seconds since the epoch."""
 
     cluster: str
     layout: str
@@ -34,18 +34,18 @@ class LayoutRecord:
     since: float  #: when the layout was reached
     by: str  #: who moved the cluster there, and with which run
     run: str
-    time: float  #: when this was noted
-    why: str | None = None  #: the reason of a planned move, and when it ends
+    time: float  #: when this record was written
+    why: str | None = None  #: the reason for a planned failover, and when it ends
     until: float | None = None
-    offset: float | None = None  #: of its time zone from UTC, in seconds
+    offset: float | None = None  #: the UTC offset of that time's zone, in seconds
 
     def planned(self, now: float) -> bool:
-        """Whether the cluster is to stay there, as its time is not over."""
+        """Return whether this is a planned failover that has not expired."""
         return self.until is not None and now < self.until
 
     @classmethod
     def read(cls, noted: Any) -> LayoutRecord | None:
-        """Return a note, None if there is none that can be read."""
+        """Parse a stored record; return None if it is missing or unreadable."""
         known = answers.checked(noted, FORM)[0] if noted else None
         return known and cls(**{field.name: known.get(field.name) for field in dataclasses.fields(cls)})
 

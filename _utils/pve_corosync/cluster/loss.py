@@ -1,7 +1,7 @@
-"""Who loses quorum while a node is down. Pure.
+"""Quorum loss: which nodes lose quorum while a node is down. Pure.
 
-Only a node that has quorum can lose it, and a node that did not answer can, too. So the votes are those of
-the membership that the node itself and its peers see, not of those that answered.
+Only a node that has quorum can lose it, and that includes nodes that did not respond. So votes are counted
+over the membership that the node and its peers see, not over the nodes that responded.
 """
 
 from __future__ import annotations
@@ -11,17 +11,17 @@ from dataclasses import dataclass
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.node import Node
 
-#: the number of the quorum device among the members.
+#: the node ID of the quorum device in a membership.
 DEVICE = 0
 
 
 @dataclass(frozen=True)
 class Loss:
-    """What is left of a node's membership without it."""
+    """The remainder of a membership after a node leaves."""
 
-    others: tuple[str, ...] = ()  #: its other members that have quorum now
-    votes: int = 0  #: of them, as the one counts that has least left
-    needed: int = 0  #: for quorum
+    others: tuple[str, ...] = ()  #: the other members, which have quorum now
+    votes: int = 0  #: their votes, according to the node that reports the smallest margin
+    needed: int = 0  #: the votes needed for quorum
 
     @property
     def losers(self) -> tuple[str, ...]:
@@ -29,9 +29,9 @@ class Loss:
 
 
 def without(cluster: Cluster, *nodes: Node) -> Loss | None:
-    """Return what the others lose without some nodes; None if no one reported it.
+    """Return the effect on the other nodes' quorum if these nodes leave, or None if it is unknown.
 
-    :param cluster: seen from the layout in force.
+    :param cluster: the cluster with its active layout.
     """
     gone = {node.nodeid or cluster.layout.nodes[node.name].nodeid for node in nodes}
     reports = [one for one in cluster.answered.values() if one.quorate and gone & one.members]

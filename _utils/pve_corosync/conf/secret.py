@@ -1,12 +1,12 @@
-"""The key in a corosync.conf (``totem { key: … }``) stays on the nodes: elsewhere a stand-in has its place.
+"""Redaction of the key in corosync.conf (``totem { key: … }``): it leaves a node only as a placeholder.
 
-What a node returns ends in Salt's job cache and on its event bus, which others than root may read. So a node
-hides the key in every text that leaves it, and puts its own back into a text that it gets. The stand-in has a
-digest: two nodes with different keys have different texts, and neither shows its key.
+A node's return data goes to Salt's job cache and event bus, which users other than root may read. So a node
+hides the key in every text that it sends, and restores its own key in every text that it receives. The
+placeholder contains a digest: nodes with different keys have different texts, and neither reveals its key.
 
-A stand-in is shorter than any key that corosync takes (``TOTEM_PRIVATE_KEY_LEN_MIN``, 128 bytes). A node with
-the code of an earlier release, which does not know it, refuses the file when it checks it ("key is too
-short", measured with 3.1.7), and writes nothing.
+A placeholder is shorter than any key that corosync accepts (``TOTEM_PRIVATE_KEY_LEN_MIN``, 128 bytes). A node
+with an earlier release, which does not know placeholders, rejects the file in its check ("key is too short",
+measured with 3.1.7) and writes nothing.
 """
 
 from __future__ import annotations
@@ -17,17 +17,17 @@ from collections.abc import Callable, Iterable
 
 from pve_corosync.conf.grammar import MAX_LINE
 
-#: a line up to the key's value: commented out, behind other words on a damaged line, or without its colon.
+#: a line up to the key's value, even if it is commented out, follows other words or lacks its colon.
 _KEY = re.compile(
     r"(?:[ \t]*#+[ \t]*|[^#]*?(?<![\w-]))key(?:[ \t]*[:=]|[ \t](?![ \t]*\{))", re.ASCII | re.IGNORECASE
 )
-#: what a reader of the file minds in a value stays to be seen: a blank, a brace, a comment sign.
+#: characters that matter to a parser and so stay in the placeholder: space, comment sign, brace.
 _SHOWN = " #{"
 _STAND_IN = re.compile(rf"secret[{_SHOWN}]*-[0-9a-f]{{16}}\.*")
 
 
 def hide(text: str) -> str:
-    """Return a corosync.conf, damaged or not, with a stand-in for each key in it.
+    """Return a corosync.conf, damaged or not, with each key replaced by a placeholder.
 
     :param text: one character per byte.
     """
@@ -35,9 +35,9 @@ def hide(text: str) -> str:
 
 
 def restore(text: str, files: Iterable[str]) -> str:
-    """Return a text with the keys back that stand-ins are there for, as far as these files have them.
+    """Return a text with each placeholder replaced by its key, if one of the files has that key.
 
-    :param files: asked one by one, as long as a key is missing.
+    :param files: read one by one, until no key is missing.
     """
     missing = set(_STAND_IN.findall(text))
     if not missing:
@@ -54,19 +54,19 @@ def restore(text: str, files: Iterable[str]) -> str:
 
 
 def is_hidden(text: str) -> bool:
-    """Tell whether a stand-in is in a text."""
+    """Return whether a text contains a placeholder."""
     return _STAND_IN.search(text) is not None
 
 
 def _stand_in(value: str) -> str:
     shown = "".join(mark for mark in _SHOWN if mark in value)
     text = f"secret{shown}-{hashlib.sha256(value.encode('latin-1')).hexdigest()[:16]}"
-    # corosync takes no line that is too long, so this one must stay so
+    # corosync rejects an overlong line, so it must still be too long with the placeholder
     return text.ljust(len(value), ".") if len(value) > MAX_LINE - len("key: ") else text
 
 
 def _each(text: str, change: Callable[[str], str]) -> str:
-    """Change the value of every key in a text, and of the lines that an editor broke it into."""
+    """Apply a function to every key value in a text, including continuation lines wrapped by an editor."""
     if "key" not in text.lower():
         return text
     lines = text.split("\n")

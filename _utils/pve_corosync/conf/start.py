@@ -1,8 +1,8 @@
-"""What keeps Corosync from starting although ``corosync -t`` accepts the file.
+"""Settings that prevent Corosync from starting although ``corosync -t`` accepts the file.
 
-``corosync -t`` ends before votequorum, knet's timers and the process priority are looked at. A running daemon
-accepts such a file in a reload, so that the cluster works until one of them starts again. Sources: corosync
-3.1.7 ``exec/main.c``, ``exec/votequorum.c`` (votequorum_readconfig).
+``corosync -t`` exits before it checks votequorum, knet's timers and the process priority. A running daemon
+accepts such a file on reload, so the cluster works until a daemon restarts. Sources: corosync 3.1.7
+``exec/main.c``, ``exec/votequorum.c`` (votequorum_readconfig).
 """
 
 from __future__ import annotations
@@ -17,25 +17,25 @@ from pve_corosync.conf.document import parse
 from pve_corosync.pillar.link_options import whole
 
 VOTEQUORUM = "corosync_votequorum"
-#: the providers of quorum that Corosync knows; the other one counts no votes.
+#: the quorum providers that Corosync knows; ykd counts no votes.
 PROVIDERS = (VOTEQUORUM, "corosync_ykd")
-#: switches of votequorum that do not go with a quorum device.
+#: votequorum options that are incompatible with a quorum device.
 NOT_BESIDE_A_DEVICE = ("two_node", "last_man_standing", "auto_tie_breaker", "allow_downscale")
 
 
 class Obstacle(NamedTuple):
-    """One reason: the key to change, which reason it is, and its values."""
+    """One obstacle to starting: the key to change, the code of the reason, and its values."""
 
     path: str
     reason: str
     values: dict[str, Any] = {}
 
 
-@functools.lru_cache(maxsize=32)  # the copies of a cluster are one text, nearly always
+@functools.lru_cache(maxsize=32)  # a cluster's copies are nearly always identical
 def obstacles(text: str, encrypts: bool = False) -> tuple[Obstacle, ...]:
-    """Return what keeps Corosync from starting with a file that ``corosync -t`` accepts.
+    """Return the obstacles to starting Corosync with a file that ``corosync -t`` accepts.
 
-    :param encrypts: the installed Corosync demands encryption, as those after 3.1.10 do.
+    :param encrypts: the installed Corosync requires encryption, as versions after 3.1.10 do.
     :raises ConfError: the file does not parse.
     """
     document = parse(text)
@@ -62,7 +62,7 @@ def _votequorum(quorum: dict[str, str], votes: list[int], device: dict[str, str]
     if odd and "auto_tie_breaker" in on and not waits_for_all(quorum):
         if "last_man_standing" in on:
             return [Obstacle("quorum.auto_tie_breaker", "odd")]
-        on -= {"auto_tie_breaker"}  # Corosync leaves it out
+        on -= {"auto_tie_breaker"}  # Corosync disables it
     if not device.get("model"):
         return []
     found = [Obstacle(f"quorum.{key}", "beside-device") for key in NOT_BESIDE_A_DEVICE if key in on]
@@ -76,7 +76,7 @@ def _votequorum(quorum: dict[str, str], votes: list[int], device: dict[str, str]
 
 
 def _ping_timeouts(links: dict[int, dict[str, str]], token: int) -> list[Obstacle]:
-    """knet refuses a link whose ping timeout is too short: its own, or what the token leaves."""
+    """Return the ping timeouts that knet rejects as too short, whether set or derived from the token."""
     found = []
     for number, options in links.items():
         if (timeout := timers.ping_timeout(options, token)) < timers.LEAST_PING_TIMEOUT:
@@ -89,9 +89,9 @@ def _ping_timeouts(links: dict[int, dict[str, str]], token: int) -> list[Obstacl
 
 
 def crypto(totem: dict[str, str], encrypts: bool = False) -> tuple[str, str]:
-    """Return (cipher, hash) as corosync makes them of totem (totem_get_crypto).
+    """Return (cipher, hash) as corosync derives them from the totem section (totem_get_crypto).
 
-    :param encrypts: by default, as corosync after 3.1.10 does.
+    :param encrypts: whether encryption is the default, as it is after corosync 3.1.10.
     """
     on = totem["secauth"] == "on" if "secauth" in totem else encrypts
     cipher, digest = ("aes256", "sha256") if on else ("none", "none")
@@ -99,11 +99,11 @@ def crypto(totem: dict[str, str], encrypts: bool = False) -> tuple[str, str]:
 
 
 def switched_on(quorum: dict[str, str]) -> set[str]:
-    """Return the switches of votequorum that are on: all but 0 (votequorum.c asks for no more)."""
+    """Return the enabled votequorum options: any value but 0 (votequorum.c checks nothing else)."""
     return {key for key in grammar.SWITCHES if grammar.integer(quorum.get(key, "0"), grammar.U8)}
 
 
 def waits_for_all(quorum: dict[str, str]) -> bool:
-    """Tell whether wait_for_all is on; two_node turns it on where it is not set."""
+    """Return whether wait_for_all is enabled; two_node enables it unless it is set explicitly."""
     on = switched_on(quorum)
     return "wait_for_all" in on or ("two_node" in on and "wait_for_all" not in quorum)

@@ -1,4 +1,4 @@
-"""One cluster that is judged: who is there, what is down, and how commands are typed. Pure."""
+"""The diagnosis of one cluster: which nodes are present, what is down, and the commands to suggest. Pure."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ from pve_corosync.pillar.derived_layouts import Layouts
 from pve_corosync.pillar.layout import Layout
 from pve_corosync.texts import lasting, on_purpose
 
-#: what a look finds: kind, text, command; None if it is not so.
+#: the result of one verdict rule: kind, text, command; None if the rule does not apply.
 Answer = tuple[str, str, str] | None
 
 
@@ -33,12 +33,12 @@ def first_of(findings: list[Finding]) -> str:
 
 
 def remedy(item: Finding) -> list[str]:
-    """Return the remedy of a finding whose next action is no command."""
+    """Return the remedy of a finding that has no command."""
     return [item["remedy"]] if item["remedy"] and not item.get("command") else []
 
 
 class Diagnosis:
-    """One cluster that is judged; the parameters are those of ``diagnosis.verdict.verdict``."""
+    """The diagnosis of one cluster; the parameters are those of ``diagnosis.verdict.verdict``."""
 
     def __init__(
         self,
@@ -75,10 +75,10 @@ class Diagnosis:
         #: the other nodes on whose consoles the command is typed.
         self.consoles: list[str] = []
         self.also: list[str] = []
-        self.next_outage: Any = None  #: of ``next_outage.play``, once it was played
+        self.next_outage: Any = None  #: the result of ``next_outage.play``, once computed
         self.failovers: dict[str, dict] = {}  # command of orch.failover -> its pillar
         self.in_force = observed.in_force(self.layouts)
-        #: the active layout where that is not the wanted one.
+        #: the active layout, if it is not the pillar's.
         self.other = self.in_force[0] if self.in_force and wanted not in self.in_force else ""
         self.layout = self.layouts[self.other or (edit.layout if edit else wanted)]
         self.name = self.layout.cluster_name
@@ -93,22 +93,22 @@ class Diagnosis:
         self.keyless = [node for node in self.unanswered if node in keyless]
         self.off = [node for node in self.are(Presence.OFF) if node not in keyless]
         stopped = self.are(Presence.STOPPED)
-        #: nodes on which corosync does not run, and on which it cannot be asked.
+        #: nodes on which corosync is stopped, and nodes on which it does not respond.
         self.stopped_on = [node for node in stopped if self.nodes[node].state != "active"]
         self.hung = [node for node in stopped if node not in self.stopped_on]
         self.with_quorum = observed.with_quorum
         self.quorate = bool(self.with_quorum)
         self.dead = self.view.dead(filter(self.view.cluster.may_run, self.silent))
-        #: nodes without quorum that only lack the file of those that have it.
+        #: nodes without quorum that only need the file of the nodes with quorum.
         self.rejoining = rejoin.able(self.view.cluster, self.view)
 
     def says(self, key: str, **data: Any) -> str:
-        """Return a sentence about this cluster."""
+        """Format a message about this cluster."""
         quorum = format_message("quorum" if self.quorate else "quorum/none")
         return format_message(key, **{"cluster": self.name, "quorum": quorum} | data)
 
     def are(self, *kinds: Presence) -> list[str]:
-        """The nodes whose presence is one of these."""
+        """Return the nodes whose presence is one of these."""
         return [node for node in self.members if self.view.cluster.presence(node) in kinds]
 
     def finding(self, code: str) -> Finding | None:
@@ -118,7 +118,7 @@ class Diagnosis:
         return [name for name in self.members if name in self.nodes and not self.nodes[name].quorate]
 
     def unheard(self) -> str:
-        """Of nodes without facts, what is true of them: silence, no code, or an error."""
+        """Describe why nodes reported no facts: no response, offline, no key, no code, or an error."""
         other = [node for node in self.unanswered if node not in (*self.off, *self.keyless)]
         rows = {
             "unheard/ssh" if self.on_node else "unheard": other,
@@ -130,7 +130,7 @@ class Diagnosis:
         return "; ".join(format_message(key, nodes=nodes) for key, nodes in rows.items() if nodes)
 
     def down(self) -> list[str]:
-        """The networks that are down, and where."""
+        """Describe each network that is down, and between which nodes."""
         return [self.between(network, pairs) for network, pairs in self.dead.items()]
 
     def between(self, network: str, pairs: list[tuple[str, str]]) -> str:
@@ -143,7 +143,7 @@ class Diagnosis:
         return format_message("down/pairs", network=network, pairs=["-".join(pair) for pair in pairs])
 
     def besides(self) -> list[str]:
-        """What is down where the verdict is another one."""
+        """Describe the networks that are down, as side notes to another verdict."""
         return [format_message("besides", what=text) for text in self.down()]
 
     def votes(self) -> str:
@@ -151,11 +151,11 @@ class Diagnosis:
         return ", ".join(sorted({f"{row.get('total')} of {row.get('expected')} votes" for row in votes}))
 
     def up(self) -> list[str]:
-        """The networks that connect every pair that runs them."""
+        """Return the networks that are up between all nodes that have a link on them."""
         return [network for network in self.view.alive() if network not in self.dead]
 
     def up_for(self, networks: list[str]) -> str:
-        """For how long at least, "" where not every node has a beacon that could tell."""
+        """Describe the minimum uptime of these networks; "" unless every node's beacon reports it."""
         times = []
         for network, (one, two), number in self.view.networks():
             if network in networks:
@@ -169,7 +169,7 @@ class Diagnosis:
         )
 
     def place(self) -> str:
-        """On which layout the cluster is, and since when; "" on the wanted one."""
+        """Describe the active layout and since when it is active; "" if it is the pillar's."""
         if not self.other:
             return ""
         last = next((row for row in self.past if row["result"] == "reached"), {})
@@ -183,7 +183,7 @@ class Diagnosis:
         return timespec.short(at, self.now)
 
     def search(self, layouts: dict[str, Layout], first: str, force: Iterable[str] = ()) -> Failover:
-        """Return the failover that there is to one of these layouts: see ``failover.search``."""
+        """Search for a failover to one of these layouts; see ``failover.search``."""
         return search(layouts, self.observed, first, skip=self.skip, force=list(force), fast=self.fast)
 
     def search_to(self, layout: str, without: Iterable[str] = ()) -> Failover:
@@ -195,19 +195,19 @@ class Diagnosis:
         return [link.network for link in self.layouts[layout].links.values()]
 
     def by_each_node(self, layout: str) -> str:
-        """The command with which each node does its own part of a failover."""
+        """Return the command for a masterless failover, which each node runs for itself."""
         call = f"{commands.call('apply', layout)} degraded=True"
         return (self.on_node or Console()).command(call, self.members)
 
     def in_detail(self, findings: list[Finding]) -> list[Finding]:
-        """Return findings with the lines that are wrong in place of "no file can be read"."""
+        """Return the findings, with the specific parse errors in place of "no file can be read"."""
         lines = [item for item in self.findings if item["code"] == "conf-unparsable"]
         if not lines or findings[0]["code"] != "conf-none" or findings[0]["data"].get("silent"):
             return findings
         return [*lines, *findings[1:]]
 
     def act_on(self, findings: list[Finding]) -> str:
-        """The command of the first finding; its remedy follows if that is none."""
+        """Return the first finding's command. If it has none, add its remedy to ``also``."""
         self.also += remedy(findings[0])
         return findings[0].get("command", "")
 
@@ -222,22 +222,22 @@ class Diagnosis:
         return how
 
     def apply(self) -> str:
-        """The command that brings the files up to the pillar, and leaves the cluster on its layout."""
+        """Return the command that updates the files from the pillar and keeps the active layout."""
         if self.on_node:
             return self.on_node.command(commands.call("apply", self.other))
         return commands.command("apply", self.other)
 
     def sync(self) -> str:
-        """The command that gives nodes this project's code."""
+        """Return the command that syncs this project's code to the nodes that lack it."""
         return self.on(self.without_code, "saltutil.sync_all")
 
     def accept(self) -> str:
-        """The command that accepts a minion's key; a minion may also have been renamed."""
+        """Return the command that accepts a minion's key, and note that the minion may have been renamed."""
         self.also.append(format_message("accept", node=self.keyless[0]))
         return f"salt-key -a {shlex.quote(self.layout.minion(self.keyless[0]))}"
 
     def on(self, nodes: list[str], call: str) -> str:
-        """The command that calls a function on nodes, as it works where it is read."""
+        """Return the command that calls a function on nodes, in the form for the master or the console."""
         if self.on_node:
             self.consoles = self.on_node.place(nodes)
             return self.on_node.command(call, nodes)
