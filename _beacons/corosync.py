@@ -4,7 +4,7 @@ Tell the master of every change of links, quorum, members and versions, within a
 Each look costs the node less than a millisecond (``corosync_look.look``). An event goes out on each change,
 again every ``again`` seconds while something is wrong, and every ``alive`` seconds in any case, so that a
 master that was away hears of the cluster soon. An event is a hint to look, and no proof of anything: the
-master asks the nodes before it acts. ``docs/monitoring.md`` has them.
+master asks the nodes before it acts. See monitoring.md in the manual.
 
 .. code-block:: yaml
 

@@ -1,4 +1,4 @@
-"""The core of pve-corosync: what is decided, on plain data; docs/architecture.md has the rooms."""
+"""The core of pve-corosync: decisions on plain data. docs/architecture.md describes the packages."""
 
 __version__ = "0.4.0"
 

@@ -57,9 +57,9 @@ def verdict(observed: Cluster, layouts: dict[str, Layout], wanted: str, **more: 
     :param layouts: ``{name: layout}``, all of the pillar, resolved. :param wanted: the pillar's choice.
     :param more: ``skip``, ``findings`` (of the status), ``past`` (runs, newest first, as ``journal.past_run``
         returns them), ``fast`` (as in ``plan.planner.plan``), ``now`` (seconds since the epoch), ``planned``
-        (of ``stay.planned``), ``away`` (nodes that have not joined yet), ``edit`` (of ``find_pillar_edit``),
-        ``on_node`` (the ``Console``, if a node without a master says it, so that a command must work
-        there).
+        (of ``pinned_layout.planned``), ``away`` (nodes that have not joined yet), ``edit`` (of
+        ``find_pillar_edit``), ``on_node`` (the ``Console``, if a node without a master says it, so that a
+        command must work there).
     :returns: ``{"kind", "ok", "text", "command", "also": [text]}``; ``ok`` is False if the operator must
         act; with ``next``: what ``next_outage.report`` returns, while there is quorum; with ``on``: the other
         nodes on whose consoles the command is typed; with ``failover``: the pillar of ``orch.failover`` where

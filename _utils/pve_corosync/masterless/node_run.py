@@ -1,7 +1,8 @@
 """Take the links of a cluster to a layout from one node, on a day without a master or from highstate.
 
 :func:`apply` is the sequence. Its parts are those of a master's run (:mod:`.layout_run`), and what only a
-node does: its share of the degraded path (:mod:`.share`), the start of its stopped daemon (:mod:`.start`).
+node does: its share of the degraded path (:mod:`.local_step`), the start of its stopped daemon
+(:mod:`.start`).
 
 A node acts on itself and, while it is quorate, on the cluster file; it never writes to another node. A plan
 that needs every node to write its own local file is refused with the command for the master.

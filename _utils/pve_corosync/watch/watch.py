@@ -205,7 +205,7 @@ class Situation:
     def _loses_quorum(self) -> bool:
         """Tell whether running nodes have just lost a link.
 
-        Their quorum goes some seconds later, and only then are the others left out (``watched.without``).
+        Their quorum goes some seconds later, and only then are the others left out (``snapshot.without``).
         """
         for link in self.seen.links:
             if any(seconds is not None and seconds < LOST_S for seconds in link.dead_for):
