@@ -43,5 +43,5 @@ def about() -> dict:
     report = installation.describe(master.opts) | {"salt": salt.version.__version__, "retcode": api.OK}
     try:
         return report | {"nodes": installation.query_node_versions(master)}
-    except (api.RunError, SaltException, OSError) as exc:
+    except (api.RunError, SaltException, OSError, ValueError) as exc:  # the last: options without a role
         return report | {"nodes": {}, "summary": str(exc)}
