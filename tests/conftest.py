@@ -13,6 +13,8 @@ from pathlib import Path
 import pytest
 from stalls import WINDOW_S, Watch
 
+pytest.register_assert_rewrite("tests.support")
+
 #: the tests with real daemons
 FOLDERS = [Path(__file__).parent / name for name in ("contract", "integration", "lab")]
 

@@ -4,12 +4,13 @@ import sys
 import time
 from pathlib import Path
 
-sys.path.insert(0, str(Path(__file__).resolve().parent / "unit"))
+sys.path.insert(0, str(Path(__file__).resolve().parents[1]))
 sys.path.insert(1, str(Path(__file__).resolve().parents[1] / "_utils"))
 
-import simulation  # noqa: E402
-from clusters import as_cluster  # noqa: E402
 from pve_corosync.plan import planner  # noqa: E402
+
+from tests.support import simulation  # noqa: E402
+from tests.support.clusters import as_cluster  # noqa: E402
 
 NODES = (2, 4, 8, 16, 32)
 LINKS = (1, 2, 4, 8)

@@ -32,7 +32,7 @@ KINDS = {
     "_wrapper": "wrapper",
 }
 if __name__ == "__main__":
-    sys.path[:0] = [str(REPO / folder) for folder in ("_utils", ".", "tests/unit", "tests/functional")]
+    sys.path[:0] = [str(REPO / folder) for folder in ("_utils", ".", "tests/functional")]
 
 from pve_corosync import api, findings
 from pve_corosync.fleet import metrics

@@ -156,8 +156,9 @@ def modelled(folder, patch, runners, names):
     """
     sys.path.insert(0, str(REPO / "tests/functional"))
     import _watched
-    import simulation
-    from simulated_cluster import SimulatedCluster
+
+    from tests.support import simulation
+    from tests.support.simulated_cluster import SimulatedCluster
 
     got = Got()
     _skip_waits(patch)
@@ -194,8 +195,8 @@ def _skip_waits(patch):
 
 def _members(got):
     """Add the reports on a node that comes back, and on one that leaves for good."""
-    import test_run_members_rebuild as rebuilt
-    import test_run_members_remove as removed
+    from tests.support import joining_cluster as rebuilt
+    from tests.support import leaving_cluster as removed
 
     joining = rebuilt.Joining("quorum")
     joining.sim.harm("pve1", "the key is missing")  # the checks fail after the join, as they did then
@@ -205,14 +206,12 @@ def _members(got):
 
 def _broken_rules(got):
     """Add the data of every finding that a case of the rules has."""
-    import _rules_cases
-    import _rules_world
-    import clusters
+    from tests.support import clusters, rules_cases, rules_world
 
     for subject in ("conf", "links", "nodes", "quorum"):
-        importlib.import_module(f"_rules_cases_{subject}")
-    for breaker, _expected, arguments, name, nodes, *_ in _rules_cases.CASES.values():
-        goal, world = _rules_world.layout(name, nodes), _rules_world.observed(nodes)
+        importlib.import_module(f"tests.support.rules_cases_{subject}")
+    for breaker, _expected, arguments, name, nodes, *_ in rules_cases.CASES.values():
+        goal, world = rules_world.layout(name, nodes), rules_world.observed(nodes)
         breaker(goal, world)
         got.findings(clusters.check(world, goal, **arguments))
 

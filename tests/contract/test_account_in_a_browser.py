@@ -1,18 +1,14 @@
 """The account of a run in a real browser: it is laid out, and it asks for nothing from outside."""
 
-import pathlib
 import shutil
 import struct
 import subprocess
-import sys
 import zlib
 
 import pytest
-
-sys.path[:0] = [str(pathlib.Path(__file__).resolve().parents[1] / "unit")]
-
 from pve_corosync.history import run_report
-from test_report_run_report import notes
+
+from tests.support.journal_notes import notes
 
 pytestmark = pytest.mark.nightly
 

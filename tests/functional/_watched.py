@@ -4,15 +4,15 @@ import json
 import pathlib
 import types
 
-import simulation
 from pve_corosync.adapters import master, salt_master
 from pve_corosync.run.request import Request
 from pve_corosync.tools import datacenter
 from pve_corosync.watch import check, store
-from simulated_cluster import SimulatedCluster
-from simulated_cluster import pillar as plain_pillar
 
 from _runners import corosync_watch
+from tests.support import simulation
+from tests.support.simulated_cluster import SimulatedCluster
+from tests.support.simulated_cluster import pillar as plain_pillar
 
 NODES = ("pve1", "pve2")
 POLICY = {"failover": "degraded", "hold": 2, "home": "auto"}

@@ -6,7 +6,7 @@ import sys
 import pytest
 
 TESTS = pathlib.Path(__file__).resolve().parents[1]
-sys.path[:0] = [str(TESTS / "compat"), str(TESTS / "unit")]
+sys.path[:0] = [str(TESTS / "compat")]
 
 import interface  # noqa: E402
 import record  # noqa: E402
@@ -30,7 +30,8 @@ def gone(now, of_nodes=False):
 
 def lacking(part, old, now):
     """Return what a name had, and has no more; None is one that is not there."""
-    if now is None:  # a better answer can do without a finding; its code is held by tests/unit/test_compat.py
+    # a better answer can do without a finding; its code is held by tests/unit/repository/test_compat.py
+    if now is None:
         return [] if part == "data of findings" else ["all of it"]
     if part in record.EXACT:
         return old if now != old else []

@@ -8,7 +8,6 @@ import re
 import types
 
 import pytest
-import simulation
 from _pve_world import REPO
 from _watched import World, plain_pillar
 from pve_corosync import render
@@ -18,6 +17,7 @@ from pve_corosync.fleet import many
 from pve_corosync.render import states, tables
 
 from _runners import corosync, corosync_watch
+from tests.support import simulation
 
 THREE = ("pve1", "pve2", "pve3")
 

@@ -3,10 +3,10 @@
 import contextlib
 
 import pytest
-from _designs import DESIGNS, Design, build_site
 from _watched import World
 
 from _runners import corosync_watch as runner
+from tests.support.network_designs import DESIGNS, Design, build_site
 
 POLICY = {"failover": "auto", "hold": 2, "primary_hold": 5, "healthy_for": 10, "home": "auto"}
 

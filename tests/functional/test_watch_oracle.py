@@ -1,7 +1,7 @@
 """The watch on random clusters in an outage: it brings quorum back where a failover can, never to two sides.
 
-The outages, and what is possible by brute force, are those of ``tests/unit/_outages.py``; ``PLAN_CASES`` and
-``PLAN_FIRST`` choose them as for ``test_failover_oracle.py``.
+The outages, and what is possible by brute force, are those of ``tests/support/random_outages.py``;
+``PLAN_CASES`` and ``PLAN_FIRST`` choose them as for ``tests/unit/oracles/test_failover.py``.
 """
 
 import collections
@@ -9,14 +9,14 @@ import os
 import time
 import types
 
-import _outages
 import pytest
 from _watched import POLICY, World
 from pve_corosync.adapters import base, master
 from pve_corosync.run.request import Request
-from simulated_cluster import SimulatedCluster, TwoSides
 
 from _runners import corosync_watch as runner
+from tests.support import random_outages
+from tests.support.simulated_cluster import SimulatedCluster, TwoSides
 
 FIRST = int(os.environ.get("PLAN_FIRST", 0))
 CASES = max(1, int(os.environ.get("PLAN_CASES", 1000)) // 5)
@@ -24,8 +24,8 @@ CASES = max(1, int(os.environ.get("PLAN_CASES", 1000)) // 5)
 
 def fault(number, tmp_path, monkeypatch):
     """What is wrong with what the watch does in an outage, "" if nothing is."""
-    outage = _outages.Outage(number)
-    sim, had = outage.sim, _outages.majority(outage.sim)
+    outage = random_outages.Outage(number)
+    sim, had = outage.sim, random_outages.majority(outage.sim)
     world = World(tmp_path / str(number), monkeypatch, nodes=tuple(outage.pillar["nodes"]))
     world.sim, world.given = sim, outage.pillar | {"watch": POLICY}
     world.nodes = SimulatedCluster(Request(outage.pillar), sim)
@@ -39,10 +39,10 @@ def fault(number, tmp_path, monkeypatch):
         except TwoSides:
             return f"two sides have quorum: {outage}"
         world.clock += 60
-        if not {*had} <= {*_outages.majority(sim)}:
+        if not {*had} <= {*random_outages.majority(sim)}:
             return f"it costs nodes their quorum: {outage}"
-    could = [] if had else _outages.possible(outage)
-    return f"no failover: {outage}" if could and not _outages.majority(sim) else ""
+    could = [] if had else random_outages.possible(outage)
+    return f"no failover: {outage}" if could and not random_outages.majority(sim) else ""
 
 
 @pytest.mark.slow

@@ -16,13 +16,13 @@ import time
 from pathlib import Path
 
 REPO = Path(__file__).resolve().parents[2]
-sys.path[:0] = [str(REPO), str(REPO / "_utils"), str(REPO / "tests/unit")]
+sys.path[:0] = [str(REPO), str(REPO / "_utils")]
 NODES = ("pve1", "pve2")
 
 
 def write_master(folder, clusters):
     """Write configuration, keys and pillars of a master; return the path of its configuration."""
-    from simulated_cluster import pillar  # the unit tests' cluster
+    from tests.support.simulated_cluster import pillar  # the unit tests' cluster
 
     folder, top = Path(folder), {}
     for path in ("pillar/clusters", "pki/minions"):
@@ -57,9 +57,10 @@ def names(clusters):
 
 def answers(ids, fun):
     """Return what healthy nodes answer, as return events."""
-    import simulation
     from pve_corosync.node import files
-    from simulated_cluster import pillar
+
+    from tests.support import simulation
+    from tests.support.simulated_cluster import pillar
 
     same = files.code(str(REPO / "_runners/corosync.py"))  # as the master reads its own
     observed = json.dumps(simulation.Sim({0: "vrack"}, NODES).observed()["nodes"])

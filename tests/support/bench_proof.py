@@ -12,14 +12,15 @@ import time
 from pathlib import Path
 
 REPO = Path(__file__).resolve().parents[2]
-sys.path[:0] = [str(REPO), str(REPO / "_utils"), str(REPO / "tests/unit")]
+sys.path[:0] = [str(REPO), str(REPO / "_utils")]
 
-import simulation  # noqa: E402
-from clusters import as_cluster  # noqa: E402
 from pve_corosync.diagnosis import checklist  # noqa: E402
 from pve_corosync.masterless import on_node, proof
 from pve_corosync.pillar import schema  # noqa: E402
-from simulated_cluster import pillar  # noqa: E402
+
+from tests.support import simulation  # noqa: E402
+from tests.support.clusters import as_cluster  # noqa: E402
+from tests.support.simulated_cluster import pillar  # noqa: E402
 
 
 def world(size):

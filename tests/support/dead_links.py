@@ -1,0 +1,16 @@
+"""Links that do not connect, and the probe's explanation of them."""
+
+from pve_corosync.plan.plan import Step, Wait
+from pve_corosync.run import probe
+from pve_corosync.run.run import Run
+
+from tests.support.clusters import as_cluster
+
+
+def explain(ports, outcome):
+    step = Step("cluster", 6, "", "", wait=Wait({0: [["pve1", "pve2"]]}))
+    links = probe.unconnected(step, {"pve1": outcome})
+    return probe.after(Run(ports.request, ports), links, as_cluster(ports.gather()[0]))
+
+
+DEAD = {"ok": False, "seen": {"connected": {"0": {"pve2": False}}}}

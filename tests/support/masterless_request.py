@@ -1,0 +1,11 @@
+"""The request of one node in a cluster of three without a master."""
+
+from pve_corosync.masterless import on_node
+
+from tests.support.simulated_cluster import pillar
+
+NODES = ("pve1", "pve2", "pve3")
+
+
+def request(own):
+    return on_node.NodeRequest(pillar(NODES), own, own, "degraded")

@@ -1,0 +1,14 @@
+"""Where the source is, and which of its packages are optional."""
+
+import pathlib
+
+REPO = pathlib.Path(__file__).resolve().parents[2]
+CORE = REPO / "_utils" / "pve_corosync"
+#: what a failover does not need: the other extras that each may use. No room of the core imports one.
+EXTRAS: dict[str, set[str]] = {
+    "fleet": {"watch"},
+    "masterless": set(),
+    "members": set(),
+    "history": set(),
+    "watch": set(),
+}

@@ -1,0 +1,601 @@
+"""The simulated cluster of the tests: a run asks its nodes as it asks real ones.
+
+A test makes a cluster, breaks it, lets a run loose on it, and reads the report and the daemons::
+
+    from tests.support.simulated_cluster import cluster, run
+
+    def test_the_others_fail_over_without_a_node_that_is_off():
+        ports = cluster("degraded", nodes=("pve1", "pve2", "pve3"), skip=["pve3"])
+        ports.sim.harm("pve3", "it is off")
+        assert run(ports)["result"] == "reached"
+        assert ports.sim.partitions() == [["pve1", "pve2"]]
+
+``ports.sim`` is the model of daemons, files, votes and networks (``simulation.py``, whose ``FAULTS`` have
+names); ``ports`` are what ``run/backend.py`` lists, and keep what was done to the nodes. Only waiting moves
+the clock. What else a test can give, and faults that begin during a run, are attributes: see ``__init__``.
+
+A node does here what a real one does, and refuses what that refuses. A fault that a new test needs is taught
+to this cluster, not to one of the test's own.
+"""
+
+import contextlib
+import itertools
+import json
+
+from pve_corosync import api, conf
+from pve_corosync.cluster import certificates
+from pve_corosync.masterless import node_run, on_node
+from pve_corosync.plan.plan import Step
+from pve_corosync.run.apply import apply
+from pve_corosync.run.request import Request
+from pve_corosync.tools import datacenter
+
+from tests.support import simulation
+from tests.support.checklist_facts import exit_facts
+from tests.support.clusters import as_cluster
+
+NODES = ("pve1", "pve2")
+SETTINGS = api.settings(None)
+NO_HA = {"armed": False, "configured": False, "lrm": "active", "crm": "active", "disarm_supported": True}
+ARMED = NO_HA | {"armed": True, "configured": True}
+NOT_MOUNTED = "/etc/pve is not mounted"
+#: functions that end with an error on a node without /etc/pve.
+OF_ETC_PVE = {
+    *("pve_node.migration_network", "pve_node.data_network"),
+    *("pve_node.restart_pve_cluster", "corosync.primary_gate"),
+    *("pve_certs.update", "pve_certs.facts", "pvesr.run_all"),
+}
+
+
+def member(nodeid):
+    """A node of the pillar."""
+    networks = ("vrack", "public")
+    return {"nodeid": nodeid, "addresses": {net: simulation.address(net, nodeid) for net in networks}}
+
+
+def pillar(nodes=NODES):
+    """A cluster on the vRack, with a layout for its failure."""
+    return {
+        "cluster_name": "prod",
+        "nodes": {name: member(nodeid) for name, nodeid in simulation.numbered(nodes).items()},
+        "layouts": {
+            "nominal": {"links": {0: {"network": "vrack"}}, "primary": "vrack"},
+            "degraded": {"links": {0: {"network": "public"}, 1: {"network": "vrack"}}, "primary": "public"},
+        },
+        "layout": "nominal",
+    }
+
+
+def cluster(layout="degraded", dead=("vrack",), nodes=NODES, silent=(), links=None, **how):
+    """A cluster on the vRack, which is down, and the ports of a run on the master; ``how`` is for Request."""
+    request = Request(pillar(nodes), layout, **how)
+    return SimulatedCluster(request, simulation.Sim(links or {0: "vrack"}, nodes, dead=dead, silent=silent))
+
+
+def run(ports, **how):
+    """Take the links to the layout that is asked for, from the master or from a node."""
+    if isinstance(ports.request, on_node.NodeRequest):
+        return node_run.apply(ports.request, ports, **how)
+    return apply(ports.request, ports, by="root", **how)
+
+
+def step_calls(ports):
+    """The calls by which nodes were told to carry out a step."""
+    return [call for call in ports.calls if call[0] == "corosync.step"]
+
+
+class TwoSides(BaseException):
+    """Two sides of a cluster have quorum; no run may take that for an error of its own."""
+
+
+class SimulatedCluster:
+    """The ports of a run on the master, or on a node if the request is one of ``masterless.on_node``.
+
+    Each function of a node is a method here, ``corosync.stage`` is ``corosync_stage``.
+    """
+
+    jid, settings, boot = "20261123", SETTINGS, "boot of the master"
+
+    def __init__(self, request, sim):
+        self.request, self.sim, self.clock = request, sim, 0.0
+        self.own = getattr(request, "own", None)
+        for name, address in sim.names().items():  # they stay when the links move
+            daemon = sim.daemons[name]
+            daemon.hosts = sim.names() if daemon.hosts is None else daemon.hosts
+            daemon.published = daemon.published or address
+        #: what the run did: its journal, its progress, and ``(function, nodes, arguments)``
+        self.notes, self.said, self.calls = [], [], []
+        self.ha_done = []  # functions of ha_manager that changed something, with the node
+        self.taken_over = []  # (node, names of the runs whose lock was taken over there)
+
+        # what nodes keep
+        self.txn, self.kept = None, {}  # the outcomes of a run's steps
+        self.locks = set()
+        self.ready = {}  # the rollback that a node keeps ready
+        self.undo = {}  # what is to be undone
+        self.reached = {}  # the layout that a run reached
+        self.rehearsed = {}  # the last rehearsal
+        self.ha = {}  # what ha_manager.facts returns
+        self.certified = self.published()  # node -> the address in its certificate
+        self.foreign = set()  # nodes whose certificate the cluster's CA did not issue
+        self.due = set()  # nodes whose services hold on to addresses that are gone
+        self.jobs = {}  # node -> its replication jobs
+        self.ran = {}  # what pvesr.run_all returns
+        self.unsettled = {}  # node -> services that HA still has to bring there
+        self.kept_free, self.stay = (
+            set(),
+            set(),
+        )  # by HA for a maintenance; nodes that its guests do not leave
+        self.tasks = {}  # node -> what is at work there
+        self.guests = {}  # what pvecm.guests returns
+        self.open = set()  # (address, port) where something answers
+        self.datacenter = {}  # what pve_node.migration_network returns
+        self.datacenter_cfg, self.replaced = "", {}  # the file, and what is replaced in it
+
+        # what earlier runs have left
+        self.over = frozenset()  # names of runs that are known to be dead
+        self.busy = {}  # node -> the run that holds it
+        self.in_flight = {}  # node -> what a step of a dead run there still does
+        self.began_with = []  # where the last run came from, if it ended half-way
+        self.earlier = []  # the journal of the same work, if it was interrupted
+
+        # faults
+        self.called = 1e9  # when an operator's command waits for the end of this work
+        self.boots_for = 60.0  # seconds that a node is away when it is rebooted
+        self.away = {}  # node -> when it is back
+        self.lags = {}  # node -> when it loads a cluster file that pvecm has written
+        self.returns = {}  # (function, node) -> what it returns: a text is an error, ... is no answer
+        self.takes = {}  # function -> the seconds until its answers come
+        self.breaks = {}  # name of a port, or a function that is asked -> what it raises on the master
+        self.deaf = set()  # nodes that get no call
+        self.lost_calls, self.lost_answers = set(), set()  # (node, number of a step, phase), once
+        self.stage_says = {}  # node -> why it does not take the files
+        self.back_says = {}  # node -> why it keeps no rollback ready
+        self.fails = {}  # (node, number of a step) -> its error
+        self.loses = {}  # (node, number of a step) -> the seconds that it sees no quorum in it
+        self.cuts = {}  # number of a step -> the network, or pairs in it, that die in it
+        self.dies_in_step = None  # the network that is dead from the first step on, which fails
+        self.shut = set()  # (link, from, to) where a firewall drops packets
+        self.no_ssh = set()  # nodes whose sshd does not answer on the new network
+        self.stale = set()  # nodes whose .members lags behind
+
+    # ---- the ports of any run
+
+    def passed(self):
+        return round(self.clock, 2)
+
+    def sleep(self, seconds):
+        self.clock += seconds
+
+    def say(self, text):
+        self.said.append(text)
+
+    def break_at(self, what):
+        if what in self.breaks:
+            raise self.breaks[what]
+
+    def note(self, event, tag="run", **data):
+        self.break_at("note")
+        line = {"event": event, "tag": tag, "at": self.passed(), "time": self.passed()} | data
+        self.notes.append(json.loads(json.dumps(line)))
+
+    def came_from(self):
+        return self.began_with
+
+    def wake(self):
+        """Have nodes do what they do by themselves: come back from a reboot, load a file late."""
+        for name in [name for name, back in self.away.items() if back <= self.clock]:
+            del self.away[name]
+            daemon = self.sim.daemons[name]
+            daemon.off, daemon.booted = False, self.clock
+            self.sim.silent.discard(name)
+            daemon.start(daemon.local)
+        for name in [name for name, then in self.lags.items() if then <= self.clock]:
+            del self.lags[name]
+            self.sim.daemons[name].local = self.sim.daemons[name].cluster
+            self.sim.change([name])
+
+    def answers(self, name):
+        """Whether a node answers: its minion the master, its sshd another node, on any network."""
+        if not self.own:
+            return name not in self.sim.silent
+        networks = self.request.layout.networks
+        there = name in self.sim.daemons and not self.sim.daemons[name].off
+        return name == self.own or there and any(self.sim.alive(net, self.own, name) for net in networks)
+
+    def gather(self):
+        self.clock += 0.2
+        self.wake()
+        self.break_at("gather")
+        observed = self.sim.observed()
+        if self.own:
+            nodes = self.sim.observed(silent=())["nodes"]
+            nodes = {name: facts for name, facts in nodes.items() if self.answers(name)}
+            observed = {"nodes": nodes, "silent": sorted(set(self.request.minions) - set(nodes))}
+        for name, facts in observed["nodes"].items():
+            facts |= {"undo": self.undo.get(name), "reached": self.reached.get(name)}
+            facts["datacenter"] = datacenter.settings(self.datacenter_cfg)
+            if name in self.busy:
+                facts["busy"] = {"txn": self.busy[name], "by": "x", "since": 0.0}
+        return as_cluster(observed), []
+
+    def ask(self, nodes, function, kwarg, wait, heard=None, grace=None):
+        self.calls.append((function, list(nodes), kwarg))
+        begun, answers, takes = self.clock, {}, self.takes.get(function, 0.3)
+        self.wake()
+        self.break_at(function)
+        if function in ("corosync.stage", "corosync.finish"):  # who is left out carries out no step
+            self.sim.skipped = {*self.sim.daemons} - {*nodes} if function == "corosync.stage" else set()
+        for name in nodes:
+            late = takes > wait and not self.own  # a node waits for its own functions
+            if not self.answers(name) or name in self.deaf or late:
+                continue
+            value = self.call(name, function, kwarg)
+            if value is ...:
+                continue
+            good = not isinstance(value, str)
+            answers[name] = {"return": value, "retcode": int(not good), "success": good}
+            if heard:
+                self.clock, now = begun + takes, self.clock
+                heard(name, answers[name])
+                self.clock = now
+        patience = min(wait, takes + grace) if answers and grace else wait
+        self.clock = begun + (takes if len(answers) == len(nodes) else patience)
+        return answers
+
+    def call(self, name, function, kwarg):
+        """What a function returns on a node, ... if its answer does not arrive."""
+        if function.startswith("ha_manager.") and not hasattr(self, function.replace(".", "_")):
+            self.ha_done.append((function.partition(".")[2], name))
+            return self.returns.get((function, name), {"changed": True})
+        if (function, name) in self.returns:
+            return self.returns[function, name]
+        if function in OF_ETC_PVE and not self.sim.daemons[name].mounted:
+            return NOT_MOUNTED
+        return getattr(self, function.replace(".", "_"))(name, **kwarg)
+
+    # ---- those of a run on the master
+
+    def see(self):
+        return self.gather()
+
+    @contextlib.contextmanager
+    def lock(self):
+        yield self
+
+    def at_work(self):
+        return []
+
+    def left_open(self, does, node):
+        return self.earlier
+
+    def gives_way(self):
+        return self.clock > self.called
+
+    # ---- those of a run from one node
+
+    @contextlib.contextmanager
+    def locked(self, layout):
+        yield
+
+    def lost(self):
+        return False
+
+    def idle(self):
+        return self.gather()
+
+    def start(self):
+        daemon = self.sim.daemons[self.own]
+        if daemon.key is None:
+            return "Could not open /etc/corosync/authkey"
+        try:
+            daemon.start(daemon.local)
+        except simulation.Unreadable as exc:
+            return f"corosync refuses {exc}"
+        return ""
+
+    # ---- functions of nodes: a run to a layout
+
+    def corosync_facts(self, name, timeout):
+        return self.sim.observed()["nodes"][name]
+
+    def corosync_ping(self, name, networks):
+        return self.sim.ping(name, networks)
+
+    def corosync_wait(self, name, deadline, version=None, quorate=False, writable=False):
+        daemon = self.sim.daemons[name]
+        voted = any(name in group and self.sim.quorate(group) for group in self.sim.partitions())
+        missing = ["quorate"] * (quorate and not voted) + ["writable"] * (writable and not voted)
+        missing += ["version"] * (version not in (None, daemon.version) or not daemon.runs)
+        return {"missing": missing}
+
+    def corosync_stage(self, name, txn, steps, by, takes_over=(), back=None, look=False, rehearsal=None):
+        if self.busy.get(name) not in (None, txn, *takes_over):
+            return f"run {self.busy[name]} is under way"
+        if takes_over:
+            self.taken_over.append((name, list(takes_over)))
+            self.in_flight.pop(name, lambda: None)()
+            self.busy = {node: held for node, held in self.busy.items() if node != name}
+        daemon, said = self.sim.daemons[name], self.stage_says.get(name, "")
+        if daemon.full:
+            said = "/etc/corosync cannot be written: No space left on device"
+        elif daemon.key is None:
+            said = "Could not open /etc/corosync/authkey"
+        if rehearsal is not None:
+            return {
+                "ok": not said,
+                "checks": [{"ok": not said, "text": said}],
+                "ssh": self.ssh(name, rehearsal),
+            }
+        if txn != self.txn:
+            self.txn, self.kept = txn, {}
+        if not said:
+            self.locks.add(name)
+            self.ready[name] = back
+        told = {"ok": not said, "checks": [{"ok": not said, "text": said}]}
+        return told | {"back": self.back_says.get(name, "")}
+
+    def ssh(self, name, addresses):
+        """Why each other node cannot be reached at its address."""
+        nets = {peer: self.sim.nets.get(address) for peer, address in addresses.items() if peer != name}
+        good = {
+            peer for peer, net in nets.items() if self.sim.alive(net, name, peer) and peer not in self.no_ssh
+        }
+        return {peer: "" if peer in good else "Connection timed out" for peer in nets}
+
+    def corosync_step(self, name, txn, step, writer, phase):
+        key = (name, step["number"], phase)
+        if key in self.lost_calls:
+            self.lost_calls.discard(key)
+            return ...
+        if key not in self.kept:
+            self.kept[key] = self.carry_out(name, step, writer, phase)
+        if key in self.lost_answers:
+            self.lost_answers.discard(key)
+            return ...
+        return self.kept[key]
+
+    def carry_out(self, name, step, writer, phase):
+        """Do a node's part of a step, and return its outcome."""
+        outcome = {
+            "node": name,
+            "number": step["number"],
+            "phase": phase,
+            "ok": False,
+            "missing": [],
+            "error": self.fails.get((name, step["number"]), ""),
+            "seen": {},
+            "seconds": {},
+            "without_quorum_s": self.loses.pop((name, step["number"]), 0.0),
+        }
+        if self.dies_in_step:
+            self.sim.dead = {self.dies_in_step}
+            outcome["error"] = "EBUSY: corosync was restarted during the write"
+        if outcome["error"]:
+            return outcome
+        if phase == "files":
+            self.sim.daemons[name].local = step["conf"]
+            outcome["seen"] = {"file_version": step["version"]}
+        else:
+            # the model takes a step as a whole: at the first node that comes to it
+            if not any((n, step["number"], phase) in self.kept for n in self.sim.daemons):
+                self.sim.take(Step.read(step))
+                dies = self.cuts.pop(step["number"], ())
+                self.sim.dead |= {dies} if isinstance(dies, str) else set(dies)
+                quorate = [group for group in self.sim.partitions() if self.sim.quorate(group)]
+                if len(quorate) > 1:
+                    raise TwoSides(str(quorate))
+            group = next(g for g in self.sim.partitions() if name in g)
+            links = self.sim.daemons[name].links
+            outcome["seen"] = {
+                "version": self.sim.daemons[name].version,
+                "quorate": self.sim.quorate(group),
+                "writable": self.sim.quorate(group),
+                "connected": {
+                    n: {peer: n in self.sim.up(name, peer) for peer in self.sim.daemons if peer != name}
+                    for n in links
+                },
+            }
+            outcome["seconds"] = {"quorate": 0.1, "total": 0.2}
+            if step["wait"]["writable"]:
+                outcome["seconds"]["writable"] = 0.2
+        outcome["ok"] = True
+        return outcome
+
+    def corosync_outcome(self, name, txn, number, phase, wait=0):
+        return self.kept.get((name, number, phase))
+
+    def corosync_finish(self, name, txn, confirm=0, reached=None, rehearsed=None):
+        if rehearsed:
+            self.rehearsed[name] = rehearsed
+        self.locks.discard(name)
+        if reached:
+            self.reached[name] = reached | {"since": reached["since"] or self.clock, "time": self.clock}
+        if confirm and self.ready.get(name):
+            self.ready[name]["due"] = confirm
+        else:
+            self.ready[name] = None
+        return True
+
+    def corosync_keep_undo(self, name, txn, entries):
+        self.clock += 0.01
+        self.undo[name] = {"txn": txn, "since": self.clock, "undo": json.loads(json.dumps(entries))}
+        return {}
+
+    def corosync_drop_undo(self, name):
+        return {"dropped": self.undo.pop(name, None) is not None}
+
+    def pve_probe_links(self, name, txn, links):
+        found = {}
+        for key, link in links.items():
+            network = self.sim.nets[link["addresses"][name]]
+            ways = set(itertools.permutations(link["addresses"], 2))
+            alive = {way for way in ways if self.sim.alive(network, *way) and (key, *way) not in self.shut}
+            arrives = alive if link["port"] not in self.sim.blocked else set()
+            peers = {}
+            for peer in set(link["addresses"]) - {name}:
+                here, there = (peer, name) in arrives, (name, peer) in arrives
+                row = {"in": here, "out": here and there, "latency_us": 300, "mtu": 1500, "answers": 3}
+                peers[peer] = row
+            found[key] = {"busy": "", "peers": peers, "seconds": 0.3 if arrives == ways else 4.0}
+        return {"links": found}
+
+    # ---- functions of nodes: HA
+
+    def cmd_has_exec(self, name, cmd):
+        return "is not installed" not in str(self.ha.get(name))
+
+    def ha_manager_facts(self, name):
+        return self.ha.get(name, dict(NO_HA))
+
+    def ha_manager_at_reboot(self, name):
+        services = {"vm:100": "started"} if name in self.stay else {}
+        own = {"policy": "conditional", "maintenance": name in self.kept_free, "services": services}
+        return own | {"unsettled": self.unsettled.get(name, {}), "stuck": [], "disarmed": ""}
+
+    def ha_manager_maintenance(self, name, node, enable, timeout):
+        assert name != node and timeout == 0
+        change = self.kept_free.add if enable else self.kept_free.discard
+        change(node)
+        return {"changed": True, "maintenance": enable, "services": {}}
+
+    # ---- functions of nodes: a reboot
+
+    def corosync_ready_facts(self, name, brief=False):
+        daemon = self.sim.daemons[name]
+        if brief:
+            refused = self.returns.get(("systemctl reboot", name), "")
+            return {"boot": daemon.boot, "since": daemon.booted, "refused": refused}
+        quiet = {
+            "guests": {},
+            "jobs": {},
+            "ha": self.ha_manager_at_reboot(name),
+            "packages": [],
+            "problems": {},
+        }
+        return quiet | {"boot": daemon.boot, "tasks": self.tasks.get(name, [])}
+
+    def corosync_reboot_node(self, name, boot):
+        daemon = self.sim.daemons[name]
+        assert boot == daemon.boot, "it has been rebooted meanwhile"
+        if ("systemctl reboot", name) in self.returns:  # why systemd refuses it
+            return {"reboots": True}
+        self.sim.harm(name, "it is off")
+        daemon.boot, self.away[name] = boot + "+", self.clock + self.boots_for
+        return {"reboots": True}
+
+    # ---- functions of nodes: a member leaves
+
+    def pvecm_guests(self, name):
+        return self.guests
+
+    def pvesr_list(self, name):
+        return self.jobs.get(name, {})
+
+    def pvesr_find_ssh_ports(self, name, target, address):
+        return {"port": 22, "current": 22}
+
+    def network_connect(self, name, host, port, timeout):
+        return {"result": (host, port) in self.open, "comment": ""}
+
+    def pvecm_old_keys(self, name, names, keys, host_keys):
+        row = {"type": "ssh-rsa", "fingerprint": "SHA256:old", "name": f"root@{names[0]}"}
+        return {"authorized_keys": [row], "known_hosts": []}
+
+    def pvecm_delnode(self, member, /, name):
+        if not any(member in group and self.sim.quorate(group) for group in self.sim.partitions()):
+            return "cluster not ready - no quorum?"
+        document = conf.parse(self.sim.daemons[member].cluster)
+        if name not in document.nodes():
+            return {"changed": False, "version": document.version, "text": ""}
+        document.remove_node(name)
+        document.set_version(document.version + 1)
+        prompt = {*self.sim.daemons} - {*self.lags}
+        self.sim.take(Step("cluster", document.version, document.text, ""), files=prompt, reloads=prompt)
+        return {"changed": True, "version": document.version, "text": f"Killing node {name}"}
+
+    # ---- functions of nodes: what follows the links
+
+    def published(self):
+        """``{node: address}`` that /etc/pve/.members has."""
+        return {name: daemon.published for name, daemon in self.sim.daemons.items()}
+
+    def pve_node_names(self, name, addresses, test=False):
+        daemon, network = self.sim.daemons[name], self.sim.nets.get(addresses[name])
+        if (network, name) in self.sim.gone or network is None:
+            return f"{addresses[name]} is on no interface of this node"
+        changed = daemon.hosts != addresses
+        daemon.hosts = daemon.hosts if test else dict(addresses)
+        return {"changed": changed, "diff": "-old\n+new" if changed else ""}
+
+    def pve_node_data_network(self, name, layout, home, left, test=False):
+        old, replaced = self.datacenter_cfg, self.replaced
+        new, still = datacenter.follow(old, replaced, layout, home, left)
+        if not test:
+            self.datacenter_cfg, self.replaced = new, json.loads(json.dumps(still))
+        return datacenter.changed(old, new)
+
+    def pve_node_migration_network(self, name):
+        return self.datacenter.get(name, {"set": {}, "networks": {}, "problems": []})
+
+    def pve_node_restart_pve_cluster(self, name, address, timeout=60):
+        assert self.sim.daemons[name].hosts[name] == address, "it publishes what the name leads to"
+        self.sim.daemons[name].published = address
+        self.due.add(name)
+        return {"changed": True}
+
+    def corosync_primary_gate(self, name, addresses, timeout):
+        published = {peer: None if name in self.stale else ip for peer, ip in self.published().items()}
+        missing = [f".members has another address of {p}" for p in addresses if published[p] != addresses[p]]
+        return {"ok": not missing, "seen": published, "missing": missing, "seconds": 0.1}
+
+    def corosync_refresh_services(self, name, always):
+        due = name in self.due or always
+        self.due.discard(name)
+        return {"due": "yes" if due else "", "done": {"tasks": {"gone": []}, "services": {}} if due else None}
+
+    def pve_certs_update(self, name, force=None):
+        address = self.sim.daemons[name].published
+        changed = bool(force) or self.certified.get(name, address) != address
+        self.certified[name] = address
+        return {"changed": changed}
+
+    def pve_certs_facts(self, name, address=None):
+        keys = {peer: [f"key of {peer}"] for peer in self.sim.daemons}
+        known = {p: {"present": True, "ok": True, "why": "", "fingerprints": key} for p, key in keys.items()}
+        published = self.sim.daemons[name].published
+        sans = [name, self.certified.get(name, published)]
+        faults = [] if published in sans else [f"the address {published} is not among {', '.join(sans)}"]
+        found = {
+            "address": address or published,
+            "certificate": {"sans": sans, "covers_name": True, "days_left": 700},
+            "foreign": name in self.foreign,
+            "faults": faults,
+            "problems": certificates.as_problems(faults),
+        }
+        found = certificates.accept_kept(found, keep=False)
+        return found | {"host_key": {"fingerprint": f"key of {name}"}, "known_hosts": known}
+
+    def pvesr_run_all(self, name, targets, timeout, budget):
+        return {"ok": True, "jobs": {}, "failed": {}, "skipped": {}} | self.ran.get(name, {})
+
+    def pvesr_run(self, name, job, timeout):
+        self.jobs[name][job] |= {"fail_count": 0, "state": "OK"}
+        return {"ok": True}
+
+    def corosync_exit_facts(self, name, primary):
+        daemon, ssh = self.sim.daemons[name], {}
+        for peer, address in self.published().items():
+            network = self.sim.nets[address]
+            way = {"from": simulation.address(network, daemon.nodeid), "to": address}
+            alive = self.sim.alive(network, name, peer) and not self.sim.daemons[peer].off
+            row = {"ok": True, "connection": way, "error": ""}
+            ssh[peer] = row if alive else {"ok": False, "connection": None, "error": "timed out"}
+        del ssh[name]
+        facts = exit_facts("pve1") | {"node": name, "ssh": ssh, "certificates": self.pve_certs_facts(name)}
+        facts |= {"resolved": {peer: [address] for peer, address in daemon.hosts.items()}}
+        facts |= {"jobs": self.jobs.get(name, {})}
+        if daemon.mounted:
+            return facts
+        lacks = ("certificates", "jobs", "migration", "ssh")
+        return facts | dict.fromkeys(lacks) | {"problems": dict.fromkeys(lacks, NOT_MOUNTED)}

@@ -1,0 +1,95 @@
+"""Facts of a watched cluster as plain data, for tests of the watch's decision."""
+
+import copy
+import itertools
+import json
+
+from pve_corosync.watch import watch
+from pve_corosync.watch.snapshot import ClusterSnapshot, Daemon
+from pve_corosync.watch.state import State
+
+from tests.support import simulation
+
+POLICY = {
+    "failover": "degraded",
+    "home": "auto",
+    "hold": 5,
+    "primary_hold": 30,
+    "healthy_for": 600,
+    "at_most": 3,
+}
+LINKS = {"nominal": {0: "vrack"}, "degraded": {0: "public", 1: "vrack"}, "double": {0: "vrack", 1: "public"}}
+
+
+def layouts(nodes):
+    return {name: simulation.layout(links, nodes, name=name) for name, links in LINKS.items()}
+
+
+def seen(layout="nominal", nodes=("pve1", "pve2"), dead=(), age=1e6, locked=False, links=None):
+    """Answers of nodes; ``dead`` holds networks, or ``(network, node)`` for one node's card."""
+    networks = dict(links or LINKS[layout])
+    rows = {
+        name: {
+            "state": "running",
+            "age": age,
+            "quorate": True,
+            "links": {peer: {} for peer in nodes if peer != name},
+            "downs": {peer: {} for peer in nodes if peer != name},
+            "dead_for": {},
+            "interval": {},
+            "busy": "",
+            "armed": False,
+        }
+        for name in nodes
+    }
+    for one, two in itertools.permutations(nodes, 2):
+        for number, network in networks.items():
+            up = not {network, (network, one), (network, two)} & set(dead)
+            rows[one]["links"][two][str(number)] = up
+            rows[one]["downs"][two][str(number)] = 0 if up else 1
+    for name, row in rows.items():
+        row["quorate"] = all(any(links.values()) for links in row["links"].values())
+    return {
+        "layout": layout,
+        "networks": {str(number): network for number, network in networks.items()},
+        "locked": locked,
+        "nodes": rows,
+    }
+
+
+def as_watched(found):
+    """What the watch decides on, of such plain data."""
+    nodes = {name: row and Daemon(**copy.deepcopy(row)) for name, row in found["nodes"].items()}
+    return ClusterSnapshot(**(found | {"nodes": nodes}))
+
+
+class Watch:
+    """Looks after each other, with the state kept between them as on a disk."""
+
+    def __init__(self, nodes=("pve1", "pve2"), home="nominal", **policy):
+        self.policy, self.layouts, self.home = POLICY | policy, layouts(nodes), home
+        self.state, self.now = State().to_dict(), 1_800_000_000.0
+        self.decision = None
+
+    def look(self, found, after=0.0):
+        """One look, some seconds after the last; returns its decision."""
+        self.now += after
+        state = State.read(json.loads(json.dumps(self.state)))
+        self.decision, state = watch.decide(
+            as_watched(found), self.policy, self.layouts, self.home, state, self.now
+        )
+        self.state = state.to_dict()
+        return self.decision.to_dict()
+
+    def code(self, found, after=0.0):
+        return self.look(found, after)["code"]
+
+    def due(self):
+        """In how many seconds the next look is due without anything new."""
+        return watch.due(self.decision, State.read(self.state), self.now) - self.now
+
+    def after(self, ok=True, links_ok=None, seconds=10):
+        """The act of the last look ended."""
+        self.now += seconds
+        links_ok = ok if links_ok is None else links_ok
+        self.state = watch.after(State.read(self.state), self.decision, ok, links_ok, self.now).to_dict()

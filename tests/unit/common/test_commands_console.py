@@ -1,0 +1,35 @@
+"""How functions of nodes are typed: on their consoles, or on a master by salt-ssh."""
+
+import pytest
+from pve_corosync import api
+from pve_corosync.commands import Console
+from pve_corosync.masterless import on_node
+from pve_corosync.messages import message
+
+from tests.support.simulated_cluster import pillar
+
+SSH = Console("pve1", (("pve1", "one.example"), ("pve2", "pve2")))
+
+
+@pytest.mark.parametrize(
+    ("console", "nodes", "line", "place"),
+    [
+        (Console("pve1"), (), "salt-call --local a.b", []),
+        (Console("pve1"), ("pve2", "pve3"), "salt-call --local a.b", ["pve2", "pve3"]),
+        (SSH, (), "salt-ssh one.example a.b", []),
+        (SSH, ("pve2",), "salt-ssh pve2 a.b", []),
+        (SSH, ("pve1", "pve2"), "salt-ssh -L one.example,pve2 a.b", []),
+        (Console("a b", (("a b", "a b"),)), (), "salt-ssh 'a b' a.b", []),
+    ],
+)
+def test_a_call_is_a_command_of_its_place(console, nodes, line, place):
+    assert (console.command("a.b", nodes), console.place(nodes)) == (line, place)
+
+
+def test_every_command_of_a_node_is_for_salt_ssh_if_a_master_asks_by_it():
+    request = on_node.NodeRequest(pillar(("pve1", "pve2", "pve3")), "pve1", "pve1", "degraded", over_ssh=True)
+    assert request.command_again("apply") == "salt-ssh pve1 corosync.apply degraded"
+    with pytest.raises(api.RunError) as error:
+        on_node.NodeRequest(None, "pve1", "pve1", over_ssh=True)
+    (item,) = error.value.findings
+    assert item["remedy"] == message("pillar-none", "ssh", {"host": "pve1", "minion": "pve1"})[1]

@@ -1,0 +1,46 @@
+"""What status says of HA: a reset that is coming, a node in maintenance mode, and a disarmed cluster."""
+
+import pytest
+from pve_corosync.diagnosis import outcomes, verdict
+
+from tests.support import simulation
+from tests.support.clusters import as_cluster, layouts_of
+from tests.support.simulated_cluster import pillar
+
+NODES = ("pve1", "pve2")
+LAYOUTS = layouts_of(pillar(NODES))
+
+
+def observe(ha, dead=()):
+    observed = simulation.Sim({0: "vrack"}, NODES, dead=set(dead)).observed()
+    for facts in observed["nodes"].values():
+        facts |= {"ha": {"armed": True, "configured": True} | ha, "time": 1000.0}
+    return as_cluster(observed)
+
+
+def list_lines(ha, dead=()):
+    return verdict.verdict(observe(ha, dead), LAYOUTS, "nominal")["also"]
+
+
+@pytest.mark.parametrize(
+    "written, when", [(980, "in about 40 s"), (500, "60 s after the loss"), (None, "60 s after the loss")]
+)
+def test_a_reset_is_the_first_line_after_the_command(written, when):
+    first = list_lines({"written": written}, dead=["vrack"])[0]
+    assert "pve1 and pve2 reset themselves" in first and when in first
+
+
+def test_no_reset_is_announced_with_quorum_or_without_a_watchdog():
+    assert "reset" not in str(list_lines({}) + list_lines({"armed": False}, dead=["vrack"]))
+
+
+def test_a_node_in_maintenance_mode_is_named_with_the_command_that_ends_it():
+    text, command = list_lines({"maintenance": ["pve2"]})[:2]
+    assert "pve2 is in HA's maintenance mode" in text
+    assert command == "  salt pve1 ha_manager.maintenance pve2 enable=False"
+
+
+def test_a_disarmed_ha_is_named_with_its_mode():
+    cluster = observe({"armed": False, "disarm": {"state": "disarmed", "mode": "freeze"}})
+    (finding,) = outcomes.released(LAYOUTS["nominal"], cluster)
+    assert "(mode freeze)" in finding["text"]

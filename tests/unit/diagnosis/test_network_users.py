@@ -1,0 +1,124 @@
+"""Status, the preview and the end of a failover name what is down with a network; adoption promises no
+failover onto a network that cannot work."""
+
+import pytest
+from pve_corosync import render as show
+from pve_corosync.diagnosis import status
+from pve_corosync.diagnosis.pillar_generator import adopt
+from pve_corosync.members.reboot import may_reboot
+from pve_corosync.run import checks, failover, ping
+from pve_corosync.run.request import Request
+from pve_corosync.run.screen import Screen
+from pve_corosync.watch import snapshot, watch
+from pve_corosync.watch.state import State
+
+from tests.support import simulation
+from tests.support.simulated_cluster import SimulatedCluster, pillar
+
+NODES = ("pve1", "pve2", "pve3")
+
+
+def site(layout="nominal", dead=(), subnet="10.66.0"):
+    """A cluster on the vRack; migration, Ceph and an NFS server are in a subnet."""
+    tree = pillar(NODES)
+    for row in tree["nodes"].values():
+        row["addresses"]["third"] = simulation.address("third", row["nodeid"])
+    sim = simulation.Sim({0: "vrack"}, NODES, dead=dead)
+    sim.storage_cfg = f"nfs: nas\n\tserver {subnet}.50\n\nrbd: guests\n\tpool guests\n"
+    sim.ceph_conf = f"[global]\npublic_network = {subnet}.0/24\n"
+    ports = SimulatedCluster(Request(tree, layout), sim)
+    ports.datacenter_cfg = f"migration: secure,network={subnet}.0/24\n"
+    return ports, tree
+
+
+def judge(ports, tree):
+    return status.judge("prod", tree, ping.add_pings(ports.request, ports, ports.gather()[0]), [])
+
+
+def render(do, report):
+    return " ".join(" ".join(show.format_report({"do": do} | report)).split())
+
+
+def test_a_healthy_status_names_what_would_stop():
+    report = judge(*site(subnet="192.0.2"))
+    assert report["retcode"] == 0
+    users = "migration, replication, Ceph (storage guests) and the storage nas"
+    assert f"A failure of third would stop {users}." in render("status", report)
+
+
+def test_the_outage_names_what_no_failover_moves():
+    report = judge(*site(dead={"vrack"}))
+    assert "corosync.failover" in report["verdict"]["command"]
+    assert "Ceph (storage guests) and the storage nas use vrack, which is down" in render("status", report)
+
+
+def test_status_notices_a_network_without_a_link():
+    report = judge(*site(dead={"third"}, subnet="192.0.2"))
+    assert report["retcode"] and "third is down" in report["verdict"]["text"]
+    assert "migration" in report["verdict"]["text"]
+    assert report["networks"]["pve1"] == {"vrack": "up", "public": "ready", "third": "DOWN"}
+
+
+def test_a_spare_network_that_is_down_is_shown_and_is_no_outage():
+    report = judge(*site(dead={"public"}, subnet="192.0.2"))
+    assert report["retcode"] == 0 and report["networks"]["pve1"]["public"] == "DOWN"
+
+
+def test_the_preview_of_planned_work_names_what_stays():
+    ports, _tree = site("degraded")
+    assert "the storage nas stay on vrack" in render("plan", checks.plan(ports.request, ports))
+    assert "the storage nas stay on vrack" in render("apply", failover.preview(ports.request, ports))
+
+
+def test_a_failover_succeeds_and_warns_of_the_storage_that_is_still_down():
+    ports, _tree = site("degraded", dead={"vrack"})
+    screen = Screen(lambda text: None, lambda: ports.clock)
+    report = failover.carry_out(ports.request, ports, screen, "salt-run corosync.failover", by="root")
+    assert report["retcode"] == 0
+    assert "the storage nas use vrack, which is down" in render("failover", report)
+
+
+def test_ready_names_a_network_that_is_down_and_does_not_refuse_for_it():
+    ports, _tree = site(dead={"third"}, subnet="192.0.2")
+    answer = may_reboot(ports.request, ports, ports.gather()[0], ["pve1"])["pve1"]
+    (check,) = [check for check in answer.checks if check.subject == "networks"]
+    assert "third is down" in check.text and "the storage nas" in check.text and not check.finding
+
+
+@pytest.mark.parametrize(
+    ("subnet", "links", "said"),
+    [
+        ("192.0.2", {"0": True, "1": False}, "this stops migration, replication, Ceph"),
+        (
+            "10.66.0",
+            {"0": False, "1": False},
+            "no failover can move Ceph (storage guests) and the storage nas",
+        ),
+    ],
+)
+def test_the_watch_names_what_is_down_with_a_link(subnet, links, said):
+    ports, tree = site(subnet=subnet)
+    tree["layouts"]["nominal"]["links"][1] = {"network": "third"}
+    for daemon in ports.sim.daemons.values():
+        daemon.start(simulation.conf({0: "vrack", 1: "third"}, NODES, 5))
+    layouts = Request(tree, "nominal").layouts()
+    seen = snapshot.observe(layouts, ["nominal"], [*NODES], ports.gather()[0])
+    seen.nodes.update(
+        dict.fromkeys(NODES, snapshot.Daemon("running", 600, links=dict.fromkeys(NODES, links)))
+    )
+    decision, _state = watch.decide(seen, {"failover": None}, layouts, "nominal", State(), 1000.0)
+    assert said in decision.why["text"]
+
+
+@pytest.mark.parametrize(
+    ("cards", "layouts"),
+    [
+        ({"portless": {"public", "third"}}, ["nominal"]),
+        ({"portless": {"third"}, "interfaces": {"public": "eth0"}}, ["nominal"]),
+        ({"portless": {"third"}, "interfaces": {"vrack": "eth1.4000"}}, ["nominal", "degraded"]),
+    ],
+)
+def test_adoption_writes_a_failover_only_if_a_network_can_step_in(cards, layouts):
+    sim = simulation.Sim({0: "vrack"}, NODES)
+    vars(sim).update(cards)
+    assert [*adopt(sim.observed()["nodes"], "pve*")[0]["layouts"]] == layouts

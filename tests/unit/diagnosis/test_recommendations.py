@@ -1,0 +1,226 @@
+"""The recommendations that status gives a healthy cluster, and when there is none."""
+
+import pytest
+from pve_corosync import render
+from pve_corosync.conf.links import PRECISION
+from pve_corosync.diagnosis import status
+from pve_corosync.findings import advice
+from pve_corosync.pillar import schema
+from pve_corosync.tools import datacenter
+
+from tests.support.clusters import as_cluster
+from tests.support.random_outages import Site, play
+from tests.support.rules_world import PUBLIC, VRACK, conf, facts, observed, pillar
+
+NOW = 1_800_000_000.0
+DAY = 86400
+PVE = {"version": "3.1.10-pve3", "release": "trixie"}
+DEVICE = "quorum {\n  device {\n    model: net\n    votes: 1\n    net {\n      host: 192.0.2.9\n    }\n  }\n"
+
+
+@pytest.fixture(autouse=True)
+def _clock(monkeypatch):
+    monkeypatch.setattr(status.time, "time", lambda: NOW)
+
+
+def run(days, layout="degraded", phase="links", result="reached"):
+    fingerprint = schema.resolve(schema.load(pillar()), layout).fingerprint
+    return {
+        "jid": "1",
+        "layout": layout,
+        "result": result,
+        "begun_at": NOW - days * DAY,
+        "ended_at": NOW - days * DAY + 9,
+        "phases": [{"phase": phase, "result": result, "fingerprint": fingerprint}],
+    }
+
+
+def told(given=None, world=None, past=(run(1),)):
+    report = status.judge("prod", given or pillar(), as_cluster(world or observed()), [], past=past)
+    return report, {item["code"]: item for item in advice(report["findings"])}
+
+
+def careful():
+    """The pillar and the cluster of someone who has thought of everything."""
+    given = pillar()
+    given["layouts"]["nominal"]["links"][1] = {"network": "public"}
+    rows = [{node: net[node] for node in given["nodes"]} for net in (VRACK, PUBLIC)]
+    text = conf(links={number: {"addresses": row, "options": PRECISION} for number, row in enumerate(rows)})
+    nodes = {name: facts(name, text=text.replace("quorum {\n", DEVICE, 1)) for name in given["nodes"]}
+    for row in nodes.values():
+        row["quorum"] |= {"expected": 3, "highest_expected": 3, "total": 3, "quorum": 2, "qdevice_votes": 1}
+        row["package"] = PVE
+    return given, {"nodes": nodes, "silent": []}
+
+
+def test_a_careful_operator_is_told_nothing():
+    report, found = told(*careful())
+    assert (report["verdict"]["kind"], report["retcode"], found) == ("healthy", 0, {})
+    assert [line for line in render.format_report({"do": "status"} | report) if "INFO" in line] == []
+
+
+def test_the_guides_cluster_is_told_what_it_lacks_and_stays_well():
+    report, found = told()
+    assert list(found) == ["link-alone", "arbiter-none", "latency-hidden"] and report["retcode"] == 0
+    assert "`1: {network: public}`" in found["link-alone"]["remedy"]
+    assert "corosync:layouts:nominal:links" in found["link-alone"]["remedy"]
+
+
+def test_what_is_advised_for_a_second_link_brings_no_warning():
+    """Both networks on one card: they fail together."""
+    world = observed()
+    for name, row in world["nodes"].items():
+        row["addresses"] = {"eno1": [f"{PUBLIC[name]}/24"], "eno1.7": [f"{VRACK[name]}/24"]}
+    assert "link-alone" not in told(world=world)[1]
+    given = pillar()
+    del given["nodes"]["pve2"]["addresses"]["public"]
+    given["layouts"] = {"nominal": given["layouts"]["nominal"]}
+    assert "link-alone" not in told(given)[1], "a network that one node is not on"
+
+
+def test_the_lans_of_two_sites_are_no_second_link():
+    """Each node has a private address in a subnet of its own: nothing leads from one to the other."""
+    given, world = pillar(), observed()
+    for number, (name, row) in enumerate(world["nodes"].items(), 1):
+        given["nodes"][name]["addresses"]["public"] = lan = f"192.168.{number}.1"
+        row["addresses"]["eno1"] = [f"{lan}/24"]
+    assert "link-alone" not in told(given, world)[1]
+
+
+@pytest.mark.parametrize(
+    ("key", "on"), [("two_node: 1", True), ("auto_tie_breaker: 1", True), ("two_node: 0", False)]
+)
+def test_one_of_two_that_keeps_quorum_by_itself_needs_no_arbiter(key, on):
+    text = conf().replace("quorum {\n", f"quorum {{\n  {key}\n", 1)
+    assert ("arbiter-none" not in told(world=observed(text=text))[1]) == on
+    assert "arbiter-none" not in told(pillar(3), observed(3))[1]
+    off = text.replace(key, key.replace("1", "0"))
+    assert "arbiter-none" in told(world=observed(text=off))[1]
+
+
+@pytest.mark.parametrize("dead", ["quorum", "silent", "link"])
+def test_on_the_night_itself_nothing_of_it_is_said(dead):
+    world = observed()
+    for row in world["nodes"].values():
+        row["datacenter"] = datacenter.settings("migration: insecure")
+    assert "migration-clear" in told(world=world)[1]
+    if dead == "quorum":
+        for row in world["nodes"].values():
+            row["quorum"] |= {"quorate": False, "total": 1}
+    elif dead == "silent":
+        world["silent"] = [world["nodes"].popitem()[0]]
+    else:
+        for row in world["nodes"].values():
+            for links in row["links"].values():
+                links[0]["connected"] = False
+    report, found = told(world=world, past=())
+    assert not report["verdict"]["ok"] and found == {}
+
+
+@pytest.mark.parametrize(
+    ("version", "release", "faulty"),
+    [
+        ("3.1.10-pve2", "trixie", True),
+        ("3.1.9-pve2", "trixie", True),
+        ("3.1.10-pve3", "trixie", False),
+        ("3.2.0-pve1", "trixie", False),
+        ("3.1.9-pve1", "bookworm", True),
+        ("3.1.10-pve2~bpo12+1", "bookworm", False),
+        ("3.1.7-pve1", "bullseye", False),
+        ("3.1.7-1+deb12u2", "bookworm-security", False),
+        ("3.1.7-1", "trixie", False),
+    ],
+)
+def test_a_fault_is_told_where_the_release_has_a_mended_package(version, release, faulty):
+    world = observed()
+    world["nodes"]["pve2"]["package"] = {"version": version, "release": release}
+    item = told(world=world)[1].get("package-fault")
+    assert bool(item) == faulty
+    assert not item or (item["data"]["nodes"] == ["pve2"] and "salt pve2 pkg.install" in item["remedy"])
+
+
+@pytest.mark.parametrize(
+    ("past", "due"),
+    [
+        ([], True),
+        ([run(3)], False),
+        ([run(3, phase="probe", result="done")], False),
+        ([run(3, phase="certificates", result="done"), run(40)], True),
+        ([run(3, phase="probe", result="failed"), run(40)], False),
+        ([run(3, "nominal")], True),
+    ],
+    ids=["never", "failover", "probe", "certificates", "failed", "another layout"],
+)
+def test_ports_of_the_failover_layout_that_nobody_tested_lately(past, due):
+    item = told(past=past)[1].get("ports-untested")
+    assert bool(item) == due
+    assert not item or item["command"] == "salt-run corosync.probe degraded"
+
+
+def test_a_test_that_failed_is_the_verdict_until_one_passes():
+    failed = run(0.25, phase="probe", result="failed")
+    failed["phases"][0]["summary"] = "0 public: nothing arrives from pve1 to pve2"
+    report = told(past=[failed, run(40)])[0]
+    verdict = report["verdict"]
+    assert (verdict["kind"], verdict["next"]["ok"], report["retcode"]) == ("no-failover", False, 0)
+    assert verdict["command"] == "salt-run corosync.probe degraded"
+    assert "nothing arrives from pve1 to pve2 (6 h ago)" in verdict["text"]
+    assert "would not work" in told(*careful(), past=[failed])[0]["verdict"]["text"], (
+        "though its links are up"
+    )
+    failed["phases"][0]["codes"] = ["port-filtered"]
+    assert "it is up" in told(*careful(), past=[failed])[0]["verdict"]["next"]["text"], (
+        "it was repaired since"
+    )
+    report = told(past=[run(0.1, phase="probe", result="done"), failed])[0]
+    assert report["verdict"]["kind"] == "healthy"
+    assert report["verdict"]["next"]["text"].endswith("a failover to public would work: rehearsed 2 h ago")
+
+
+def test_a_link_that_proxmox_wrote_shows_its_latency_once_the_recommendation_is_followed():
+    site = Site(["pve1", "pve2"])
+    assert "latency-hidden" in [item["code"] for item in site.status()["findings"]]
+    site.pillar["layouts"]["nominal"]["links"][0]["ping_precision"] = 64
+    assert play(site, site.verdict()["command"])["result"] == "reached"
+    report = site.status()
+    assert report["verdict"]["kind"] == "healthy"
+    assert "latency-hidden" not in [item["code"] for item in report["findings"]]
+
+
+def test_a_derived_layout_is_rehearsed_if_that_of_the_pillar_cannot_help():
+    given = pillar()
+    given["layouts"]["degraded"] = {"links": {0: {"network": "vrack"}}, "primary": "public"}
+    assert told(given, past=())[1]["ports-untested"]["data"]["layout"] == "avoid-vrack-via-public"
+
+
+def test_the_screen_has_a_line_for_each_recommendation_the_urgent_first():
+    world = observed()
+    for row in world["nodes"].values():
+        row["package"] = PVE | {"version": "3.1.10-pve1"}
+        row["datacenter"] = datacenter.settings("migration: insecure")
+    report, found = told(world=world, past=())
+    lines = render.format_report({"do": "status"} | report)
+    tips = lines[next(n for n, line in enumerate(lines) if line.startswith("TIP")) :]
+    assert all(line.startswith("TIP ") for line in tips) and len(tips) == len(found) == 6
+    assert tips[0] == "TIP the failover to degraded is not rehearsed: salt-run corosync.probe degraded"
+    assert tips[1] == "TIP add a second link: `1: {network: public}` in corosync:layouts:nominal:links"
+
+
+@pytest.mark.parametrize(
+    ("key", "value", "seen"),
+    [
+        ("latency_us", 5000, None),
+        ("latency_us", 7200, {"latency_ms": 7.2}),
+        ("latency_us", None, None),
+        ("down_count", 10, None),
+        ("down_count", 14, {"downs": 14}),
+    ],
+)
+def test_a_link_that_is_up_and_bad_is_named_with_its_numbers(key, value, seen):
+    world = observed()
+    world["nodes"]["pve1"]["links"]["pve2"][0][key] = value
+    item = told(world=world)[1].get("link-bad")
+    same = {"link": 0, "network": "vrack", "nodes": ["pve1", "pve2"]}
+    assert (item and item["data"]) == (seen and same | seen)
+    world["nodes"]["pve1"]["links"]["pve2"][0]["connected"] = False
+    assert "link-bad" not in told(world=world)[1], "one that is down has a finding of its own"

@@ -1,0 +1,185 @@
+"""run.proof: whatever a node takes as proved by itself, the look at all nodes finds nothing to do in."""
+
+import copy
+import functools
+import json
+import operator
+import string
+
+import pytest
+from hypothesis import given, settings
+from hypothesis import strategies as st
+from pve_corosync.diagnosis import checklist, pinned_layout
+from pve_corosync.findings import errors
+from pve_corosync.masterless import on_node, proof
+from pve_corosync.messages import format_message
+
+from tests.support.clusters import as_cluster
+from tests.support.rules_world import PUBLIC, VRACK, observed
+
+NODES = 3
+KEY = {"authkey": "ab" * 32}
+#: what a proof goes by besides the facts.
+ASKED = ({"layout": "nominal"}, "pve1", None, KEY)
+
+
+@functools.cache
+def request(layout=None):
+    names = sorted(VRACK)[:NODES]
+    pillar = {
+        "cluster_name": "prod",
+        "nodes": {
+            name: {"nodeid": number, "addresses": {"vrack": VRACK[name], "public": PUBLIC[name]}}
+            for number, name in enumerate(names, 1)
+        },
+        "layouts": {
+            "nominal": {"links": {0: {"network": "vrack"}}, "primary": "vrack"},
+            "both": {"links": {0: {"network": "vrack"}, 1: {"network": "public"}}, "primary": "vrack"},
+        },
+        "layout": "nominal",
+    }
+    return on_node.NodeRequest(pillar, "pve1", "pve1", layout)
+
+
+def proved(world, layout=None, noted=KEY):
+    return proof.proof(world["nodes"]["pve1"], request(layout).layout, "pve1", noted)
+
+
+def nothing_to_do(world):
+    """What ``corosync.apply`` of a node makes of a look at all nodes."""
+    wanted, world = request(), as_cluster(world)
+    made = wanted.plan(world)
+    return not made.steps and not errors(made.findings) and checklist.passed(wanted.checklist(world)[0])
+
+
+def places(value, path=()):
+    """Every place in plain data: ``[path]``."""
+    yield path
+    items = value.items() if isinstance(value, dict) else enumerate(value) if isinstance(value, list) else ()
+    for key, inner in items:
+        yield from places(inner, (*path, key))
+
+
+def put(facts, path, value):
+    facts = copy.deepcopy(facts)
+    at = facts
+    for key in path[:-1]:
+        at = at[key]
+    at[path[-1]] = value
+    return facts
+
+
+#: what a run to the pillar's layout has left on the node.
+REACHED = pinned_layout.note(request().loaded, "nominal", 5, "root", "r1", None) | {"since": 1.0, "time": 1.0}
+HEALTHY = observed(NODES)
+OWN = HEALTHY["nodes"]["pve1"]
+OWN["reached"] = REACHED
+#: the members of a ring agree on its id; a node that claims another one for itself is no node.
+AGREED = [("quorum", "ring_id")]
+PLACES = sorted((path for path in places(OWN) if path and path not in AGREED), key=str)
+WORDS = st.one_of(
+    st.text(string.ascii_letters, max_size=3), st.sampled_from([*VRACK.values(), *PUBLIC.values(), "left"])
+)
+
+
+def other(value):
+    """Another value of the same type, or none at all: what a tool may tell."""
+    kinds = {bool: st.booleans(), int: st.integers(0, 9), float: st.floats(0, 9), str: WORDS}
+    empty = {dict: st.just({}), list: st.just([])}
+    return st.one_of(st.none(), (kinds | empty).get(type(value), WORDS))
+
+
+CHANGES = st.sampled_from(PLACES).flatmap(
+    lambda path: st.tuples(st.just(path), other(functools.reduce(operator.getitem, path, OWN)))
+)
+
+
+def test_a_healthy_cluster_is_proved_and_nothing_is_to_do():
+    assert proved(HEALTHY) == [] and nothing_to_do(HEALTHY)
+
+
+def test_another_layout_is_not_proved():
+    assert proved(HEALTHY, "both") == [
+        format_message("unproved-links"),
+        format_message("unproved-runtime"),
+    ] + [format_message("unproved-link", link=1, node=name) for name in sorted(VRACK)[1:NODES]]
+
+
+@settings(max_examples=60, deadline=None)
+@given(st.lists(CHANGES, min_size=1, max_size=2))
+def test_what_is_proved_the_look_at_all_nodes_accepts(changes):
+    own = OWN
+    for path, value in changes:
+        try:
+            own = put(own, path, value)
+        except (KeyError, TypeError, IndexError):
+            continue  # the first change took the place of the second away
+    world = {"nodes": dict(HEALTHY["nodes"], pve1=own), "silent": []}
+    try:
+        found = proved(world)
+    except (AttributeError, KeyError, TypeError, ValueError):
+        return  # a node's own tools do not tell such facts; the state would fail, and not say "nothing to do"
+    if not found:
+        assert nothing_to_do(world), changes
+
+
+@settings(max_examples=50, deadline=None)
+@given(st.data())
+def test_a_change_at_another_node_that_reaches_this_one_is_seen(data):
+    """What the daemons and pmxcfs tell of another node is looked at, each of it."""
+    name = data.draw(st.sampled_from(sorted(VRACK)[1:NODES]))
+    number = OWN["runtime"]["nodes"][name]["nodeid"]
+    path, value = data.draw(
+        st.sampled_from(
+            [
+                (("runtime", "joined", number, "version"), 1),
+                (("runtime", "joined", number, "status"), "left"),
+                (("runtime", "joined", number), {}),
+                (("links", name, 0, "connected"), False),
+                (("links", name), {}),
+                (("quorum", "members"), [1, number]),
+                (("pmxcfs", "members", "nodelist", name, "online"), 0),
+                (("pmxcfs", "members", "nodelist", name), {}),
+                (("pmxcfs", "members", "cluster", "version"), 1),
+            ]
+        )
+    )
+    assert proved({"nodes": {"pve1": put(OWN, path, value)}, "silent": []})
+
+
+def test_the_note_of_a_look_stands_for_versions_of_the_last_membership():
+    old = put(OWN, ("runtime", "joined", 2, "version"), 1)
+    world = {"nodes": dict(HEALTHY["nodes"], pve1=old), "silent": []}
+    assert proved(world) == [format_message("unproved-joined/version", node="pve2", version=1)]
+    noted = json.loads(json.dumps(proof.note(old)))
+    assert proved(world, noted=noted) == []
+    for path, value in (
+        (("quorum", "ring_id"), "1.2a"),
+        (("runtime", "joined", 2, "version"), 2),
+        (("runtime", "joined", 3, "status"), "left"),
+    ):
+        assert proved({"nodes": {"pve1": put(old, path, value)}, "silent": []}, noted=noted)
+
+
+@pytest.mark.parametrize("reached", [None, REACHED | {"version": 4}])
+def test_a_version_that_this_node_knows_of_no_run_is_looked_at(reached):
+    """Another node may have been told of a failover since; after a look at all nodes, this one knows, too."""
+    own = OWN | {"reached": reached}
+    world = {"nodes": {"pve1": own}, "silent": []}
+    assert proved(world) == [format_message("unproved-run", version=5)]
+    assert proved(world, noted=json.loads(json.dumps(proof.note(own)))) == []
+
+
+def test_the_key_must_have_been_compared():
+    told = [format_message("unproved-key")]
+    for noted in (None, {}, {"authkey": None}, {"authkey": "cd" * 32}):
+        assert proved(HEALTHY, noted=noted) == told
+    for value in (None, "cd" * 32):
+        own = put(OWN, ("authkey", "sha256"), value)
+        assert told[0] in proved({"nodes": {"pve1": own}, "silent": []}, noted={"authkey": "ab" * 32})
+
+
+@pytest.mark.parametrize("noted", [{}, [], "x", 1, KEY | {"version": 5}, KEY | {"joined": None}])
+def test_no_other_note_proves_anything(noted):
+    old = put(OWN, ("runtime", "joined", 2, "version"), 1)
+    assert proved({"nodes": {"pve1": old}, "silent": []}, noted=noted)

@@ -1,0 +1,194 @@
+"""A node that leaves: what is refused, what is done, and what is read back."""
+
+import pytest
+from pve_corosync.members.remove import in_use
+from pve_corosync.messages import format_message
+
+from tests.support import simulation
+from tests.support.leaving_cluster import THREE, leaving, remove
+from tests.support.simulated_cluster import cluster, step_calls
+
+
+def codes(report, severity="error"):
+    return [item["code"] for item in report["findings"] if item["severity"] == severity]
+
+
+def removals(ports):
+    return [nodes for function, nodes, _ in ports.calls if function == "pvecm.delnode"]
+
+
+def edit(ports, old, new):
+    """Another file that everybody has and runs."""
+    for daemon in ports.sim.daemons.values():
+        runs, text = daemon.runs, daemon.local.replace(old, new)
+        daemon.start(text)
+        daemon.cluster, daemon.runs = text, runs
+
+
+def test_a_node_that_is_off_is_taken_out_and_what_is_left_of_it_is_named():
+    ports = leaving()
+    assert remove(ports, test=True)["summary"] == format_message("take-out/test", node="pve3", member="pve1")
+    assert removals(ports) == []
+    report = remove(ports)
+    assert (report["result"], report["retcode"]) == ("removed", 0), report
+    assert removals(ports) == [["pve1"]]
+    assert codes(report, "warning") == ["rebuild-old-key"] and codes(report, "info") == ["remove-in-pillar"]
+    ports.away["pve3"] = ports.clock  # it starts, and its own file still has all three
+    assert remove(ports, test=True)["summary"] == format_message("take-out/already", node="pve3")
+    report = remove(ports)
+    assert (report["result"], report["retcode"]) == ("already", 0), report
+
+
+def test_what_does_nothing_says_so_once():
+    """The report follows at once; a line of progress would be the same sentence."""
+    ports = leaving()
+    assert remove(ports, test=True)["result"] == "test"
+    living = cluster("nominal", dead=(), nodes=THREE)
+    assert remove(living)["result"] == "refused" and living.said == ports.said == []
+    assert remove(ports)["summary"] == ports.said[-1]
+
+
+def test_it_is_asked_until_every_node_runs_the_cluster_without_it():
+    ports = leaving()
+    ports.lags["pve2"] = 3.0
+    assert remove(ports)["result"] == "removed" and ports.clock > 3.0
+    ports = leaving()
+    ports.lags["pve2"] = 1e9
+    report = remove(ports)
+    assert (report["result"], codes(report)) == ("failed", ["remove-failed"])
+    assert report["findings"][0]["text"] == format_message("take-out/open", node="pve3", nodes=["pve2"])
+    ports.lags["pve2"] = ports.clock + 1
+    assert remove(ports)["result"] == "removed", "the same command goes on"
+
+
+def test_a_node_that_the_pillar_does_not_have_any_more_is_taken_out_of_the_cluster():
+    report = remove(leaving(), names=THREE[:2])
+    assert report["result"] == "removed" and "remove-in-pillar" not in codes(report, "info")
+    report = remove(leaving(), node="pve9")
+    assert (report["result"], codes(report)) == ("refused", ["remove-unknown"])
+
+
+def test_the_last_node_stays():
+    report = remove(cluster("nominal", dead=(), nodes=["pve1"]), node="pve1", names=["pve1"])
+    assert (report["result"], codes(report)) == ("refused", ["remove-not-level"])
+    assert report["findings"][0]["text"] == format_message("remove-not-level/only", node="pve1")
+
+
+def test_what_stands_in_the_way_is_named_all_at_once_and_nothing_is_done():
+    living = cluster("nominal", dead=(), nodes=THREE)
+    assert codes(remove(living)) == ["remove-alive"]
+
+    poor = leaving()  # pve2 has done its part of an earlier removal
+    edit(poor, "nodeid: 3\n    quorum_votes: 1", "nodeid: 3\n    quorum_votes: 2")
+    poor.sim.daemons["pve2"].local = simulation.conf({0: "vrack"}, THREE[:2], 6)
+    report = remove(poor)
+    assert codes(report) == ["remove-no-quorum"] and "expected 1" not in report["findings"][0]["remedy"]
+
+    silent = leaving()
+    silent.sim.harm("pve2", "the minion is silent")
+    report = remove(silent)
+    assert codes(report) == ["remove-not-level"] and report["findings"][0]["data"]["nodes"] == ["pve2"]
+    assert removals(living) == removals(poor) == removals(silent) == []
+
+
+def test_a_node_that_answers_but_does_not_run_is_taken_out_with_a_warning():
+    report = remove(leaving("corosync is stopped"))
+    assert report["result"] == "removed", report
+    assert sorted(codes(report, "warning")) == ["rebuild-old-key", "remove-answers"]
+    (item,) = [item for item in report["findings"] if item["code"] == "remove-answers"]
+    assert item["remedy"].endswith("salt pve3 service.disable corosync")
+
+
+@pytest.mark.parametrize("code", ["remove-guests", "remove-replication"])
+def test_guests_and_jobs_are_in_the_way_unless_forced(code):
+    ports = leaving()
+    if code == "remove-guests":
+        ports.guests["pve3/qemu-server/100.conf"] = "b"
+    else:
+        ports.jobs["pve1"] = {"101-0": {"target": "pve3"}, "101-1": {"target": "pve2"}}
+    report = remove(ports)
+    assert (report["result"], codes(report)) == ("refused", [code])
+    report = remove(ports, force=[code])
+    assert report["result"] == "removed" and code in codes(report, "warning")
+
+
+def test_the_commands_of_what_is_in_the_way():
+    found = in_use("pve3", {"pve3/lxc/7.conf": "a"}, {"9-0": {"target": "pve3"}})
+    assert "mv /etc/pve/nodes/pve3/lxc/7.conf /etc/pve/nodes/$(hostname)/lxc/7.conf" in found[0]["remedy"]
+    assert found[1]["remedy"].startswith("pvesr delete 9-0;")
+
+
+def test_a_living_run_goes_first_and_the_lock_of_a_dead_one_is_taken_over():
+    ports = leaving()
+    ports.busy = {"pve2": "7"}
+    report = remove(ports)
+    assert (report["result"], codes(report)) == ("refused", ["run-busy"])
+    ports.over = frozenset({"7"})
+    assert remove(ports, test=True)["result"] == "test" and ports.busy == {"pve2": "7"}
+    report = remove(ports)
+    assert report["result"] == "removed" and ports.busy == {} and not ports.locks
+    assert "run-dead" in codes(report, "warning") + codes(report, "info")
+
+
+def test_a_quorum_device_goes_before_a_node_does():
+    ports = leaving()
+    edit(ports, "quorum {\n", "quorum {\n  device {\n    model: net\n  }\n")
+    report = remove(ports)
+    assert codes(report) == ["remove-qdevice"] and ports.calls == []
+    (item,) = [item for item in report["findings"] if item["code"] == "remove-qdevice"]
+    assert item["data"] == {"nodes": ["pve1", "pve2"]} and "corosync.device" in item["remedy"]
+
+
+def test_of_two_nodes_the_one_that_is_left_gets_quorum_by_force_alone():
+    """pvecm delnode needs quorum, and so does the move of a guest: the files change first."""
+    ports, how = leaving(nodes=THREE[:2]), {"node": "pve2", "names": THREE[:2]}
+    ports.guests = {"pve2/qemu-server/100.conf": "b"}
+    assert codes(remove(ports, **how)) == ["remove-no-quorum"]
+    ports.open = {(simulation.address("vrack", 2), 22)}
+    report = remove(ports, force=["remove-no-quorum"], **how)
+    assert (report["result"], codes(report), step_calls(ports)) == ("refused", ["remove-alive"], [])
+    ports.open = {(simulation.address("vrack", 2), 2222)}
+    ports.pvesr_find_ssh_ports = lambda *_name, **_call: {"port": 2222, "current": 2222}
+    assert codes(remove(ports, force=["remove-no-quorum"], **how)) == ["remove-alive"]
+    ports.open = set()
+    report = remove(ports, force=["remove-no-quorum"], **how)
+    acts = [call["step"]["act"] for _function, _nodes, call in step_calls(ports)]
+    assert (report["result"], acts) == ("removed", ["local", "publish"]), report
+    assert "remove-guests" in codes(report, "warning")
+    assert removals(ports) == [] and ports.sim.quorate(["pve1"])
+
+
+def test_nodes_that_do_not_see_each_other_get_no_quorum_by_a_removal():
+    report = remove(leaving(dead={"vrack"}), force=["remove-no-quorum"])
+    assert (report["result"], codes(report)) == ("refused", ["remove-no-quorum"])
+
+
+def expecting(ports, votes):
+    edit(ports, "quorum {\n", f"quorum {{\n  expected_votes: {votes}\n")
+    return ports
+
+
+@pytest.mark.parametrize("count", [2, 3])
+def test_a_number_of_votes_in_the_file_goes_with_the_node(count):
+    """votequorum reads it in place of the nodelist: the others would go on waiting for the vote."""
+    ports = expecting(leaving(nodes=THREE[:count]), count)
+    report = remove(ports, THREE[count - 1], force=["remove-no-quorum"], names=THREE[:count])
+    assert (report["result"], removals(ports)) == ("removed", []), report
+    assert "expected_votes" not in ports.sim.daemons["pve1"].local
+    assert ports.sim.quorate(["pve1"]) or count == 3
+
+
+def test_an_answer_from_before_a_long_wait_does_not_refuse_the_removal():
+    """The others answer at once, and see the node still; the one that is off is waited for."""
+    ports = cluster("nominal", dead=(), nodes=THREE)
+    gather = ports.gather
+
+    def slow():
+        ports.gather = gather
+        seen = gather()[0]
+        ports.clock += 30
+        ports.sim.harm("pve3", "it is off")
+        return seen.with_nodes(), []
+
+    ports.gather = slow
+    assert remove(ports)["result"] == "removed"

@@ -1,0 +1,151 @@
+"""The words that operators read; `GOLDEN=write pytest -k test_words` keeps new ones."""
+
+import inspect
+import pathlib
+import re
+import time
+from dataclasses import replace
+
+import pytest
+from pve_corosync import findings, messages
+from pve_corosync.cluster import topology
+from pve_corosync.members import device_state
+from pve_corosync.messages import members_device
+from pve_corosync.pillar import schema
+from pve_corosync.run import probe, rehearsal
+
+from tests.support import device_cluster as devices
+from tests.support import faulty_pillars as pillars
+from tests.support import golden, rules_world, simulation
+from tests.support.clusters import as_cluster, check
+from tests.support.dead_links import DEAD, explain
+from tests.support.probe_results import NODES, fresh, told
+from tests.support.rules_cases import every_case
+from tests.support.rules_world import changed, layout, observed
+from tests.support.simulated_cluster import cluster, run
+
+from ..diagnosis import test_verdict as verdicts
+
+WORDS = pathlib.Path(__file__).parent / "words"
+
+
+@pytest.fixture
+def written(monkeypatch):
+    """The templates that were written, in a time zone that is everywhere the same."""
+    texts, write = set(), messages._write
+    monkeypatch.setattr(messages, "_write", lambda text, values: texts.add(text) or write(text, values))
+    monkeypatch.setenv("TZ", "UTC")
+    time.tzset()
+    yield texts
+    monkeypatch.undo()
+    time.tzset()
+
+
+def keep(room, found, written):
+    """Hold ``{case: [finding]}`` against the file of a room: each finding once, with its cases."""
+    cases = {}
+    for case, items in sorted(found.items()):
+        for item in items:
+            words = f"{item['code']}, {item['severity']}\n  {item['text']}\n  -> {item['remedy']}"
+            cases.setdefault(words, []).append(case)
+    name = room.__name__.rpartition(".")[2]
+    rows = [f"{words}\n  in {', '.join(cases[words])}\n" for words in sorted(cases)]
+    golden.same(WORDS / f"{name}.txt", "\n".join(rows))
+    keys = [key for key in re.findall(r"(?m)^(\S+) \|", room.TEXT) if key.split("/")[0] in findings.CODES]
+    missing = [text for key in keys for text in messages.MESSAGES[key] if text and text not in written]
+    assert not missing, "no case shows: " + "\n".join(missing)
+
+
+def test_findings_of_the_rules(written):
+    found = {}
+    for case, (breaker, _expected, arguments, name, nodes, _data) in every_case().items():
+        goal, world = layout(name, nodes), observed(nodes)
+        breaker(goal, world)
+        found[case] = check(world, goal, **arguments)
+    keep(messages.rules, found, written)
+
+
+def test_findings_of_a_test_of_ports(written):
+    both, links = [("0 public", *NODES), ("0 public", *reversed(NODES))], fresh()
+    good, own = told(links), {"port": 5412, "own": 5405}
+    late = {"seconds": 1.0}
+    results = {
+        "one direction": told(links, shut=both[:1]),
+        "both directions": told(links, shut=both),
+        "no address": told(links, silent=[("0 public", "pve2")]),
+        "no answer": good | {"0 public": {"pve1": good["0 public"]["pve1"], "pve2": None}},
+        "a port in use": good | {"0 public": {"pve1": {"busy": "named", "peers": {}}}},
+        "a small MTU": changed(good, "0 public.pve1.peers.pve2.mtu", 1000),
+        "one after the other": {"0 public": {name: late | {"busy": "", "peers": {}} for name in NODES}},
+    }
+    heard = {"pve1": 1.0, "pve2": 9.0}
+    found = {
+        name: probe.judge(links, as_cluster(observed()), rows, heard)["findings"]
+        for name, rows in results.items()
+    }
+    ways = [{"link": "0 public", "arrives": True}]
+    found["open beside Corosync"] = probe.alive({"0 public": replace(links["0 public"], **own)}, ways)
+    found["not connected"] = explain(cluster(dead=("vrack", "public"), links={0: "public", 1: "vrack"}), DEAD)
+    found["open"] = [item for item in run(cluster(dead=()))["before"] if item["code"] == "link-probed"]
+    closed = cluster(dead=())
+    closed.no_ssh.add("pve2")
+    found["no ssh"] = rehearsal.probe(closed.request, closed)["findings"]
+    closed.pvesr_find_ssh_ports = lambda *_name, **_call: {"port": 22, "current": 2222}
+    found["ssh on another port"] = rehearsal.probe(closed.request, closed)["findings"]
+    keep(messages.probe, found, written)
+
+
+def test_findings_on_a_quorum_device(written):
+    found = {}
+    for name in ("odd", "silent", "cut", "two_node", "votes", "filtered", "namesake"):
+        ports = devices.cluster()
+        found[name] = devices.carry_out(getattr(devices, name)(ports) or ports)["findings"]
+    shared = devices.DEVICE | {"host": simulation.address("vrack", 99)}
+    for name, wanted in {"none": None, "no minion": {"host": devices.HOST}, "shared": shared}.items():
+        found[name] = devices.carry_out(devices.cluster(wanted))["findings"]
+    ports = devices.cluster()
+    found["no layout"] = device_state.check_whole(
+        topology.Topology(as_cluster(ports.gather()[0], ports.request.layout)), []
+    )
+    view = topology.Topology(as_cluster(ports.gather()[0], replace(ports.request.layout, cluster_name="-")))
+    found["odd name"] = device_state.check_device(
+        view, ports.request.layout, devices.DEVICE | {"prefer": None}
+    )
+    keep(members_device, found, written)
+
+
+def test_findings_on_a_pillar(written):
+    link = (*pillars.LINKS, 0)
+    given = {case: row[0] for case, row in pillars.CASES.items()} | {
+        "watch": rules_world.pillar() | {"watch": {"failover": "degarded", "hold": 0}},
+        "device": rules_world.pillar() | {"device": {"host": "10.66.0.1", "prefer": "pve9"}},
+        "minion for a shell": pillars.put(("nodes", "pve2", "minion"), "pve2(x)"),
+        "port of others": pillars.put(link, {"network": "vrack", "port": 111}),
+        "too many pongs": pillars.put(link, {"network": "vrack", "pong_count": 30}),
+    }
+    found = {case: rules_world.problems(pillar) for case, pillar in given.items()}
+    with pytest.raises(schema.LayoutError) as error:
+        schema.resolve(schema.load(rules_world.pillar()), "spare")
+    keep(messages.pillar, found | {"no such layout": error.value.findings}, written)
+
+
+def screen(told):
+    return [told["text"], *([f"  {told['command']}"] if told["command"] else []), *told["also"]]
+
+
+def test_verdicts(monkeypatch, written):
+    """In each situation of diagnosis/test_verdict.py, what an operator reads there: a text once."""
+    told, judge = [], verdicts.verdict.verdict
+    monkeypatch.setattr(
+        verdicts.verdict, "verdict", lambda *args, **more: told.append(judge(*args, **more)) or told[-1]
+    )
+    shown, parts = set(), []
+    for name, test in vars(verdicts).items():
+        if name.startswith("test_") and not inspect.signature(test).parameters:
+            told.clear()
+            test()
+            screens = ["\n".join(screen(row)) for row in told]
+            new = [text for text in dict.fromkeys(screens) if text not in shown]
+            shown.update(new)
+            parts += [f"# {name[5:].replace('_', ' ')}", *new] if new else []
+    golden.same(WORDS / "verdict.txt", "\n\n".join(parts) + "\n")

@@ -1,0 +1,1 @@
+"""Tests that compare the product with brute force or a real program, on generated cases."""

@@ -1,0 +1,90 @@
+"""If a majority can be connected, status names a command that does it; if not, it promises nothing.
+
+``random_outages`` makes random clusters in an outage and finds by brute force what is possible: neither
+planner nor search take part in that. Then each command that status names is played. An outage has a number,
+which is its seed: ``PLAN_CASES=100000`` looks at more of them, ``PLAN_FIRST=4711 PLAN_CASES=3`` at one.
+"""
+
+import pytest
+
+from tests.support.random_outages import Outage, Site, majority, play, possible, seeds, wrong_answers
+from tests.support.simulated_cluster import TwoSides
+
+PARTS = 4  # pytest items, for two processors
+#: commands in a row: a network that no link uses is only known to be down once a link was added there.
+MOST = 4
+
+
+def fault(outage):
+    """What is wrong with the commands that status names, "" if nothing is."""
+    sim, had = outage.sim, majority(outage.sim)
+    reload, start = possible(outage), possible(outage, starts=True)
+    told = []
+    while len(told) < MOST:
+        verdict = outage.verdict()
+        command = verdict["command"]
+        outage.told.append(f"{verdict['text']} $ {command}")
+        if not command or command in told:
+            break
+        if reload and not had and not told and "corosync.restart" in command:
+            return "restarts all daemons where a reload is enough"
+        told.append(command)
+        stopped = {name for name, daemon in sim.daemons.items() if not daemon.runs}
+        try:
+            report = play(outage, command)
+        except TwoSides:
+            return "two sides have quorum"
+        if not set(had) <= set(majority(sim)):
+            return "" if _took_a_place(stopped, had, majority(sim)) else "costs nodes their quorum"
+        nothing_done = report is None and " service." not in command
+        if nothing_done or len(majority(sim)) > len(had):
+            break
+    return _missed(outage, had, reload or start, told) or _promised(told, had, command, majority(sim))
+
+
+def _took_a_place(stopped, had, now):
+    """The limit that docs/safety.md names (outages 5027, 7479): no link of a stopped daemon shows that every
+    network is down between it and one member. Once it runs, only one of the two can be a member."""
+    return len(now) == len(had) and set(now) - set(had) <= stopped
+
+
+def _missed(outage, had, could, told):
+    """What status has missed, if there was something to gain."""
+    now = majority(outage.sim)
+    if len(could) <= len(had) or len(now) > len(had):
+        return ""
+    if had:
+        return "a node that is cut off does not come back"
+    return "the command does not help" if told else "no command"
+
+
+def _promised(told, had, command, now):
+    """Whether a run is still offered that has changed nothing."""
+    again = command in told and "corosync.failover" in command
+    return "promises what is impossible" if again and not had and not now else ""
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("part", range(PARTS))
+def test_the_command_that_status_names_brings_the_quorum_back(part):
+    wrong = wrong_answers(map(Outage, seeds(part, PARTS, share=3)), fault)
+    assert not wrong, wrong
+
+
+def test_the_oracle_sees_what_a_failover_can_do():
+    """A majority over the public network, and none without it, or with too few nodes that can take part."""
+    outage = Site(["pve1", "pve2", "pve3"], dead={"vrack"})
+    assert majority(outage.sim) == [] and possible(outage) == outage.nodes
+    outage.sim.daemons["pve2"].full = True
+    assert possible(outage) == ["pve1", "pve3"]
+    outage.sim.daemons["pve3"].runs = False
+    assert possible(outage) == [] and possible(outage, starts=True) == ["pve1", "pve3"]
+    outage.sim.dead.add("public")
+    assert possible(outage, starts=True) == []
+
+
+def test_a_node_is_not_started_that_would_take_the_place_of_another():
+    """pve1 and pve4 share no network that works: only one of them can be a member beside the others."""
+    outage = Outage(6100)
+    assert [outage.sim.daemons["pve1"].runs, len(majority(outage.sim))] == [False, 3]
+    assert "corosync.apply" not in outage.verdict()["command"]

@@ -1,0 +1,1 @@
+"""Checks of the repository itself: layers, conventions, the manual, the interface and the test tools."""

@@ -1,0 +1,167 @@
+"""A program that was written against an earlier release finds what it used; tests/compat has the list."""
+
+import pathlib
+import re
+import sys
+
+import pytest
+
+from tests.support.clusters import as_cluster
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "compat"))
+
+pytest.importorskip("salt")
+
+import interface  # noqa: E402
+import pve_corosync  # noqa: E402
+import record  # noqa: E402
+from pve_corosync import api
+from pve_corosync.pillar import schema
+from pve_corosync.run import probe  # noqa: E402
+from pve_corosync.run.request import Request  # noqa: E402
+
+from tests.support import simulation  # noqa: E402
+from tests.support.simulated_cluster import pillar  # noqa: E402
+
+PROMISED = record.load_binding()
+#: kinds of files that only commands load, which end.
+SHORT_LIVED = ("_output", "_wrapper")
+TODAY = interface.today()
+
+
+def test_main_has_a_version_of_its_own():
+    """`pip list` tells it from the last release."""
+    sections = re.findall(r"^## (\S+)", (interface.REPO / "CHANGELOG.md").read_text(), re.M)
+    if sections[0] == "Unreleased":
+        number, development = pve_corosync.__version__.split(".dev")
+        assert [*map(int, number.split("."))] > [*map(int, sections[1].split("."))] and development == "0"
+    else:
+        assert pve_corosync.__version__ == sections[0]
+
+
+@pytest.mark.parametrize("part", ["functions", "ranges"])
+def test_every_function_and_pillar_key_takes_what_it_took(part):
+    assert record.find_lost({part: PROMISED[part]}, TODAY) == []
+
+
+def test_the_record_has_lost_nothing_since_the_last_release():
+    now = record.load()
+    lost = {commit: record.find_lost(old, now) for commit, old in record.load_history().items()}
+    assert {commit: rows for commit, rows in lost.items() if rows} == {}
+
+
+@pytest.mark.parametrize(
+    "part, old, new",
+    [
+        ("functions", ["a", "b=1"], ["b=1", "a"]),
+        ("functions", ["a=1"], ["a=2"]),
+        ("functions", ["a"], ["a", "b"]),
+        ("ranges", ["1", "9"], ["2", "9"]),
+        ("exit codes", ["0"], ["1"]),
+        ("reports", ["result"], ["outcome"]),
+    ],
+)
+def test_recording_does_not_hide_a_break(part, old, new):
+    before, broken = {part: {"name": old}}, {part: {"name": new}}
+    assert record.find_lost(before, broken) == record.find_lost(before, {}) == [f"{part}, name"]
+    assert record.find_lost(before, record.extend(before, broken)) == []
+
+
+def test_a_corrected_row_binds_no_more_and_is_recorded_anew(monkeypatch):
+    monkeypatch.setattr(record, "CORRECTED", {("exit codes", "status"): "the reason"})
+    before, corrected = {"exit codes": {"status": ["0"]}}, {"exit codes": {"status": ["1"]}}
+    assert set(record.load()["exit codes"]) - set(record.load_binding()["exit codes"]) == {"status"}
+    assert record.find_lost(before, corrected) == [] and record.extend(before, corrected) == corrected
+
+
+def test_an_earlier_order_of_arguments_is_still_translated():
+    """tests/unit/salt_files/test_reboot_argument_order.py makes the calls."""
+    for name, old in PROMISED["earlier orders"].items():
+        inserted = interface.offered()[name].inserted_argument
+        now = [argument for argument in TODAY["functions"][name] if argument.partition("=")[0] != inserted]
+        assert record.keeps("functions", old, now), name
+
+
+def test_each_file_that_salt_loads_looks_for_an_upgrade_first():
+    """One that has nothing of the core is right in any process."""
+    for path in [path for kind in interface.KINDS for path in (interface.REPO / kind).glob("[!_]*.py")]:
+        used = re.search(r"^from pve_corosync.*|^import pve_corosync.*", path.read_text(), re.M)
+        first = "from pve_corosync.node.upgrade import renew"
+        assert not used or used[0] == first or path.parent.name in SHORT_LIVED, path
+        assert not used or path.parent.name in SHORT_LIVED or "\nrenew(globals())\n" in path.read_text()
+
+
+def test_the_page_of_what_is_promised_is_that_of_the_code():
+    pages = interface.loaded(interface.REPO / "scripts/make_reference.py")
+    page = pages.PAGE.read_text()
+    assert page == pages.promise(page), "run: python3 scripts/make_reference.py"
+
+
+def test_what_is_not_given_is_as_it_was():
+    assert {name: TODAY["defaults"].get(name) for name in PROMISED["defaults"]} == PROMISED["defaults"]
+
+
+@pytest.mark.parametrize("part", ["names", "severities", "sls", "states"])
+def test_every_name_is_still_there(part):
+    lost = {name: sorted(set(old) - set(TODAY[part].get(name, ()))) for name, old in PROMISED[part].items()}
+    assert {name: gone for name, gone in lost.items() if gone} == {}
+    assert set(PROMISED[part]) <= set(TODAY[part])
+
+
+@pytest.mark.parametrize("tag", [tag for tag in PROMISED["names"]["events"] if tag.startswith("corosync/")])
+def test_every_tag_is_still_sent(tag):
+    assert any(re.fullmatch(pattern, tag) for pattern in interface.tags())
+
+
+@pytest.mark.parametrize(
+    "kind, given, taken",
+    [(api.SomeNames, "", []), (api.SomeNames, False, []), (api.Flag, 1, True), (api.Flag, 0, False)],
+)
+def test_what_was_given_for_nothing_and_for_yes_still_is(kind, given, taken):
+    assert api.kind_of(kind)[0].read(given) == taken
+
+
+@pytest.mark.parametrize("function", ["rebuild", "remove"])
+def test_what_needs_a_node_says_so_with_exit_code_2(function):
+    runner = interface.loaded(interface.REPO / "_runners/corosync_members.py")
+    runner.__context__, runner.__opts__ = {}, {}
+    report = getattr(runner, function)()
+    assert (report["retcode"], report["findings"][0]["code"]) == (2, "argument-bad")
+
+
+def test_a_confirmation_of_none_is_none():
+    runner = interface.loaded(interface.REPO / "_runners/corosync.py")
+    kind, none = api.kind_of(runner.apply.__annotations__["confirm"])
+    assert none and kind.read(0) == 0
+
+
+def test_a_pillar_that_was_taken_is_not_refused():
+    """Its odd values are warnings; a port of other services is not tested."""
+    own = pillar()
+    own["nodes"]["pve1"]["minion"] = "pve(1)"
+    own["layouts"]["degraded"]["links"][0]["port"] = 700
+    findings, cluster = schema.check(own)
+    assert [(item["code"], item["severity"]) for item in findings] == [
+        ("pillar-type", "warning"),
+        ("option-range", "warning"),
+    ]
+    assert cluster["nodes"]["pve1"]["minion"] == "pve(1)" and "'pve(1)'" in findings[0]["remedy"]
+    observed = simulation.Sim({0: "vrack"}, ("pve1", "pve2")).observed()
+    tested = probe.fresh(Request(own, "degraded").layout, as_cluster(observed))
+    assert list(tested) == ["1 vrack"]
+
+
+@pytest.mark.parametrize(
+    "key, refused", [("ticket", False), ("backup", False), ("skpi", True), ("test", True)]
+)
+def test_an_orchestration_leaves_keys_of_the_operators_own_alone(key, refused):
+    """States of his own read them; a key that is nearly one of ours, or means a test run, does not pass."""
+    state = interface.loaded(interface.REPO / "_states/corosync_orch.py")
+    state.__opts__, state.__context__ = {"test": False}, {"corosync_run.given": {key: "x", "layout": "spare"}}
+    state._called = lambda function, call: {
+        "retcode": 0,
+        "result": "already",
+        "report": call["__run"]["command"],
+    }
+    told = state.phase("links", "apply", "failover")
+    assert told["result"] is not refused and key in told["comment"]

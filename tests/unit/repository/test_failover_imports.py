@@ -1,0 +1,36 @@
+"""The packages that a failover loads on the master."""
+
+import ast
+
+from tests.support.package_layout import CORE, EXTRAS, REPO
+from tests.support.source_trees import tree
+
+PACKAGE = CORE.name
+
+
+def file_of(name):
+    """The file of a module of the package, None if the name is something in one."""
+    path = CORE.joinpath(*name.split(".")[1:])
+    return next((file for file in (path.with_suffix(".py"), path / "__init__.py") if file.exists()), None)
+
+
+def loaded():
+    """The files that the runner of a failover imports at once; what functions import later is not loaded."""
+    found, left = set(), [REPO / "_runners/corosync.py"]
+    while left:
+        path = left.pop()
+        if path in found:
+            continue
+        found.add(path)
+        for node in tree(path).body:
+            names = []
+            if isinstance(node, ast.ImportFrom) and node.module.split(".")[0] == PACKAGE:
+                names = [node.module, *(f"{node.module}.{alias.name}" for alias in node.names)]
+            left += filter(None, map(file_of, names))
+    return found
+
+
+def test_a_failover_loads_no_room_that_it_does_not_need():
+    rooms = {path.parent.name for path in loaded()}
+    assert {"run", "plan", "diagnosis"} <= rooms, "the imports were followed"
+    assert not rooms & {*EXTRAS}, "an import in a function is loaded with its command"

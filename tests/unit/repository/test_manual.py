@@ -1,0 +1,90 @@
+"""The manual: its links lead somewhere, and its pillars, failovers and report keys are the product's."""
+
+import json
+import re
+from pathlib import Path
+
+import pytest
+import yaml
+from pve_corosync.pillar import schema
+
+from tests.support.network_designs import DESIGNS, build_site
+
+REPO = Path(__file__).resolve().parents[3]
+DOCS = REPO / "docs"
+PAGES = sorted([*REPO.glob("*.md"), *DOCS.glob("*.md")])
+#: The design behind each example of networks.md, in the page's order.
+EXAMPLES = ("guide", "rented, private migration", "home lab, cable as link 1", "minimum", "recommended")
+
+
+def read_yaml_blocks(text):
+    return [yaml.safe_load(block) for block in re.findall(r"```yaml\n(.*?)```", text, re.S)]
+
+
+def read_rows(text):
+    """Return the cells of all table rows, without the headers."""
+    bodies = re.findall(r"^\| --- .*\n((?:\|.*\n)+)", text, re.M)
+    return [line.strip("| ").split(" | ") for line in "".join(bodies).splitlines()]
+
+
+def list_anchors(page):
+    titles = re.findall(r"^#+ (.+)$", page.read_text(), re.M)
+    return {re.sub(r"[^\w -]", "", title.lower()).replace(" ", "-") for title in titles}
+
+
+def test_every_link_leads_to_a_file_and_a_heading():
+    links = [(page, link) for page in PAGES for link in re.findall(r"\]\((?!http)(.+?)\)", page.read_text())]
+    assert len(links) > 50
+    broken = []
+    for page, link in links:
+        name, _, anchor = link.partition("#")
+        target = page.parent / name if name else page
+        if not target.exists() or (anchor and anchor not in list_anchors(target)):
+            broken.append(f"{page.name}: {link}")
+    assert broken == []
+
+
+def test_the_index_lists_every_page():
+    listed = set(re.findall(r"\((\S+\.md)\)", (DOCS / "README.md").read_text()))
+    assert listed | {"README.md"} == {page.name for page in DOCS.glob("*.md")}
+
+
+def test_the_pillar_of_the_readme_loads():
+    (pillar,) = read_yaml_blocks((REPO / "README.md").read_text())
+    assert set(schema.load(pillar["corosync"])["layouts"]) == {"nominal", "degraded"}
+
+
+@pytest.mark.parametrize("name", EXAMPLES)
+def test_status_names_the_failovers_of_a_network_design(name):
+    sections = (DOCS / "networks.md").read_text().split("\n### ")[1:]
+    assert len(sections) == len(EXAMPLES)
+    section = sections[EXAMPLES.index(name)]
+    rows = read_rows(section)
+    assert len(rows) >= 2
+    with build_site(DESIGNS[name], 2) as site:
+        (layouts,) = read_yaml_blocks(section)
+        site.pillar["layouts"] = layouts
+        assert site.status()["verdict"]["kind"] == "healthy"
+        traffic = site.traffic()
+        for down, stops, failover in rows:
+            site.sim.dead = set(down.split(", "))
+            stopped = [] if site.has_quorum() else ["quorum"]
+            stopped += [user for user in ("names", "migration") if traffic[user] in site.sim.dead]
+            assert stops == (", ".join(stopped) or "nothing")
+            layouts = re.findall(r"`(.+)`", failover)
+            commands = [
+                f"salt-run corosync.failover {layout}".removesuffix(" degraded") for layout in layouts
+            ]
+            assert site.status()["verdict"]["command"] == "".join(commands)
+
+
+def test_the_keys_for_programs_are_in_the_recorded_interface():
+    reports = json.loads((REPO / "tests/compat/interface.json").read_text())["reports"]
+    section = (DOCS / "programs.md").read_text().split("## Keys of reports")[1]
+    rows = [[re.findall(r"`(.+?)`", cell) for cell in row] for row in read_rows(section)]
+    assert len(rows) > 10
+    for names, keys in rows:
+        for name in names:
+            found = [paths for situation, paths in reports.items() if situation.split("_")[0] == name]
+            wanted = keys if found else [f"{name}.{key}" for key in keys]
+            assert set(wanted) <= set().union(*(found or reports.values())), name

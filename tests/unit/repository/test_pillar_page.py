@@ -1,0 +1,54 @@
+"""docs/pillar.example and the example of docs/watch.md have no fault; test_findings has the tables."""
+
+import functools
+import pathlib
+import re
+
+import yaml
+from pve_corosync import api
+from pve_corosync.pillar import link_options, schema
+from pve_corosync.pillar.keys import TABLE, WATCH
+from pve_corosync.pillar.validation import Reading
+
+REPO = pathlib.Path(__file__).resolve().parents[3]
+DOCS = REPO / "docs"
+
+
+def examples(page):
+    text = (DOCS / page).read_text(encoding="utf-8")
+    return [yaml.safe_load(block) for block in re.findall(r"```yaml\n(.*?)```", text, re.DOTALL)]
+
+
+def test_the_page_of_the_watch_shows_the_defaults():
+    (shown,) = [
+        row["corosync"]["watch"] for row in examples("watch.md") if row.get("corosync", {}).get("watch")
+    ]
+    defaults = {name: key.value for name, key in TABLE[WATCH].items()}
+    assert shown == defaults | {"failover": "degraded"}
+
+
+def test_the_page_on_installing_has_every_setting_of_the_master():
+    text = (DOCS / "install.md").read_text(encoding="utf-8").split("## Settings of the master")[1]
+    rows = re.findall(r"^\| `(\w+)` \| `?([*\d]+)`? \|", text.split("\n## ")[0], re.M)
+    assert dict(rows) == {name: str(value) for name, value in api.SETTINGS.items()}
+
+
+def merged(one, two):
+    """Two pillars as Salt merges them."""
+    both = {key: merged(one[key], two[key]) for key in one.keys() & two.keys() if isinstance(one[key], dict)}
+    return one | two | both
+
+
+def test_the_example_in_one_file_is_the_one_in_several():
+    example = yaml.safe_load((REPO / "docs/pillar.example").read_text(encoding="utf-8"))
+    files = [
+        yaml.safe_load(path.read_text(encoding="utf-8")) for path in (REPO / "pillar/corosync").glob("*.sls")
+    ]
+    assert example["corosync"] == functools.reduce(merged, files)["corosync"]
+    schema.load(example["corosync"])
+
+
+def test_the_table_has_every_option_of_a_link_and_a_reader_for_every_kind():
+    keys = [key for section in TABLE.values() for key in section.values()]
+    assert [key.name for key in keys if key.kind == "option"] == list(link_options.OPTIONS)
+    assert [key for key in keys if not hasattr(Reading, f"_{key.kind}")] == []

@@ -1,0 +1,90 @@
+"""What datacenter.cfg does with guests' data in a failover: it would cross the Internet in clear, or stay on
+the network that failed."""
+
+import pytest
+from pve_corosync.diagnosis import status
+from pve_corosync.findings import errors
+from pve_corosync.tools import datacenter
+
+from tests.support.clusters import as_cluster, plan_to
+from tests.support.rules_world import PUBLIC, VRACK, conf, layout, observed, pillar
+
+
+def having(text, world=None):
+    """All nodes have this datacenter.cfg."""
+    world = world or observed()
+    for row in world["nodes"].values():
+        row["datacenter"] = datacenter.settings(text)
+    return world
+
+
+def told(findings):
+    return [item for item in findings if item["code"] == "migration-clear"]
+
+
+@pytest.mark.parametrize(
+    ("text", "who"),
+    [
+        ("migration: insecure", ["migration", "replication"]),
+        ("migration: type=insecure", ["migration", "replication"]),
+        ("migration: insecure\nreplication: secure", ["migration"]),
+        ("migration: secure\nreplication: type=insecure", ["replication"]),
+        ("migration: insecure,network=10.66.0.0/24", None),
+        ("migration: secure", None),
+        ("keyboard: de", None),
+        ("", None),
+    ],
+)
+def test_the_way_to_a_public_primary_network_tells_it(text, who):
+    made = plan_to(layout("degraded"), having(text))
+    found = told(made.findings)
+    assert [item["severity"] for item in found] == ([] if who is None else ["info"]) and made.steps
+    if who:
+        assert found[0]["data"] == {"layout": "degraded", "users": who}
+        assert (
+            "--migration type=secure" in found[0]["remedy"]
+            or "--replication type=secure" in found[0]["remedy"]
+        )
+    assert told(plan_to(layout(), having(text)).findings) == []
+
+
+def test_the_status_tells_it_by_day_and_stays_well():
+    found = status.judge("prod", pillar(), as_cluster(having("migration: insecure")), [])
+    assert (found["retcode"], found["verdict"]["kind"]) == (0, "healthy")
+    (item,) = told(found["findings"])
+    assert item["severity"] == "info" and item["data"]["layout"] == "degraded"
+
+
+def test_after_the_failover_it_is_a_warning():
+    world = having("migration: insecure")
+    for row in world["nodes"].values():
+        for name, entry in row["pmxcfs"]["members"]["nodelist"].items():
+            entry["ip"] = PUBLIC[name]
+    (item,) = told(plan_to(layout("degraded"), world).findings)
+    assert item["severity"] == "warning" and errors([item]) == []
+
+
+def test_private_addresses_and_old_nodes_say_nothing():
+    """Nodes of an earlier release do not tell datacenter.cfg."""
+    assert told(plan_to(layout("degraded"), observed()).findings) == []
+    goal = layout("degraded")
+    for name, address in (("pve1", "172.20.0.1"), ("pve2", "fd00::2")):
+        goal["networks"]["public"][name] = address
+    assert told(plan_to(goal, having("migration: insecure")).findings) == []
+
+
+PINNED = "replication: secure,network=10.66.0.0/24"
+
+
+def test_replication_that_is_still_on_the_network_of_before_is_a_warning_with_its_command():
+    names = ("pve1", "pve2")
+    links = {
+        number: {"addresses": {name: addresses[name] for name in names}, "options": {}}
+        for number, addresses in enumerate((PUBLIC, VRACK))
+    }
+    world = having(PINNED, observed(text=conf(links)))
+    items = plan_to(layout("degraded"), world).findings
+    (item,) = [item for item in items if item["code"] == "datacenter-network-elsewhere"]
+    assert (item["severity"], item["command"]) == ("warning", "salt-run corosync.move_primary degraded")
+    items = plan_to(layout(), having(PINNED)).findings
+    assert "datacenter-network-elsewhere" not in [item["code"] for item in items], "it is where it belongs"

@@ -1,0 +1,1 @@
+"""Tests of the files that Salt loads: modules, runners, states, the beacon and the outputter."""
