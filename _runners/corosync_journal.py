@@ -21,7 +21,7 @@ from pve_corosync import api
 from pve_corosync.adapters import cluster_store
 from pve_corosync.adapters.salt_master import public
 from pve_corosync.api import Count, Line, Name, bad_argument
-from pve_corosync.diagnosis import journal as judge_journal
+from pve_corosync.diagnosis import journal as run_journal
 from pve_corosync.history import run_report
 
 if TYPE_CHECKING:
@@ -30,7 +30,7 @@ if TYPE_CHECKING:
 __virtualname__ = "corosync"
 
 #: file extension of a report -> its renderer.
-FORMS = {".html": run_report.html, ".md": run_report.markdown}
+RENDERERS = {".html": run_report.html, ".md": run_report.markdown}
 
 
 def __virtual__() -> str:
@@ -55,9 +55,9 @@ def journal(jid: Name | None = None, last: Count = 10) -> dict:
         salt-run corosync.journal
         salt-run corosync.journal jid=20261123140000000000
     """
-    journals = _journals(jid, last)
+    journals = _read_journals(jid, last)
     if jid is not None and not journals:
-        raise _no_run("jid", jid)
+        raise _make_unknown_run_error("jid", jid)
     runs = [cluster_store.past_run(*journal) | ({"notes": journal[1]} if jid else {}) for journal in journals]
     return {"runs": runs, "findings": [], "result": "ok", "retcode": api.OK}
 
@@ -85,29 +85,31 @@ def report(run: Name | None = None, out: Line | None = None) -> dict:
         salt-run corosync.report
         salt-run corosync.report 20261123140000000000 out=/tmp/failover.html
     """
-    form = os.path.splitext(out)[1] if out is not None else ".md"
-    if form not in FORMS or (out is not None and not os.path.isdir(os.path.dirname(os.path.abspath(out)))):
+    extension = os.path.splitext(out)[1] if out is not None else ".md"
+    if extension not in RENDERERS or (
+        out is not None and not os.path.isdir(os.path.dirname(os.path.abspath(out)))
+    ):
         allowed = "; allowed: a file that ends with .html or .md, in a folder that exists"
         raise api.RunError(bad_argument("out", out, allowed, "write out=/tmp/run.html"))
-    if not (journals := _journals(run, 1)):
-        raise _no_run("run", run)
+    if not (journals := _read_journals(run, 1)):
+        raise _make_unknown_run_error("run", run)
     jid = str(journals[0][1][0]["jid"])
-    journals = _outage(journals[0])
+    journals = _read_outage_journals(journals[0])
     lines = []
-    for _path, of_run, _newest in journals:
-        lines += of_run
-    page = FORMS[form](run_report.Account(lines, cluster_store.past_run(*journals[-1])))
+    for _path, run_lines, _newest in journals:
+        lines += run_lines
+    page = RENDERERS[extension](run_report.Account(lines, cluster_store.past_run(*journals[-1])))
     if out is None:
         return {"text": page, "run": jid, "findings": [], "result": "ok", "retcode": api.OK}
     try:
         with salt.utils.atomicfile.atomic_open(out, "w") as file:
             file.write(page)
     except OSError as exc:
-        why = (
+        reason = (
             f": {exc.strerror}; the master runs as user {salt.utils.user.get_user()}, who cannot write there"
         )
         remedy = "choose a folder that this user can write to: out=/tmp/run.html"
-        raise api.RunError(bad_argument("out", out, why, remedy)) from exc
+        raise api.RunError(bad_argument("out", out, reason, remedy)) from exc
     return {
         "run": jid,
         "file": out,
@@ -118,40 +120,42 @@ def report(run: Name | None = None, out: Line | None = None) -> dict:
     }
 
 
-def _journals(run: str | None, last: int) -> list[tuple[str, list[dict], bool]]:
+def _read_journals(run: str | None, last: int) -> list[tuple[str, list[dict], bool]]:
     """Return the journals of the latest runs, or of one run, as arguments for ``cluster_store.past_run``."""
     paths = []
-    for folder in pathlib.Path(_state_dir()).glob("*/"):
-        paths += [(path, place == 0) for place, path in enumerate(cluster_store.journals(str(folder)))]
+    for folder in pathlib.Path(_get_state_dir()).glob("*/"):
+        paths += [(path, index == 0) for index, path in enumerate(cluster_store.journals(str(folder)))]
     if run is not None:
         paths = [row for row in paths if os.path.basename(row[0]) == f"{run}.jsonl"]
     paths.sort(key=lambda row: os.path.basename(row[0]), reverse=True)
-    found = ((path, lines, newest) for path, newest in paths if (lines := cluster_store.read_journal(path)))
-    return list(itertools.islice(found, last))
+    readable = (
+        (path, lines, newest) for path, newest in paths if (lines := cluster_store.read_journal(path))
+    )
+    return list(itertools.islice(readable, last))
 
 
-def _outage(journal: tuple[str, list[dict], bool]) -> list[tuple[str, list[dict], bool]]:
+def _read_outage_journals(journal: tuple[str, list[dict], bool]) -> list[tuple[str, list[dict], bool]]:
     """Return the journals of all runs in the same outage as this run, oldest first."""
     paths = cluster_store.journals(os.path.dirname(journal[0]))
-    found = [journal]
-    at = paths.index(journal[0])
-    for path in paths[at + 1 :]:
+    journals = [journal]
+    index = paths.index(journal[0])
+    for path in paths[index + 1 :]:
         lines = cluster_store.read_journal(path)
-        if not lines or not judge_journal.continues(found[0][1], lines):
+        if not lines or not run_journal.continues(journals[0][1], lines):
             break
-        found.insert(0, (path, lines, False))
-    for path in reversed(paths[:at]):
+        journals.insert(0, (path, lines, False))
+    for path in reversed(paths[:index]):
         lines = cluster_store.read_journal(path)
-        if not lines or not judge_journal.continues(lines, found[-1][1]):
+        if not lines or not run_journal.continues(lines, journals[-1][1]):
             break
-        found.append((path, lines, path == paths[0]))
-    return found
+        journals.append((path, lines, path == paths[0]))
+    return journals
 
 
-def _no_run(argument: str, run: str | None) -> api.RunError:
-    why = f": there is no {'such run' if run else 'run yet'} in {_state_dir()}"
-    return api.RunError(bad_argument(argument, run, why, "salt-run corosync.journal lists them"))
+def _make_unknown_run_error(argument: str, run: str | None) -> api.RunError:
+    reason = f": there is no {'such run' if run else 'run yet'} in {_get_state_dir()}"
+    return api.RunError(bad_argument(argument, run, reason, "salt-run corosync.journal lists them"))
 
 
-def _state_dir() -> str:
+def _get_state_dir() -> str:
     return os.path.join(__opts__["cachedir"], "pve-corosync")

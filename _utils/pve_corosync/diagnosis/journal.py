@@ -14,16 +14,16 @@ from pve_corosync.results import BAD, BROKEN_OFF, OPEN, UNDER_WAY
 WITHDRAWN = "withdrawn"
 #: the last and the first phase of an orchestration to a layout, and the phase of a quorum device.
 LAST = phases.PHASES["verify"]
-LINKS = phases.PHASES["apply"]
+LINKS_PHASE = phases.PHASES["apply"]
 DEVICE = "quorum device"
 #: single-phase operations on members; the journal's first line has the node names.
-ON_MEMBERS = ("rebuild", "remove", "reboot")
+MEMBER_OPERATIONS = ("rebuild", "remove", "reboot")
 #: ``{(phase, result): passed}`` of the phases that test whether a layout's links connect.
-TESTS = {("probe", "done"): True, ("probe", "failed"): False, (LINKS, "reached"): True}
+LINK_TESTS = {("probe", "done"): True, ("probe", "failed"): False, (LINKS_PHASE, "reached"): True}
 #: the event that marks a test of the active layout, which proves nothing about a later change to it.
 ACTIVE = "the layout is active"
 #: seconds within which a run can continue the previous one: the watch retries after 10 minutes at most.
-CONTINUED_S = 660
+MAX_RETRY_GAP_S = 660
 #: seconds after which the same command starts anew instead of resuming.
 LEFT_OPEN_S = 4 * 3600
 
@@ -39,24 +39,24 @@ def past_run(lines: list[dict], over: bool) -> dict:
         ``does`` is the runner function that repeats the run, ``apply`` for a run to a layout.
     """
     first = lines[0]
-    rows = [_in_short(part) for part in parts(lines)]
+    rows = [_summarize_phase(part) for part in parts(lines)]
     rows = [row for row in rows if row["result"] != WITHDRAWN] or rows[-1:]
-    bad = [row for row in rows if row["result"] in BAD]
+    failures = [row for row in rows if row["result"] in BAD]
     seconds = sum(row["seconds"] or 0 for row in rows)
-    last = (bad or rows)[-1]
+    last = (failures or rows)[-1]
     result = last["result"] or BROKEN_OFF
     if not over and not (rows[-1]["result"] and rows[-1]["phase"] == LAST):
         result = UNDER_WAY
-    elif not bad and last["result"]:  # the first phase shows whether the links were moved
+    elif not failures and last["result"]:  # the first phase shows whether the links were moved
         result = rows[0]["result"]
-    elif bad and last is not rows[0] and result == "refused":
+    elif failures and last is not rows[0] and result == "refused":
         result = "failed"  # the earlier phases were carried out, so the run is half done
-    does, node = _work(first)
+    operation, node = _find_operation(first)
     codes = []
     for row in rows:
         codes += row["codes"]
     return {
-        "does": does,
+        "does": operation,
         "node": node,
         "jid": str(first["jid"]),
         "cluster": first["cluster"],
@@ -83,8 +83,8 @@ def left_open(past: Iterable[dict], now: float) -> dict | None:
         phases_of_run = {row["phase"] for row in run.get("phases") or ()}
         if run["result"] == "refused" or phases_of_run in ({"probe"}, {LAST}):
             continue  # it changed nothing
-        over = run.get("does") == "reboot" and now - run["begun_at"] > LEFT_OPEN_S
-        return run if run["result"] in OPEN and not over else None
+        expired = run.get("does") == "reboot" and now - run["begun_at"] > LEFT_OPEN_S
+        return run if run["result"] in OPEN and not expired else None
     return None
 
 
@@ -94,40 +94,40 @@ def last_test(past: Iterable[dict], layout: Layout) -> dict[str, Any] | None:
     A test that passed proves nothing if the layout has other addresses or ports now. One that failed counts
     until it is repeated.
 
-    :param past: runs, newest first, of ``journal.past_run``.
+    :param past: runs as :func:`past_run` returns them, the newest first.
     """
     for run in past:
         for phase in reversed(run.get("phases") or ()):
-            ok = TESTS.get((phase["phase"], phase.get("result")))
+            ok = LINK_TESTS.get((phase["phase"], phase.get("result")))
             if (phase.get("layout") or run["layout"]) != layout.name or ok is None or phase.get("active"):
                 continue
             if ok and phase.get("fingerprint") != layout.fingerprint:
                 return None
-            about = {"summary": phase.get("summary") or "", "codes": phase.get("codes") or []}
-            return about | {"at": run["begun_at"], "ok": ok}
+            details = {"summary": phase.get("summary") or "", "codes": phase.get("codes") or []}
+            return details | {"at": run["begun_at"], "ok": ok}
     return None
 
 
-def continues(lines: list[dict], before: list[dict]) -> bool:
+def continues(lines: list[dict], previous: list[dict]) -> bool:
     """Return whether a run continues the previous run of its cluster, during the same outage.
 
     A failover that stopped is retried. The watch of earlier releases moved the links in one run, and did the
     rest in another.
     """
     first = lines[0]
-    last = before[-1]
-    rows = [_in_short(part) for part in parts(before)]
-    to_layout = {rows[0]["phase"], _in_short(parts(lines)[0])["phase"]} == {LINKS}
+    last = previous[-1]
+    rows = [_summarize_phase(part) for part in parts(previous)]
+    to_layout = {rows[0]["phase"], _summarize_phase(parts(lines)[0])["phase"]} == {LINKS_PHASE}
     finished = rows[-1]["phase"] == LAST and not any(row["result"] in BAD for row in rows)
-    same = first.get("layout") == before[0].get("layout")
-    return to_layout and same and not finished and 0 <= first["time"] - last["time"] < CONTINUED_S
+    same_layout = first.get("layout") == previous[0].get("layout")
+    return to_layout and same_layout and not finished and 0 <= first["time"] - last["time"] < MAX_RETRY_GAP_S
 
 
-def _work(first: dict) -> tuple[str, str | None]:
+def _find_operation(first: dict) -> tuple[str, str | None]:
     """Return a run's operation and its target node, from the first line of its journal."""
-    for does in ON_MEMBERS:
-        if does in first:
-            return does, first[does]
+    for operation in MEMBER_OPERATIONS:
+        if operation in first:
+            return operation, first[operation]
     if first.get("phase") == DEVICE:
         return "device", None
     return ("restart" if first.get("strategy") == "restart" else "apply"), None
@@ -143,16 +143,17 @@ def parts(lines: list[dict]) -> list[list[dict]]:
     return grouped
 
 
-def _in_short(part: list[dict]) -> dict:
-    end = next((line for line in part if line["event"] == "ended"), {})
+def _summarize_phase(lines: list[dict]) -> dict:
+    end = next((line for line in lines if line["event"] == "ended"), {})
     return {
-        "phase": part[0].get("phase") or next((does for does in ON_MEMBERS if does in part[0]), LINKS),
-        "layout": part[0].get("layout") or "",
+        "phase": lines[0].get("phase")
+        or next((operation for operation in MEMBER_OPERATIONS if operation in lines[0]), LINKS_PHASE),
+        "layout": lines[0].get("layout") or "",
         "result": end.get("result") or "",
         "seconds": (end.get("seconds") or {}).get("total"),
         "ended_at": end.get("time"),
         "codes": end.get("codes") or [],
         "summary": end.get("summary") or "",
-        "active": any(line["event"] == ACTIVE for line in part),
-        "fingerprint": part[0].get("fingerprint") or "",
+        "active": any(line["event"] == ACTIVE for line in lines),
+        "fingerprint": lines[0].get("fingerprint") or "",
     }

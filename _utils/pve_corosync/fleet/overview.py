@@ -8,36 +8,36 @@ import time
 
 from pve_corosync import api
 from pve_corosync.adapters import cluster_store, lookup, master
-from pve_corosync.fleet import fleet as judge_fleet
+from pve_corosync.fleet import fleet as fleet_status
 from pve_corosync.watch import store
 
 log = logging.getLogger(__name__)
 
 #: the number of past runs read per cluster.
-PAST_OF_EACH = 3
+RUNS_PER_CLUSTER = 3
 
 
-def fleet(here: master.Master) -> dict:
-    settings = api.settings(here.opts.get("pve_corosync"))
-    owners = lookup.fleet(here, settings["minions"])
-    answers = here.facts(owners, "corosync.fleet_facts", settings["gather_timeout"])
-    clusters, moved = judge_fleet.sort(owners, answers)
+def fleet(salt_master: master.Master) -> dict:
+    settings = api.settings(salt_master.opts.get("pve_corosync"))
+    owners = lookup.fleet(salt_master, settings["minions"])
+    answers = salt_master.facts(owners, "corosync.fleet_facts", settings["gather_timeout"])
+    clusters, moved = fleet_status.sort(owners, answers)
     if moved:
-        clusters, _moved = judge_fleet.sort(lookup.fleet(here, settings["minions"], moved), answers)
-    accepted = here.accepted("*", "glob")
-    rows = [_row(here, name, group, accepted) for name, group in clusters.items()]
-    report = judge_fleet.report(rows, lookup.get(here.state_dir(), lookup.FLEET), time.time())
-    lookup.put(here.state_dir(), lookup.FLEET, judge_fleet.memory(report["clusters"]))
+        clusters, _moved = fleet_status.sort(lookup.fleet(salt_master, settings["minions"], moved), answers)
+    accepted = salt_master.accepted("*", "glob")
+    rows = [_build_row(salt_master, name, group, accepted) for name, group in clusters.items()]
+    report = fleet_status.report(rows, lookup.get(salt_master.state_dir(), lookup.FLEET), time.time())
+    lookup.put(salt_master.state_dir(), lookup.FLEET, fleet_status.memory(report["clusters"]))
     return report
 
 
-def _row(here: master.Master, name: str, group: dict, accepted: set[str]) -> dict:
+def _build_row(salt_master: master.Master, name: str, group: dict, accepted: set[str]) -> dict:
     try:
-        folder = os.path.join(here.state_dir(), lookup.folder_name(name))
-        past = cluster_store.past_runs(folder, PAST_OF_EACH)
+        folder = os.path.join(salt_master.state_dir(), lookup.folder_name(name))
+        past_runs = cluster_store.past_runs(folder, RUNS_PER_CLUSTER)
         minions = api.members(group["pillar"]) if group["pillar"] else {}
-        kept = store.known(here, name, minions)
-        return judge_fleet.judge(name, group, accepted, past, kept)
+        watch_status = store.known(salt_master, name, minions)
+        return fleet_status.judge(name, group, accepted, past_runs, watch_status)
     except Exception as exc:
         log.exception("cluster %s", name)  # an error in one cluster must not hide the others
-        return judge_fleet.broken(name, group, repr(exc))
+        return fleet_status.broken(name, group, repr(exc))

@@ -48,14 +48,14 @@ def format_report(report: dict[str, Any], width: int = WIDTH) -> list[str]:
 
 def screen(report: Report, width: int = WIDTH) -> list[str]:
     """Render a parsed report as lines."""
-    key, show = SCREENS.get(report.do, ("", cluster.work))
+    key, render_screen = SCREENS.get(report.do, ("", cluster.work))
     if key not in report.keys or "phase" in report.keys:
-        show = cluster.work
+        render_screen = cluster.work
     with within(width):
         if report.result == "interrupted" and "again" in report.keys:
             blocks = [interrupted(report.summary, report.again)]
         else:
-            blocks = [block for block in show(report) if block]
+            blocks = [block for block in render_screen(report) if block]
     lines = []
     for block in blocks:
         lines += ["", *block]
@@ -67,8 +67,8 @@ def coloured(lines: list[str], colours: dict[str, str]) -> list[str]:
 
     :param colours: ``{name: escape sequence}`` from Salt's ``get_colors``; empty sequences in a pipe.
     """
-    painted = []
+    coloured_lines = []
     for line in lines:
         name = next((colour for colour, pattern in COLOURS.items() if re.search(pattern, line)), "")
-        painted.append(f"{colours[name]}{line}{colours['ENDC']}" if name and line else line)
-    return painted
+        coloured_lines.append(f"{colours[name]}{line}{colours['ENDC']}" if name and line else line)
+    return coloured_lines

@@ -22,33 +22,33 @@ from pve_corosync.render.tables import (
 )
 
 #: the verdict kinds in which all links are up.
-WELL = ("healthy", "away", "no-failover")
+ALL_LINKS_UP = ("healthy", "away", "no-failover")
 
 
 def status(report: Report) -> list[Block]:
     """Render a cluster's current state and the next command."""
     verdict = report.verdict or Verdict("")
     no_pillar = "unknown, as there is no pillar that can be read"
-    none = no_pillar if verdict.kind == "pillar" else "none of the pillar's"
+    no_layout = no_pillar if verdict.kind == "pillar" else "none of the pillar's"
     if report.state and not any(row["answers"] for row in report.state):
-        none = "unknown"
-    in_force = ["active layout: " + (", ".join(report.in_force) or none)]
-    in_force += _format_traffic(report)
-    in_force += _next_outage(verdict)
+        no_layout = "unknown"
+    overview = ["active layout: " + (", ".join(report.in_force) or no_layout)]
+    overview += _format_traffic(report)
+    overview += _format_next_outage(verdict)
     if report.watch and report.watch.policy is not None:
-        in_force += wrapped(f"watch: {report.watch.text}", "    ") + _watch_more(report.watch)
+        overview += wrapped(f"watch: {report.watch.text}", "    ") + _format_watch_history(report.watch)
     tips = advice(report.findings)
-    found = [item for item in report.findings if item not in tips]
+    findings = [item for item in report.findings if item not in tips]
     if verdict.kind == "healthy":  # a healthy cluster needs no info findings
-        found = [item for item in found if item["severity"] != "info"]
-    lines = parts.findings(replace(report, findings=found))
+        findings = [item for item in findings if item["severity"] != "info"]
+    lines = parts.findings(replace(report, findings=findings))
     for tip in tips:
         command = tip.get("command")
         lines += wrapped(f"TIP {tip['text']}: {command}" if command else f"TIP {tip['remedy']}", "    ")
     return [
         parts.verdict_lines(verdict),
-        in_force,
-        *_cluster_tables(report),
+        overview,
+        *_format_cluster_tables(report),
         lines,
         parts.next_steps(report),
     ]
@@ -67,33 +67,33 @@ def _format_traffic(report: Report) -> Block:
     )
 
 
-def _next_outage(verdict: Verdict) -> Block:
+def _format_next_outage(verdict: Verdict) -> Block:
     """Render the effect of the next failure, unless the verdict is about that or something worse."""
     if verdict.kind not in ("healthy", "away"):
         return []
     return wrapped(verdict.next.get("text", ""), "    ")
 
 
-def _cluster_tables(report: Report) -> list[Block]:
+def _format_cluster_tables(report: Report) -> list[Block]:
     """Return one table with the networks if all links are up, else the state and the matrix of all links."""
-    if report.verdict and report.verdict.kind in WELL and report.networks:
+    if report.verdict and report.verdict.kind in ALL_LINKS_UP and report.networks:
         return [state_table(report.state, report.networks)]
     return [state_table(report.state), matrix_table(report.matrix)]
 
 
 def watch(report: Report) -> list[Block]:
-    return [parts.head(report) + _watch_more(report.watch or WatchRow()), parts.findings(report)]
+    return [parts.head(report) + _format_watch_history(report.watch or WatchRow()), parts.findings(report)]
 
 
-def _watch_more(watch: WatchRow) -> Block:
+def _format_watch_history(watch: WatchRow) -> Block:
     """Render the watch's last check and last move, or a hint if it has never run a check."""
     lines = []
     if watch.last_check:
         lines += wrapped(f"last check: {watch.last_check}", "    ")
     if last := watch.last:
         when = time.strftime("%Y-%m-%d %H:%M", time.localtime(last["time"]))
-        done = word(last["ok"], "done", "FAILED")
-        lines += wrapped(f"last move: {last['do']} to {last['layout']}, {done} {when}", "    ")
+        result = word(last["ok"], "done", "FAILED")
+        lines += wrapped(f"last move: {last['do']} to {last['layout']}, {result} {when}", "    ")
     if watch.policy is not None and not watch.said and watch.state != "silent":
         text = "no check yet: it needs the beacon on the nodes and the reactor on the master"
         lines += wrapped(text, "    ")
@@ -137,22 +137,22 @@ def apply(report: Report) -> list[Block]:
     else:
         blocks += [parts.checklist(report), parts.findings(report, ("error", "warning"))]
     # the confirmation comes last, because it is the next command to type
-    return [*blocks, *parts.state_now(report), parts.next_steps(report), _confirm(report)]
+    return [*blocks, *parts.state_now(report), parts.next_steps(report), _format_confirmation(report)]
 
 
 def _format_applied(report: Report, verdict: Verdict) -> list[Block]:
     """Render a successful link change: the checklist, and the cluster's current state."""
     return [
         parts.head(report) + parts.checklist(report),
-        parts.verdict_lines(verdict) + _next_outage(verdict),
+        parts.verdict_lines(verdict) + _format_next_outage(verdict),
         parts.ha(report) if report.expected_loss_s else [],
         parts.findings(report, ("error", "warning")),
-        *_cluster_tables(report),
-        _confirm(report),
+        *_format_cluster_tables(report),
+        _format_confirmation(report),
     ]
 
 
-def _confirm(report: Report) -> Block:
+def _format_confirmation(report: Report) -> Block:
     if not (confirm := report.confirm):
         return []
     text = "The nodes go back to {layout} {seconds:g} s after the last step, unless:"
@@ -164,13 +164,13 @@ def failover(report: Report) -> list[Block]:
     text = f"{report.cluster}, {report.failed}: {report.summary}"
     blocks = [
         parts.verdict_of(report, report.again) or parts.still_open(text, report, report.again),
-        _next_outage(report.verdict or Verdict("")),
+        _format_next_outage(report.verdict or Verdict("")),
     ]
     if report.failed:
         blocks += [done_table(report.done), parts.checklist(report), parts.findings(report, ("error",))]
     else:
         blocks.append(parts.findings(report, ("error", "warning")))
-    return blocks + _cluster_tables(report)
+    return blocks + _format_cluster_tables(report)
 
 
 def work(report: Report) -> list[Block]:

@@ -11,12 +11,12 @@ from pve_corosync.render.report import Report, Verdict, WatchRow
 from pve_corosync.render.tables import command_lines, room, table, word, wrapped
 
 #: the maximum widths of names in the fleet table.
-NAME_W = 16
-LAYOUT_W = 20
+NAME_WIDTH = 16
+LAYOUT_WIDTH = 20
 #: the maximum number of clusters that are explained in detail.
-EXPLAINED = 5
+MAX_DETAILED = 5
 #: table labels for verdict kinds; other kinds are shown unchanged.
-KINDS = {
+KIND_LABELS = {
     "no-quorum": "NO QUORUM",
     "cut-off": "CUT OFF",
     "halves": "SPLIT BRAIN",
@@ -67,38 +67,38 @@ class ClusterRow(Verdict):
         if not self.watch or self.watch.state == "off":
             return "-"
         if self.watch.state == "paused":
-            return f"until {_since(time.time() + self.watch.paused_s)}"
+            return f"until {_format_time(time.time() + self.watch.paused_s)}"
         return "SILENT" if self.watch.state == "silent" else self.watch.state
 
 
 def fleet(report: Report) -> list[Block]:
     """Render one line per cluster, then the commands for the worst ones."""
     clusters = [ClusterRow.read(row) for row in report.clusters]
-    rows = {
-        "cluster": [_cut(row.cluster, NAME_W) for row in clusters],
+    columns = {
+        "cluster": [_truncate(row.cluster, NAME_WIDTH) for row in clusters],
         "state": [in_words(row.kind) for row in clusters],
         "nodes": [f"{row.answers}/{row.nodes}" for row in clusters],
         "votes": [row.votes for row in clusters],
         "down": [",".join(map(str, row.dead)) or "-" for row in clusters],
-        "layout": [_cut(row.layout, LAYOUT_W) for row in clusters],
+        "layout": [_truncate(row.layout, LAYOUT_WIDTH) for row in clusters],
         "files": [word(row.drift, "DRIFT", "-") for row in clusters],
-        "since": [_since(row.since) for row in clusters],
-        "rehearsed": [_since(row.next.get("tested")) for row in clusters],
+        "since": [_format_time(row.since) for row in clusters],
+        "rehearsed": [_format_time(row.next.get("tested")) for row in clusters],
         "watch": [row.watched for row in clusters],
     }
-    rows = {head: cells for head, cells in rows.items() if {*cells} != {"-"}}
-    blocks = [[report.summary], table(tuple(rows), zip(*rows.values()))]
+    columns = {heading: cells for heading, cells in columns.items() if {*cells} != {"-"}}
+    blocks = [[report.summary], table(tuple(columns), zip(*columns.values()))]
     blocks += [verdict_lines(row) for row in clusters if not row.ok or row.kind == "no-failover"]
-    del blocks[2 + EXPLAINED :]
+    del blocks[2 + MAX_DETAILED :]
     blocks += [wrapped(row.text) for row in clusters if row.ok and row.planned]
     if report.command:
         title = "To fail over every cluster that needs it, all at once:"
         blocks.append([title, *command_lines(report.command)])
     silent = {row.cluster: row.watch.text for row in clusters if row.watch and row.watch.state == "silent"}
     if silent:  # usually one common cause: this master's reactor
-        blocks.append(wrapped(f"The watch of {_first([*silent])} is {next(iter(silent.values()))}"))
+        blocks.append(wrapped(f"The watch of {_format_names([*silent])} is {next(iter(silent.values()))}"))
     if report.advised and not report.retcode:
-        blocks.append(wrapped(f"corosync.status has recommendations for {_first(report.advised)}"))
+        blocks.append(wrapped(f"corosync.status has recommendations for {_format_names(report.advised)}"))
     return blocks
 
 
@@ -106,38 +106,40 @@ def many(report: Report) -> list[Block]:
     """Render one line per cluster, then the last output of failed runs and the previews of a test run."""
     rows = []
     for row in report.clusters:
-        run = word(row["ok"], "done", "FAILED")
-        now = in_words(row["kind"]) or "?"
-        rows.append((_cut(row["cluster"], NAME_W), run, row["retcode"], f"{row['seconds']} s", now))
+        result = word(row["ok"], "done", "FAILED")
+        state = in_words(row["kind"]) or "?"
+        rows.append(
+            (_truncate(row["cluster"], NAME_WIDTH), result, row["retcode"], f"{row['seconds']} s", state)
+        )
     blocks = [[report.summary], table(("cluster", "run", "exit", "took", "now"), rows)]
-    for row in [row for row in report.clusters if row["said"] or not row["ok"]][:EXPLAINED]:
-        block = [f"{_cut(row['cluster'], NAME_W)}: all of it is in {row['log']}"]
+    for row in [row for row in report.clusters if row["said"] or not row["ok"]][:MAX_DETAILED]:
+        block = [f"{_truncate(row['cluster'], NAME_WIDTH)}: all of it is in {row['log']}"]
         for line in row["said"]:
             indent = " " * (len(line) - len(line.lstrip()) + 4)
-            block += [_cut(part, room()) for part in wrapped(f"  {line}", indent)]
+            block += [_truncate(part, room()) for part in wrapped(f"  {line}", indent)]
         blocks.append(block)
     return blocks
 
 
 def in_words(kind: str) -> str:
     """Return the table label of a verdict kind."""
-    return KINDS.get(kind, kind)
+    return KIND_LABELS.get(kind, kind)
 
 
-def _first(names: Sequence[str]) -> str:
+def _format_names(names: Sequence[str]) -> str:
     """List the first few cluster names, and count the rest."""
-    shown = ", ".join(_cut(name, NAME_W) for name in names[:EXPLAINED])
-    more = len(names) - EXPLAINED
+    shown = ", ".join(_truncate(name, NAME_WIDTH) for name in names[:MAX_DETAILED])
+    more = len(names) - MAX_DETAILED
     return f"{shown} and {more} more" if more > 0 else shown
 
 
-def _cut(text: str, width: int) -> str:
+def _truncate(text: str, width: int) -> str:
     text = "".join(char if char.isprintable() else "?" for char in text)
     return text if len(text) <= width else text[: width - 1] + "…"
 
 
-def _since(at: float | None) -> str:
-    if not at:
+def _format_time(timestamp: float | None) -> str:
+    if not timestamp:
         return "-"
-    form = "%H:%M" if abs(time.time() - at) < 20 * 3600 else "%m-%d"
-    return time.strftime(form, time.localtime(at))
+    pattern = "%H:%M" if abs(time.time() - timestamp) < 20 * 3600 else "%m-%d"
+    return time.strftime(pattern, time.localtime(timestamp))

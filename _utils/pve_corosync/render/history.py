@@ -12,7 +12,13 @@ from pve_corosync.render.report import Part, Report, Rows
 from pve_corosync.render.tables import seconds, table, wrapped
 
 #: display labels for some results; the values themselves must stay, as programs rely on them.
-OUTCOMES = {"already": "no change", "reached": "ok", "done": "ok", "true": "ok", "not true": "check failed"}
+RESULT_LABELS = {
+    "already": "no change",
+    "reached": "ok",
+    "done": "ok",
+    "true": "ok",
+    "not true": "check failed",
+}
 
 
 @dataclass(frozen=True)
@@ -32,7 +38,7 @@ class PastRun(Part):
     @property
     def outcome(self) -> str:
         """The display label of the result."""
-        return OUTCOMES.get(self.result, self.result)
+        return RESULT_LABELS.get(self.result, self.result)
 
     @property
     def in_short(self) -> str:
@@ -47,8 +53,8 @@ def journal(report: Report) -> list[Block]:
     if not runs:
         return [["no run is in the journal"]]
     if runs[0].notes is not None:
-        return _in_full(runs[0], runs[0].notes)
-    rows = {
+        return _format_run(runs[0], runs[0].notes)
+    columns = {
         "run": [run.jid for run in runs],
         "cluster": [run.cluster for run in runs],
         "begun": [run.begun.partition("-")[2][:11] or run.begun for run in runs],
@@ -57,39 +63,39 @@ def journal(report: Report) -> list[Block]:
         "result": [run.outcome for run in runs],
         "took": [seconds(run.seconds) for run in runs],
     }
-    if len(set(rows["cluster"])) == 1:  # omit a constant column to save width
-        rows.pop("cluster")
-    lines = table(tuple(rows), zip(*rows.values()), whole=(0,))
+    if len(set(columns["cluster"])) == 1:  # omit a constant column to save width
+        columns.pop("cluster")
+    lines = table(tuple(columns), zip(*columns.values()), unwrapped=(0,))
     return [lines, ["one run in full: salt-run corosync.journal RUN"]]
 
 
-def _in_full(run: PastRun, notes: Rows) -> list[Block]:
+def _format_run(run: PastRun, entries: Rows) -> list[Block]:
     """Render a run's whole journal: one line per entry, with its details below."""
     head = f"run {run.jid} of {run.cluster} to {run.layout}: {run.outcome}, {run.begun}"
     if run.command:
         head += f", by {run.by}: {run.command}"
     lines = []
-    for note in in_one_time(notes):
-        clock = time.strftime("%H:%M:%S", time.localtime(note["time"]))
-        shown = ("phase", "layout", "result", "text", "summary")
-        text = " ".join(str(note[key]) for key in shown if note.get(key))
-        lines += wrapped(f"{clock} {note['at']:7.2f}s  {note['event']}: {text}".rstrip(": "), " " * 19)
-        for text in _below(note):
+    for entry in in_one_time(entries):
+        clock = time.strftime("%H:%M:%S", time.localtime(entry["time"]))
+        keys = ("phase", "layout", "result", "text", "summary")
+        text = " ".join(str(entry[key]) for key in keys if entry.get(key))
+        lines += wrapped(f"{clock} {entry['at']:7.2f}s  {entry['event']}: {text}".rstrip(": "), " " * 19)
+        for text in _format_details(entry):
             lines += wrapped(f"{'':19}{text}", " " * 21)
     return [wrapped(head), lines]
 
 
-def _below(note: dict[str, Any]) -> list[str]:
+def _format_details(entry: dict[str, Any]) -> list[str]:
     """Return the detail lines of a journal entry: nodes, steps, findings, checklist items and error."""
-    nodes = note["nodes"] if isinstance(note.get("nodes"), dict) else {}
+    nodes = entry["nodes"] if isinstance(entry.get("nodes"), dict) else {}
     texts = [f"{name}: {text}" for name, text in sorted(nodes.items()) if text != "ok"]
-    texts += [f"step {step['number']}: {step['text']}" for step in note.get("steps") or ()]
+    texts += [f"step {step['number']}: {step['text']}" for step in entry.get("steps") or ()]
     texts += [
         f"{item.get('code') or item.get('item')}: {item.get('text') or item.get('seen')}"
-        for item in [*(note.get("findings") or ()), *(note.get("items") or ())]
+        for item in [*(entry.get("findings") or ()), *(entry.get("items") or ())]
     ]
-    if note.get("error"):
-        texts.append(str(note["error"]).strip().splitlines()[-1])
+    if entry.get("error"):
+        texts.append(str(entry["error"]).strip().splitlines()[-1])
     return texts
 
 
@@ -99,12 +105,12 @@ def in_one_time(lines: Rows) -> list[dict[str, Any]]:
     Each phase counts its own seconds, and the wall clock gives the offsets between phases. The order survives
     a clock that is set back: a phase never starts before the last entry of the previous one.
     """
-    notes: list[dict[str, Any]] = []
+    entries: list[dict[str, Any]] = []
     offset = 0.0
     for line in lines:
         at = float(line.get("at") or 0.0)
-        if notes and line["event"] == "begun":
+        if entries and line["event"] == "begun":
             start = lines[0]["time"] - float(lines[0].get("at") or 0.0)
-            offset = max(line["time"] - at - start, notes[-1]["at"])
-        notes.append(line | {"at": round(offset + at, 2)})
-    return notes
+            offset = max(line["time"] - at - start, entries[-1]["at"])
+        entries.append(line | {"at": round(offset + at, 2)})
+    return entries

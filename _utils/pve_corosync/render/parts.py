@@ -15,7 +15,7 @@ from pve_corosync.texts import split_lines
 Block = list[str]
 
 #: codes of the findings that a verdict already covers, with a command instead of a remark.
-IN_VERDICT = ("no-quorum", "cluster-split", "redundancy-lost", "quorate-halves", *VERDICTS)
+COVERED_BY_VERDICT = ("no-quorum", "cluster-split", "redundancy-lost", "quorate-halves", *VERDICTS)
 
 
 def verdict_lines(verdict: Verdict) -> Block:
@@ -24,8 +24,8 @@ def verdict_lines(verdict: Verdict) -> Block:
     command = command_lines(verdict.command, title)
     text = wrapped(verdict.text)
     lines = command + text if verdict.kind == "waiting" else text + command
-    for more in verdict.also:
-        lines += command_lines(more.strip()) if more.startswith("  ") else wrapped(more)
+    for note in verdict.also:
+        lines += command_lines(note.strip()) if note.startswith("  ") else wrapped(note)
     return lines
 
 
@@ -44,12 +44,12 @@ def verdict_of(report: Report, again: str = "") -> Block:
 
 def head(report: Report) -> Block:
     """Render the headline: the report's subject and summary."""
-    who = report.cluster or f"corosync.{report.do}"
+    subject = report.cluster or f"corosync.{report.do}"
     if report.layout:
-        who += f", layout {report.layout}"
-    who += given_up(report.skip, report.force)
+        subject += f", layout {report.layout}"
+    subject += given_up(report.skip, report.force)
     phase = f"{report.phase}: " if "phase" in report.keys else ""
-    return wrapped(f"{who}: {phase}{format_summary(report)}")
+    return wrapped(f"{subject}: {phase}{format_summary(report)}")
 
 
 def format_summary(report: Report) -> str:
@@ -64,11 +64,11 @@ def _is_only_in_head(report: Report) -> bool:
     return not report.cluster and len(report.findings) == 1 and report.findings[0]["text"] in report.summary
 
 
-def _said_above(report: Report) -> set[str]:
+def _find_covered_codes(report: Report) -> set[str]:
     """Return the codes of the findings that the first lines already cover."""
     codes = {"attention"}
     if report.verdict:
-        codes.update(IN_VERDICT)
+        codes.update(COVERED_BY_VERDICT)
         if report.verdict.kind == "dead-link":
             codes.add("link-dead")
     if report.watch and report.watch.state == "silent":
@@ -78,18 +78,18 @@ def _said_above(report: Report) -> set[str]:
 
 def findings(report: Report, severities: Sequence[str] = SEVERITIES) -> Block:
     """Render the findings, each with its remedy below it."""
-    above = _said_above(report)
+    covered = _find_covered_codes(report)
     lines = []
     for item in report.findings:
-        error = item["severity"] == "error"
-        if item["severity"] not in severities or (item["code"] in above and not error):
+        is_error = item["severity"] == "error"
+        if item["severity"] not in severities or (item["code"] in covered and not is_error):
             continue
         forced = item["data"].get("forced")
         kind = item["severity"].upper() + (" (forced)" if forced else "")
         if not _is_only_in_head(report):
             lines += wrapped(f"{kind} {item['code']}: {item['text']}", "    ")
         remedy = item["remedy"]
-        if error and item["forceable"] and not forced:
+        if is_error and item["forceable"] and not forced:
             force = commands.argument("force", item["code"])
             if force not in remedy:
                 remedy = "; or ".join(filter(None, [remedy, f"go on anyway: {force}"]))
@@ -104,8 +104,8 @@ def findings(report: Report, severities: Sequence[str] = SEVERITIES) -> Block:
 def next_steps(report: Report) -> Block:
     lines = []
     for text in report.next:
-        what, _colon, rest = text.partition(":")
-        title = f"{what}:{' ' * (len(rest) - len(rest.lstrip()))}"
+        label, _colon, rest = text.partition(":")
+        title = f"{label}:{' ' * (len(rest) - len(rest.lstrip()))}"
         lines += command_lines(rest.strip(), title) if rest else wrapped(text)
     return lines
 
@@ -141,10 +141,10 @@ def diffs(report: Report) -> list[Block]:
 def changes(report: Report) -> dict[str, str]:
     """Return the planned or applied diffs: of the links, or else of /etc/hosts and datacenter.cfg."""
     hosts = report.changes.get("diffs") or {}
-    found = {f"/etc/hosts of {node}": diff for node, diff in hosts.items()}
-    if data := report.changes.get("datacenter"):
-        found["datacenter.cfg of the cluster"] = data
-    return alike(report.diffs or found)
+    file_diffs = {f"/etc/hosts of {node}": diff for node, diff in hosts.items()}
+    if datacenter := report.changes.get("datacenter"):
+        file_diffs["datacenter.cfg of the cluster"] = datacenter
+    return alike(report.diffs or file_diffs)
 
 
 def alike(diffs: Mapping[str, str]) -> dict[str, str]:

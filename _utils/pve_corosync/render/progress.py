@@ -20,38 +20,40 @@ def line(text: str, seconds: float, now: float | None = None) -> str:
     """Format a progress line, wrapped to the terminal: time of day, elapsed seconds and message."""
     text = clean(text)
     head = f"{time.strftime('%H:%M:%S', time.localtime(now))} {seconds:7.2f}s  "
-    inside = text[: len(text) - len(text.lstrip())]
-    return "\n".join(wrapped(text.strip(), " " * (len(head + inside) + 2), head + inside)) or head
+    indent = text[: len(text) - len(text.lstrip())]
+    return "\n".join(wrapped(text.strip(), " " * (len(head + indent) + 2), head + indent)) or head
 
 
-def answer(name: str, outcome: Any, missing: list[str]) -> str:
+def answer(name: str, outcome: Any, failures: list[str]) -> str:
     """Format the progress line for a node's response to a step: an outcome or an error message.
 
-    :param missing: descriptions of the outcome's failures; [] on success.
+    :param failures: descriptions of the outcome's failures; [] on success.
     """
     if not isinstance(outcome, dict):
         lines = clean(str(outcome)).strip().splitlines() or ["an empty answer"]
         return f"  {name}: {lines[-1]}"
-    known = ("connected", "quorate", "writable", "version")
-    took = sorted((value, key) for key, value in (outcome.get("seconds") or {}).items() if key in known)
-    times = ", ".join(f"{key} {value:.2f} s" for value, key in took)
-    result = f"FAILED: {clean('; '.join(missing))}" if missing else "ok"
+    milestones = ("connected", "quorate", "writable", "version")
+    durations = sorted(
+        (value, key) for key, value in (outcome.get("seconds") or {}).items() if key in milestones
+    )
+    times = ", ".join(f"{key} {value:.2f} s" for value, key in durations)
+    result = f"FAILED: {clean('; '.join(failures))}" if failures else "ok"
     return f"  {name}: {result}" + (f" ({times})" if times else "")
 
 
-def interrupted(what: str, again: str) -> list[str]:
+def interrupted(summary: str, again: str) -> list[str]:
     """Render the message for an interrupted command, with the command that resumes it."""
-    return wrapped(f"{what}. Go on: {again}")
+    return wrapped(f"{summary}. Go on: {again}")
 
 
-def plan_in_short(steps: Sequence[dict], lost: bool) -> str:
+def plan_in_short(steps: Sequence[dict], quorum_lost: bool) -> str:
     """Summarise a plan for the progress line of its phase.
 
-    :param lost: whether the cluster has no quorum now.
+    :param quorum_lost: whether the cluster has no quorum now.
     """
     text = "1 step" if len(steps) == 1 else f"{len(steps)} steps"
-    back = next((step["number"] for step in steps if step["wait"]["quorate"]), None)
-    return f"{text}; quorum returns after step {back}" if lost and back else text
+    quorum_step = next((step["number"] for step in steps if step["wait"]["quorate"]), None)
+    return f"{text}; quorum returns after step {quorum_step}" if quorum_lost and quorum_step else text
 
 
 def result_of_phase(report: dict[str, Any]) -> str:
@@ -63,6 +65,6 @@ def result_of_phase(report: dict[str, Any]) -> str:
     return ("FAILED: " if failed else "") + report["summary"]
 
 
-def folded(text: str, first: str) -> str:
-    """Wrap a text to the terminal's width, with ``first`` as the prefix of its first line."""
-    return "\n".join(wrapped(clean(text), " " * 8, first)) or first
+def folded(text: str, prefix: str) -> str:
+    """Wrap a text to the terminal's width, with ``prefix`` before its first line."""
+    return "\n".join(wrapped(clean(text), " " * 8, prefix)) or prefix

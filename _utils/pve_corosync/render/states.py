@@ -16,10 +16,10 @@ from pve_corosync.texts import clean
 #: the width of a state comment, which Salt indents by 14 columns.
 IN_STATE = WIDTH - 14
 #: report keys that are copied into the short form.
-KEPT = ("cluster", "layout", "jid", "result", "retcode", "phases", "open")
+BRIEF_KEYS = ("cluster", "layout", "jid", "result", "retcode", "phases", "open")
 #: results and functions that report no changes; replication does not change the configuration.
-SAME = ("already", "true", "planned")
-NO_CHANGE = ("replicate", "verify", "probe")
+UNCHANGED_RESULTS = ("already", "true", "planned")
+READ_ONLY_FUNCTIONS = ("replicate", "verify", "probe")
 #: comments in a test run, for phases that cannot be planned yet or are not checked.
 LATER = "would follow; it is planned when the phases before it are done"
 UNASKED = "a test run does not ask for it"
@@ -33,12 +33,12 @@ def comment(row: dict[str, Any]) -> str:
     report = Report.read(row)
     with within(IN_STATE):
         lines = parts.verdict_of(report) + wrapped(report.summary)
-        bad = [item for item in report.findings if item["severity"] == "error"]
+        problems = [item for item in report.findings if item["severity"] == "error"]
         if report.result not in ("waiting", "failed", "refused"):
             lines = away(report.away) + lines
-        elif not bad:
-            bad = [item for item in report.findings if item["severity"] == "warning"]
-        for item in bad:
+        elif not problems:
+            problems = [item for item in report.findings if item["severity"] == "warning"]
+        for item in problems:
             command = item.get("command")
             lines += wrapped(item["text"])
             lines += command_lines(command, "-> ") if command else wrapped(f"-> {item['remedy']}")
@@ -57,10 +57,10 @@ def away(row: dict[str, Any] | None) -> Block:
         return []
     by = "the watch" if row["by"] == "watch" else row["by"]
     until = f"until {timespec.zoned(row['until'], row.get('offset'))}" if row["until"] else ""
-    more = "; ".join(filter(None, [row["why"], until, f"run {row['run']}"]))
+    details = "; ".join(filter(None, [row["why"], until, f"run {row['run']}"]))
     since = time.strftime("%Y-%m-%d at %H:%M", time.localtime(row["since"]))
     text = f"{row['cluster']} stays on {row['layout']}: {by} moved it there on {since}"
-    text += f" ({more}). To fail back to {row['wanted']}:"
+    text += f" ({details}). To fail back to {row['wanted']}:"
     with within(IN_STATE):
         return [*wrapped(text), *command_lines(row["command"])]
 
@@ -83,20 +83,20 @@ def for_state(text: str) -> str:
 def brief(row: dict[str, Any]) -> dict[str, Any]:
     """Return the text of a report with its most important keys, for the output of an orchestration."""
     report = Report.read(row)
-    kept: dict[str, Any] = {key: row[key] for key in KEPT if key in row}
+    short: dict[str, Any] = {key: row[key] for key in BRIEF_KEYS if key in row}
     steps = report.done
     if not steps and report.result == "test":
         steps = report.steps
-    kept["steps"] = [step["text"] for step in steps if step.get("ok", True) and step.get("changed", True)]
+    short["steps"] = [step["text"] for step in steps if step.get("ok", True) and step.get("changed", True)]
     if diffs := parts.changes(report):
-        kept["diffs"] = diffs
+        short["diffs"] = diffs
     if later := report.changes.get("later"):
-        kept["later"] = later
+        short["later"] = later
     if not report.command or report.result == "interrupted":  # not shown as a state comment
-        return kept | {"report": "\n".join(screen(report))}
+        return short | {"report": "\n".join(screen(report))}
     # the diffs are shown in the state's changes
     text = screen(replace(report, diffs={}, changes={}), IN_STATE)
-    return kept | {"end": ending(report), "report": "\n".join(text)}
+    return short | {"end": ending(report), "report": "\n".join(text)}
 
 
 def of_work(report: dict[str, Any], function: str) -> dict[str, Any]:
@@ -109,7 +109,7 @@ def of_work(report: dict[str, Any], function: str) -> dict[str, Any]:
         return ret
     if report["result"] == "test":
         ret["result"] = None
-    if report["result"] not in SAME and function not in NO_CHANGE:
+    if report["result"] not in UNCHANGED_RESULTS and function not in READ_ONLY_FUNCTIONS:
         ret["changes"] = {key: report[key] for key in ("steps", "diffs") if report.get(key)}
     return ret
 
@@ -130,11 +130,11 @@ def of_phase(report: dict[str, Any] | None, phase: str) -> dict[str, Any]:
         result = None if report["result"] == "test" else not report["retcode"]
         later = report.get("later", {}).get(phase, LATER)
         return {"comment": UNASKED if result else for_state(later), "result": result}
-    told = next((name for name, row in rows.items() if row["retcode"]), [*rows][-1])
-    if phase == told and report["result"] == "test":
+    detailed_phase = next((name for name, row in rows.items() if row["retcode"]), [*rows][-1])
+    if phase == detailed_phase and report["result"] == "test":
         return of_work(report, phase)
-    is_told = phase == told and (row["retcode"] or not report.get("open"))
-    ret = {"comment": report["report"] if is_told else for_state(row["summary"])}
+    is_detailed = phase == detailed_phase and (row["retcode"] or not report.get("open"))
+    ret = {"comment": report["report"] if is_detailed else for_state(row["summary"])}
     return ret | {
         "result": not row["retcode"],
         "changes": {"steps": row["changed"]} if row["changed"] else {},
@@ -166,10 +166,12 @@ def ending(report: Report) -> list[str]:
         return parts.still_open(f"{name}, {phase}: {text}", report, report.command)
     if not report.checklist or report.do not in ("apply", "restart", "verify"):
         return wrapped(f"{name}: {text}.")
-    left = [item["remedy"] for item in report.findings if item["severity"] == "warning" and item["remedy"]]
+    remedies = [
+        item["remedy"] for item in report.findings if item["severity"] == "warning" and item["remedy"]
+    ]
     if all(item["ok"] for item in report.checklist):
         text = f"all {len(report.checklist)} checks passed"
     lines = wrapped(f"{name} is on {report.layout}, {text}")
-    if left:
-        lines += wrapped(f"Open: {left[0]}")
+    if remedies:
+        lines += wrapped(f"Open: {remedies[0]}")
     return lines

@@ -13,7 +13,7 @@ from typing import Any
 WIDTH = 80
 _ROOM = contextvars.ContextVar("room", default=WIDTH)
 #: the minimum width to which a column is shrunk.
-NARROW = 6
+MIN_COLUMN_WIDTH = 6
 #: display names of some checks; programs rely on their ``item``.
 CHECK_LABELS = {
     "links exact": "no extra links",
@@ -79,12 +79,12 @@ def command_lines(command: str, title: str = "  ") -> list[str]:
     return lines
 
 
-def table(head: Sequence[str], rows: Iterable[Iterable[Any]], whole: Sequence[int] = ()) -> list[str]:
+def table(head: Sequence[str], rows: Iterable[Iterable[Any]], unwrapped: Sequence[int] = ()) -> list[str]:
     """Return the lines of a table with columns sized to fit; no lines if there are no rows.
 
     If the table is too wide, the widest columns shrink and their cells wrap.
 
-    :param whole: indexes of columns that never wrap, because users copy their cells.
+    :param unwrapped: indexes of columns that never wrap, because users copy their cells.
     """
     texts = [list(head), *([str(cell) for cell in row] for row in rows)]
     if len(texts) == 1:
@@ -92,10 +92,10 @@ def table(head: Sequence[str], rows: Iterable[Iterable[Any]], whole: Sequence[in
     width = room()
     widths = [max(map(len, column)) for column in zip(*texts)]
     gap = "  " if sum(widths) + 2 * (len(widths) - 1) <= width or width >= WIDTH else " "
-    foldable = [at for at in range(len(widths)) if at not in whole]
+    wrappable = [index for index in range(len(widths)) if index not in unwrapped]
     while sum(widths) + len(gap) * (len(widths) - 1) > width:
-        widest = max(foldable, key=lambda at: widths[at])
-        if widths[widest] <= NARROW:
+        widest = max(wrappable, key=lambda index: widths[index])
+        if widths[widest] <= MIN_COLUMN_WIDTH:
             break
         widths[widest] -= 1
     lines = []
@@ -134,7 +134,7 @@ def state_table(state: Sequence[dict], networks: dict[str, dict[str, str]] | Non
     rows = []
     for row in state:
         known = {key: "?" if value is None else value for key, value in row.items()}
-        again = f" (reload {row['reload']})" if row["reload"] not in (None, 1) else ""
+        reload_note = f" (reload {row['reload']})" if row["reload"] not in (None, 1) else ""
         cells = {
             "node": row["node"],
             "corosync": row["corosync"] or "?",
@@ -142,7 +142,7 @@ def state_table(state: Sequence[dict], networks: dict[str, dict[str, str]] | Non
             "votes": f"{known['total']}/{known['expected']}",
         }
         if len(versions) > 1 or reloads:
-            cells |= {"runs": f"{known['runtime']}{again}", "local": known["local"]}
+            cells |= {"runs": f"{known['runtime']}{reload_note}", "local": known["local"]}
             cells["cluster"] = known["cluster_file"]
         cells |= {
             "/etc/pve": word(row["writable"], "writable", "READ-ONLY"),
@@ -168,19 +168,19 @@ def matrix_table(matrix: dict | None) -> list[str]:
     if not any(matrix.values()):
         return ["no node reports its links"]
     names = set(matrix)
-    for seen in filter(None, matrix.values()):
-        names.update(seen)
+    for peer_links in filter(None, matrix.values()):
+        names.update(peer_links)
     peers = sorted(names)
     rows = [
-        [name, *("." if name == peer else _links(row, peer) for peer in peers)]
+        [name, *("." if name == peer else _format_links(row, peer) for peer in peers)]
         for name, row in matrix.items()
     ]
     with within(10_000):
         lines = table(["link from \\ to", *peers], rows)
-    return lines if max(map(len, lines)) <= room() else _down_pairs(matrix)
+    return lines if max(map(len, lines)) <= room() else _format_down_pairs(matrix)
 
 
-def _links(row: dict | None, peer: str) -> str:
+def _format_links(row: dict | None, peer: str) -> str:
     if row is None:
         return "?"
     links = row.get(peer) or {}
@@ -188,20 +188,20 @@ def _links(row: dict | None, peer: str) -> str:
     return ", ".join(states) or "none"
 
 
-def _down_pairs(matrix: dict[str, Any]) -> list[str]:
+def _format_down_pairs(matrix: dict[str, Any]) -> list[str]:
     links: dict[int, list[tuple[str, str]]] = {}
-    for one, row in matrix.items():
-        for two, states in (row or {}).items():
+    for source, row in matrix.items():
+        for peer, states in (row or {}).items():
             for number, state in states.items():
-                links.setdefault(number, []).append((f"{one}->{two}", state))
+                links.setdefault(number, []).append((f"{source}->{peer}", state))
     lines = []
     for number, rows in sorted(links.items()):
-        bad = [pair for pair, state in rows if state != "connected"]
-        down = f"; DOWN: {', '.join(bad)}" if bad else ""
-        text = f"link {number}: {len(rows) - len(bad)} of {len(rows)} ways connected{down}"
+        down_pairs = [pair for pair, state in rows if state != "connected"]
+        down = f"; DOWN: {', '.join(down_pairs)}" if down_pairs else ""
+        text = f"link {number}: {len(rows) - len(down_pairs)} of {len(rows)} ways connected{down}"
         lines += wrapped(text, "    ")
-    if silent := [name for name, row in matrix.items() if row is None]:
-        lines += wrapped(f"no report from {', '.join(silent)}", "    ")
+    if unreported := [name for name, row in matrix.items() if row is None]:
+        lines += wrapped(f"no report from {', '.join(unreported)}", "    ")
     return lines
 
 
@@ -209,9 +209,9 @@ def steps_table(steps: Sequence[dict]) -> list[str]:
     rows = []
     for step in steps:
         wait = waits(step["wait"])
-        most = f"{step['deadline_s']:g} s"
+        timeout = f"{step['deadline_s']:g} s"
         place = "/etc/pve" if step["act"] in ("cluster", "publish") else "each node"
-        rows.append((step["number"], place, step["version"], step["text"], wait, most))
+        rows.append((step["number"], place, step["version"], step["text"], wait, timeout))
     return table(("step", "written to", "version", "what", "waits for", "timeout"), rows)
 
 
@@ -232,34 +232,34 @@ def done_table(done: Iterable[dict]) -> list[str]:
     """Return the table of executed steps, from the rows of ``run.run.Run.add_row``."""
     rows = []
     for row in done:
-        bad = ", ".join(name for name, text in sorted(row["nodes"].items()) if text != "ok")
-        result = "ok" if row["ok"] else f"FAILED on {bad}"
+        failed_nodes = ", ".join(name for name, text in sorted(row["nodes"].items()) if text != "ok")
+        result = "ok" if row["ok"] else f"FAILED on {failed_nodes}"
         rows.append((row["number"], row["text"], result, seconds(row["seconds"])))
     return table(("step", "what", "result", "took"), rows)
 
 
-def ways_table(ways: Iterable[dict]) -> list[str]:
+def ways_table(results: Iterable[dict]) -> list[str]:
     """Return the results of a link test as a table, one row per link.
 
-    :param ways: the result per direction, from ``run.probe.judge``.
+    :param results: the result per direction, from ``run.probe.judge``.
     """
     links: dict[tuple[str, int], list[dict]] = {}
-    for way in ways:
-        links.setdefault((way["link"], way["port"]), []).append(way)
+    for test in results:
+        links.setdefault((test["link"], test["port"]), []).append(test)
     rows = []
-    for (key, port), own in links.items():
-        shut = [f"{way['from']}->{way['to']}" for way in own if way["arrives"] is False]
-        untested = [f"{way['from']}->{way['to']}" for way in own if way["arrives"] is None]
-        directions = f"CLOSED {', '.join(shut)}" if shut else "open both ways"
-        if len(shut) == len(own):
+    for (key, port), tests in links.items():
+        closed = [f"{test['from']}->{test['to']}" for test in tests if test["arrives"] is False]
+        untested = [f"{test['from']}->{test['to']}" for test in tests if test["arrives"] is None]
+        directions = f"CLOSED {', '.join(closed)}" if closed else "open both ways"
+        if len(closed) == len(tests):
             directions = "CLOSED both ways"
         if untested:
             directions = f"not tested {', '.join(untested)}"
-        latency = max((way["latency_us"] for way in own if way["latency_us"] is not None), default=None)
-        mtu = min((way["mtu"] for way in own if way["mtu"]), default="-")
-        took = "-" if latency is None else f"{latency / 1000:.1f} ms"
+        latency = max((test["latency_us"] for test in tests if test["latency_us"] is not None), default=None)
+        mtu = min((test["mtu"] for test in tests if test["mtu"]), default="-")
+        latency_text = "-" if latency is None else f"{latency / 1000:.1f} ms"
         number, network = key.split()[:2]
-        rows.append((number, network, port, directions, took, mtu))
+        rows.append((number, network, port, directions, latency_text, mtu))
     return table(("link", "network", "UDP", "directions", "latency", "MTU"), rows)
 
 
@@ -270,14 +270,14 @@ def label_check(row: dict) -> str:
 
 def checklist_table(items: Sequence[dict], only_bad: bool = False) -> list[str]:
     """Return the exit checklist, failed checks first; ``only_bad`` folds the passed ones into one line."""
-    bad = [item for item in items if not item["ok"]]
-    good = [item for item in items if item["ok"]]
+    failed = [item for item in items if not item["ok"]]
+    passed = [item for item in items if item["ok"]]
     if not items:
         return ["the exit checklist could not be run"]
-    if only_bad and not bad:
+    if only_bad and not failed:
         return [f"exit checklist: all {len(items)} checks passed"]
-    unasked = [item for item in bad if only_bad and item.get("unasked")]
-    shown = [item for item in bad if item not in unasked] if only_bad else bad + good
+    unasked = [item for item in failed if only_bad and item.get("unasked")]
+    shown = [item for item in failed if item not in unasked] if only_bad else failed + passed
     size = max((len(label_check(item)) for item in shown), default=0)
     lines = []
     for item in shown:
@@ -287,8 +287,8 @@ def checklist_table(items: Sequence[dict], only_bad: bool = False) -> list[str]:
             text += f"; expected: {item['expected']}"
         lines += wrapped(text, " " * (size + 8))
     if unasked:  # all items of one checklist lack the same nodes
-        what = ", ".join(map(label_check, unasked))
-        lines += wrapped(f"?     {', '.join(unasked[0]['unasked'])} could not be asked: {what}", " " * 6)
-    if only_bad and good:
-        lines += wrapped(f"ok    {', '.join(map(label_check, good))}", " " * 6)
+        labels = ", ".join(map(label_check, unasked))
+        lines += wrapped(f"?     {', '.join(unasked[0]['unasked'])} could not be asked: {labels}", " " * 6)
+    if only_bad and passed:
+        lines += wrapped(f"ok    {', '.join(map(label_check, passed))}", " " * 6)
     return lines
