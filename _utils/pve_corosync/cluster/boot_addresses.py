@@ -114,7 +114,7 @@ def predict_cards(links: Iterable[NetDevice], link_files: Iterable[str]) -> set[
         if name and mac:
             pinned.setdefault(mac[1].lower(), name[1])
         elif name:
-            names.add(name[1])  # it matches a card in another way
+            names.add(name[1])  # it matches a card by something else
     for link in links:
         if link.kind in CARD_KINDS:
             names |= {pinned.get(link.mac, link.name), *link.altnames}
@@ -126,12 +126,12 @@ def judge_addresses(config: Config, links: list[NetDevice], cards: set[str]) -> 
 
     :param cards: the result of :func:`predict_cards`.
     """
-    boot = _Boot(config, links, cards)
+    next_boot = _Boot(config, links, cards)
     fates: dict[str, Fate] = {}
     for link in links:
         for address in link.addresses:
             if fates.get(address.host, {"fate": LOST})["fate"] == LOST:  # two interfaces can share it
-                fates[address.host] = boot.judge(address, link)
+                fates[address.host] = next_boot.predict_fate(address, link)
     return fates
 
 
@@ -158,11 +158,11 @@ class _Boot:
         self.config = config
         self.links = {link.name: link for link in links}
         self.cards = cards
-        first = [*config.auto, *(name for name in config.hotplug if name in cards)]
-        started = {name for top in first for name in self._walk_down(top, with_ovs=False)}
+        roots = [*config.auto, *(name for name in config.hotplug if name in cards)]
+        started = {name for top in roots for name in self._walk_down(top, with_ovs=False)}
         self.started = {name: row for name, row in config.interfaces.items() if name in started}
 
-    def judge(self, address: Address, link: NetDevice) -> Fate:
+    def predict_fate(self, address: Address, link: NetDevice) -> Fate:
         """Return the fate of an address that is on an interface now."""
         holders = [name for name, row in self.started.items() if address.host in row.addresses]
         if holders:
@@ -175,7 +175,7 @@ class _Boot:
         return loss or make_fate(ELSEWHERE)
 
     def _is_set_elsewhere(self, address: Address, link: NetDevice) -> bool:
-        """Tell whether something else sets an address that no starting interface has in the file."""
+        """Return whether something else sets an address that no starting interface has in the file."""
         planned = self.started.get(link.name)
         static = [host for host in planned.addresses if _is_version(host, address.version)] if planned else []
         if planned and address.version in planned.dynamic and (address.is_leased or not static):
@@ -226,7 +226,7 @@ class _Boot:
         return link.kind not in CONFIGURED_KINDS  # a script or a service creates it
 
     def _has_card_now(self, link: NetDevice) -> bool:
-        """Tell whether an interface is a card, or a bridge with a port that is no guest's."""
+        """Return whether an interface is a card, or a bridge with a port that is no guest's."""
         ports = [other.name for other in self.links.values() if other.master == link.name]
         return link.kind in CARD_KINDS or any(not GUESTS.match(port) for port in ports)
 

@@ -17,7 +17,7 @@ KeepReason = Literal["foreign", "pillar"]
 
 
 def is_kept_by_pillar(pillar: object) -> bool:
-    """Tell whether the pillar ``corosync``, as written or as loaded, says ``certificates: keep``."""
+    """Return whether the pillar ``corosync``, as written or as loaded, has ``certificates: keep``."""
     return isinstance(pillar, Mapping) and pillar.get("certificates") == "keep"
 
 
@@ -35,7 +35,7 @@ def find_keep_reason(answer: Answer, keep: bool) -> KeepReason | None:
 
 
 def is_outdated(answer: Answer, address: str | None) -> bool:
-    """Tell whether the certificate is missing, damaged or expired, or lacks the node's name or an address."""
+    """Return whether the certificate is missing, damaged or expired, or lacks the node's name or address."""
     certificate = answer["certificate"]
     if not certificate:
         return True
@@ -44,12 +44,12 @@ def is_outdated(answer: Answer, address: str | None) -> bool:
 
 
 def needs_renewal(answer: Answer, address: str | None, keep: bool) -> bool:
-    """Tell whether a node with this primary address gets a new certificate."""
+    """Return whether a node with this primary address gets a new certificate."""
     return is_outdated(answer, address) and not find_keep_reason(answer, keep)
 
 
 def needs_host_key(answer: Answer, node: str) -> bool:
-    """Tell whether the file in which the other nodes look up this node's host key must be written."""
+    """Return whether the file with this node's host key, which the other nodes read, must be written."""
     return not answer["known_hosts"][node]["ok"]
 
 

@@ -24,13 +24,13 @@ from pve_corosync.cluster.copies import FILES
 from pve_corosync.findings import CODES
 
 #: optional arguments, each with the key in a node's facts that shows that its code accepts the argument.
-SINCE = {
+OPTIONAL_ARGUMENTS = {
     "corosync.stage": {"back": "code"},
     "corosync.outcome": {"wait": "code"},
     "corosync.finish": {"reached": "reached"},
 }
 #: the keys that every journal line has.
-HEAD = {"event", "time", "at", "jid", "cluster"}
+JOURNAL_KEYS = {"event", "time", "at", "jid", "cluster"}
 
 
 def calls(
@@ -41,15 +41,17 @@ def calls(
     :param reported: ``{node: keys of its facts}``.
     :returns: ``[(names, arguments)]``.
     """
-    since = {name: key for name, key in SINCE.get(function, {}).items() if name in kwarg}
-    older = [name for name in names if not set(since.values()) <= set(reported.get(name, since.values()))]
+    required = {name: key for name, key in OPTIONAL_ARGUMENTS.get(function, {}).items() if name in kwarg}
+    older = [
+        name for name in names if not set(required.values()) <= set(reported.get(name, required.values()))
+    ]
     if not older or (kwarg.get("back") or {}).get("confirm"):  # needs a rollback, so older nodes refuse
         return [(names, kwarg)]
-    less = {name: value for name, value in kwarg.items() if name not in since}
+    reduced = {name: value for name, value in kwarg.items() if name not in required}
     if function == "corosync.stage":  # all nodes arm a rollback, or none
-        return [(names, less)]
+        return [(names, reduced)]
     others = [name for name in names if name not in older]
-    return [call for call in ((older, less), (others, kwarg)) if call[0]]
+    return [call for call in ((older, reduced), (others, kwarg)) if call[0]]
 
 
 def facts(answer: dict[str, Any]) -> dict[str, Any]:
@@ -100,9 +102,9 @@ def put_keys_back(nodes: Iterable[dict[str, Any]]) -> None:
     rows = []
     for node in nodes:
         rows += [node[kind] for kind in FILES if node.get(kind) and node[kind]["text"]]
-    open_ones = [row["text"] for row in rows if not conf.is_hidden(row["text"])]
+    unredacted = [row["text"] for row in rows if not conf.is_hidden(row["text"])]
     for row in rows:
-        row["text"] = conf.restore(row["text"], open_ones)
+        row["text"] = conf.restore(row["text"], unredacted)
 
 
 def journal(lines: list[dict[str, Any]]) -> list[dict[str, Any]]:
@@ -111,29 +113,29 @@ def journal(lines: list[dict[str, Any]]) -> list[dict[str, Any]]:
     Up to 4a41133 a rebuild records only the text of each action, and a successful run only the codes of its
     findings. f11903f records no findings, and no state before the first step.
     """
-    notes = []
-    back = any("quorate" in (line.get("seconds") or ()) for line in lines if line["event"] == "ended")
-    for before, line in zip([lines[0], *lines], lines):
-        more: dict[str, Any] = {}
-        if not set(line) - HEAD:
-            more = {"text": line["event"], "ok": True, "seconds": line["at"] - before["at"]}
+    converted = []
+    regained = any("quorate" in (line.get("seconds") or ()) for line in lines if line["event"] == "ended")
+    for previous, line in zip([lines[0], *lines], lines):
+        derived: dict[str, Any] = {}
+        if not set(line) - JOURNAL_KEYS:
+            derived = {"text": line["event"], "ok": True, "seconds": line["at"] - previous["at"]}
         elif "partitions" in line and "state" not in line:
-            more = {"state": _state(line["partitions"], back)}
+            derived = {"state": _derive_state(line["partitions"], regained)}
         elif line["event"] == "ended" and not line.get("findings"):
             rows = [CODES[code] for code in dict.fromkeys(line.get("codes") or ()) if code in CODES]
-            more = {"findings": [{"severity": row["severity"], "text": row["title"]} for row in rows]}
-        notes.append(line | more)
-    return notes
+            derived = {"findings": [{"severity": row["severity"], "text": row["title"]} for row in rows]}
+        converted.append(line | derived)
+    return converted
 
 
-def _state(partitions: list[list[str]], back: bool) -> list[dict[str, Any]]:
+def _derive_state(partitions: list[list[str]], regained: bool) -> list[dict[str, Any]]:
     """Derive the nodes' state before the first step from their partitions.
 
     If the run restored quorum, every partition without a majority started without it. The rest is unknown.
     """
     count = sum(map(len, partitions))
     state = []
-    for part in partitions:
-        known = {"quorate": False, "writable": False} if back and 2 * len(part) <= count else {}
-        state += [{"node": node, **known} for node in part]
+    for partition in partitions:
+        known = {"quorate": False, "writable": False} if regained and 2 * len(partition) <= count else {}
+        state += [{"node": node, **known} for node in partition]
     return state

@@ -24,7 +24,7 @@ if TYPE_CHECKING:
 
 def fitted(cluster: Cluster, layout: Layout) -> Layout:
     """Return a layout for the nodes of the nodelist, with the links that skipped nodes may still need."""
-    return _kept(cluster, _of_nodelist(cluster, layout))
+    return _keep_down_links(cluster, _match_nodelist(cluster, layout))
 
 
 # ---- nodes -------------------------------------------------------------------------------------------------
@@ -52,11 +52,11 @@ def listed(cluster: Cluster, name: str) -> bool:
 
     A node's own list counts if the nodelist has one entry: it may have been cut down to regain quorum.
     """
-    lists = {node for node, other in cluster.nodes.items() if name in other.nodelist}
+    listing_nodes = {node for node, other in cluster.nodes.items() if name in other.nodelist}
     for text in cluster.parsed:
         if name in text.names:
-            lists |= {node for node, _ in text.places}
-    return bool(lists - {name}) or (bool(lists) and len(cluster.nodelist) == 1)
+            listing_nodes |= {node for node, _ in text.places}
+    return bool(listing_nodes - {name}) or (bool(listing_nodes) and len(cluster.nodelist) == 1)
 
 
 def renamed(cluster: Cluster, layout: Layout) -> dict[str, str]:
@@ -66,11 +66,11 @@ def renamed(cluster: Cluster, layout: Layout) -> dict[str, str]:
     for name in layout.nodes:
         if name in rows:
             continue
-        own = {a[name] for a in layout.networks.values() if a.get(name)}
-        answers = cluster.nodes[name].called if name in cluster.nodes else ""
+        addresses = {a[name] for a in layout.networks.values() if a.get(name)}
+        reported_name = cluster.nodes[name].called if name in cluster.nodes else ""
         for other, row in rows.items():
-            here = own & set(map(canonical, row["addresses"].values()))
-            if other not in layout.nodes and (here or answers == other):
+            shared = addresses & set(map(canonical, row["addresses"].values()))
+            if other not in layout.nodes and (shared or reported_name == other):
                 names[name] = other
     return names
 
@@ -81,44 +81,44 @@ def unknown(cluster: Cluster, layout: Layout) -> list[str]:
     return [name for name in cluster.nodelist if name and name not in known]
 
 
-def _of_nodelist(cluster: Cluster, layout: Layout) -> Layout:
+def _match_nodelist(cluster: Cluster, layout: Layout) -> Layout:
     """Return the layout without the nodes that have not joined, and with the members that it lacks.
 
     Added members are marked ``unknown``: they have no known minion, so ``Cluster`` skips them. While all
     nodes have quorum there is time to correct the pillar, so none is added and a rule reports them.
     """
-    gone = not_joined(cluster, layout)
-    new = unknown(cluster, layout)
+    unjoined = not_joined(cluster, layout)
+    unlisted = unknown(cluster, layout)
     if not any(node.lost_quorum for node in cluster.answered.values()):
-        new = []
-    if not gone and not new:
+        unlisted = []
+    if not unjoined and not unlisted:
         return layout
-    nodes = {name: row for name, row in layout.nodes.items() if name not in gone}
-    nodes |= {name: Member(cluster.nodelist[name]["nodeid"], name, unknown=True) for name in new}
+    nodes = {name: row for name, row in layout.nodes.items() if name not in unjoined}
+    nodes |= {name: Member(cluster.nodelist[name]["nodeid"], name, unknown=True) for name in unlisted}
 
-    def known(addresses: dict[str, str]) -> dict[str, str]:
-        rows = {name: address for name, address in addresses.items() if name not in gone}
-        own = {name: _address(cluster, name, rows) for name in new}
-        return rows | {name: address for name, address in own.items() if address}
+    def adapt_addresses(addresses: dict[str, str]) -> dict[str, str]:
+        rows = {name: address for name, address in addresses.items() if name not in unjoined}
+        added = {name: _find_address(cluster, name, rows) for name in unlisted}
+        return rows | {name: address for name, address in added.items() if address}
 
-    networks = {name: known(addresses) for name, addresses in layout.networks.items()}
+    networks = {name: adapt_addresses(addresses) for name, addresses in layout.networks.items()}
     links = {n: replace(link, addresses=networks[link.network]) for n, link in layout.links.items()}
     return replace(layout, nodes=nodes, networks=networks, links=links)
 
 
-def _address(cluster: Cluster, name: str, network: dict[str, str]) -> str:
+def _find_address(cluster: Cluster, name: str, network: dict[str, str]) -> str:
     """Return a node's address on a network, according to the nodelist.
 
     Every node needs an address on every link, so fall back to another one of the same family, or else "".
     """
     rows = cluster.nodelist
-    own = cluster.nodelist[name]["addresses"]
-    for number, address in sorted(own.items()):
+    by_link = cluster.nodelist[name]["addresses"]
+    for number, address in sorted(by_link.items()):
         others = {other: row["addresses"].get(number, "") for other, row in rows.items() if other in network}
-        if others and all(canonical(there) == network[other] for other, there in others.items()):
+        if others and all(canonical(configured) == network[other] for other, configured in others.items()):
             return canonical(address)
     families = {family(address) for address in network.values()}
-    return next((canonical(a) for _, a in sorted(own.items()) if {family(canonical(a))} == families), "")
+    return next((canonical(a) for _, a in sorted(by_link.items()) if {family(canonical(a))} == families), "")
 
 
 # ---- links -------------------------------------------------------------------------------------------------
@@ -130,15 +130,15 @@ def network_of(layout: Layout, addresses: dict[str, str]) -> str:
     return min(names, default="/".join(addresses.values()))
 
 
-def waiting(cluster: Cluster, layout: Layout) -> list[str]:
+def find_cut_off(cluster: Cluster, layout: Layout) -> list[str]:
     """Return the layout's skipped nodes that are cut off and may rejoin over the current links.
 
     This includes a node that reports a stopped Corosync: a run does not wait for a skipped node's response,
     and its plan and its checklist must use the same layout.
     """
     fresh = [name for name, node in cluster.answered.items() if node.fresh]
-    away = [name for name in layout.nodes if name not in (*cluster.nodes, *fresh)]
-    return [name for name in away if not any(cluster.connected(name, peer) for peer in cluster.nodes)]
+    skipped = [name for name in layout.nodes if name not in (*cluster.nodes, *fresh)]
+    return [name for name in skipped if not any(cluster.connected(name, peer) for peer in cluster.nodes)]
 
 
 def behind(cluster: Cluster, text: str) -> tuple[list[str], list[str]]:
@@ -149,25 +149,26 @@ def behind(cluster: Cluster, text: str) -> tuple[list[str], list[str]]:
     :param cluster: with its layout.
     :param text: the file that the other nodes have now.
     """
-    older = [
+    outdated = [
         name
         for name in cluster.layout.nodes
-        if name in cluster.skip and (name not in cluster.answered or _lacks(cluster.answered[name], text))
+        if name in cluster.skip
+        and (name not in cluster.answered or _lacks_file(cluster.answered[name], text))
     ]
     wanted = cluster.layout.cluster_name
-    able = [
+    updatable = [
         name
-        for name in older
+        for name in outdated
         if (node := cluster.answered.get(name)) and node.called in ("", name) and wanted in node.clusters
     ]
-    return able, [name for name in older if name not in able]
+    return updatable, [name for name in outdated if name not in updatable]
 
 
-def _lacks(node: Node, text: str) -> bool:
+def _lacks_file(node: Node, text: str) -> bool:
     return not node.fresh and node.copies["local"].raw != text
 
 
-def _kept(cluster: Cluster, layout: Layout) -> Layout:
+def _keep_down_links(cluster: Cluster, layout: Layout) -> Layout:
     """Return the layout with the links that are down left unchanged, while a skipped node may need them.
 
     Without a majority there is no need to keep them: a plan then only adds links, until more nodes connect.
@@ -175,21 +176,21 @@ def _kept(cluster: Cluster, layout: Layout) -> Layout:
     running = [cluster.nodes[name] for name in layout.nodes if name in cluster.nodes]
     running = [node for node in running if node.runs]
     votes = {name: cluster.votes().get(name, 1) for name in layout.nodes}
-    enough = 2 * sum(votes[node.name] for node in running) > sum(votes.values())
-    if not (enough or any(node.quorate for node in running)) or not waiting(cluster, layout):
+    has_majority = 2 * sum(votes[node.name] for node in running) > sum(votes.values())
+    if not (has_majority or any(node.quorate for node in running)) or not find_cut_off(cluster, layout):
         return layout
     links: dict[int, Link] = {}
     for number, addresses in running[0].running.items():
-        everywhere = all(node.running.get(number) == addresses for node in running)
-        if everywhere and set(addresses) == set(layout.nodes) and _is_down(cluster, running, number):
+        is_unanimous = all(node.running.get(number) == addresses for node in running)
+        if is_unanimous and set(addresses) == set(layout.nodes) and _is_down(cluster, running, number):
             options = cluster.view.interfaces.get(number, {})
             links[number] = Link(network_of(layout, addresses), addresses, options)
     if not links:
         return layout
-    there = [link.addresses for link in links.values()]
-    left = {n: link for n, link in layout.links.items() if link.addresses not in there}
+    down_addresses = [link.addresses for link in links.values()]
+    other_links = {n: link for n, link in layout.links.items() if link.addresses not in down_addresses}
     used = {number: addresses for number, addresses in running[0].running.items() if number not in links}
-    for number, link in left.items():
+    for number, link in other_links.items():
         same = [other for other, addresses in used.items() if addresses == link.addresses]
         free = [other for other in [number, *same, *range(MAX_LINK + 1)] if other not in links]
         if not free:

@@ -1,7 +1,7 @@
 """Whether HA is emptying a node, judged by watching it. Pure.
 
 HA never gives up (pve-ha-manager Manager.pm): it repeats a failed migration at once, under a new uid, and it
-leaves a guest where it is, without a word, if its rules allow no other node.
+leaves a guest where it is, silently, if its rules allow no other node.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ STALL_S = 60
 
 
 def is_in_maintenance(report: Mapping[str, Any]) -> bool:
-    """Tell whether the maintenance of a node has begun, by its answer to ``ha_manager.at_reboot``."""
+    """Return whether the maintenance of a node has begun, by its answer to ``ha_manager.at_reboot``."""
     return bool(report["maintenance"]) and report.get("state", "maintenance") == "maintenance"
 
 
@@ -34,7 +34,7 @@ class Evacuation:
         self._last_move = now
 
     def observe(self, report: Mapping[str, Any], now: float) -> None:
-        """Take the next answer. That of an earlier release has no ``attempts`` and no ``state``."""
+        """Process the next answer. Earlier releases send no ``attempts`` and no ``state``."""
         attempts = report.get("attempts") or {}
         for service, uid in attempts.items():
             self._attempts[service].add(uid)

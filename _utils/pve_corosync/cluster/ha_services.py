@@ -119,23 +119,23 @@ class Services:
         """Return ``{service: its node}`` for the services that left a node for maintenance and stay away."""
         if self.disarmed or self.nodes.get(node) != "online":
             return {}
-        away = [row for row in self.rows if row.origin == node != row.node]
-        return {row.name: row.node for row in away if row.state not in (*MOVING, "freeze")}
+        evacuated = [row for row in self.rows if row.origin == node != row.node]
+        return {row.name: row.node for row in evacuated if row.state not in (*MOVING, "freeze")}
 
     def unsettled(self, node: str) -> dict[str, str]:
         """Return ``{service: progress}`` for the services that HA must still start on or move to a node."""
         if self.disarmed:
             return {}
         staying = self.list_staying(node)
-        found = {}
+        pending = {}
         for service in self.rows:
-            back = service.origin == node != service.node and node not in self.kept_free
-            here = node in (service.node, service.target)
-            if here and service.state in (*MOVING, "freeze", "starting", "request_start"):
-                found[service.name] = service.state
-            elif back and service.name not in staying:
-                found[service.name] = f"on {service.node}"
-        return found
+            is_returning = service.origin == node != service.node and node not in self.kept_free
+            is_on_node = node in (service.node, service.target)
+            if is_on_node and service.state in (*MOVING, "freeze", "starting", "request_start"):
+                pending[service.name] = service.state
+            elif is_returning and service.name not in staying:
+                pending[service.name] = f"on {service.node}"
+        return pending
 
     def needs_watchdog(self, node: str) -> bool:
         """Return whether a node with quorum will open its watchdog, which takes up to 20 s after HA is armed.

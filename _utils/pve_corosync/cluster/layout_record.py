@@ -44,10 +44,10 @@ class LayoutRecord:
         return self.until is not None and now < self.until
 
     @classmethod
-    def read(cls, noted: Any) -> LayoutRecord | None:
+    def read(cls, stored: Any) -> LayoutRecord | None:
         """Parse a stored record; return None if it is missing or unreadable."""
-        known = answers.checked(noted, FORM)[0] if noted else None
-        return known and cls(**{field.name: known.get(field.name) for field in dataclasses.fields(cls)})
+        fields = answers.checked(stored, FORM)[0] if stored else None
+        return fields and cls(**{field.name: fields.get(field.name) for field in dataclasses.fields(cls)})
 
     def to_dict(self) -> dict[str, Any]:
         return dataclasses.asdict(self) | {"format": FORMAT}

@@ -12,7 +12,7 @@ from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.node import Node
 
 #: the node ID of the quorum device in a membership.
-DEVICE = 0
+DEVICE_ID = 0
 
 
 @dataclass(frozen=True)
@@ -33,17 +33,19 @@ def without(cluster: Cluster, *nodes: Node) -> Loss | None:
 
     :param cluster: the cluster with its active layout.
     """
-    gone = {node.nodeid or cluster.layout.nodes[node.name].nodeid for node in nodes}
-    reports = [one for one in cluster.answered.values() if one.quorate and gone & one.members]
+    leaving = {node.nodeid or cluster.layout.nodes[node.name].nodeid for node in nodes}
+    reports = [peer for peer in cluster.answered.values() if peer.quorate and leaving & peer.members]
     if not reports:
         return None if any(node.runs and not node.tells_quorum for node in nodes) else Loss()
     names: dict[int, str] = {}
     others: set[int] = set()
     rows = []
-    for one in reports:
-        names |= {row["nodeid"]: name for name, row in one.nodelist.items()}
-        others |= one.members - {DEVICE, *gone}
-        own = sum((one.quorum.get("votes") or {}).get(nodeid, 1) for nodeid in gone & one.members)
-        rows.append(((one.quorum.get("total") or 0) - own, one.quorum.get("quorum") or 1))
+    for peer in reports:
+        names |= {row["nodeid"]: name for name, row in peer.nodelist.items()}
+        others |= peer.members - {DEVICE_ID, *leaving}
+        leaving_votes = sum(
+            (peer.quorum.get("votes") or {}).get(nodeid, 1) for nodeid in leaving & peer.members
+        )
+        rows.append(((peer.quorum.get("total") or 0) - leaving_votes, peer.quorum.get("quorum") or 1))
     votes, needed = min(rows, key=lambda row: row[0] - row[1])
     return Loss(tuple(sorted(names.get(member, str(member)) for member in others)), votes, needed)

@@ -1,6 +1,6 @@
 """Which networks connect the nodes where no link shows it. Pure.
 
-Corosync watches the networks that have a link. Of the others, the interfaces tell whether they can connect
+Corosync watches the networks that have a link. Of the others, the interfaces show whether they can connect
 nodes at all, and a ping (``run/ping.py``) whether they do.
 """
 
@@ -29,26 +29,27 @@ def find_unreachable(cluster: Cluster) -> dict[str, list[Pair]]:
 
 
 def is_any_used_down(cluster: Cluster) -> bool:
-    """Tell whether a network is down that is in use and has no link."""
+    """Return whether a network is down that is in use and has no link."""
     return any(find_usage(cluster)[name].is_used for name in find_unreachable(cluster))
 
 
 def read_pings(cluster: Cluster, usage: Usage) -> dict[Pair, bool]:
     """Return whether a network connects each pair that was pinged; an answer in either direction proves it.
 
-    A silent ssh port behind a router may be a firewall. That counts as down only where ssh is needed.
+    An ssh port behind a router that does not respond may be firewalled. It counts as down only if ssh is
+    needed.
     """
     pairs = {}
-    for one, two in itertools.combinations(sorted(cluster.members.keys() & usage.addresses.keys()), 2):
-        ends = [(cluster.members[a].pings, usage.addresses[b]) for a, b in ((one, two), (two, one))]
+    for first, second in itertools.combinations(sorted(cluster.members.keys() & usage.addresses.keys()), 2):
+        ends = [(cluster.members[a].pings, usage.addresses[b]) for a, b in ((first, second), (second, first))]
         answers = {pings[address] for pings, address in ends if address in pings}
         if answers - {None} or (answers and usage.has_movable_users):
-            pairs[one, two] = True in answers
+            pairs[first, second] = True in answers
     return pairs
 
 
 def is_cut_off(cluster: Cluster, usage: Usage, node: str) -> bool:
-    """Tell whether a node was pinged on a network, and reaches no other node there."""
+    """Return whether a node was pinged on a network, and reaches no other node there."""
     return {answered for pair, answered in read_pings(cluster, usage).items() if node in pair} == {False}
 
 
@@ -58,19 +59,21 @@ def find_portless(cluster: Cluster, network: str) -> list[str]:
     return [name for name, interface in interfaces.items() if interface in cluster.members[name].portless]
 
 
-def is_same_interface(cluster: Cluster, one: str, two: str) -> bool:
-    """Tell whether every node has two networks of the pillar on one interface, so that they fail together.
+def is_same_interface(cluster: Cluster, first: str, second: str) -> bool:
+    """Return whether two networks of the pillar share an interface on every node, and so fail together.
 
     A VLAN is an interface of its own: it can fail while its card works.
     """
-    interfaces = _find_interfaces(cluster, one)
+    interfaces = _find_interfaces(cluster, first)
     return (
-        bool(interfaces) and "lo" not in interfaces.values() and interfaces == _find_interfaces(cluster, two)
+        bool(interfaces)
+        and "lo" not in interfaces.values()
+        and interfaces == _find_interfaces(cluster, second)
     )
 
 
 def can_replace(cluster: Cluster, spare: str, failed: str) -> bool:
-    """Tell whether a network of the pillar can be expected to connect the nodes when another has failed."""
+    """Return whether a network of the pillar is likely to connect the nodes when another has failed."""
     return not find_portless(cluster, spare) and not is_same_interface(cluster, spare, failed)
 
 

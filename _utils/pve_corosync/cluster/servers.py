@@ -1,4 +1,4 @@
-"""The fact ``servers``: what a node needs besides the other nodes, and where that is.
+"""The fact ``servers``: the storage servers, Ceph networks and arbiter that a node depends on.
 
 No resolver is asked, because it may be behind the network that has failed. A host name gets its address from
 the hosts file or from the storage's mount, or stays a name.

@@ -1,4 +1,4 @@
-"""What uses each network, and so stops working if that network fails. Pure.
+"""The users of each network, which stop working if that network fails. Pure.
 
 A network has its name from the pillar. One that is in use and is not in the pillar is named by its subnet.
 """
@@ -77,13 +77,13 @@ def _add_links(networks: _Networks, node: Node) -> None:
 
 def _add_names_and_data(networks: _Networks, node: Node) -> None:
     address = node.published.get(node.name) or next(iter(node.resolved(node.name)), "")
-    of_names = networks.find_in(node, address)
-    for usage in of_names:
+    name_networks = networks.find_in(node, address)
+    for usage in name_networks:
         usage.names = True
     if not node.reports_datacenter:
         return
     for user, subnet in datacenter.find_subnets(node.datacenter).items():
-        for usage in networks.find_in(node, subnet) if subnet else of_names:
+        for usage in networks.find_in(node, subnet) if subnet else name_networks:
             setattr(usage, user, True)
 
 
@@ -118,8 +118,8 @@ class _Networks:
         for address, (interface, with_prefix) in node.own.items():
             if ip.is_in(address, subnet) and not ip.unusable(address):
                 name = ip.network(subnet if "/" in subnet else with_prefix)
-                if interface != "lo" and (beside := self._find_on(node, interface)):
-                    return beside  # a second address of one interface
+                if interface != "lo" and (same_interface := self._find_on(node, interface)):
+                    return same_interface  # a second address of one interface
                 usage = self.usage.setdefault(name, Usage(name))
                 usage.addresses[node.name] = address
                 return [usage]

@@ -22,8 +22,8 @@ _KEY = re.compile(
     r"(?:[ \t]*#+[ \t]*|[^#]*?(?<![\w-]))key(?:[ \t]*[:=]|[ \t](?![ \t]*\{))", re.ASCII | re.IGNORECASE
 )
 #: characters that matter to a parser and so stay in the placeholder: space, comment sign, brace.
-_SHOWN = " #{"
-_STAND_IN = re.compile(rf"secret[{_SHOWN}]*-[0-9a-f]{{16}}\.*")
+_SYNTAX_MARKS = " #{"
+_PLACEHOLDER = re.compile(rf"secret[{_SYNTAX_MARKS}]*-[0-9a-f]{{16}}\.*")
 
 
 def hide(text: str) -> str:
@@ -31,7 +31,7 @@ def hide(text: str) -> str:
 
     :param text: one character per byte.
     """
-    return _each(text, lambda value: value if _STAND_IN.fullmatch(value) else _stand_in(value))
+    return _map_keys(text, lambda value: value if _PLACEHOLDER.fullmatch(value) else _make_placeholder(value))
 
 
 def restore(text: str, files: Iterable[str]) -> str:
@@ -39,14 +39,14 @@ def restore(text: str, files: Iterable[str]) -> str:
 
     :param files: read one by one, until no key is missing.
     """
-    missing = set(_STAND_IN.findall(text))
+    missing = set(_PLACEHOLDER.findall(text))
     if not missing:
         return text
     for file in files:
         keys: dict[str, str] = {}
-        _each(file, lambda value: keys.setdefault(_stand_in(value), value))
-        for stand_in in missing & keys.keys():
-            text = text.replace(stand_in, keys[stand_in])
+        _map_keys(file, lambda value: keys.setdefault(_make_placeholder(value), value))
+        for placeholder in missing & keys.keys():
+            text = text.replace(placeholder, keys[placeholder])
         missing -= keys.keys()
         if not missing:
             break
@@ -55,26 +55,26 @@ def restore(text: str, files: Iterable[str]) -> str:
 
 def is_hidden(text: str) -> bool:
     """Return whether a text contains a placeholder."""
-    return _STAND_IN.search(text) is not None
+    return _PLACEHOLDER.search(text) is not None
 
 
-def _stand_in(value: str) -> str:
-    shown = "".join(mark for mark in _SHOWN if mark in value)
-    text = f"secret{shown}-{hashlib.sha256(value.encode('latin-1')).hexdigest()[:16]}"
+def _make_placeholder(value: str) -> str:
+    marks = "".join(mark for mark in _SYNTAX_MARKS if mark in value)
+    text = f"secret{marks}-{hashlib.sha256(value.encode('latin-1')).hexdigest()[:16]}"
     # corosync rejects an overlong line, so it must still be too long with the placeholder
     return text.ljust(len(value), ".") if len(value) > MAX_LINE - len("key: ") else text
 
 
-def _each(text: str, change: Callable[[str], str]) -> str:
+def _map_keys(text: str, change: Callable[[str], str]) -> str:
     """Apply a function to every key value in a text, including continuation lines wrapped by an editor."""
     if "key" not in text.lower():
         return text
     lines = text.split("\n")
-    inside = False
+    is_in_key = False
     for number, line in enumerate(lines):
-        found = _KEY.match(line)
-        inside = bool(found or inside and line.strip() and not set(line) & set(":{}#"))
-        start = found.end() if found else 0
-        if inside and (value := line[start:].strip(" \t\r")):
+        match = _KEY.match(line)
+        is_in_key = bool(match or is_in_key and line.strip() and not set(line) & set(":{}#"))
+        start = match.end() if match else 0
+        if is_in_key and (value := line[start:].strip(" \t\r")):
             lines[number] = line[:start] + line[start:].replace(value, change(value), 1)
     return "\n".join(lines)

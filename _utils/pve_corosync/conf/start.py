@@ -20,7 +20,7 @@ VOTEQUORUM = "corosync_votequorum"
 #: the quorum providers that Corosync knows; ykd counts no votes.
 PROVIDERS = (VOTEQUORUM, "corosync_ykd")
 #: votequorum options that are incompatible with a quorum device.
-NOT_BESIDE_A_DEVICE = ("two_node", "last_man_standing", "auto_tie_breaker", "allow_downscale")
+INCOMPATIBLE_WITH_DEVICE = ("two_node", "last_man_standing", "auto_tie_breaker", "allow_downscale")
 
 
 class Obstacle(NamedTuple):
@@ -41,51 +41,54 @@ def obstacles(text: str, encrypts: bool = False) -> tuple[Obstacle, ...]:
     document = parse(text)
     totem, quorum, device = map(document.values, ("totem", "quorum", "quorum.device"))
     votes = [row["votes"] for row in document.rows()]
-    found = []
+    problems = []
     if encrypts and "none" in crypto(totem, True):
-        found.append(Obstacle("totem.secauth", "encryption"))
-    found += _votequorum(quorum, votes, device)
+        problems.append(Obstacle("totem.secauth", "encryption"))
+    problems += _check_votequorum(quorum, votes, device)
     if not re.fullmatch(r"max|min|\s*[+-]?\d*", priority := document.get("system.priority") or ""):
-        found.append(Obstacle("system.priority", "priority", {"value": priority}))
+        problems.append(Obstacle("system.priority", "priority", {"value": priority}))
     token = timers.token_timeout(totem, len(votes))
     if len(votes) > 1:
-        found += _ping_timeouts({number: link["options"] for number, link in document.links().items()}, token)
-    return tuple(found)
+        links = {number: link["options"] for number, link in document.links().items()}
+        problems += _check_ping_timeouts(links, token)
+    return tuple(problems)
 
 
-def _votequorum(quorum: dict[str, str], votes: list[int], device: dict[str, str]) -> list[Obstacle]:
+def _check_votequorum(quorum: dict[str, str], votes: list[int], device: dict[str, str]) -> list[Obstacle]:
     provider = quorum.get("provider", VOTEQUORUM)
-    on = switched_on(quorum)
-    odd = sum(votes) % 2
+    enabled = switched_on(quorum)
+    has_odd_votes = sum(votes) % 2
     if provider not in PROVIDERS:
         return [Obstacle("quorum.provider", "provider", {"value": provider})]
-    if odd and "auto_tie_breaker" in on and not waits_for_all(quorum):
-        if "last_man_standing" in on:
+    if has_odd_votes and "auto_tie_breaker" in enabled and not waits_for_all(quorum):
+        if "last_man_standing" in enabled:
             return [Obstacle("quorum.auto_tie_breaker", "odd")]
-        on -= {"auto_tie_breaker"}  # Corosync disables it
+        enabled -= {"auto_tie_breaker"}  # Corosync disables it
     if not device.get("model"):
         return []
-    found = [Obstacle(f"quorum.{key}", "beside-device") for key in NOT_BESIDE_A_DEVICE if key in on]
+    problems = [
+        Obstacle(f"quorum.{key}", "beside-device") for key in INCOMPATIBLE_WITH_DEVICE if key in enabled
+    ]
     expected = whole(quorum.get("expected_votes"))
-    own = whole(device.get("votes"))
-    if expected and (own is None or own and expected - own < 2):
-        found.append(Obstacle("quorum.expected_votes", "expected-votes", {"value": expected}))
-    elif own is None and set(votes) != {1}:
-        found.append(Obstacle("quorum.device.votes", "device-votes"))
-    return found
+    device_votes = whole(device.get("votes"))
+    if expected and (device_votes is None or device_votes and expected - device_votes < 2):
+        problems.append(Obstacle("quorum.expected_votes", "expected-votes", {"value": expected}))
+    elif device_votes is None and set(votes) != {1}:
+        problems.append(Obstacle("quorum.device.votes", "device-votes"))
+    return problems
 
 
-def _ping_timeouts(links: dict[int, dict[str, str]], token: int) -> list[Obstacle]:
+def _check_ping_timeouts(links: dict[int, dict[str, str]], token: int) -> list[Obstacle]:
     """Return the ping timeouts that knet rejects as too short, whether set or derived from the token."""
-    found = []
+    problems = []
     for number, options in links.items():
         if (timeout := timers.ping_timeout(options, token)) < timers.LEAST_PING_TIMEOUT:
-            given = [key for key in ("knet_ping_timeout", "knet_pong_count") if whole(options.get(key))]
-            if not given:
+            explicit = [key for key in ("knet_ping_timeout", "knet_pong_count") if whole(options.get(key))]
+            if not explicit:
                 return [Obstacle("totem.token", "token", {"timeout": timeout})]
             values = {"link": number, "timeout": timeout}
-            found.append(Obstacle(f"totem.interface.{given[0]}", "ping-timeout", values))
-    return found
+            problems.append(Obstacle(f"totem.interface.{explicit[0]}", "ping-timeout", values))
+    return problems
 
 
 def crypto(totem: dict[str, str], encrypts: bool = False) -> tuple[str, str]:
@@ -93,8 +96,8 @@ def crypto(totem: dict[str, str], encrypts: bool = False) -> tuple[str, str]:
 
     :param encrypts: whether encryption is the default, as it is after corosync 3.1.10.
     """
-    on = totem["secauth"] == "on" if "secauth" in totem else encrypts
-    cipher, digest = ("aes256", "sha256") if on else ("none", "none")
+    enabled = totem["secauth"] == "on" if "secauth" in totem else encrypts
+    cipher, digest = ("aes256", "sha256") if enabled else ("none", "none")
     return totem.get("crypto_cipher", cipher), totem.get("crypto_hash", digest)
 
 
@@ -105,5 +108,5 @@ def switched_on(quorum: dict[str, str]) -> set[str]:
 
 def waits_for_all(quorum: dict[str, str]) -> bool:
     """Return whether wait_for_all is enabled; two_node enables it unless it is set explicitly."""
-    on = switched_on(quorum)
-    return "wait_for_all" in on or ("two_node" in on and "wait_for_all" not in quorum)
+    enabled = switched_on(quorum)
+    return "wait_for_all" in enabled or ("two_node" in enabled and "wait_for_all" not in quorum)

@@ -8,7 +8,7 @@ from typing import Any
 from pve_corosync.findings import Finding
 
 #: keys that are omitted from a serialised step (for a node, a report or the journal) if they are empty.
-RARE = ("nodes", "writers", "mode", "starts_from")
+OMITTED_IF_EMPTY = ("nodes", "writers", "mode", "starts_from")
 
 
 @dataclass(frozen=True)
@@ -26,7 +26,7 @@ class Step:
 
     act: str  #: ``local``, ``cluster``, ``publish`` or ``restart``
     version: int  #: its ``config_version``
-    conf: str  #: the whole file
+    conf: str  #: the complete file
     text: str  #: a description for the operator
     number: int = 1
     links: dict[int, str] = field(default_factory=dict)  #: ``{link: network}`` after it
@@ -43,8 +43,8 @@ class Step:
 
     @classmethod
     def read(cls, data: dict[str, Any]) -> Step:
-        given: dict[str, Any] = data | {"wait": Wait(**data["wait"])}
-        return cls(**given)
+        fields: dict[str, Any] = data | {"wait": Wait(**data["wait"])}
+        return cls(**fields)
 
     def to_dict(self, with_file: bool = True) -> dict[str, Any]:
         """Serialise the step: with the file for a node, without it for a report."""
@@ -52,7 +52,7 @@ class Step:
         return {
             key: value
             for key, value in data.items()
-            if (value or key not in RARE) and (with_file or key != "conf")
+            if (value or key not in OMITTED_IF_EMPTY) and (with_file or key != "conf")
         }
 
 

@@ -35,9 +35,9 @@ def check_sections(cluster: Cluster) -> Iterator[Finding]:
         outer, _, name = path.rpartition(".")
         if path in KNOWN_SECTIONS or outer not in ("", *KNOWN_SECTIONS):
             continue
-        case = "device" if name in ("device", "qdevice") else ""
-        words = {"where": place(cluster), "in_file": in_file(cluster)}
-        yield found("conf-section-unknown", case, places=cluster.base.places, section=path, words=words)
+        variant = "device" if name in ("device", "qdevice") else ""
+        values = {"where": place(cluster), "in_file": in_file(cluster)}
+        yield found("conf-section-unknown", variant, places=cluster.base.places, section=path, words=values)
 
 
 def check_conflicting_quorum_options(cluster: Cluster) -> Iterator[Finding]:
@@ -45,13 +45,13 @@ def check_conflicting_quorum_options(cluster: Cluster) -> Iterator[Finding]:
     if not cluster.base or not cluster.view:
         return
     severity = "error" if cluster.strategy == "restart" else "warning"
-    words = {"where": place(cluster)}
+    values = {"where": place(cluster)}
     for obstacle in obstacles(cluster.base.text):
         key = obstacle.path.removeprefix("quorum.")
         if (key, obstacle.reason) == ("two_node", "beside-device"):
-            yield found("two-node-odd", obstacle.reason, severity=severity, qdevice=True, words=words)
+            yield found("two-node-odd", obstacle.reason, severity=severity, qdevice=True, words=values)
         elif obstacle.reason in ("beside-device", "odd"):
-            yield found("quorum-conflict", obstacle.reason, severity=severity, key=key, words=words)
+            yield found("quorum-conflict", obstacle.reason, severity=severity, key=key, words=values)
 
 
 def check_idle_quorum_options(cluster: Cluster) -> Iterator[Finding]:
@@ -61,17 +61,17 @@ def check_idle_quorum_options(cluster: Cluster) -> Iterator[Finding]:
     quorum = cluster.view.quorum
     enabled = switched_on(quorum)
     has_odd_votes = sum(cluster.votes().values()) % 2 == 1
-    words = {"where": place(cluster)}
+    values = {"where": place(cluster)}
     is_lone_tie_breaker = "auto_tie_breaker" in enabled and "last_man_standing" not in enabled
     if is_lone_tie_breaker and has_odd_votes and not waits_for_all(quorum):
-        yield found("quorum-conflict", "idle-odd", key="auto_tie_breaker", words=words)
+        yield found("quorum-conflict", "idle-odd", key="auto_tie_breaker", words=values)
     if {"auto_tie_breaker", "two_node"} <= enabled:
-        yield found("quorum-conflict", "idle-two-node", key="two_node", words=words)
+        yield found("quorum-conflict", "idle-two-node", key="two_node", words=values)
     window = "last_man_standing_window"
     if window in quorum and "last_man_standing" not in enabled:
-        yield found("quorum-conflict", "idle-window", key=window, words=words)
+        yield found("quorum-conflict", "idle-window", key=window, words=values)
     elif link_options.whole(quorum.get(window)) == 0:
-        yield found("quorum-conflict", "window-zero", key=window, words=words)
+        yield found("quorum-conflict", "window-zero", key=window, words=values)
 
 
 RULES = (check_token, check_sections, check_conflicting_quorum_options, check_idle_quorum_options)

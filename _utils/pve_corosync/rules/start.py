@@ -33,7 +33,7 @@ CAUSES = ("card", "no-port", "down", "prefix", "refused")
 #: finding codes for an authkey that isolates a node, whatever its corosync.conf.
 OF_KEY = ("authkey-missing", "authkey-differs")
 #: finding codes for names that do not resolve to a usable address.
-NAMELESS = ("name-unknown", "name-loopback")
+UNRESOLVED_CODES = ("name-unknown", "name-loopback")
 #: states of a unit that does not start at boot; an empty state means that the unit is missing.
 NOT_STARTED = {"": "missing", "disabled": "disabled", "masked": "masked"}
 
@@ -50,44 +50,46 @@ class StartReason:
     reported: bool = False  #: another rule already reports it
 
 
-def _because(reason: str, key: str = "", /, **values: Any) -> StartReason:
-    why, remedy = message(f"start-{reason}", "", {"key": key, **values})
-    return StartReason(reason, why, key, remedy, known=reason != UNREAD)
+def _make_reason(reason: str, key: str = "", /, **values: Any) -> StartReason:
+    text, remedy = message(f"start-{reason}", "", {"key": key, **values})
+    return StartReason(reason, text, key, remedy, known=reason != UNREAD)
 
 
-def next_start(cluster: Cluster) -> Iterator[Finding]:
+def check_next_start(cluster: Cluster) -> Iterator[Finding]:
     """Check that each daemon would start with its local file and rejoin its peers, now and after the run."""
     encrypts = any(node.encrypts for node in cluster.members.values())
-    runs = any(node.runs for node in cluster.members.values())
-    goal: list[StartReason] = []
-    known: list[StartReason] = []
+    is_running = any(node.runs for node in cluster.members.values())
+    wanted: list[StartReason] = []
+    existing: list[StartReason] = []
     if cluster.base and cluster.wanted_file:
-        goal = of_file(cluster.wanted_file.text, encrypts)
-        if runs:  # an existing fault must not block the change that restores quorum
-            known = of_file(cluster.base.text, encrypts)
-    at: dict[StartReason, list[str]] = {}
+        wanted = of_file(cluster.wanted_file.text, encrypts)
+        if is_running:  # an existing fault must not block the change that restores quorum
+            existing = of_file(cluster.base.text, encrypts)
+    affected: dict[StartReason, list[str]] = {}
     for name, reasons in not_back(cluster).items():
         for reason in reasons:
             if reason.known and not reason.reported and cluster.members[name].runs:
-                at.setdefault(reason, []).append(name)
-    words = {"layout": cluster.layout.name, "in_file": in_file(cluster)}
-    restart = "error" if cluster.strategy == "restart" else None
-    for reason, names in at.items():
+                affected.setdefault(reason, []).append(name)
+    values = {"layout": cluster.layout.name, "in_file": in_file(cluster)}
+    severity = "error" if cluster.strategy == "restart" else None
+    for reason, names in affected.items():
         data: dict[str, Any] = {"nodes": names, "reason": reason.reason, "why": reason.why}
-        if reason in goal:  # the run does not change it
-            yield found("next-start", "stays", severity=restart, words=words, **data, key=reason.key)
+        if reason in wanted:  # the run does not change it
+            yield found("next-start", "stays", severity=severity, words=values, **data, key=reason.key)
         elif reason.remedy:
-            yield found("next-start", "reboot", remedy=reason.remedy, words=words, **data, key="")
+            yield found("next-start", "reboot", remedy=reason.remedy, words=values, **data, key="")
         else:
-            yield found("next-start", words=words, **data)
-    for reason in [one for one in goal if one not in at and one not in known]:
+            yield found("next-start", words=values, **data)
+    for reason in [entry for entry in wanted if entry not in affected and entry not in existing]:
         data = {"nodes": [*cluster.members], "reason": reason.reason, "why": reason.why, "key": reason.key}
-        yield found("next-start", "new", severity="error", words=words, **data)
+        yield found("next-start", "new", severity="error", words=values, **data)
 
 
 def of_file(text: str, encrypts: bool = False) -> list[StartReason]:
     """Return the reasons why Corosync would not start with a file that ``corosync -t`` accepts."""
-    return [_because(one.reason, one.path, **one.values) for one in start.obstacles(text, encrypts)]
+    return [
+        _make_reason(entry.reason, entry.path, **entry.values) for entry in start.obstacles(text, encrypts)
+    ]
 
 
 def not_back(cluster: Cluster) -> dict[str, list[StartReason]]:
@@ -95,29 +97,30 @@ def not_back(cluster: Cluster) -> dict[str, list[StartReason]]:
     members = {name: node for name, node in cluster.members.items() if not node.fresh}
     reasons: dict[str, list[StartReason]] = {}
     for name, node in members.items():
-        reasons[name] = [*_after_boot(node)]
+        reasons[name] = [*_check_boot_config(node)]
         if not node.conf:
             continue
         reasons[name] += of_file(node.text("local") or "", node.encrypts)
         if start.crypto(node.conf.totem, node.encrypts) != start.crypto(cluster.view.totem, node.encrypts):
-            reasons[name].append(_because("crypto"))
+            reasons[name].append(_make_reason("crypto"))
     if not all(node.runs and node.runs_its_file() for node in members.values()):
         view = Topology(cluster)
         for name, node in members.items():
-            if trouble := _trouble(view, node):
-                reasons[name].append(trouble)
-    for name, reason in _of_other_rules(cluster):
+            if file_reason := _check_local_file(view, node):
+                reasons[name].append(file_reason)
+    for name, reason in _collect_rule_reasons(cluster):
         if name in members:
             reasons[name].append(reason)
     return {name: rows for name, rows in reasons.items() if rows}
 
 
-def _of_other_rules(cluster: Cluster) -> Iterator[tuple[str, StartReason]]:
+def _collect_rule_reasons(cluster: Cluster) -> Iterator[tuple[str, StartReason]]:
     """Yield ``(node, reason)`` for a missing or different authkey, or a node name that does not resolve."""
     for item in (*totem.keys(cluster), *nodes.names(cluster)):
         reason = StartReason(item["code"], item["text"], remedy=item["remedy"], reported=True)
-        own_name = item["code"] in NAMELESS and item["severity"] == "warning"  # resolved on that node
-        if own_name or item["code"] == "authkey-missing":
+        # a warning means that the node resolved its own name
+        is_own_name = item["code"] in UNRESOLVED_CODES and item["severity"] == "warning"
+        if is_own_name or item["code"] == "authkey-missing":
             yield item["data"]["node"], reason
         elif item["code"] == "authkey-differs" and item["severity"] == "error":
             # the key in the daemons' memory is unknown; assume the one that most quorate nodes have
@@ -127,10 +130,10 @@ def _of_other_rules(cluster: Cluster) -> Iterator[tuple[str, StartReason]]:
                     yield name, replace(reason, known=node.key not in keys)
 
 
-def _after_boot(node: Node) -> Iterator[StartReason]:
+def _check_boot_config(node: Node) -> Iterator[StartReason]:
     """Yield the problems in a node's boot configuration: units, host name and network interfaces."""
     boot = node.next_boot
-    about = {"node": node.name, "minion": node.minion or node.name}
+    context = {"node": node.name, "minion": node.minion or node.name}
     units = boot.get("units") or {}
     name = boot.get("name")
     fates = _get_fates(node)
@@ -138,26 +141,26 @@ def _after_boot(node: Node) -> Iterator[StartReason]:
     if name is None:
         unread += ["/etc/hostname"]
     if fates is None and boot.get("unread"):
-        why, remedy = message("start-network-unread", "", {"error": boot["unread"], **about})
-        yield StartReason(UNREAD, why, remedy=remedy, known=False)
+        text, remedy = message("start-network-unread", "", {"error": boot["unread"], **context})
+        yield StartReason(UNREAD, text, remedy=remedy, known=False)
     elif fates is None:
         unread.append("/etc/network/interfaces")
     if unread:
-        yield _because(UNREAD, parts=unread, **about)
+        yield _make_reason(UNREAD, parts=unread, **context)
     for unit, state in units.items():
         if state in NOT_STARTED:
-            yield _because("unit", unit=unit, state=NOT_STARTED[state], **about)
+            yield _make_reason("unit", unit=unit, state=NOT_STARTED[state], **context)
     if name not in (None, node.name):
-        yield _because("name", name=name, **about)
+        yield _make_reason("name", name=name, **context)
     lost: dict[tuple[str, ...], list[str]] = {}
-    for address in _needed(node):
+    for address in _list_needed_addresses(node):
         fate = (fates or {}).get(address)
         if fate and fate["fate"] == LOST:
             lost.setdefault((fate["cause"], *fate["names"]), []).append(address)
     for (cause, *names), addresses in lost.items():
-        words = {"addresses": addresses, "names": names, "file": boot["file"], **about}
-        why, remedy = message(f"start-address-{cause}" if cause in CAUSES else "start-address", "", words)
-        yield StartReason(ADDRESS, why, remedy=remedy)
+        values = {"addresses": addresses, "names": names, "file": boot["file"], **context}
+        text, remedy = message(f"start-address-{cause}" if cause in CAUSES else "start-address", "", values)
+        yield StartReason(ADDRESS, text, remedy=remedy)
 
 
 def _get_fates(node: Node) -> dict[str, Fate] | None:
@@ -167,47 +170,47 @@ def _get_fates(node: Node) -> dict[str, Fate] | None:
     return compat.derive_fates(node.next_boot.get("interfaces") or {}, node.own)
 
 
-def _needed(node: Node) -> list[str]:
+def _list_needed_addresses(node: Node) -> list[str]:
     """Return the node's current addresses that its links use or that its name resolves to."""
     links = [row.get(node.name) for row in (node.configured or node.running).values()]
     needed = dict.fromkeys([*links, *node.resolved(node.name)[:1]])
     return [address for address in needed if address in node.own]
 
 
-def _trouble(view: Topology, node: Node) -> StartReason | None:
+def _check_local_file(view: Topology, node: Node) -> StartReason | None:
     """Return why a node would not rejoin with a local file that it does not run; None if it would."""
     if node.text("local") is None:
-        return _because("no-file", lacking=node.lacking("local"))
+        return _make_reason("no-file", lacking=node.lacking("local"))
     if not node.conf:
         first = copies.read(node.text("local") or "")[1][0]
-        return _because("unparsable", line=first["line"], text=first["text"])
+        return _make_reason("unparsable", line=first["line"], text=first["text"])
     if node.refused:
-        return _because("refused", reason=node.refused)
+        return _make_reason("refused", reason=node.refused)
     if (transport := node.conf.totem.get("transport", "knet")) != "knet":
-        return _because("transport", value=transport)
+        return _make_reason("transport", value=transport)
     ids = {row["nodeid"] for row in node.conf.nodes if row["name"] == node.name}
     if ids and node.nodeid not in (None, *ids):
         if 0 in ids:
-            return _because("no-nodeid")
-        return _because("nodeid", nodeid=min(ids), runs=node.nodeid)
+            return _make_reason("no-nodeid")
+        return _make_reason("nodeid", nodeid=min(ids), runs=node.nodeid)
     peers = view.peers(node.name) if node.runs else view.running
     newest = max((view.members[peer].version for peer in peers), default=0)
     if 0 < node.conf.version < newest:
-        return _because("old", version=node.conf.version, newest=newest)
+        return _make_reason("old", version=node.conf.version, newest=newest)
     if node.runs:
-        met = view.meets_over(node.name, node.conf)
-        if not all(met.values()):
-            return _because("no-link")
+        shared_links = view.meets_over(node.name, node.conf)
+        if not all(shared_links.values()):
+            return _make_reason("no-link")
         lost: set[int] = set()
-        for peer, links in met.items():
+        for peer, links in shared_links.items():
             lost |= view.connected[in_order(node.name, peer)] - links
         if lost:
-            return _because("fewer-links", links=sorted(lost))
+            return _make_reason("fewer-links", links=sorted(lost))
     if node.runs_its_file():
         return None
     if node.runtime.get("reload_status") not in (None, 1):
-        return _because("reload-refused")
-    return _because("unknown") if node.unchecked else None
+        return _make_reason("reload-refused")
+    return _make_reason("unknown") if node.unchecked else None
 
 
-RULES = (next_start,)
+RULES = (check_next_start,)

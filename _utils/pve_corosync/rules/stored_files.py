@@ -27,6 +27,8 @@ def report_damaged(damaged: Iterable[Mapping[str, Any]], node: str | None = None
     """Yield a finding for each damaged file of a node, or else of the master."""
     for file in damaged:
         leftovers = [file["path"], file["backup"]] if file["in_place"] else [file["backup"]]
-        words = {"machine": node or "the master", "remove": shlex.join(["rm", *leftovers])}
-        case = "" if file["in_place"] else "gone"
-        yield found("file-damaged", case, node=node, path=file["path"], backup=file["backup"], words=words)
+        values = {"machine": node or "the master", "remove": shlex.join(["rm", *leftovers])}
+        variant = "" if file["in_place"] else "gone"
+        yield found(
+            "file-damaged", variant, node=node, path=file["path"], backup=file["backup"], words=values
+        )

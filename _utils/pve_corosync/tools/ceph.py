@@ -1,4 +1,4 @@
-"""What the command ``ceph`` reports about stopping the daemons of one node (measured on Ceph 18.2.7).
+"""The state of one node's Ceph daemons, and whether they may stop (measured on Ceph 18.2.7).
 
 Its answers lag. ``osd ok-to-stop`` uses the manager's statistics, which follow the OSD map by seconds, and
 hangs without a manager. ``mon ok-to-stop`` counts a stopped monitor until the next election, so each monitor

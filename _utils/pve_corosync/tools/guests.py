@@ -28,7 +28,7 @@ def qm_list(text: str) -> dict[str, dict]:
     """
     return {
         match[1]: {"kind": "vm", "name": match[2].strip(), "runs": match[3] != "stopped"}
-        for match in matched("qm list", _QM, _rows(text))
+        for match in matched("qm list", _QM, _list_rows(text))
     }
 
 
@@ -39,11 +39,11 @@ def pct_list(text: str) -> dict[str, dict]:
     """
     return {
         match[1]: {"kind": "ct", "name": match[3], "runs": match[2] != "stopped"}
-        for match in matched("pct list", _PCT, _rows(text))
+        for match in matched("pct list", _PCT, _list_rows(text))
     }
 
 
-def _rows(text: str) -> list[str]:
+def _list_rows(text: str) -> list[str]:
     return [line for line in split_lines(text) if line.strip() and line.split()[0] != "VMID"]
 
 

@@ -1,4 +1,4 @@
-"""What Proxmox VE says of a guest's migration: beforehand, and in the log of a task that failed.
+"""Parsers for a guest's migration in Proxmox VE: its preconditions, and the log of a failed task.
 
 Sources: qemu-server ``PVE/API2/Qemu.pm`` (migrate_vm_precondition) and ``PVE/QemuMigrate.pm``; pve-container
 ``PVE/API2/LXC.pm``, which answers from Proxmox VE 9 on; pve-manager ``PVE/API2/Tasks.pm``.
@@ -37,17 +37,17 @@ def list_obstacles(answer: dict[str, Any], targets: Collection[str]) -> list[str
 
 
 def is_barred(answer: dict[str, Any], service: str, targets: Collection[str], idle: Collection[str]) -> bool:
-    """Tell whether HA's rules leave a guest none of the target nodes that could take it.
+    """Return whether HA's rules leave a guest none of the target nodes that could take it.
 
     :param idle: services that do not run. The answer names them too, but they bar no node (Usage.pm).
     """
 
-    def bars(node: str) -> bool:
+    def is_blocked(node: str) -> bool:
         blockers = _get_objections(answer, node).get("blocking-ha-resources") or ()
         return any(row["sid"] == service or row["sid"] not in idle for row in blockers)
 
     usable = [node for node in targets if not _list_missing(answer, node)]
-    return bool(usable) and all(map(bars, usable))
+    return bool(usable) and all(map(is_blocked, usable))
 
 
 def find_cause(log: Iterable[dict[str, Any]]) -> str:

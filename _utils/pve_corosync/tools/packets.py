@@ -19,7 +19,7 @@ PROBE = 1
 ECHO = 2
 #: flag: the sender has finished measuring the recipient.
 DONE = 1
-_HEAD = struct.Struct("!4sBBHI8sQ")
+_HEADER = struct.Struct("!4sBBHI8sQ")
 
 PING_EVERY = 0.1
 MTU_EVERY = 0.3
@@ -51,14 +51,14 @@ class Packet(NamedTuple):
 
     def pack(self, length: int = 0) -> bytes:
         """Serialize the packet, padded to a length."""
-        return _HEAD.pack(MAGIC, *self).ljust(length, b"\0")
+        return _HEADER.pack(MAGIC, *self).ljust(length, b"\0")
 
 
 def unpack(data: bytes, mark: bytes) -> Packet | None:
     """Parse a packet of this run; return None for any other data."""
-    if len(data) < _HEAD.size or data[: len(MAGIC)] != MAGIC:
+    if len(data) < _HEADER.size or data[: len(MAGIC)] != MAGIC:
         return None
-    packet = Packet(*_HEAD.unpack_from(data)[1:])
+    packet = Packet(*_HEADER.unpack_from(data)[1:])
     return packet if packet.mark == mark and packet.kind in (PROBE, ECHO) else None
 
 
@@ -71,7 +71,7 @@ class Peer:
     mtu: int = 0  #: the largest size that arrived there
     rounds: int = 0  #: the number of MTU probe rounds
     done: bool = False  #: it has sent ``DONE``
-    trips: list[float] = field(default_factory=list)  #: round-trip times in microseconds
+    round_trips: list[float] = field(default_factory=list)  #: round-trip times in microseconds
 
 
 class Session:
@@ -81,7 +81,7 @@ class Session:
         self.mark = token(run)
         #: bytes of the IP and UDP headers, and the sizes to try, largest first
         self.headers = (20 if version == 4 else 40) + 8
-        self.tries = sorted({size for size in SIZES if size < mtu} | {mtu}, reverse=True)
+        self.mtu_sizes = sorted({size for size in SIZES if size < mtu} | {mtu}, reverse=True)
         self.peers = {name: Peer() for name in peers}
         self.next_ping = self.next_mtu = 0
         self.complete_since: int | None = None
@@ -91,14 +91,16 @@ class Session:
         packets = []
         if now >= self.next_ping:
             self.next_ping = now + int(PING_EVERY * 1e9)
-            packets += [(name, self._probe(now, name)) for name in self.peers]
+            packets += [(name, self._build_probe(now, name)) for name in self.peers]
         if now >= self.next_mtu:
             self.next_mtu = now + int(MTU_EVERY * 1e9)
             for name, peer in self.peers.items():
-                if peer.answered and not self._sized(peer):
+                if peer.answered and not self._has_mtu(peer):
                     peer.rounds += 1
                     packets += [
-                        (name, self._probe(now, name, size)) for size in self.tries if size > peer.mtu
+                        (name, self._build_probe(now, name, size))
+                        for size in self.mtu_sizes
+                        if size > peer.mtu
                     ]
         return packets
 
@@ -116,18 +118,18 @@ class Session:
         if packet.kind == PROBE:
             peer.arrived = True
             size = len(data) + self.headers
-            return packet._replace(kind=ECHO, flags=self._flags(peer), size=size).pack()
+            return packet._replace(kind=ECHO, flags=self._get_flags(peer), size=size).pack()
         if not peer.answered:
             self.next_mtu = now  # the path works: probe the MTU at once
         peer.answered = True
         peer.mtu = max(peer.mtu, packet.size)
         if packet.size < SIZES[-1]:
-            peer.trips.append(max(0, now - packet.clock) / 1000)
+            peer.round_trips.append(max(0, now - packet.clock) / 1000)
         return None
 
     def over(self, now: int) -> bool:
         """Return whether this node and all peers are done, and the linger time has passed."""
-        if not all(self._flags(peer) and peer.done for peer in self.peers.values()):
+        if not all(self._get_flags(peer) and peer.done for peer in self.peers.values()):
             self.complete_since = None
             return False
         self.complete_since = self.complete_since or now
@@ -145,19 +147,19 @@ class Session:
             name: {
                 "in": peer.arrived,
                 "out": peer.answered,
-                "latency_us": round(statistics.median(peer.trips)) if peer.trips else None,
+                "latency_us": round(statistics.median(peer.round_trips)) if peer.round_trips else None,
                 "mtu": peer.mtu if peer.mtu >= SIZES[-1] else None,
-                "answers": len(peer.trips),
+                "answers": len(peer.round_trips),
             }
             for name, peer in self.peers.items()
         }
 
-    def _probe(self, now: int, name: str, size: int = 0) -> bytes:
-        packet = Packet(PROBE, self._flags(self.peers[name]), 0, size, self.mark, now)
+    def _build_probe(self, now: int, name: str, size: int = 0) -> bytes:
+        packet = Packet(PROBE, self._get_flags(self.peers[name]), 0, size, self.mark, now)
         return packet.pack(max(0, size - self.headers))
 
-    def _sized(self, peer: Peer) -> bool:
-        return peer.mtu >= self.tries[0] or peer.rounds >= MTU_ROUNDS
+    def _has_mtu(self, peer: Peer) -> bool:
+        return peer.mtu >= self.mtu_sizes[0] or peer.rounds >= MTU_ROUNDS
 
-    def _flags(self, peer: Peer) -> int:
-        return DONE if peer.arrived and peer.answered and self._sized(peer) else 0
+    def _get_flags(self, peer: Peer) -> int:
+        return DONE if peer.arrived and peer.answered and self._has_mtu(peer) else 0

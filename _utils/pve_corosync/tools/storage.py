@@ -1,4 +1,4 @@
-"""Where storages are: the servers in ``storage.cfg`` and the networks in ``ceph.conf``.
+"""Parsers for the servers in ``storage.cfg`` and the networks in ``ceph.conf``.
 
 Both files can contain passwords and keys. Only names of storages, hosts and networks are returned.
 
