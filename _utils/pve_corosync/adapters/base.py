@@ -23,23 +23,23 @@ CHANGE_S = 10.0
 PAUSE_S = 0.5
 
 
-def settled(look: Callable[[], tuple[Cluster, list]]) -> tuple[Cluster, list]:
+def settled(gather: Callable[[], tuple[Cluster, list]]) -> tuple[Cluster, list]:
     """Repeat a check until every running Corosync has responded or the time is up, and return its result.
 
     It is retried at least once even if the first check used up the time: on an overloaded node, a tool that
     was too slow once may succeed now.
     """
-    end = time.monotonic() + CHANGE_S
-    cluster, findings = look()
-    while any(map(_puts_off, cluster.answered.values())):
+    deadline = time.monotonic() + CHANGE_S
+    cluster, findings = gather()
+    while any(map(_is_unresponsive, cluster.answered.values())):
         time.sleep(PAUSE_S)
-        cluster, findings = look()
-        if time.monotonic() >= end:
+        cluster, findings = gather()
+        if time.monotonic() >= deadline:
             break
     return cluster, findings
 
 
-def _puts_off(node: Node) -> bool:
+def _is_unresponsive(node: Node) -> bool:
     """Return whether a node's daemon is active but did not report its configuration or its quorum."""
     return node.state == "active" and not (node.runs and node.tells_quorum)
 
@@ -83,10 +83,10 @@ def hangup_ignored() -> Iterator[None]:
     and TERM.
     """
     # only the main thread can set a handler
-    main = threading.current_thread() is threading.main_thread()
-    before = signal.signal(signal.SIGHUP, signal.SIG_IGN) if main else None
+    is_main_thread = threading.current_thread() is threading.main_thread()
+    previous = signal.signal(signal.SIGHUP, signal.SIG_IGN) if is_main_thread else None
     try:
         yield
     finally:
-        if main:
-            signal.signal(signal.SIGHUP, before or signal.SIG_DFL)
+        if is_main_thread:
+            signal.signal(signal.SIGHUP, previous or signal.SIG_DFL)

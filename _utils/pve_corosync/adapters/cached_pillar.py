@@ -16,38 +16,38 @@ from pve_corosync.pillar import schema
 log = logging.getLogger(__name__)
 
 
-def report(own: dict) -> dict:
+def report(own_pillar: dict) -> dict:
     """Return ``{"node", "cluster", "pillar", "since"}``, with the last good pillar if compilation broke it.
 
-    :param own: ``__pillar__``.
+    :param own_pillar: ``__pillar__``.
     """
     text = facts.local_conf()
-    kept = last_pillar.kept()
-    pillar = salt_module.pillar(own)
-    if own.get("_errors") and decision.counts(kept.get("pillar"), pillar):
-        pillar = kept["pillar"]
-    known = pillar is not None and situation.digest(pillar) == kept.get("digest")
+    cached = last_pillar.kept()
+    pillar = salt_module.pillar(own_pillar)
+    if own_pillar.get("_errors") and decision.counts(cached.get("pillar"), pillar):
+        pillar = cached["pillar"]
+    is_cached = pillar is not None and situation.digest(pillar) == cached.get("digest")
     return {
         "node": daemon.own_name(text or None),
         "cluster": copies.read(text)[0].cluster_name if text else None,
         "pillar": pillar,
-        "since": kept["since"] if known else None,
+        "since": cached["since"] if is_cached else None,
     }
 
 
-def keep(opts: Mapping, own: dict, node: Node) -> None:
+def keep(opts: Mapping, own_pillar: dict, node: Node) -> None:
     """Cache the pillar from the master, if it is valid and describes this node's cluster.
 
     Only a call from a master gets here: within a state, the pillar may be one that the caller passed in.
 
-    :param opts, own: ``__opts__`` and ``__pillar__``.
+    :param opts, own_pillar: ``__opts__`` and ``__pillar__``.
     :param node: this node.
     """
-    if opts["file_client"] == "local" or own.get("_errors"):
+    if opts["file_client"] == "local" or own_pillar.get("_errors"):
         return
     if not node.pillar or node.pillar == last_pillar.kept().get("digest"):
         return
-    pillar = salt_module.pillar(own)
+    pillar = salt_module.pillar(own_pillar)
     try:
         cluster = schema.load(pillar)
         if cluster["cluster_name"] == node.cluster_name and node.called in cluster["nodes"]:

@@ -14,19 +14,19 @@ from pve_corosync.run import checks, ping
 from pve_corosync.run.request import Request
 
 #: how many past runs are read.
-PAST = 20
+MAX_PAST_RUNS = 20
 
 
 def query_status(managed: master.ManagedCluster) -> tuple[dict, Cluster]:
-    """Ask the nodes; return the report of ``corosync.status``, and the cluster that it describes."""
+    """Query the nodes; return the report of ``corosync.status``, and the cluster that it describes."""
     observed, findings = managed.see()
-    about: dict[str, Any] = {
+    context: dict[str, Any] = {
         "skip": managed.skip,
-        "past": cluster_store.past_runs(managed.folder, PAST),
+        "past": cluster_store.past_runs(managed.folder, MAX_PAST_RUNS),
     }
     findings += managed.master.served()
     findings += report_damaged(stored.find_damaged(managed.folder))
-    report = status_of.judge(managed.name, managed.pillar, observed, findings, **about)
+    report = status_of.judge(managed.name, managed.pillar, observed, findings, **context)
     if report["in_force"]:
         request = Request(managed.pillar, report["in_force"][0], skip=managed.skip).fitted(observed)
         detailed = ping.add_pings(request, managed, observed)
@@ -37,5 +37,5 @@ def query_status(managed: master.ManagedCluster) -> tuple[dict, Cluster]:
             detailed = checks.with_exit_facts(request, managed, detailed)
         if detailed is not observed:
             observed = detailed
-            report = status_of.judge(managed.name, managed.pillar, observed, findings, **about)
+            report = status_of.judge(managed.name, managed.pillar, observed, findings, **context)
     return report, observed

@@ -20,16 +20,16 @@ log = logging.getLogger(__name__)
 
 LOCK = "lock"
 #: locked while an operator's command waits for a preemptible run to stop.
-WANTED = "lock.wanted"
+PREEMPTION_LOCK = "lock.wanted"
 TRIES = 4
 PAUSE_S = 0.1
 #: how long that run may take to stop, in seconds: it may be in a step, which can take 20 s.
 GIVE_WAY_S = 40
 #: how many journals are kept per cluster, and the seconds without a write after which one counts as closed.
 KEPT = 500
-LATELY_S = 86400
+RECENT_S = 86400
 #: how many rehearsals are skipped in the search for other runs: a month of nightly ones.
-REHEARSALS = 31
+MAX_REHEARSALS = 31
 #: only the head of a line is validated: journals are long, and a fleet has many.
 _LINE_FORM = answers.fits(
     "a mapping with an event and its time",
@@ -48,8 +48,8 @@ def idle(folder: str) -> bool:
 
 def holder(folder: str) -> str | None:
     """Return the job ID of the run that holds the cluster's lock, or None."""
-    held = None if idle(folder) else files.read_json(os.path.join(folder, LOCK))
-    return str(held["jid"]) if isinstance(held, dict) and held.get("jid") is not None else None
+    owner = None if idle(folder) else files.read_json(os.path.join(folder, LOCK))
+    return str(owner["jid"]) if isinstance(owner, dict) and owner.get("jid") is not None else None
 
 
 @contextlib.contextmanager
@@ -62,40 +62,40 @@ def locked(folder: str, jid: str, gives_way: bool = False) -> Iterator[Callable[
     :raises api.RunError: another run holds the lock.
     """
     os.makedirs(folder, mode=0o700, exist_ok=True)
-    wanted = os.path.join(folder, WANTED)
+    preemption_path = os.path.join(folder, PREEMPTION_LOCK)
     with open(os.path.join(folder, LOCK), "a+", encoding="utf-8") as file:
-        if not _taken(file) and (gives_way or not _taken_from_who_gives_way(file, wanted)):
+        if not _try_lock(file) and (gives_way or not _preempt_holder(file, preemption_path)):
             file.seek(0)
             raise api.RunError(situation.under_way(file.read()), api.FAILED)
         file.truncate(0)
-        held = {"jid": jid, "pid": os.getpid(), "start": time.time()}
-        json.dump(held | {"gives_way": gives_way}, file)
+        owner = {"jid": jid, "pid": os.getpid(), "start": time.time()}
+        json.dump(owner | {"gives_way": gives_way}, file)
         file.flush()
-        yield lambda: gives_way and files.is_locked(wanted)
+        yield lambda: gives_way and files.is_locked(preemption_path)
 
 
-def _taken(file: IO) -> bool:
+def _try_lock(file: IO) -> bool:
     """Try to take a lock, and return success. It retries, because testing a lock briefly holds it."""
-    for left in range(TRIES, 0, -1):
+    for tries_left in range(TRIES, 0, -1):
         try:
             fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
             return True
         except BlockingIOError:
-            if left > 1:
+            if tries_left > 1:
                 time.sleep(PAUSE_S)
     return False
 
 
-def _taken_from_who_gives_way(file: IO, wanted: str) -> bool:
+def _preempt_holder(file: IO, preemption_path: str) -> bool:
     """Ask a preemptible holder to stop, take the lock after it, and return success."""
-    held = files.read_json(file.name)
-    if not isinstance(held, dict) or not held.get("gives_way"):
+    owner = files.read_json(file.name)
+    if not isinstance(owner, dict) or not owner.get("gives_way"):
         return False
-    end = time.monotonic() + GIVE_WAY_S
-    with open(wanted, "a", encoding="ascii") as call:
-        _taken(call)
-        while time.monotonic() < end:
-            if _taken(file):
+    deadline = time.monotonic() + GIVE_WAY_S
+    with open(preemption_path, "a", encoding="ascii") as preemption_file:
+        _try_lock(preemption_file)
+        while time.monotonic() < deadline:
+            if _try_lock(file):
                 return True
     return False
 
@@ -124,17 +124,17 @@ def drop_oldest(folder: str) -> None:
     """Remove all but the latest :data:`KEPT` journals, except recently written ones, which may be in use."""
     with contextlib.suppress(OSError):  # the next run does it
         for path in journals(folder)[KEPT:]:
-            if os.stat(path).st_mtime < time.time() - LATELY_S:
+            if os.stat(path).st_mtime < time.time() - RECENT_S:
                 files.remove(path)
 
 
-def past_runs(folder: str, most: int) -> list[dict]:
+def past_runs(folder: str, limit: int) -> list[dict]:
     """Return summaries of a cluster's latest runs, newest first.
 
     Of repeated rehearsals of the same layouts only the newest is listed, and it does not count toward
-    ``most``.
+    ``limit``.
     """
-    paths = journals(folder)[: most + REHEARSALS]
+    paths = journals(folder)[: limit + MAX_REHEARSALS]
     runs = list[dict]()
     rehearsed = set[tuple[str, ...]]()
     for path in paths:
@@ -147,17 +147,17 @@ def past_runs(folder: str, most: int) -> list[dict]:
         elif layouts not in rehearsed:
             rehearsed.add(layouts)
             runs.append(run)
-        if len(runs) - len(rehearsed) == most:
+        if len(runs) - len(rehearsed) == limit:
             break
     return runs
 
 
-def past_run(path: str, lines: list[dict], last: bool) -> dict:
+def past_run(path: str, lines: list[dict], is_latest: bool) -> dict:
     """Return the summary of a run from its journal lines; see ``diagnosis.journal.past_run``.
 
-    :param last: whether it is the cluster's latest run, the only one that can hold the lock.
+    :param is_latest: whether it is the cluster's latest run, the only one that can hold the lock.
     """
-    return journal.past_run(lines, over=not last or idle(os.path.dirname(path)))
+    return journal.past_run(lines, over=not is_latest or idle(os.path.dirname(path)))
 
 
 def process_begun(pid: int) -> float | None:

@@ -1,4 +1,4 @@
-"""The events that a person is told of: that a run began, that the cluster has quorum, and how the run ended.
+"""Notifications for people: a run has begun, the cluster has quorum, a run has ended.
 
 Every event goes to the bus. ``states/reactor/webhook.sls`` forwards those that are chosen here.
 """
@@ -8,8 +8,8 @@ from __future__ import annotations
 from pve_corosync.diagnosis import journal
 from pve_corosync.results import BAD
 
-#: answers of the watch that need nobody, or that the next check replaces within seconds.
-QUIET = frozenset(
+#: decisions of the watch that need no operator, or that the next check replaces within seconds.
+QUIET_CODES = frozenset(
     f"watch-{name}"
     for name in "back-off busy disagree healing healthy paused planned run-under-way second-look".split()
 )
@@ -20,11 +20,11 @@ class Notices:
 
     def __init__(self) -> None:
         self.begun: dict = {}
-        #: whether the watch started the run; only its first phase says so.
+        #: whether the watch started the run; only its first phase reports that.
         self.is_automatic = False
 
     def compose(self, data: dict, tag: str) -> str:
-        """Return the sentence for an event; "" if nobody needs to be told."""
+        """Return the sentence for an event; "" if it needs no notification."""
         if "event" not in data:
             return _describe_watch(data, tag)
         if data["event"] == "begun":
@@ -36,10 +36,10 @@ class Notices:
 
     def _describe_beginning(self) -> str:
         begun = self.begun
-        if "strategy" not in begun or self.is_automatic:  # the watch has said so, with the cause
+        if "strategy" not in begun or self.is_automatic:  # the watch has announced it
             return ""
-        who = f" ({begun['by']})" if begun.get("by") else ""
-        return f"a change to layout {begun['layout']} has begun{who}"
+        started_by = f" ({begun['by']})" if begun.get("by") else ""
+        return f"a change to layout {begun['layout']} has begun{started_by}"
 
     def _describe_end(self, ended: dict) -> str:
         phase = self.begun.get("phase")
@@ -56,6 +56,6 @@ class Notices:
 
 def _describe_watch(data: dict, tag: str) -> str:
     if not tag.endswith("/ended"):
-        return "" if data.get("code") in QUIET else data.get("text") or ""
+        return "" if data.get("code") in QUIET_CODES else data.get("text") or ""
     reasons = [f"{item['text']} -> {item['remedy']}" for item in data.get("findings") or ()]
     return "; ".join([data.get("summary") or "the run has ended", *reasons])

@@ -33,7 +33,7 @@ ENDS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
 IDLE = "interrupted; no node is changing anything"
 
 
-def handle_interrupt(work: Callable[[], dict], command: str) -> Callable[[], dict]:
+def handle_interrupt(function: Callable[[], dict], command: str) -> Callable[[], dict]:
     """Wrap a function so that it returns a report even if the operator interrupts it.
 
     :param command: the typed command line, or "" if there is none: the caller then handles interrupts.
@@ -42,23 +42,23 @@ def handle_interrupt(work: Callable[[], dict], command: str) -> Callable[[], dic
     def interruptible() -> dict:
         hide_unclosed()
         try:
-            with raised():
-                return work()
+            with raise_on_interrupt():
+                return function()
         except Interrupted as exc:
             summary = f"interrupted: {exc}; the nodes finish it" if str(exc) else IDLE
             report = {"findings": [], "result": "interrupted", "retcode": api.FAILED}
             return report | {"summary": summary, "again": command}
 
-    return interruptible if command else work
+    return interruptible if command else function
 
 
 def hide_unclosed() -> None:
     """Hide Salt 3008's exit warnings about its unclosed objects (``salt/utils/resource_warnings.py``)."""
     for handler in filter(None, (logging.lastResort, *logging.getLogger().handlers)):
-        handler.addFilter(_of_use)
+        handler.addFilter(_is_useful)
 
 
-def _of_use(record: logging.LogRecord) -> bool:
+def _is_useful(record: logging.LogRecord) -> bool:
     return not str(record.msg).startswith("unclosed ")
 
 
@@ -72,8 +72,8 @@ def loading(opts: Mapping) -> float:
 
     Return 0 in the master's own processes, which started long ago; their options have no ``fun``.
     """
-    begun = cluster_store.process_begun(os.getpid()) if "fun" in opts else None
-    return max(0.0, time.time() - begun) if begun else 0.0
+    started = cluster_store.process_begun(os.getpid()) if "fun" in opts else None
+    return max(0.0, time.time() - started) if started else 0.0
 
 
 def say(text: str) -> None:
@@ -94,46 +94,46 @@ def ends_process(command: str) -> None:
     """
     if threading.current_thread() is not threading.main_thread():
         return
-    _interrupt_at_signals()
-    others = sys.excepthook
+    _install_handlers()
+    previous_hook = sys.excepthook
 
     def hook(kind: type[BaseException], exc: BaseException, trace: TracebackType | None) -> None:
         if isinstance(exc, Interrupted):
             print(str(exc) or "\n".join(progress.interrupted(IDLE, command)), file=sys.stderr)
             logging.disable()  # Salt's loader complains while the process ends
         else:
-            others(kind, exc, trace)
+            previous_hook(kind, exc, trace)
 
     sys.excepthook = hook
 
 
-def _interrupt(*_: object) -> None:
+def _raise_interrupted(*_: object) -> None:
     # Salt's interrupted event loop logs a traceback for each socket that is closed from now on
     logging.getLogger("tornado.application").disabled = True
     raise Interrupted
 
 
-def _interrupt_at_signals() -> dict[signal.Signals, Handler]:
+def _install_handlers() -> dict[signal.Signals, Handler]:
     """Make the signals in :data:`ENDS` raise :class:`Interrupted`, and return their previous handlers.
 
     Signals that ``nohup`` or a shell has disabled stay ignored.
     """
-    before = {number: signal.getsignal(number) for number in ENDS}
-    for number, handler in before.items():
+    previous = {number: signal.getsignal(number) for number in ENDS}
+    for number, handler in previous.items():
         if handler is not signal.SIG_IGN:
-            signal.signal(number, _interrupt)
-    return before
+            signal.signal(number, _raise_interrupted)
+    return previous
 
 
 @contextlib.contextmanager
-def raised() -> Iterator[None]:
+def raise_on_interrupt() -> Iterator[None]:
     """Make Ctrl-C raise :class:`Interrupted` in this block."""
     if threading.current_thread() is not threading.main_thread():
         yield  # only the main thread can set a handler or be interrupted
         return
-    before = _interrupt_at_signals()
+    previous = _install_handlers()
     try:
         yield
     finally:
-        for number, handler in before.items():
+        for number, handler in previous.items():
             signal.signal(number, handler or signal.SIG_DFL)

@@ -10,7 +10,7 @@ from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.findings import Finding
 
 Seen = tuple[Cluster, list[Finding]]
-Heard = Callable[[str, dict], None]
+ResponseCallback = Callable[[str, dict], None]
 
 
 class RunBackend(Protocol):
@@ -37,7 +37,7 @@ class RunBackend(Protocol):
         function: str,
         kwarg: dict,
         wait: float,
-        heard: Heard | None = None,
+        heard: ResponseCallback | None = None,
         grace: float | None = None,
     ) -> dict[str, dict]:
         """Call a function on nodes in parallel and return ``{minion id: return event}``.
@@ -90,7 +90,7 @@ class MasterBackend(RunBackend, Protocol):
     def at_work(self) -> list[str]:
         """Return the IDs of other active runs on this cluster."""
 
-    def left_open(self, does: str, node: str) -> list[dict]:
+    def left_open(self, operation: str, node: str) -> list[dict]:
         """Return the recent journal lines of this operation on a node since it last succeeded."""
 
     def gives_way(self) -> bool:

@@ -17,24 +17,24 @@ def confirm(cluster: str, minions: dict[str, str], skip: list[str], ports: Maste
     nodes = [name for name in minions if name not in skip]
     answers = ports.ask(nodes, "corosync.disarm_back", {}, ports.settings["gather_timeout"])
     # a bare string would count as an error; a node with no pending rollback returns None
-    good_answers = {
+    wrapped = {
         minion: event | {"return": {"layout": event.get("return")}}
         for minion, event in answers.items()
         if event.get("success", True) and not event.get("retcode")
     }
-    good, bad = phases.values(minions, nodes, answers | good_answers)
-    words = {"again": commands.command("confirm", skip=skip)}
+    values, failures = phases.values(minions, nodes, answers | wrapped)
+    details = {"again": commands.command("confirm", skip=skip)}
     findings = [
-        found("phase-failed", "confirm", words=words, node=name, error=text)
-        for name, text in sorted(bad.items())
+        found("phase-failed", "confirm", words=details, node=name, error=text)
+        for name, text in sorted(failures.items())
     ]
-    kept = sorted({row["layout"] for row in good.values()} - {None})
-    key = "confirmed" if kept else "confirmed/none"
+    confirmed = sorted({row["layout"] for row in values.values()} - {None})
+    key = "confirmed" if confirmed else "confirmed/none"
     return {
         "cluster": cluster,
-        "nodes": {name: row["layout"] for name, row in good.items()},
+        "nodes": {name: row["layout"] for name, row in values.items()},
         "findings": findings,
-        "summary": format_message("confirmed/not" if bad else key, layouts=kept),
-        "result": "failed" if bad else "done",
-        "retcode": api.FAILED if bad else api.OK,
+        "summary": format_message("confirmed/not" if failures else key, layouts=confirmed),
+        "result": "failed" if failures else "done",
+        "retcode": api.FAILED if failures else api.OK,
     }

@@ -23,13 +23,13 @@ from pve_corosync.run.request import Request
 from pve_corosync.run.screen import Screen, ScreenBackend
 
 #: report keys taken from the failed phase, or else from the last phase.
-KEPT = ("cluster", "layout", "skip", "force", "summary", "verdict", "checklist", "done")
+INHERITED_KEYS = ("cluster", "layout", "skip", "force", "summary", "verdict", "checklist", "done")
 #: phases that change no configuration.
-ONLY_ASK = ("replicate", "verify")
+READ_ONLY_PHASES = ("replicate", "verify")
 #: phases whose failure stops the run. The others are best effort.
-ESSENTIAL = ("apply", "move_primary")
+ESSENTIAL_PHASES = ("apply", "move_primary")
 #: results of a phase that changed nothing, or that ended by gathering the facts.
-LOOK_IS_CURRENT = ("already", "reached")
+RESULTS_WITH_FRESH_FACTS = ("already", "reached")
 
 
 def carry_out(
@@ -39,16 +39,17 @@ def carry_out(
     command: str,
     replication_timeout: float | None = None,
     seen: Seen | None = None,
-    **about: Any,
+    **journal_fields: Any,
 ) -> dict:
     """Move a cluster to a layout, run the phases that follow the link change, and return the report.
 
     :param command: the command line that resumes the run if it stops.
     :param replication_timeout: seconds to wait for one replication job.
     :param seen: a fresh result of ``ports.gather`` to start from, if there is one.
-    :param about: extra fields for the first line of the journal.
+    :param journal_fields: extra fields for the first line of the journal.
     """
-    return Phases(request, ports, screen, command, replication_timeout, seen, **about).carry_out_all()
+    run = Phases(request, ports, screen, command, replication_timeout, seen, **journal_fields)
+    return run.carry_out_all()
 
 
 def preview(request: Request, ports: MasterBackend) -> dict:
@@ -66,15 +67,15 @@ def preview(request: Request, ports: MasterBackend) -> dict:
 
 def _preview_first_phase(request: Request, ports: MasterBackend) -> dict:
     report = checks.plan(request, ports, diff=True)
-    rows = [_in_short("apply", report)]
+    rows = [_summarize_phase("apply", report)]
     if report["retcode"] or report["steps"]:
         return checks.as_test(report) | {"do": "apply", "phases": rows}
     with ports.lock():
         report = follow.move_primary(request, ports, test=True)
-    rows.append(_in_short("move_primary", report))
+    rows.append(_summarize_phase("move_primary", report))
     if not report["retcode"] and not any(report["changes"].values()):
         report = checks.exit_checklist(request, ports, of_run=True) | {"do": "verify"}
-        rows.append(_in_short("verify", report))
+        rows.append(_summarize_phase("verify", report))
     return report | {"phases": rows}
 
 
@@ -89,14 +90,14 @@ class Phases:
         command: str,
         replication_timeout: float | None = None,
         seen: Seen | None = None,
-        **about: Any,
+        **journal_fields: Any,
     ):
         self.request = request
         self.screen = screen
         self.command = command
         self.ports = ScreenBackend(ports, screen)
         self.work: dict[str, Callable[..., dict]] = {
-            "apply": partial(apply, seen=seen, command=command, **about),
+            "apply": partial(apply, seen=seen, command=command, **journal_fields),
             "move_primary": partial(follow.move_primary, services=False),
             "update_certs": follow.update_certs,
             "reload_services": follow.reload_services,
@@ -112,40 +113,40 @@ class Phases:
         A phase reuses the previous phase's facts if that phase changed nothing after gathering them. The exit
         checklist always gathers its own.
         """
-        for do in phases.PHASES:
-            if not self._carry_out(do) and do in ESSENTIAL:
+        for function in phases.PHASES:
+            if not self._run_phase(function) and function in ESSENTIAL_PHASES:
                 break
-            self.ports.reuses_look = self.reports[do]["result"] in LOOK_IS_CURRENT
+            self.ports.reuses_look = self.reports[function]["result"] in RESULTS_WITH_FRESH_FACTS
         return self.report()
 
     def carry_out_one(self, title: str) -> dict:
         """Run one phase, and return the report so far; ``open`` lists the remaining phases."""
-        do = next(do for do, name in phases.PHASES.items() if name == title)
-        went_well = self._carry_out(do)
-        later = phases.after(do)[1:]
-        return self.report(later if went_well or do not in ESSENTIAL else ())
+        function = next(function for function, name in phases.PHASES.items() if name == title)
+        succeeded = self._run_phase(function)
+        remaining = phases.after(function)[1:]
+        return self.report(remaining if succeeded or function not in ESSENTIAL_PHASES else ())
 
-    def _carry_out(self, do: str) -> bool:
+    def _run_phase(self, function: str) -> bool:
         """Run one phase; return whether it succeeded."""
-        title = phases.PHASES[do]
+        title = phases.PHASES[function]
         request = self.request
         if not self.reports:  # the first line names the target layout
             title += f" to {request.layout.name}{progress.given_up(request.skip, request.force)}"
         self.ports.begin_phase(title)
         try:
-            report = self.reports[do] = self.work[do](request, self.ports)
+            report = self.reports[function] = self.work[function](request, self.ports)
         except BaseException:
             self.screen.end()
             raise
         self.ports.end_phase(report)
         return not report["retcode"]
 
-    def report(self, later: Sequence[str] = ()) -> dict:
+    def report(self, remaining: Sequence[str] = ()) -> dict:
         """Return the report: the current state of the cluster and the result of each phase.
 
-        :param later: the remaining phases; the report has no verdict while any remain.
+        :param remaining: the remaining phases; the report has no verdict while any remain.
         """
-        if not later:
+        if not remaining:
             self.screen.write("\n")  # the report follows
         ports = self.ports
         rows = list(self.reports.values())
@@ -154,28 +155,28 @@ class Phases:
             findings += row["findings"]
         # of duplicate findings, keep the later phase's, which has newer data
         findings = ordered({(item["code"], item["text"]): item for item in findings}.values())
-        failed = next((do for do, row in self.reports.items() if row["retcode"]), "")
-        last_word = self.reports[failed] if failed else rows[-1]
-        report = {key: value for key, value in last_word.items() if key in KEPT}
+        failed = next((function for function, row in self.reports.items() if row["retcode"]), "")
+        decisive = self.reports[failed] if failed else rows[-1]
+        report = {key: value for key, value in decisive.items() if key in INHERITED_KEYS}
         observed = ports.observed
-        if later:
-            report["open"] = list(later)
+        if remaining:
+            report["open"] = list(remaining)
         if failed:
             report |= {"failed": phases.PHASES[failed], "again": self.command}
-        elif not later:
+        elif not remaining:
             request = self.request.fitted(ports.observed)
             observed = ping.add_pings(request, ports, observed)
             report["verdict"] = verdict.of_request(request, observed, findings)
         seconds = {"total": self.screen.passed()}
         if ports.quorum_back:
             seconds["quorum"] = ports.quorum_back
-        short = [_in_short(do, row) for do, row in self.reports.items()]
+        summaries = [_summarize_phase(function, row) for function, row in self.reports.items()]
         result = rows[0]["result"] if failed in ("", "apply") else "failed"
-        if result == "already" and any(row["changed"] for row in short):
+        if result == "already" and any(row["changed"] for row in summaries):
             result = "reached"
         return report | {
             "jid": ports.jid,
-            "phases": short,
+            "phases": summaries,
             "result": result,
             "retcode": api.FAILED if failed else api.OK,
             "findings": findings,
@@ -186,11 +187,11 @@ class Phases:
         }
 
 
-def _in_short(do: str, report: dict) -> dict[str, Any]:
-    same = do in ONLY_ASK or report["result"] in ("already", "test")
-    changed = [] if same else report.get("done") or []
+def _summarize_phase(function: str, report: dict) -> dict[str, Any]:
+    unchanged = function in READ_ONLY_PHASES or report["result"] in ("already", "test")
+    changed = [] if unchanged else report.get("done") or []
     return {
-        "phase": phases.PHASES[do],
+        "phase": phases.PHASES[function],
         "result": report["result"],
         "summary": report["summary"],
         "seconds": (report.get("seconds") or {}).get("total"),

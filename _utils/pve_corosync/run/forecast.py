@@ -16,8 +16,8 @@ def forecast_phases(request: Request, ports: MasterBackend) -> dict[str, str]:
     observed = ports.see()[0]
     request = request.fitted(observed)
     cluster = observed.toward(request.layout, request.away)
-    silent = [name for name in request.nodes if name not in observed.answered]
-    run = Run(request.without([*silent, *phases.without_etc_pve(cluster)]), ports)
+    unreachable = [name for name in request.nodes if name not in observed.answered]
+    run = Run(request.without([*unreachable, *phases.without_etc_pve(cluster)]), ports)
     restarted = [name for name in phases.movers(cluster) if name in run.request.nodes]
     renewed, renewal_text = _forecast_certificates(run)
     reloaded = sorted({*restarted, *renewed})
@@ -60,14 +60,14 @@ def _forecast_certificates(run: Run) -> tuple[list[str], str]:
     wanted = layout.primary_addresses
     keep = layout.keeps_certificates
     outdated = [name for name, row in answers.items() if certificates.is_outdated(row, wanted[name])]
-    kept = [name for name in outdated if certificates.find_keep_reason(answers[name], keep)]
-    renewed = [name for name in outdated if name not in kept]
+    retained = [name for name in outdated if certificates.find_keep_reason(answers[name], keep)]
+    renewed = [name for name in outdated if name not in retained]
     host_keys = [name for name, row in answers.items() if certificates.needs_host_key(row, name)]
     parts = []
     if renewed:
         parts.append(format_message("forecast/renew", nodes=renewed))
-    if kept:
-        parts.append(format_message("forecast/keep", nodes=kept))
+    if retained:
+        parts.append(format_message("forecast/keep", nodes=retained))
     if host_keys:
         parts.append(format_message("forecast/host-key", nodes=host_keys))
     return renewed, _join(parts, unknown)
@@ -83,6 +83,6 @@ def _forecast_jobs(run: Run) -> str:
 
 
 def _join(parts: list[str], unknown: dict[str, str]) -> str:
-    """Return the parts as one text, with the nodes that could not tell."""
+    """Return the parts as one text, with the nodes that failed to report."""
     errors = [format_message("forecast/unknown", node=node, error=error) for node, error in unknown.items()]
     return "; ".join([*parts, *errors]) or format_message("forecast/nothing")

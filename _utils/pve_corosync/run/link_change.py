@@ -12,24 +12,24 @@ from pve_corosync.run.request import Request
 from pve_corosync.run.screen import Screen, ScreenBackend
 
 
-def change_links(request: Request, ports: MasterBackend, screen: Screen, **how: Any) -> dict:
-    """Take the links to a layout; the report of a successful run also says how the cluster is now.
+def change_links(request: Request, ports: MasterBackend, screen: Screen, **arguments: Any) -> dict:
+    """Change the links to a layout's; the report of a successful run includes the cluster's new state.
 
-    :param how: the arguments of :func:`.apply.apply`.
+    :param arguments: the arguments of :func:`.apply.apply`.
     """
-    shown = ScreenBackend(ports, screen)
-    given_up = progress.given_up(request.skip, request.force)
-    shown.begin_phase(f"{phases.PHASES['apply']} to {request.layout.name}{given_up}")
+    screen_backend = ScreenBackend(ports, screen)
+    exceptions = progress.given_up(request.skip, request.force)
+    screen_backend.begin_phase(f"{phases.PHASES['apply']} to {request.layout.name}{exceptions}")
     try:
-        report = apply(request, shown, **how)
+        report = apply(request, screen_backend, **arguments)
     except BaseException:
         screen.end()
         raise
-    shown.end_phase(report)
+    screen_backend.end_phase(report)
     screen.write("\n")  # the report follows
     if report["retcode"]:
         return report
-    observed = shown.observed
+    observed = screen_backend.observed
     return report | {
         "verdict": verdict.of_request(request.fitted(observed), observed, report["findings"]),
         "state": situation.state_now(observed),

@@ -23,9 +23,9 @@ def ping_networks(ports: RunBackend, cluster: Cluster) -> Cluster:
     targets = choose_targets(cluster)
     if not targets:
         return cluster
-    returned = ports.ask([*cluster.members], "corosync.ping", {"networks": targets}, WAIT_S)
+    responses = ports.ask([*cluster.members], "corosync.ping", {"networks": targets}, WAIT_S)
     nodes = []
-    for name, answer in returned.items():
+    for name, answer in responses.items():
         pings, _error = answers.checked(answer.get("return"), answers.PINGS)
         if pings:
             nodes.append(cluster.members[name].with_facts(pings=pings))
@@ -48,9 +48,11 @@ def choose_targets(cluster: Cluster) -> list[dict[str, str]]:
     if len(members) < 2 or not all(node.quorate for node in members.values()):
         return []
     unwatched = [usage for usage in find_usage(cluster).values() if not usage.links]
-    left = set(cluster.layout.left)
-    matters = any(usage.is_used or left.intersection(usage.addresses.values()) for usage in unwatched)
-    if not matters and not cluster.list_regained_networks():
+    abandoned = set(cluster.layout.left)
+    is_relevant = any(
+        usage.is_used or abandoned.intersection(usage.addresses.values()) for usage in unwatched
+    )
+    if not is_relevant and not cluster.list_regained_networks():
         return []
     networks = [{name: at for name, at in usage.addresses.items() if name in members} for usage in unwatched]
     return [addresses for addresses in networks if len(addresses) > 1]

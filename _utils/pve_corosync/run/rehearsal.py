@@ -37,14 +37,14 @@ def probe(run: Phase, needs_failover: bool = False) -> Result:
     if active:
         run.ports.note(journal.ACTIVE)
     if active and not links:
-        coming = verdict.of_request(request, observed).get("next") if needs_failover else None
-        if coming and not coming["ok"]:
-            return run.ends("failed", coming["text"])
+        outlook = verdict.of_request(request, observed).get("next") if needs_failover else None
+        if outlook and not outlook["ok"]:
+            return run.ends("failed", outlook["text"])
         return run.ends("already", format_message("test-links/none"))
 
     result = _test_ports(run, links, observed)
     if result == "done":
-        result = _try_nodes(run, plan, observed)
+        result = _test_nodes(run, plan, observed)
     if result == "done" and not active and run.add_problems(errors(plan.findings)):
         result = run.ends("failed", errors(plan.findings, request.force)[0]["text"])
     if not active and layout.name != request.loaded["layout"]:  # the nodes' metrics are about a failover
@@ -76,11 +76,13 @@ def _choose_layouts(request: Request, observed: Cluster) -> list[str]:
     change is then a failback or an edit, and if no outage needs a failover.
     """
     request = request.fitted(observed)
-    own = request.layout.name
+    configured = request.layout.name
     if not _is_active(request, observed) or dead(request.layout, observed, request.away):
-        return [own]
-    case = Diagnosis(observed, request.layouts(), own, skip=request.skip, fast=request.loaded["fast_ping"])
-    return next_outage.list_failovers(case) or [own]
+        return [configured]
+    diagnosis = Diagnosis(
+        observed, request.layouts(), configured, skip=request.skip, fast=request.loaded["fast_ping"]
+    )
+    return next_outage.list_failovers(diagnosis) or [configured]
 
 
 def _merge_reports(reports: list[dict]) -> dict:
@@ -106,13 +108,13 @@ def _test_ports(run: Phase, links: dict[str, LinkTest], observed: Cluster) -> Re
     if not links:
         return "done"
     tested = judge(links, observed, *measure(run, links, format_message("test-links", count=len(links))))
-    wrong = run.add_problems([*tested["findings"], *alive(links, tested["ways"])])
+    has_problems = run.add_problems([*tested["findings"], *alive(links, tested["ways"])])
     run.report.ways = tested["ways"]
     run.report.untested = tested["untested"]
-    return run.ends("failed" if tested["untested"] or wrong else "done", tested["summary"])
+    return run.ends("failed" if tested["untested"] or has_problems else "done", tested["summary"])
 
 
-def _try_nodes(run: Phase, plan: Plan, observed: Cluster) -> Result:
+def _test_nodes(run: Phase, plan: Plan, observed: Cluster) -> Result:
     """Test the files and SSH on all nodes, then check the diagnosis of the next outage."""
     minions = run.request.minions
     addresses = phases.wanted_primary(run.request.layout, run.request.away)
@@ -123,12 +125,12 @@ def _try_nodes(run: Phase, plan: Plan, observed: Cluster) -> Result:
         if texts := [f"{node}: {error}" for node, error in refusals.items() if error]:
             source = next(node for node, error in refusals.items() if error)
             ports = ask_ssh_ports(run, source, peer, address)
-            words = {"minion": minions[peer], "errors": texts, "source": source, **ports}
-            case = "" if ports["port"] == ports["current"] else "port"
-            problems.append(found("ssh-refused", case, node=peer, address=address, words=words))
+            details = {"minion": minions[peer], "errors": texts, "source": source, **ports}
+            variant = "" if ports["port"] == ports["current"] else "port"
+            problems.append(found("ssh-refused", variant, node=peer, address=address, words=details))
     if run.add_problems(problems):
         return run.ends("failed", errors(problems, run.request.force)[0]["text"])
-    known = verdict.of_request(run.request, observed).get("next") or {}
-    if known.get("ok") is False:
-        return run.ends("failed", known["text"])
+    outlook = verdict.of_request(run.request, observed).get("next") or {}
+    if outlook.get("ok") is False:
+        return run.ends("failed", outlook["text"])
     return run.ends("done", format_message("rehearsed"))

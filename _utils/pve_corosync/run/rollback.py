@@ -64,9 +64,9 @@ class Rollback:
     def ask_for_confirmation(self) -> None:
         run = self.run
         command = commands.command("confirm", skip=run.request.skip)
-        about = {"seconds": self.confirm, "layout": self.layout, "command": command}
-        run.report.confirm = about
-        run.ports.say(format_message("to-confirm", **about))
+        confirmation = {"seconds": self.confirm, "layout": self.layout, "command": command}
+        run.report.confirm = confirmation
+        run.ports.say(format_message("to-confirm", **confirmation))
 
     def not_ready(self, answers: dict) -> list[Finding]:
         """Return findings for nodes that would not roll back without confirmation.
@@ -74,29 +74,30 @@ class Rollback:
         An unreachable node is not listed: it rolls back as it does after losing the master.
         """
         request = self.run.request
-        heard = [name for name in request.nodes if request.minions[name] in answers]
-        bad = phases.values(request.minions, heard, answers)[1]
-        return [not_ready(name, text) for name, text in bad.items()]
+        responded = [name for name in request.nodes if request.minions[name] in answers]
+        failures = phases.values(request.minions, responded, answers)[1]
+        return [not_ready(name, text) for name, text in failures.items()]
 
 
-def decide(record: dict | None, now: float, run: dict | None, quorate: bool) -> str:
+def decide(pending: dict | None, now: float, lock: dict | None, quorate: bool) -> str:
     """Decide whether this node rolls back: ``go``, ``wait`` or ``done`` (no longer needed).
 
     A finished run that awaits confirmation is rolled back at once: the calling timer has counted the seconds,
     even if the clock changed. A run whose master is lost is rolled back if it cost this node its quorum or
     required confirmation. Otherwise it is left as it is, and the next run resumes it.
 
-    :param record: the node's pending rollback (``node.systemd_timer``). :param now: the current time.
-    :param run: the run that locks this node, ``node.runs.holder``; every step renews the lock.
+    :param pending: the node's pending rollback (``node.systemd_timer``). :param now: the current time.
+    :param lock: the run that locks this node, ``node.runs.holder``; every step renews the lock.
     :param quorate: whether this node has quorum now.
     """
-    if not record:
+    if not pending:
         return "done"
-    if record.get("due"):
+    if pending.get("due"):
         return "go"
-    if not run or run["txn"] != record["txn"]:
+    if not lock or lock["txn"] != pending["txn"]:
         return "done"
-    if now - (run["until"] - run["ttl"]) < record["quiet"]:
+    last_renewal = lock["until"] - lock["ttl"]
+    if now - last_renewal < pending["quiet"]:  # the master may still be working
         return "wait"
-    lost = record["quorate"] and not quorate
-    return "go" if lost or record["confirm"] else "wait"
+    lost = pending["quorate"] and not quorate
+    return "go" if lost or pending["confirm"] else "wait"
