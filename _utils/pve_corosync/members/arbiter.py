@@ -37,20 +37,22 @@ class Arbiter:
         event = self.run.ports.elsewhere(self.minion, function, kwarg, wait)
         if event is None:
             raise Stopped(format_message("arbiter-silent", minion=self.minion))
-        value, unfit = answers.checked(event.get("return"))
-        if unfit or not event.get("success", True) or event.get("retcode"):
-            error = situation.last_line(unfit or situation.answer_error(event) or str(value))
+        value, problem = answers.checked(event.get("return"))
+        if problem or not event.get("success", True) or event.get("retcode"):
+            error = situation.last_line(problem or situation.answer_error(event) or str(value))
             raise Stopped(format_message("arbiter-failed", minion=self.minion, what=function, error=error))
         return value
 
-    def _program(self, *argv: str) -> str:
+    def _run_program(self, *argv: str) -> str:
         """Run a program on the arbiter and return its standard output."""
-        done = self._call("cmd.run_all", {"cmd": list(argv), "python_shell": False, "ignore_retcode": True})
-        if done["retcode"]:
-            error = done["stderr"] or done["stdout"] or format_message("exit-code", code=done["retcode"])
+        result = self._call("cmd.run_all", {"cmd": list(argv), "python_shell": False, "ignore_retcode": True})
+        if result["retcode"]:
+            error = (
+                result["stderr"] or result["stdout"] or format_message("exit-code", code=result["retcode"])
+            )
             error = situation.last_line(error)
             raise Stopped(format_message("arbiter-failed", minion=self.minion, what=argv[0], error=error))
-        return done["stdout"]
+        return result["stdout"]
 
     def installed(self) -> bool:
         return bool(self._call("cmd.has_exec", {"cmd": "corosync-qnetd-certutil"}))
@@ -69,23 +71,23 @@ class Arbiter:
 
         If no node uses this arbiter, a client with the cluster's name is foreign, whatever its address.
         """
-        call = {"host": self.host, "port": PORT, "timeout": CONNECT_S}
+        kwargs = {"host": self.host, "port": PORT, "timeout": CONNECT_S}
         findings = []
-        good, bad = self.run.ask(self.run.request.nodes, "network.connect", call, CONNECT_S + 10)
-        away = sorted([*bad, *(name for name, row in good.items() if not row["result"])])
-        if away:
-            words = {"host": self.host, "port": PORT, "minion": self.minion, "service": QNETD}
-            findings.append(found("device-arbiter", nodes=away, words=words))
-        clients = self._program("corosync-qnetd-tool", "-l", "-c", cluster)
-        own = [row for row in services.values() if row["active"]]
-        if "Client address:" in clients and not any(arbiter_of(row) == self.host for row in own):
-            words = {"host": self.host, "cluster": cluster}
-            findings.append(found("device-arbiter", "namesake", nodes=[], words=words))
+        responses, failures = self.run.ask(self.run.request.nodes, "network.connect", kwargs, CONNECT_S + 10)
+        unreachable = sorted([*failures, *(name for name, row in responses.items() if not row["result"])])
+        if unreachable:
+            params = {"host": self.host, "port": PORT, "minion": self.minion, "service": QNETD}
+            findings.append(found("device-arbiter", nodes=unreachable, words=params))
+        clients = self._run_program("corosync-qnetd-tool", "-l", "-c", cluster)
+        active_services = [row for row in services.values() if row["active"]]
+        if "Client address:" in clients and not any(arbiter_of(row) == self.host for row in active_services):
+            params = {"host": self.host, "cluster": cluster}
+            findings.append(found("device-arbiter", "namesake", nodes=[], words=params))
         return findings
 
     def authority(self) -> str:
         """Return the arbiter's CA certificate, as PEM."""
-        text = self._program("certutil", "-L", "-d", f"sql:{STORE}", "-n", "QNet CA", "-a")
+        text = self._run_program("certutil", "-L", "-d", f"sql:{STORE}", "-n", "QNet CA", "-a")
         return "\n".join(line.strip() for line in split_lines(text.strip()))
 
     def sign(self, request: str, cluster: str, node: str) -> str:
@@ -93,7 +95,7 @@ class Arbiter:
         path = f"{FOLDER}/{cluster}-{node}.crq"
         self._call("hashutil.base64_decodefile", {"instr": request, "outfile": path})
         try:
-            self._program("corosync-qnetd-certutil", "-s", "-c", path, "-n", cluster)
+            self._run_program("corosync-qnetd-certutil", "-s", "-c", path, "-n", cluster)
             signed = self._call("hashutil.base64_encodefile", {"fname": f"{STORE}/cluster-{cluster}.crt"})
             return "".join(signed.split())
         finally:

@@ -10,13 +10,13 @@ from pve_corosync.findings import found
 from pve_corosync.members.ready_check import Check
 from pve_corosync.messages import format_message
 
-#: what a node reports of Ceph; without Ceph it has ``configured`` alone.
+#: the schema of a node's Ceph survey; without Ceph it has only ``configured``.
 SURVEY = {
     "configured!": answers.flag,
     "osds noout up refusals unanswered lagging": [answers.text],
     "steady_s": answers.number,
 }
-#: seconds after an OSD went up or down in which a yes does not count. Up to 20 were measured.
+#: seconds after an OSD went up or down during which an ok-to-stop is not trusted. Up to 20 were measured.
 SETTLE_S = 30
 
 
@@ -26,18 +26,20 @@ def check_ceph(node: str, survey: Mapping[str, Any] | None, error: str = "") -> 
     :param error: why there is no survey.
     """
     if survey is None:
-        item = found("reboot-unread", "ceph", node=node, part="Ceph", error=error)
+        finding = found("reboot-unread", "ceph", node=node, part="Ceph", error=error)
     elif not survey["configured"]:
         return None
     elif survey["refusals"]:
-        item = found("reboot-ceph", node=node, refusals=survey["refusals"])
+        finding = found("reboot-ceph", node=node, refusals=survey["refusals"])
     elif survey["lagging"]:
-        item = found("reboot-ceph", "monitor", node=node, monitors=survey["lagging"])
+        finding = found("reboot-ceph", "monitor", node=node, monitors=survey["lagging"])
     elif survey["steady_s"] is not None and survey["steady_s"] < SETTLE_S:
-        item = found("reboot-ceph", "settling", node=node, seconds=SETTLE_S)
+        finding = found("reboot-ceph", "settling", node=node, seconds=SETTLE_S)
     elif survey["unanswered"]:
-        item = found("reboot-unread", "ceph", node=node, part="Ceph", error="; ".join(survey["unanswered"]))
+        finding = found(
+            "reboot-unread", "ceph", node=node, part="Ceph", error="; ".join(survey["unanswered"])
+        )
     else:
         key = "ready-ceph" if survey["up"] else "ready-ceph/none"
         return Check("Ceph", format_message(key, node=node, daemons=survey["up"]))
-    return Check("Ceph", item["text"], item)
+    return Check("Ceph", finding["text"], finding)

@@ -1,6 +1,6 @@
 """Ceph around the reboot of a node: ``noout`` on its OSDs meanwhile, and the waits before and after.
 
-The node notes where the flag was set, so any later run can remove it. A flag that was there before stays.
+The node records where the flag was set, so any later run can remove it. A flag that was already set stays.
 """
 
 from __future__ import annotations
@@ -18,9 +18,9 @@ from pve_corosync.run.backend import MasterBackend
 from pve_corosync.run.request import Request
 
 #: seconds for a survey, and between two of them.
-ASK_S = 45
+SURVEY_S = 45
 PAUSE_S = 3.0
-#: seconds that the run waits for a yes although the operator has forced the objection.
+#: seconds that the run waits for Ceph although the operator has forced its finding.
 FORCED_S = 120
 #: the survey of a node without Ceph.
 NO_CEPH = {"configured": False}
@@ -32,43 +32,43 @@ def mark_unchecked(
     """Return answers to ``corosync.ready_facts``, with Ceph as not known on each node of an earlier release
     if another node has Ceph.
 
-    :param nodes: all that can be asked.
+    :param nodes: all reachable members.
     """
-    earlier = {name: row for name, row in returned.items() if isinstance(row, dict) and "ceph" not in row}
-    if not earlier:
+    outdated = {name: row for name, row in returned.items() if isinstance(row, dict) and "ceph" not in row}
+    if not outdated:
         return returned
     others = [name for name in nodes if name not in returned]
-    answers = ports.ask(others, "corosync.ready_facts", {}, ASK_S) if others else {}
+    answers = ports.ask(others, "corosync.ready_facts", {}, SURVEY_S) if others else {}
     rows = returned | phases.values(request.minions, others, answers)[0]
     if not any(map(_has_ceph, rows.values())):
         return returned
     marked = dict(returned)
-    for name, row in earlier.items():
+    for name, row in outdated.items():
         if isinstance(row.get("problems"), dict):
-            why = format_message("reboot/ceph-earlier", minion=request.minions[name])
-            marked[name] = row | {"ceph": None, "problems": row["problems"] | {"ceph": why}}
+            reason = format_message("reboot/ceph-earlier", minion=request.minions[name])
+            marked[name] = row | {"ceph": None, "problems": row["problems"] | {"ceph": reason}}
     return marked
 
 
 def _has_ceph(facts: Any) -> bool:
-    """Tell whether a node reports Ceph, or an error from it."""
+    """Return whether a node reports Ceph, or an error from it."""
     return isinstance(facts, dict) and facts.get("ceph", NO_CEPH) != NO_CEPH
 
 
 def wait_until_stoppable(run: Procedure, node: str, patience: float) -> None:
     """Wait until Ceph has recovered from the last reboot. The check that follows refuses if it has not."""
-    begun = run.ports.passed()
-    said = ""
+    started = run.ports.passed()
+    announced = ""
     while True:
-        check = check_ceph(node, *_ask(run, node))
+        check = check_ceph(node, *_fetch_survey(run, node))
         if check is None or check.finding is None:
             return
         limit = patience if errors([check.finding], run.request.force) else min(patience, FORCED_S)
-        if run.ports.passed() - begun > limit:
+        if run.ports.passed() - started > limit:
             return
-        if check.text != said:
-            said = check.text
-            run.ports.say(format_message("reboot/ceph-wait", node=node, why=said))
+        if check.text != announced:
+            announced = check.text
+            run.ports.say(format_message("reboot/ceph-wait", node=node, why=announced))
         run.give_way()
         run.ports.sleep(PAUSE_S)
 
@@ -78,7 +78,7 @@ def set_noout(run: Procedure, node: str) -> list[str]:
 
     :raises Stopped: Ceph does not answer, and that is not forced.
     """
-    survey, error = _ask(run, node)
+    survey, error = _fetch_survey(run, node)
     if survey is None:
         text = format_message("reboot/ceph-unknown", node=node, error=error)
         if "reboot-unread" not in run.request.force:
@@ -95,8 +95,8 @@ def set_noout(run: Procedure, node: str) -> list[str]:
 def wait_until_back(run: Procedure, node: str, daemons: Sequence[str], patience: float) -> None:
     """Wait until the daemons that were up before the reboot are up again."""
 
-    def name_missing() -> str:
-        survey, error = _ask(run, node)
+    def describe_missing() -> str:
+        survey, error = _fetch_survey(run, node)
         missing = error or ", ".join(name for name in daemons if name not in (survey or {}).get("up", ()))
         if missing:
             run.ports.sleep(PAUSE_S)
@@ -106,24 +106,24 @@ def wait_until_back(run: Procedure, node: str, daemons: Sequence[str], patience:
         return
     text = format_message("reboot/ceph-back", node=node, daemons=daemons)
     run.ports.say(format_message("reboot/ceph-wait", node=node, why=text))
-    if missing := run.wait_for(node, text, patience, name_missing):
+    if missing := run.wait_for(node, text, patience, describe_missing):
         raise Stopped(format_message("reboot/ceph-down", node=node, missing=missing))
 
 
 def unset_noout(run: Procedure, nodes: Sequence[str]) -> None:
     """Remove the flags that this run or an interrupted one has set on some nodes."""
-    notes = run.ask(nodes, "corosync.ready_facts", {"brief": True}, ASK_S)[0] if nodes else {}
-    for node, row in notes.items():
+    facts = run.ask(nodes, "corosync.ready_facts", {"brief": True}, SURVEY_S)[0] if nodes else {}
+    for node, row in facts.items():
         if osds := row.get("noout"):
             run.on(node, format_message("reboot/ceph-unset", osds=osds), "corosync.ceph_noout")
 
 
-def _ask(run: Procedure, node: str) -> tuple[dict[str, Any] | None, str]:
+def _fetch_survey(run: Procedure, node: str) -> tuple[dict[str, Any] | None, str]:
     """Return a node's survey and "", or None and the error. A node with an earlier release reports none."""
-    good, bad = run.ask([node], "corosync.ready_facts", {}, ASK_S)
-    if bad:
-        return None, bad[node]
-    survey = good[node].get("ceph", NO_CEPH)
+    responses, failures = run.ask([node], "corosync.ready_facts", {}, SURVEY_S)
+    if failures:
+        return None, failures[node]
+    survey = responses[node].get("ceph", NO_CEPH)
     if survey is None:
-        return None, good[node]["problems"]["ceph"]
+        return None, responses[node]["problems"]["ceph"]
     return checked(survey, SURVEY)

@@ -52,93 +52,95 @@ def device(run: Procedure, test: bool = False) -> Result:
         run.refused([found("device-none")])
         return "refused"
     cluster = run.without_dead_runs(test)
-    in_force = cluster.in_force(request.layouts())
+    active_layouts = cluster.in_force(request.layouts())
     view = Topology(cluster.toward(request.layout, request.skip))
-    problems = [*busy(cluster), *check_whole(view, in_force)]
+    problems = [*busy(cluster), *check_whole(view, active_layouts)]
     if wanted:
         problems += check_device(view, request.layout, wanted)
     if run.refused(problems):
         return "refused"
-    request = run.request = request.for_layout_in_force(in_force)
+    request = run.request = request.for_layout_in_force(active_layouts)
     run.report.update(request.head())
     services = run.values(request.nodes, "corosync.device")
     if wanted:
         return _set_up(run, wanted, cluster, services, test)
-    return _take_out(run, cluster, services, test)
+    return _remove(run, cluster, services, test)
 
 
 def _set_up(run: Procedure, wanted: dict, cluster: Cluster, services: dict[str, dict], test: bool) -> Result:
     """Set up, change or repair the device."""
     request = run.request
-    name = request.layout.cluster_name
+    cluster_name = request.layout.cluster_name
     arbiter = Arbiter(run, wanted)
-    ready = arbiter.installed()
-    if ready and run.refused(arbiter.check(name, services)):
+    installed = arbiter.installed()
+    if installed and run.refused(arbiter.check(cluster_name, services)):
         return "refused"
-    steps = _steps(run, cluster, section(request.layout, wanted))
-    uncertified = without_certificate(services, arbiter.authority() if ready else "", name)
+    steps = _plan_steps(run, cluster, section(request.layout, wanted))
+    uncertified = without_certificate(services, arbiter.authority() if installed else "", cluster_name)
     idle = list(services) if steps else without_service(services, request.layout, wanted)
-    to_do = {
-        format_message("install/on", package=QNETD, node=wanted["minion"]): not ready,
+    actions = {
+        format_message("install/on", package=QNETD, node=wanted["minion"]): not installed,
         format_message("device-certificates", nodes=uncertified): uncertified,
         "; ".join(step.text for step in steps): steps,
         format_message("device-start/on", service=QDEVICE, nodes=idle): idle,
     }
     if test:
-        return _would_do(run, to_do, format_message("device-there", cluster=name))
-    if not ready:
+        return _report_dry_run(run, actions, format_message("device-there", cluster=cluster_name))
+    if not installed:
         arbiter.install()
-        if run.refused(arbiter.check(name, services)):
+        if run.refused(arbiter.check(cluster_name, services)):
             return "refused"
-    _certify(run, arbiter, services)
+    _issue_certificates(run, arbiter, services)
     run.carry_out_steps(steps, request.nodes, situation.choose_writer(request.nodes, cluster))
     run.on_all(
         sorted({*idle, *uncertified}),
         format_message("device-start", service=QDEVICE),
         "corosync.device_start",
     )
-    after = _until_votes(run, lambda votes: all(votes.values()))
+    after = _wait_for_votes(run, lambda votes: all(votes.values()))
     no_vote = [node for node, number in votes_of_device(after).items() if not number]
     if no_vote:
         raise Stopped(
             format_message("device-no-vote/after", host=wanted["host"], nodes=no_vote, seconds=VOTE_S)
         )
-    state = format_message("device-votes", cluster=name, host=wanted["host"])
-    return _done(run, after, state, any(to_do.values()))
+    state = format_message("device-votes", cluster=cluster_name, host=wanted["host"])
+    return _finish(run, after, state, any(actions.values()))
 
 
-def _take_out(run: Procedure, cluster: Cluster, services: dict[str, dict], test: bool) -> Result:
+def _remove(run: Procedure, cluster: Cluster, services: dict[str, dict], test: bool) -> Result:
     """Remove the device, and its leftovers on the nodes."""
-    steps = _steps(run, cluster, {SECTION: None})
-    runs = [node for node, row in services.items() if row["active"] or row["enabled"]]
+    steps = _plan_steps(run, cluster, {SECTION: None})
+    running = [node for node, row in services.items() if row["active"] or row["enabled"]]
     registered = [node for node, number in votes_of_device(cluster).items() if number is not None]
-    left = sorted({*runs, *registered, *(node for node, row in services.items() if row["store"])})
-    to_do = {
-        format_message("device-stop/on", service=QDEVICE, nodes=runs): runs,
+    with_leftovers = sorted(
+        {*running, *registered, *(node for node, row in services.items() if row["store"])}
+    )
+    actions = {
+        format_message("device-stop/on", service=QDEVICE, nodes=running): running,
         "; ".join(step.text for step in steps): steps,
-        format_message("device-forget/on", nodes=left): left,
+        format_message("device-forget/on", nodes=with_leftovers): with_leftovers,
     }
     state = format_message("device-gone", cluster=run.request.layout.cluster_name)
     if test:
-        return _would_do(run, to_do, state)
-    run.on_all(runs, format_message("device-stop", service=QDEVICE), "corosync.device_stop")
+        return _report_dry_run(run, actions, state)
+    run.on_all(running, format_message("device-stop", service=QDEVICE), "corosync.device_stop")
     run.carry_out_steps(steps, run.request.nodes, situation.choose_writer(run.request.nodes, cluster))
-    run.on_all(left, format_message("device-forget"), "corosync.device_forget")
-    after = _until_votes(run, lambda votes: not any(number is not None for number in votes.values()))
-    return _done(run, after, state, any(to_do.values()))
+    run.on_all(with_leftovers, format_message("device-forget"), "corosync.device_forget")
+    after = _wait_for_votes(run, lambda votes: not any(number is not None for number in votes.values()))
+    return _finish(run, after, state, any(actions.values()))
 
 
 def equip(run: Procedure, node: str, wanted: dict) -> None:
     """Set up the cluster's quorum device on a node that has joined."""
     services = run.values([node], "corosync.device")
-    new = _certify(run, Arbiter(run, wanted), services)
-    if new or without_service(services, run.request.layout, wanted):
+    certified = _issue_certificates(run, Arbiter(run, wanted), services)
+    if certified or without_service(services, run.request.layout, wanted):
         run.on_all([node], format_message("device-start", service=QDEVICE), "corosync.device_start")
-    if not votes_of_device(_until_votes(run, lambda votes: votes.get(node))).get(node):
+    if not votes_of_device(_wait_for_votes(run, lambda votes: votes.get(node))).get(node):
         raise Stopped(format_message("device-no-vote", host=wanted["host"], nodes=[node]))
 
 
-def _steps(run: Procedure, cluster: Cluster, settings: dict) -> list[Step]:
+def _plan_steps(run: Procedure, cluster: Cluster, settings: dict) -> list[Step]:
     """Return the steps that add or remove the device section and change nothing else."""
     request = run.request.with_settings(settings)
     plan = request.plan(cluster)
@@ -147,36 +149,38 @@ def _steps(run: Procedure, cluster: Cluster, settings: dict) -> list[Step]:
     return plan.steps
 
 
-def _would_do(run: Procedure, to_do: dict[str, Any], state: str) -> Result:
-    texts = [text for text, is_open in to_do.items() if is_open]
+def _report_dry_run(run: Procedure, actions: dict[str, Any], state: str) -> Result:
+    texts = [text for text, needed in actions.items() if needed]
     return run.ends("test", "; ".join(texts) or format_message("device-same", state=state))
 
 
-def _certify(run: Procedure, arbiter: Arbiter, services: dict[str, dict]) -> list[str]:
+def _issue_certificates(run: Procedure, arbiter: Arbiter, services: dict[str, dict]) -> list[str]:
     """Install the package and a certificate where missing; return the nodes with a new certificate.
 
     One node at a time: the arbiter writes all of a cluster's signed certificates to the same file.
     """
     cluster = run.request.layout.cluster_name
     lacking = [name for name, row in services.items() if not row["installed"]]
-    call: dict[str, Any] = {"pkgs": [QDEVICE], "refresh": True}
-    run.on_all(lacking, format_message("install", package=QDEVICE), "pkg.install", call, INSTALL_WAIT)
+    kwargs: dict[str, Any] = {"pkgs": [QDEVICE], "refresh": True}
+    run.on_all(lacking, format_message("install", package=QDEVICE), "pkg.install", kwargs, INSTALL_WAIT)
     authority = arbiter.authority()
     uncertified = without_certificate(services, authority, cluster)
     for name in uncertified:
-        call = {"authority": authority, "cluster": cluster}
-        asked = run.on(name, format_message("device-request", node=name), "corosync.device_request", call)
-        call = {"certificate": arbiter.sign(asked["request"], cluster, name), "cluster": cluster}
-        run.on(name, format_message("device-certificate", node=name), "corosync.device_certificate", call)
+        kwargs = {"authority": authority, "cluster": cluster}
+        response = run.on(
+            name, format_message("device-request", node=name), "corosync.device_request", kwargs
+        )
+        kwargs = {"certificate": arbiter.sign(response["request"], cluster, name), "cluster": cluster}
+        run.on(name, format_message("device-certificate", node=name), "corosync.device_certificate", kwargs)
     return uncertified
 
 
-def _until_votes(run: Procedure, right: Callable[[dict], Any]) -> Cluster:
-    """Poll until the device's votes satisfy ``right``, and return the last observed cluster."""
-    return run.until(VOTE_S, run.cluster_now, lambda cluster: right(votes_of_device(cluster)))
+def _wait_for_votes(run: Procedure, condition: Callable[[dict], Any]) -> Cluster:
+    """Poll until the device's votes satisfy ``condition``, and return the last observed cluster."""
+    return run.until(VOTE_S, run.cluster_now, lambda cluster: condition(votes_of_device(cluster)))
 
 
-def _done(run: Procedure, cluster: Cluster, text: str, changed: bool) -> Result:
+def _finish(run: Procedure, cluster: Cluster, text: str, changed: bool) -> Result:
     """Return the result of the run, or raise :class:`Stopped` if a node has no quorum."""
     run.report.state = situation.state_now(cluster)
     nodes = cluster.answered

@@ -37,19 +37,19 @@ def section(layout: Layout, wanted: dict) -> dict[str, str | None]:
 
 def without_certificate(services: dict[str, dict], authority: str, cluster: str) -> list[str]:
     """Return the nodes that lack a certificate of this authority for this cluster."""
-    known = (authority, cluster)
-    return [name for name, row in services.items() if (row["authority"], row["cluster"]) != known]
+    expected = (authority, cluster)
+    return [name for name, row in services.items() if (row["authority"], row["cluster"]) != expected]
 
 
 def without_service(services: dict[str, dict], layout: Layout, wanted: dict) -> list[str]:
     """Return the nodes whose service is stopped or disabled, or runs with other settings than wanted."""
     prefer = wanted["prefer"]
-    chosen = str(layout.nodes[prefer].nodeid) if prefer else "lowest"
+    tie_breaker = str(layout.nodes[prefer].nodeid) if prefer else "lowest"
     return [
         name
         for name, row in services.items()
         if not (row["active"] and row["enabled"])
-        or (arbiter_of(row), row["tie_breaker"]) != (wanted["host"], chosen)
+        or (arbiter_of(row), row["tie_breaker"]) != (wanted["host"], tie_breaker)
     ]
 
 
@@ -62,18 +62,18 @@ def votes_of_device(cluster: Cluster) -> dict[str, int | None]:
     return {name: node.quorum.get("qdevice_votes") for name, node in cluster.answered.items()}
 
 
-def check_whole(view: Topology, in_force: list[str]) -> list[Finding]:
+def check_whole(view: Topology, active_layouts: list[str]) -> list[Finding]:
     """Return why a device cannot be set up, changed or removed now; that needs all nodes healthy."""
-    away = [name for name in sorted(view.layout.nodes) if name not in view.members]
+    absent = [name for name in sorted(view.layout.nodes) if name not in view.members]
     lost = read_only(view.members)
-    why = []
-    if away:
-        why.append(format_message("device-away", nodes=away))
+    reasons = []
+    if absent:
+        reasons.append(format_message("device-away", nodes=absent))
     if lost:
-        why.append(format_message("device-read-only", nodes=lost))
-    if why:
-        return [found("device-not-whole", nodes=[*away, *lost], words={"why": why})]
-    if not in_force:
+        reasons.append(format_message("device-read-only", nodes=lost))
+    if reasons:
+        return [found("device-not-whole", nodes=[*absent, *lost], words={"why": reasons})]
+    if not active_layouts:
         return [found("device-not-whole", "no-layout", nodes=[])]
     return []
 
@@ -87,7 +87,7 @@ def check_device(view: Topology, layout: Layout, wanted: dict) -> list[Finding]:
     uneven = [f"{node} {votes}" for node, votes in view.votes.items() if votes != 1]
     if uneven:
         findings.append(found("device-refused", "votes", words={"uneven": uneven}))
-    for reason in _no_start(view.cluster, section(layout, wanted)):
+    for reason in _find_start_blockers(view.cluster, section(layout, wanted)):
         findings.append(found("device-refused", "start", key=reason.key, words={"why": reason.why}))
     if not NAME.fullmatch(name):
         findings.append(found("device-refused", "name", words={"cluster": name}))
@@ -98,18 +98,18 @@ def check_device(view: Topology, layout: Layout, wanted: dict) -> list[Finding]:
     return findings
 
 
-def _no_start(cluster: Cluster, settings: dict[str, str | None]) -> list[start.StartReason]:
+def _find_start_blockers(cluster: Cluster, settings: dict[str, str | None]) -> list[start.StartReason]:
     """Return the new reasons why Corosync would not start with these settings."""
     if not cluster.base:
         return []
     document = cluster.document()
-    now = start.of_file(document.text)
+    existing = start.of_file(document.text)
     for path, value in settings.items():
         if value is None:
             document.remove(path)
         else:
             document.set(path, value)
-    return [reason for reason in start.of_file(document.text) if reason not in now]
+    return [reason for reason in start.of_file(document.text) if reason not in existing]
 
 
 def over_links(view: Topology, layout: Layout, host: str) -> str:
@@ -119,7 +119,9 @@ def over_links(view: Topology, layout: Layout, host: str) -> str:
         return ""
     (network,) = networks
     for name, node in view.members.items():
-        _card, row = node.own.get(addresses.canonical(layout.networks[network].get(name) or ""), ("", ""))
-        if row and ipaddress.ip_address(host) in ipaddress.ip_interface(row.split("%")[0]).network:
+        _interface, address = node.own.get(
+            addresses.canonical(layout.networks[network].get(name) or ""), ("", "")
+        )
+        if address and ipaddress.ip_address(host) in ipaddress.ip_interface(address.split("%")[0]).network:
             return network
     return ""

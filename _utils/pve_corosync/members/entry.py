@@ -19,24 +19,24 @@ from pve_corosync.plan.plan import Step, Wait
 
 
 def running_others(cluster: Cluster, node: str) -> dict[str, Node]:
-    return {name: one for name, one in cluster.answered.items() if name != node and one.runs}
+    return {name: peer for name, peer in cluster.answered.items() if name != node and peer.runs}
 
 
 def read_only(others: dict[str, Node]) -> list[str]:
     """Return the nodes that have no quorum, or cannot write to /etc/pve."""
-    return [name for name, one in others.items() if not (one.quorate and one.writable)]
+    return [name for name, peer in others.items() if not (peer.quorate and peer.writable)]
 
 
 def digests_of(others: dict[str, Node], kind: str) -> set[str | None]:
-    return {one.copies[kind].sha256 for one in others.values()} - {None}
+    return {peer.copies[kind].sha256 for peer in others.values()} - {None}
 
 
 def entries_of(others: dict[str, Node], node: str, *kinds: str) -> list[dict]:
     """Return the node's entry from each file that lists it."""
     rows = []
     for kind in kinds:
-        for one in others.values():
-            rows += copies.read(one.text(kind) or "")[0].nodes
+        for peer in others.values():
+            rows += copies.read(peer.text(kind) or "")[0].nodes
     return [row for row in rows if row["name"] == node]
 
 
@@ -44,8 +44,8 @@ def with_device(others: dict[str, Node]) -> list[str]:
     """Return the nodes that run with a quorum device, or have one in their file."""
     return sorted(
         name
-        for name, one in others.items()
-        if one.quorum.get("qdevice_votes") is not None or one.conf.qdevice
+        for name, peer in others.items()
+        if peer.quorum.get("qdevice_votes") is not None or peer.conf.qdevice
     )
 
 
@@ -55,38 +55,38 @@ def not_level(code: str, others: dict[str, Node], node: str, fresh: Collection[s
     Between the two steps of :func:`removal` only the cluster file lists the node. That difference is ignored,
     because another rebuild can resume from it.
     """
-    gone = (node, *fresh)
-    shapes = set()
-    for one in others.values():
-        shapes |= {_shape(file.raw, gone) for file in one.files}
-    old = any(
-        one.version != one.copies["local"].version
-        and links_without(one.running, *gone) != links_without(one.configured, *gone)
-        for one in others.values()
+    excluded = (node, *fresh)
+    configs = set()
+    for peer in others.values():
+        configs |= {_normalize(file.raw, excluded) for file in peer.files}
+    outdated = any(
+        peer.version != peer.copies["local"].version
+        and links_without(peer.running, *excluded) != links_without(peer.configured, *excluded)
+        for peer in others.values()
     )
-    if len(shapes) < 2 and not old:
+    if len(configs) < 2 and not outdated:
         return []
     return [found(code, command=commands.command("apply", skip=[node]), nodes=sorted(others))]
 
 
-def _shape(text: str | None, gone: Iterable[str]) -> str | None:
+def _normalize(text: str | None, excluded: Iterable[str]) -> str | None:
     if text is None:
         return None
     try:
-        doc = _without(text, gone)
+        doc = _parse_without(text, excluded)
         doc.set_version(1)
     except conf.ConfError:
         return text
     return doc.text
 
 
-def _without(text: str, gone: Iterable[str]) -> conf.Document:
+def _parse_without(text: str, excluded: Iterable[str]) -> conf.Document:
     """Return a file without some nodes, and without ``expected_votes``.
 
     votequorum uses that number instead of the nodelist's votes, and ``pvecm`` does not update it.
     """
     doc = conf.parse(text)
-    for node in gone:
+    for node in excluded:
         doc.remove_node(node)
     doc.remove("quorum.expected_votes")
     return doc
@@ -97,9 +97,9 @@ def fixed_votes(cluster: Cluster) -> bool:
     return "expected_votes" in cluster.view.quorum
 
 
-def links_without(links: dict[int, dict[str, str]], *gone: str) -> dict[int, dict[str, str]]:
+def links_without(links: dict[int, dict[str, str]], *excluded: str) -> dict[int, dict[str, str]]:
     """Return the links without some nodes, dropping links that only those nodes have."""
-    rows = {n: {name: a for name, a in row.items() if name not in gone} for n, row in links.items()}
+    rows = {n: {name: a for name, a in row.items() if name not in excluded} for n, row in links.items()}
     return {number: row for number, row in rows.items() if row}
 
 
@@ -127,12 +127,12 @@ def removal(
     :param fresh: other empty nodes, whose votes would be missing too.
     """
     others = [name for name in layout.nodes if name not in (node, *fresh)]
-    files = (one.text("local") for one in running_others(cluster, node).values())
+    files = (peer.text("local") for peer in running_others(cluster, node).values())
     text = next(filter(None, files))
     if only_publish:
         doc = conf.parse(text)
     else:
-        doc = _without(text, (node, *fresh))
+        doc = _parse_without(text, (node, *fresh))
         doc.set_version(cluster.highest + 1)
     step = Step(
         "local",

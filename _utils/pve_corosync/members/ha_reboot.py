@@ -45,31 +45,31 @@ def empty(run: Procedure, node: str) -> None:
 
     :raises Stopped: a guest remains on the node.
     """
-    _tell_ha(run, node, enable=True)
+    _set_maintenance(run, node, enable=True)
     evacuation = Evacuation(run.ports.passed())
     announced: set[str] = set()
 
-    def missing() -> str:
-        good, bad = run.ask([node], "ha_manager.at_reboot")
-        if bad:
-            return bad[node]
-        evacuation.observe(good[node], run.ports.passed())
-        left = _describe_rest(good[node])
+    def describe_pending() -> str:
+        responses, failures = run.ask([node], "ha_manager.at_reboot")
+        if failures:
+            return failures[node]
+        evacuation.observe(responses[node], run.ports.passed())
+        pending = _describe_remaining(responses[node])
         if evacuation.failing:
-            raise Stopped(_explain_failure(run, node, evacuation), _format_end(run, node))
+            raise Stopped(_explain_failure(run, node, evacuation), _format_end_command(run, node))
         if evacuation.is_stalled:
-            text = format_message("reboot/stalled", node=node, services=left, seconds=STALL_S)
-            raise Stopped(text, _format_end(run, node))
-        if left and left not in announced:
-            announced.add(left)
-            run.ports.say(format_message("reboot/until-empty", node=node, services=left))
-        return left
+            text = format_message("reboot/stalled", node=node, services=pending, seconds=STALL_S)
+            raise Stopped(text, _format_end_command(run, node))
+        if pending and pending not in announced:
+            announced.add(pending)
+            run.ports.say(format_message("reboot/until-empty", node=node, services=pending))
+        return pending
 
-    if here := run.wait_for(node, format_message("reboot/empty", node=node), MOVE_S, missing):
-        raise Stopped(format_message("reboot/not-empty", node=node, services=here))
+    if remaining := run.wait_for(node, format_message("reboot/empty", node=node), MOVE_S, describe_pending):
+        raise Stopped(format_message("reboot/not-empty", node=node, services=remaining))
 
 
-def _describe_rest(report: dict) -> str:
+def _describe_remaining(report: dict) -> str:
     """Return what keeps a node from being empty and in maintenance mode, from ``ha_manager.at_reboot``."""
     if services := report["services"]:
         return ", ".join(f"{name} ({state})" for name, state in services.items())
@@ -78,13 +78,13 @@ def _describe_rest(report: dict) -> str:
 
 def _explain_failure(run: Procedure, node: str, evacuation: Evacuation) -> str:
     service = evacuation.failing[0]
-    question = {"service": service, "seconds": min(run.ports.passed() - evacuation.begun, MOVE_S)}
-    error = run.ask([node], "ha_manager.migration_error", question, ERROR_S)[0].get(node, {}).get("cause")
+    kwargs = {"service": service, "seconds": min(run.ports.passed() - evacuation.begun, MOVE_S)}
+    error = run.ask([node], "ha_manager.migration_error", kwargs, ERROR_S)[0].get(node, {}).get("cause")
     key = "reboot/migration-failed" if error else "reboot/migration-failed/no-task"
     return format_message(key, node=node, service=service, count=MAX_FAILURES, error=error)
 
 
-def _format_end(run: Procedure, node: str) -> str:
+def _format_end_command(run: Procedure, node: str) -> str:
     """Return the command that ends the maintenance of a node."""
     return f"salt {run.request.minions[node]} ha_manager.maintenance {node} enable=False"
 
@@ -107,28 +107,28 @@ def put_in_service(run: Procedure, node: str, guard: HaGuard, maintenance: bool)
         run.add_findings(*findings)
         stop_at(findings)
     if maintenance:
-        _tell_ha(run, node, enable=False)
+        _set_maintenance(run, node, enable=False)
         _wait_until_online(run, node)
 
 
 def _wait_until_online(run: Procedure, node: str) -> None:
     """Wait until HA has ended the maintenance of a node; the command for that is only queued."""
 
-    def missing() -> str:
-        good, bad = run.ask([node], "ha_manager.at_reboot")
-        if bad:
-            return bad[node]
-        state = good[node].get("state") or "online"  # an earlier release does not report it
-        if good[node]["maintenance"] or state != "online":
+    def describe_pending() -> str:
+        responses, failures = run.ask([node], "ha_manager.at_reboot")
+        if failures:
+            return failures[node]
+        state = responses[node].get("state") or "online"  # an earlier release does not report it
+        if responses[node]["maintenance"] or state != "online":
             return format_message("reboot/not-online", node=node)
         return ""
 
     run.ports.say(format_message("reboot/until-online", node=node))
-    if left := run.wait_for(node, format_message("reboot/online", node=node), END_S, missing):
-        raise Stopped(left)
+    if pending := run.wait_for(node, format_message("reboot/online", node=node), END_S, describe_pending):
+        raise Stopped(pending)
 
 
-def _tell_ha(run: Procedure, node: str, enable: bool) -> None:
+def _set_maintenance(run: Procedure, node: str, enable: bool) -> None:
     others = [name for name in run.request.nodes if name != node]
     member = situation.choose_writer(others, run.cluster_now())
     text = format_message("reboot/clear" if enable else "reboot/back", node=node)
@@ -147,15 +147,15 @@ def naming_maintenance(run: Procedure, node: str) -> Iterator[None]:
 
 
 def _warn_of_maintenance(run: Procedure, node: str) -> None:
-    good = run.ask([node], "ha_manager.at_reboot", {}, run.settings["gather_timeout"])[0]
-    report = good.get(node, {})
+    responses = run.ask([node], "ha_manager.at_reboot", {}, run.settings["gather_timeout"])[0]
+    report = responses.get(node, {})
     if report.get("maintenance"):
-        run.add_findings(found("reboot-maintenance", node=node, command=_format_end(run, node)))
+        run.add_findings(found("reboot-maintenance", node=node, command=_format_end_command(run, node)))
     for service, place in (report.get("staying") or {}).items():
         run.add_findings(found("reboot-stays", node=node, service=service, place=place))
 
 
 def arm_command(run: Procedure) -> str:
     """Return the command that arms HA; "" if HA is not disarmed."""
-    off = [name for name, node in run.cluster_now().answered.items() if node.disarmed]
-    return f"salt {run.request.minions[off[0]]} ha_manager.arm" if off else ""
+    disarmed = [name for name, node in run.cluster_now().answered.items() if node.disarmed]
+    return f"salt {run.request.minions[disarmed[0]]} ha_manager.arm" if disarmed else ""

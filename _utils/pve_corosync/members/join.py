@@ -92,12 +92,12 @@ def check_join(
     answered = cluster.answered
     if not isinstance(joinable, dict):
         command = f"salt {nodes[node].minion} saltutil.sync_all"
-        words = {"error": joinable}
-        case = "error" if joinable else ""
-        findings.append(found("rebuild-silent", case, command=command, node=node, words=words))
+        params = {"error": joinable}
+        variant = "error" if joinable else ""
+        findings.append(found("rebuild-silent", variant, command=command, node=node, words=params))
     elif joinable["reasons"] and not half_joined(node, cluster, joinable):
-        words = {"reasons": joinable["reasons"], "clean": CLEAN}
-        findings.append(found("rebuild-not-empty", node=node, words=words))
+        params = {"reasons": joinable["reasons"], "clean": CLEAN}
+        findings.append(found("rebuild-not-empty", node=node, words=params))
     others = running_others(cluster, node)
     quorate = others and not read_only(others)
     for name in nodes:
@@ -109,38 +109,38 @@ def check_join(
         elif not answered[name].runs:
             findings.append(found("rebuild-not-level", "stopped", node=name))
     findings += not_level("rebuild-not-level", others, node, fresh)
-    wanted = nodes[node].nodeid
+    nodeid = nodes[node].nodeid
     holders = set()
-    for one in others.values():
-        holders |= {name for name, row in one.nodelist.items() if row.get("nodeid") == wanted}
+    for peer in others.values():
+        holders |= {name for name, row in peer.nodelist.items() if row.get("nodeid") == nodeid}
     for other in sorted(holders - {node}):
-        findings.append(found("rebuild-nodeid", node=other, value=wanted, words={"joining": node}))
-    findings += _device(layout, node, cluster, others)
+        findings.append(found("rebuild-nodeid", node=other, value=nodeid, words={"joining": node}))
+    findings += _check_device(layout, node, cluster, others)
     if others and not errors(findings):
         findings += links_of(layout, node, cluster)[1]
     return findings
 
 
-def _device(layout: Layout, node: str, cluster: Cluster, others: dict[str, Node]) -> list[Finding]:
+def _check_device(layout: Layout, node: str, cluster: Cluster, others: dict[str, Node]) -> list[Finding]:
     """Check a join with a quorum device: a new node must wait, a returning one uses the device again."""
-    have = with_device(others)
-    if have and not listed(cluster, node):
-        return [found("add-qdevice", nodes=have)]
-    if have and not (layout.device or {}).get("minion"):
-        return [found("rebuild-qdevice", nodes=have)]
+    current = with_device(others)
+    if current and not listed(cluster, node):
+        return [found("add-qdevice", nodes=current)]
+    if current and not (layout.device or {}).get("minion"):
+        return [found("rebuild-qdevice", nodes=current)]
     return []
 
 
 def half_joined(node: str, cluster: Cluster, joinable: dict) -> bool:
     """Return whether an earlier join was interrupted: the node has the cluster's key and is listed."""
-    own = cluster.node(node)
+    joining = cluster.node(node)
     others = running_others(cluster, node)
-    key = own.key
-    file = own.copies["local"]
+    key = joining.key
+    file = joining.copies["local"]
     return bool(
         joinable.get("half")
         and key
-        and {one.key for one in others.values()} == {key}
+        and {peer.key for peer in others.values()} == {key}
         and listed(cluster, node)
         # never start a daemon with an older file
         and (file.raw is None or {file.sha256} == digests_of(others, "cluster_file"))
@@ -150,24 +150,24 @@ def half_joined(node: str, cluster: Cluster, joinable: dict) -> bool:
 def links_of(layout: Layout, node: str, cluster: Cluster) -> tuple[dict[int, str], list[Finding]]:
     """Return ``({link: address of the node}, findings)`` for the links that the other nodes run."""
     running: dict[int, dict[str, str]] = {}
-    for one in running_others(cluster, node).values():
-        for number, row in links_without(one.running, node).items():
+    for peer in running_others(cluster, node).values():
+        for number, row in links_without(peer.running, node).items():
             running.setdefault(number, {}).update(row)
     networks = {name: row for name, row in layout.networks.items() if node in row}
     addresses = {}
-    wrong = []
+    findings = []
     for number, row in sorted(running.items()):
-        own = [
+        matches = [
             network[node]
             for network in networks.values()
             if all(ip.canonical(network.get(other, "")) == address for other, address in row.items())
         ]
-        if own:
-            addresses[number] = own[0]
+        if matches:
+            addresses[number] = matches[0]
             continue
-        words = {"addresses": sorted(row.values()), "node": node}
-        wrong.append(found("rebuild-link", link=number, words=words))
-    return addresses, wrong
+        params = {"addresses": sorted(row.values()), "node": node}
+        findings.append(found("rebuild-link", link=number, words=params))
+    return addresses, findings
 
 
 def old_entry(layout: Layout, node: str, cluster: Cluster, links: dict[int, str]) -> str:
@@ -190,9 +190,9 @@ def old_entry(layout: Layout, node: str, cluster: Cluster, links: dict[int, str]
     if local != digests_of(others, "cluster_file"):
         return "local" if entries_of(others, node, "local") else "publish"
     row = entries_of(others, node, "cluster_file")[0]
-    have = {int(number): ip.canonical(address) for number, address in row["addresses"].items()}
+    current = {int(number): ip.canonical(address) for number, address in row["addresses"].items()}
     wanted = {number: ip.canonical(address) for number, address in links.items()}
-    return "keep" if (row["nodeid"], have) == (layout.nodes[node].nodeid, wanted) else "delnode"
+    return "keep" if (row["nodeid"], current) == (layout.nodes[node].nodeid, wanted) else "delnode"
 
 
 def guests_changed(before: dict[str, str], after: dict[str, str], node: str) -> list[Finding]:
@@ -202,13 +202,13 @@ def guests_changed(before: dict[str, str], after: dict[str, str], node: str) -> 
     :param node: the rebuilt node; the configurations that PVE kept of its old guests count too.
     """
 
-    def on_any_node(rows: dict[str, str]) -> dict[tuple[str, str], str]:
+    def index_by_guest(rows: dict[str, str]) -> dict[tuple[str, str], str]:
         return {(path.partition("/")[2], digest): path for path, digest in rows.items()}
 
-    had = on_any_node(before)
-    has = on_any_node(after)
-    if had.keys() == has.keys():
+    old = index_by_guest(before)
+    new = index_by_guest(after)
+    if old.keys() == new.keys():
         return []
-    paths = had | has
-    changed = {paths[guest] for guest in had.keys() ^ has.keys()}
+    paths = old | new
+    changed = {paths[guest] for guest in old.keys() ^ new.keys()}
     return [found("rebuild-guests", paths=sorted(changed), words={"node": node})]

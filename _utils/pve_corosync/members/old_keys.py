@@ -17,14 +17,14 @@ def old_keys(run: Procedure, node: str, member: str, joined: bool) -> list[Findi
     findings = []
     addresses = [row[node] for row in request.layout.networks.values() if node in row]
     try:
-        now = run.value(node, "pvecm.identity") if joined else {"keys": [], "host_keys": []}
-        call = {"names": [node, *addresses], "keys": now["keys"], "host_keys": now["host_keys"]}
-        known = run.value(member, "pvecm.old_keys", call)
+        current = run.value(node, "pvecm.identity") if joined else {"keys": [], "host_keys": []}
+        kwargs = {"names": [node, *addresses], "keys": current["keys"], "host_keys": current["host_keys"]}
+        known = run.value(member, "pvecm.old_keys", kwargs)
     except Stopped as exc:
         return [found("rebuild-old-key", "unknown", node=node, words={"error": str(exc)})]
     for kind in ("authorized_keys", "known_hosts"):
         for row in known[kind]:
             data = {"node": node, "file": kind, "fingerprint": row["fingerprint"]}
-            words = {"type": row["type"], "name": row["name"], "minion": request.minions[member]}
-            findings.append(found("rebuild-old-key", kind, words=words, **data))
+            params = {"type": row["type"], "name": row["name"], "minion": request.minions[member]}
+            findings.append(found("rebuild-old-key", kind, words=params, **data))
     return findings

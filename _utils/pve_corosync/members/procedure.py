@@ -48,9 +48,9 @@ class Procedure(Run):
 
     def stopped(self, error: Stopped) -> Result:
         """Return the result of a procedure that stopped halfway."""
-        words = {"error": error, "again": commands.command(self.does, self.node)}
-        item = found(f"{self.does}-failed", command=error.command, node=self.node, words=words)
-        return self.ends("failed", format_message("stopped-after", count=self.acts), item)
+        params = {"error": error, "again": commands.command(self.does, self.node)}
+        finding = found(f"{self.does}-failed", command=error.command, node=self.node, words=params)
+        return self.ends("failed", format_message("stopped-after", count=self.acts), finding)
 
     def cluster_now(self) -> Cluster:
         """Return the cluster with full facts: procedures need the configuration of the next boot."""
@@ -69,8 +69,8 @@ class Procedure(Run):
         :param test: do not take them over; the real run does that.
         :raises Stopped: a node did not release its lock.
         """
-        seen, findings = self.ports.see()  # it already omits dead runs if nobody holds the lock
-        cluster, held, dead = situation.dead_runs(seen, self.ports.over)
+        observed, findings = self.ports.see()  # it already omits dead runs if nobody holds the lock
+        cluster, held, dead = situation.dead_runs(observed, self.ports.over)
         self.add_findings(*dead, *(item for item in findings if item["code"] == "run-dead"))
         if not held or test:
             return cluster
@@ -82,7 +82,7 @@ class Procedure(Run):
 
     def values(self, nodes: Sequence[str], function: str, kwarg: dict | None = None) -> dict:
         """Call a function on nodes at once, and return ``{node: value}``."""
-        return _all_good(self.ask(nodes, function, kwarg, WAIT))
+        return _require_success(self.ask(nodes, function, kwarg, WAIT))
 
     def value(self, node: str, function: str, kwarg: dict | None = None) -> Any:
         """Call a function on one node, and return its result."""
@@ -91,24 +91,24 @@ class Procedure(Run):
     def on_all(self, nodes: Sequence[str], text: str, function: str, *args: Any) -> None:
         """Like :meth:`on`, for several nodes at once; do nothing if there are none."""
         if nodes:
-            _all_good(self.do(text, nodes, function, *args))
+            _require_success(self.do(text, nodes, function, *args))
 
     def on(self, node: str, text: str, function: str, kwarg: dict | None = None, wait: float = WAIT) -> Any:
         """Like :meth:`value`, and add a row to the report."""
         self.give_way(text)
-        return _all_good(self.do(text, [node], function, kwarg, wait, progress=text))[node]
+        return _require_success(self.do(text, [node], function, kwarg, wait, progress=text))[node]
 
     def wait_for(self, node: str, text: str, seconds: float, missing: Callable[[], str]) -> str:
         """Wait until ``missing`` returns "", as one row of the report; return what is still missing."""
 
-        def look() -> str:
+        def poll() -> str:
             self.give_way()
             return missing()
 
-        begun = self.ports.passed()
-        left = self.until(seconds, look, lambda left: not left)
-        self.note_act(self.add_row(text, [node], {node: left} if left else {}, begun))
-        return left
+        started = self.ports.passed()
+        pending = self.until(seconds, poll, lambda pending: not pending)
+        self.note_act(self.add_row(text, [node], {node: pending} if pending else {}, started))
+        return pending
 
     def give_way(self, text: str = "") -> None:
         """Stop if an operator's command is waiting for the lock: a network may have failed meanwhile.
@@ -137,10 +137,10 @@ class Procedure(Run):
         try:
             stop_at(self.stage(steps, nodes)[1])
             for step in steps:
-                begun = self.ports.passed()
+                started = self.ports.passed()
                 self.ports.say(format_message("step-of-procedure", act=step.act, text=step.text))
                 failed = self.step(step, writer, "", nodes)[1]
-                self.add_row(step.text, nodes, texts_by_node(failed), begun)
+                self.add_row(step.text, nodes, texts_by_node(failed), started)
                 stop_at(failed)
         finally:
             self.give_back(nodes)
@@ -155,20 +155,20 @@ def procedure(tells_released: bool = False) -> Callable[..., Callable[..., dict]
     :param tells_released: on failure, report HA that a dead run left disarmed; see :class:`Run`.
     """
 
-    def decorate(work: Callable[..., Result]) -> Callable[..., dict]:
-        @functools.wraps(work)
-        def carry_out(request: Request, ports: MasterBackend, *nodes: str, **how: Any) -> dict:
-            run = Procedure(work.__name__, request, ports, ",".join(nodes))
+    def decorate(function: Callable[..., Result]) -> Callable[..., dict]:
+        @functools.wraps(function)
+        def run_procedure(request: Request, ports: MasterBackend, *nodes: str, **options: Any) -> dict:
+            run = Procedure(function.__name__, request, ports, ",".join(nodes))
             run.tells_released = tells_released
-            about = {run.does: run.node} if nodes else {"phase": journal.DEVICE}
-            with run.recorded(**about):
+            journal_fields = {run.does: run.node} if nodes else {"phase": journal.DEVICE}
+            with run.recorded(**journal_fields):
                 try:
-                    run.result = work(run, *nodes, **how)
+                    run.result = function(run, *nodes, **options)
                 except Stopped as exc:
                     run.result = run.stopped(exc)
             return run.report.to_dict()
 
-        return carry_out
+        return run_procedure
 
     return decorate
 
@@ -178,11 +178,11 @@ def stop_at(findings: Sequence[Finding]) -> None:
         raise Stopped("; ".join(item["text"] for item in findings))
 
 
-def _all_good(answers: tuple[dict, dict]) -> dict:
-    good, bad = answers
-    for name, value in good.items():
+def _require_success(answers: tuple[dict, dict]) -> dict:
+    responses, failures = answers
+    for name, value in responses.items():
         if not isinstance(value, (dict, bool)):
-            bad[name] = format_message("no-answer", value=value)
-    if bad:
-        raise Stopped("; ".join(f"{name}: {text}" for name, text in bad.items()))
-    return good
+            failures[name] = format_message("no-answer", value=value)
+    if failures:
+        raise Stopped("; ".join(f"{name}: {text}" for name, text in failures.items()))
+    return responses

@@ -65,10 +65,10 @@ class RebootFacts:
         guests = row.get("guests")
         jobs = row.get("jobs")
         if guests is not None:
-            guests = [_read(Guest, guest | {"vmid": vmid}) for vmid, guest in guests.items()]
+            guests = [_from_dict(Guest, guest | {"vmid": vmid}) for vmid, guest in guests.items()]
         if jobs is not None:
-            jobs = [_read(Job, job | {"name": name}) for name, job in jobs.items()]
-        ha = _read(HaOnNode, row["ha"]) if row.get("ha") else None
+            jobs = [_from_dict(Job, job | {"name": name}) for name, job in jobs.items()]
+        ha = _from_dict(HaOnNode, row["ha"]) if row.get("ha") else None
         ceph = row.get("ceph", {"configured": False})  # an earlier release does not ask Ceph
         return cls(
             row["boot"],
@@ -83,9 +83,9 @@ class RebootFacts:
         )
 
 
-def _read(kind: type[Row], row: dict[str, Any]) -> Row:
+def _from_dict(record_type: type[Row], row: dict[str, Any]) -> Row:
     """Build a dataclass from a dict, ignoring keys that a later release may add."""
-    return kind(**{one.name: row.get(one.name) for one in fields(kind)})  # type: ignore[arg-type]
+    return record_type(**{field.name: row.get(field.name) for field in fields(record_type)})  # type: ignore[arg-type]
 
 
 @dataclass(frozen=True)
@@ -104,9 +104,9 @@ class RebootReadiness:
     def to_dict(self, force: Collection[str] = ()) -> dict[str, Any]:
         rows = []
         for check in self.checks:
-            item = check.finding
-            ok = not (item and errors([item], force))
-            remedy = item["remedy"] if item and not ok else ""
+            finding = check.finding
+            ok = not (finding and errors([finding], force))
+            remedy = finding["remedy"] if finding and not ok else ""
             rows.append({"what": check.subject, "ok": ok, "text": check.text, "remedy": remedy})
         row = {"ready": not self.against(force), "running": self.running, "checks": rows}
         if self.by_hand:
@@ -117,7 +117,7 @@ class RebootReadiness:
 def judge(
     cluster: Cluster,
     name: str,
-    own: RebootFacts | None,
+    facts: RebootFacts | None,
     runs: Sequence[str] = (),
     error: str = "",
     maintenance: bool = False,
@@ -127,23 +127,23 @@ def judge(
 
     :param maintenance: HA moves its guests away first, and is disarmed if it would reset a node.
     :param disarms: HA can be disarmed by a command; otherwise only a run can stop it.
-    :param cluster: resolved for the active layout. :param own: None if the node did not report it.
-    :param runs: the ids of runs in progress on the cluster. :param error: why ``own`` is None.
+    :param cluster: resolved for the active layout. :param facts: None if the node did not report them.
+    :param runs: the ids of runs in progress on the cluster. :param error: why ``facts`` is None.
     """
     node = cluster.answered.get(name)
     minion = cluster.layout.nodes[name].minion
-    if own is None or node is None:
+    if facts is None or node is None:
         error = cluster.refusals.get(name) or error
-        case = "error" if error else ""
+        variant = "error" if error else ""
         if LACKS_CODE in error:
-            case = "no-code"
-        item = found("reboot-silent", case, node=name, error=error, words={"minion": minion})
-        return RebootReadiness(name, (Check("node", item["text"], item),))
-    replicas = {job.name.partition("-")[0]: job.target for job in own.jobs or ()}
+            variant = "no-code"
+        finding = found("reboot-silent", variant, node=name, error=error, words={"minion": minion})
+        return RebootReadiness(name, (Check("node", finding["text"], finding),))
+    replicas = {job.name.partition("-")[0]: job.target for job in facts.jobs or ()}
     guest_checks = GuestChecks(
-        cluster, node, own.problems, own.guests, own.ha, replicas, maintenance, disarms
+        cluster, node, facts.problems, facts.guests, facts.ha, replicas, maintenance, disarms
     )
-    return _Case(cluster, node, own.problems, own, guest_checks).answer(runs)
+    return _RebootChecks(cluster, node, facts.problems, facts, guest_checks).run_checks(runs)
 
 
 def report(
@@ -153,20 +153,22 @@ def report(
 
     :param last: the node that hosts the master, which goes down with it.
     """
-    may = []
+    ready_nodes = []
     findings = []
-    for answer in by_node.values():
-        findings += answer.against(force)
-        if not answer.against(force):
-            may.append(answer)
-    first = [answer.node for answer in sorted(may, key=lambda row: (row.node == last, row.running))]
+    for readiness in by_node.values():
+        findings += readiness.against(force)
+        if not readiness.against(force):
+            ready_nodes.append(readiness)
+    first = [
+        readiness.node for readiness in sorted(ready_nodes, key=lambda row: (row.node == last, row.running))
+    ]
     later = [name for name in by_node if name not in first]
     if later:
         key = "ready-some" if first else "ready-no"
     else:
         key = "ready-all" if len(first) > 1 else "ready-yes"
     return {
-        "nodes": {name: answer.to_dict(force) for name, answer in by_node.items()},
+        "nodes": {name: readiness.to_dict(force) for name, readiness in by_node.items()},
         "first": first,
         "summary": format_message(key, first=first, later=later),
         "findings": ordered(findings),
@@ -176,56 +178,63 @@ def report(
 
 
 @dataclass(frozen=True)
-class _Case(NodeChecks):
+class _RebootChecks(NodeChecks):
     """The reboot checks of one node."""
 
-    own: RebootFacts
+    facts: RebootFacts
     guest_checks: GuestChecks
 
-    def answer(self, runs: Sequence[str]) -> RebootReadiness:
+    def run_checks(self, runs: Sequence[str]) -> RebootReadiness:
         loss = without(self.cluster, self.node)
         guests = self.guest_checks
         checks = [
-            *self._quorum(loss),
+            *self._check_quorum(loss),
             guests.check_fencing(loss),
             *guests.check_guests(),
-            ReplicaChecks(self.cluster, self.node, self.problems, self.own.jobs).check_replication(),
+            ReplicaChecks(self.cluster, self.node, self.problems, self.facts.jobs).check_replication(),
         ]
-        if ceph := check_ceph(self.node.name, self.own.ceph, self.problems.get("ceph", "")):
+        if ceph := check_ceph(self.node.name, self.facts.ceph, self.problems.get("ceph", "")):
             checks.append(ceph)
-        checks += [*self._comes_back(), self._links(), *self._check_networks(), self._other_work(runs)]
+        checks += [
+            *self._check_next_start(),
+            self._check_links(),
+            *self._check_networks(),
+            self._check_other_work(runs),
+        ]
         by_hand = guests.list_manual_steps([check.finding for check in checks if check.finding])
         return RebootReadiness(
-            self.node.name, tuple(checks), len(guests.list_running()), self.own.boot, by_hand
+            self.node.name, tuple(checks), len(guests.list_running()), self.facts.boot, by_hand
         )
 
     # -- the other nodes
 
-    def _quorum(self, loss: Loss | None) -> Iterator[Check]:
+    def _check_quorum(self, loss: Loss | None) -> Iterator[Check]:
         """Check that the other members keep quorum, by their own reports."""
         subject = "quorum"
         skip = self.cluster.skip
         if loss is None:
             yield self._unread(subject, subject)
             return
-        silent = [name for name in loss.others if name not in self.cluster.answered and name not in skip]
-        if silent:
-            target = ",".join(map(self.cluster.layout.minion, silent))
-            yield self._found(subject, "reboot-unread", "member", {"target": target}, members=silent)
-        away = [name for name in self.cluster.silent if name not in (self.node.name, *loss.others)]
+        unreachable = [name for name in loss.others if name not in self.cluster.answered and name not in skip]
+        if unreachable:
+            target = ",".join(map(self.cluster.layout.minion, unreachable))
+            yield self._found(subject, "reboot-unread", "member", {"target": target}, members=unreachable)
+        offline = [name for name in self.cluster.silent if name not in (self.node.name, *loss.others)]
         data: dict[str, Any] = {"nodes": [*loss.losers], "votes": loss.votes, "needed": loss.needed}
         if not any(node.quorate for node in self.cluster.answered.values()):
-            yield self._found(subject, "reboot-quorum", "none", **data, away=away)
+            yield self._found(subject, "reboot-quorum", "none", **data, away=offline)
         elif loss.losers:
-            yield self._found(subject, "reboot-quorum", self._why_lost(away), **data, away=away)
+            yield self._found(
+                subject, "reboot-quorum", self._classify_quorum_loss(offline), **data, away=offline
+            )
         elif loss.others:
-            words = {"nodes": loss.others, "votes": loss.votes, "needed": loss.needed}
-            yield Check(subject, format_message("ready-quorum", **words))
+            params = {"nodes": loss.others, "votes": loss.votes, "needed": loss.needed}
+            yield Check(subject, format_message("ready-quorum", **params))
         else:
             yield Check(subject, format_message("ready-quorum/nobody", node=self.node.name))
 
-    def _why_lost(self, away: list[str]) -> str:
-        if away:
+    def _classify_quorum_loss(self, offline: list[str]) -> str:
+        if offline:
             return "away"
         if self.cluster.view.qdevice:
             return "mute"
@@ -235,33 +244,35 @@ class _Case(NodeChecks):
 
     # -- the node after the reboot, and work in progress
 
-    def _comes_back(self) -> Iterator[Check]:
+    def _check_next_start(self) -> Iterator[Check]:
         """Check that the node will be a full member again after the reboot."""
         subject = "next start"
         reasons = start.not_back(self.cluster).get(self.node.name, ())
-        words = {"layout": self.cluster.layout.name, "in_file": in_file(self.cluster)}
+        params = {"layout": self.cluster.layout.name, "in_file": in_file(self.cluster)}
         for reason in reasons:
-            about: dict[str, Any] = {"node": self.node.name, "why": reason.why}
+            data: dict[str, Any] = {"node": self.node.name, "why": reason.why}
             if not reason.known:
-                item = found("reboot-unread", "start", remedy=reason.remedy, **about)
+                finding = found("reboot-unread", "start", remedy=reason.remedy, **data)
             elif reason.key:
-                item = found(
-                    "reboot-start", "key", words=words | {"key": reason.key}, forceable=False, **about
+                finding = found(
+                    "reboot-start", "key", words=params | {"key": reason.key}, forceable=False, **data
                 )
             else:
                 forceable = reason.reason == start.ADDRESS  # the operator may know what sets it
-                item = found("reboot-start", remedy=reason.remedy, words=words, forceable=forceable, **about)
-            yield Check(subject, item["text"], item)
+                finding = found(
+                    "reboot-start", remedy=reason.remedy, words=params, forceable=forceable, **data
+                )
+            yield Check(subject, finding["text"], finding)
         if not reasons:
             yield Check(subject, format_message("ready-start"))
 
-    def _links(self) -> Check:
+    def _check_links(self) -> Check:
         """Report the links that are down. They cost no node its quorum, but the next failure might."""
         view = Topology(self.cluster)
-        if not (dead := view.dead()):
+        if not (down_pairs := view.dead()):
             networks = [link.network for link in self.cluster.links.values()]
             return Check("links", format_message("ready-links", networks=networks))
-        down = [f"{network} ({', '.join(map('-'.join, pairs))})" for network, pairs in dead.items()]
+        down = [f"{network} ({', '.join(map('-'.join, pairs))})" for network, pairs in down_pairs.items()]
         spare = all(view.connected[pair] for pair in view.pairs)
         return Check(
             "links", format_message("ready-links-spare" if spare else "ready-links-down", networks=down)
@@ -274,21 +285,21 @@ class _Case(NodeChecks):
             if name in down and (users := list_users(usage)):
                 yield Check("networks", format_message("ready-network-down", network=name, users=users))
 
-    def _other_work(self, runs: Sequence[str]) -> Check:
+    def _check_other_work(self, runs: Sequence[str]) -> Check:
         """Check that the reboot would interrupt no work in progress."""
         subject = "other work"
-        tasks = self.own.tasks
+        tasks = self.facts.tasks
         if self.node.busy:
             runs = [*runs, self.node.busy["txn"]]
         if runs:
             return self._found(subject, "reboot-busy", runs=list(dict.fromkeys(runs)))
-        if tasks is None or self.own.packages is None:
+        if tasks is None or self.facts.packages is None:
             return self._unread(subject, "tasks" if tasks is None else "packages")
-        if self.own.packages:
-            return self._found(subject, "reboot-busy", "packages", programs=self.own.packages)
+        if self.facts.packages:
+            return self._found(subject, "reboot-busy", "packages", programs=self.facts.packages)
         if tasks := [task for task in tasks if not any(f":{name}:" in task for name in CONSOLES)]:
             return self._found(subject, "reboot-busy", "tasks", tasks=tasks)
-        if self.own.incoming:
+        if self.facts.incoming:
             return self._found(subject, "reboot-busy", "incoming")
         if moving := self.guest_checks.list_moving():
             return self._found(subject, "reboot-busy", "moving", services=moving)

@@ -13,11 +13,11 @@ from pve_corosync.findings import Finding, found
 
 @dataclass(frozen=True)
 class Check:
-    """One thing that was looked at."""
+    """The result of one check."""
 
     subject: str
     text: str
-    finding: Finding | None = None  #: what stands against the reboot
+    finding: Finding | None = None  #: the obstacle to the reboot, if any
 
 
 @dataclass(frozen=True)
@@ -33,13 +33,13 @@ class NodeChecks:
         return self.cluster.layout.nodes[self.node.name].minion
 
     def _found(
-        self, subject: str, code: str, case: str = "", words: dict | None = None, **data: Any
+        self, subject: str, code: str, variant: str = "", params: dict | None = None, **data: Any
     ) -> Check:
-        words = {"minion": self.minion} | (words or {})
-        item = found(code, case, words=words, node=self.node.name, **data)
-        return Check(subject, item["text"], item)
+        params = {"minion": self.minion} | (params or {})
+        finding = found(code, variant, words=params, node=self.node.name, **data)
+        return Check(subject, finding["text"], finding)
 
     def _unread(self, subject: str, part: str) -> Check:
-        """What could not be read is no good news."""
+        """Return a failed check for facts that could not be read."""
         error = self.problems.get(part, "not reported")
         return self._found(subject, "reboot-unread", part=subject, error=error)

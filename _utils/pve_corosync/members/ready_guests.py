@@ -13,7 +13,7 @@ from pve_corosync.members import ha_reboot
 from pve_corosync.members.ready_check import Check, NodeChecks
 from pve_corosync.messages import format_message
 
-#: the forms of ``pve_guests.list`` and ``ha_manager.at_reboot``.
+#: the schemas of ``pve_guests.list`` and ``ha_manager.at_reboot``.
 GUESTS = {
     answers.text: {
         "kind!": answers.one_of("vm", "ct"),
@@ -28,12 +28,12 @@ HA_ON_NODE = {
     "stuck barred unchecked": [answers.text],
     "obstacles": {answers.text: [answers.text]},
 }
-#: with which HA moves its guests away before a shutdown.
+#: the shutdown policy with which HA moves its guests away.
 MIGRATE = "migrate"
 #: the mode in which HA, disarmed, lets others manage its guests; the other one is ``freeze``.
 IGNORE = "ignore"
-#: of more guests than these, one command moves all.
-FEW = 4
+#: with more guests than this, one command that moves them all is suggested.
+MAX_SINGLE_MIGRATIONS = 4
 
 
 @dataclass(frozen=True)
@@ -46,28 +46,28 @@ class Guest:
 
     @property
     def service(self) -> str:
-        """What HA calls it."""
+        """The guest's HA service id."""
         return f"{self.kind}:{self.vmid}"
 
 
 @dataclass(frozen=True)
 class HaOnNode:
-    """What ``ha_manager.at_reboot`` returns."""
+    """A node's HA state, from ``ha_manager.at_reboot``."""
 
-    policy: str  #: at a shutdown
+    policy: str  #: the shutdown policy
     maintenance: bool
     services: Mapping[str, str]  #: ``{"vm:100": state}``
-    unsettled: Mapping[str, str] | None  #: those that HA still has to bring there
-    stuck: Sequence[str] | None  #: those that it can move to no other node
+    unsettled: Mapping[str, str] | None  #: services that HA still has to move to the node
+    stuck: Sequence[str] | None  #: services that HA cannot move to any other node
     disarmed: str | None  #: the mode in which HA is disarmed
     obstacles: Mapping[str, Sequence[str]] | None  #: devices and images that keep each from migrating
-    barred: Sequence[str] | None  #: those that HA's rules may leave no other node
-    unchecked: Sequence[str] | None  #: those of which Proxmox VE did not say whether they can migrate
+    barred: Sequence[str] | None  #: services that HA's rules may pin to the node
+    unchecked: Sequence[str] | None  #: services whose migration check Proxmox VE did not answer
 
 
 @dataclass(frozen=True)
 class GuestChecks(NodeChecks):
-    """The checks of guests and HA; None is what the node could not read."""
+    """The checks of guests and HA; a field that the node could not read is None."""
 
     guests: list[Guest] | None
     ha: HaOnNode | None
@@ -76,11 +76,11 @@ class GuestChecks(NodeChecks):
     disarms: bool  #: HA can be disarmed by a command
 
     def list_manual_steps(self, findings: list[Finding]) -> tuple[str, ...]:
-        """Return what has to be typed around the reboot if HA stands against it."""
+        """Return the commands to run around the reboot if HA blocks it."""
         codes = {item["code"] for item in findings}
         others = [name for name in self.cluster.answered if name != self.node.name]
         fence = "reboot-fence" in codes
-        if not others or not (fence or self._running_under_ha() and "reboot-guests" in codes):
+        if not others or not (fence or self._list_running_under_ha() and "reboot-guests" in codes):
             return ()
         if fence and not self.disarms:
             return ()
@@ -89,7 +89,7 @@ class GuestChecks(NodeChecks):
         return tuple(ha_reboot.by_hand(self.node.name, member, fence, force))
 
     def check_fencing(self, loss: Loss | None) -> Check:
-        """HA resets nobody for a lost quorum."""
+        """Check that HA resets no other node for a lost quorum."""
         others = {name: node for name, node in self.cluster.members.items() if name != self.node.name}
         armed = [name for name, node in others.items() if node.armed]
         fenced = [name for name in armed if loss is None or name in loss.losers]
@@ -107,41 +107,41 @@ class GuestChecks(NodeChecks):
         return [guest for guest in self.guests or () if guest.runs]
 
     def check_guests(self) -> Iterator[Check]:
-        """No guest stops with the node."""
+        """Check that no guest stops with the node."""
         running = self.list_running()
-        of_ha = self._running_under_ha()
-        rest = [guest for guest in running if guest not in of_ha]
+        managed = self._list_running_under_ha()
+        unmanaged = [guest for guest in running if guest not in managed]
         ha = self.ha
         if self.guests is None:
             yield self._unread("guests", "guests")
         elif not running:
-            kept = "ready-guests-maintenance" if ha and ha.maintenance else "ready-guests-none"
-            yield Check("guests", format_message(kept, node=self.node.name))
+            key = "ready-guests-maintenance" if ha and ha.maintenance else "ready-guests-none"
+            yield Check("guests", format_message(key, node=self.node.name))
         if not ha and self.node.ha.get("configured") is not False:
             yield self._unread("guests of HA", "ha")
-        names = _named(of_ha)
+        names = _format_guests(managed)
         disarmed = ha.disarmed if ha else (self.node.disarmed or {}).get("mode")
         if ha and not names and (self.guests is None or disarmed == IGNORE):
             names = list(ha.services)
         if names and disarmed:  # it neither moves its guests nor stops them
             yield self._found("guests", "reboot-ha", disarmed, guests=names)
         elif names and ha:
-            yield self._guests_of_ha(ha, names)
-        if rest:
-            off = [guest.vmid for guest in rest if not guest.onboot]
-            names = _named(rest)
-            case = "off" if off else ""
-            words = {"moves": "; ".join(self._moves(rest))}
-            yield self._found("guests", "reboot-guests", case, words, guests=names, off=off)
+            yield self._check_ha_guests(ha, names)
+        if unmanaged:
+            not_onboot = [guest.vmid for guest in unmanaged if not guest.onboot]
+            names = _format_guests(unmanaged)
+            variant = "off" if not_onboot else ""
+            params = {"moves": "; ".join(self._list_migration_commands(unmanaged))}
+            yield self._found("guests", "reboot-guests", variant, params, guests=names, off=not_onboot)
 
-    def _running_under_ha(self) -> list[Guest]:
+    def _list_running_under_ha(self) -> list[Guest]:
         managed = set(self.node.ha.get("resources") or ())
         if self.ha:
             managed.update(self.ha.services)
         return [guest for guest in self.list_running() if guest.service in managed]
 
-    def _guests_of_ha(self, ha: HaOnNode, names: list[str]) -> Check:
-        """HA, armed, moves its guests away, or else stops them."""
+    def _check_ha_guests(self, ha: HaOnNode, names: list[str]) -> Check:
+        """Check that armed HA moves its guests away instead of stopping them."""
         if not (self.maintenance or ha.maintenance or ha.policy == MIGRATE):
             return self._found("guests", "reboot-guests", "ha", guests=names)
         if ha.stuck:
@@ -154,19 +154,24 @@ class GuestChecks(NodeChecks):
         key = "ready-guests-migrate/unchecked" if ha.unchecked else "ready-guests-migrate"
         return Check("guests", format_message(key, guests=names, unchecked=ha.unchecked or ()))
 
-    def _moves(self, guests: list[Guest]) -> list[str]:
-        """Return what moves guests, each to the node that has its replica if there is one."""
+    def _list_migration_commands(self, guests: list[Guest]) -> list[str]:
+        """Return the commands that move guests, each to the node that has its replica if there is one."""
         others = [
             name for name, other in self.cluster.members.items() if name != self.node.name and other.quorate
         ]
         if not others:
             return ["qm migrate, pct migrate"]
-        if len(guests) > FEW:  # PVE/API2/Nodes.pm migrateall
-            how = "--with-local-disks 1 --maxworkers 1"
-            return [f"pvesh create /nodes/{self.node.name}/migrateall --target {others[0]} {how}"]
+        if len(guests) > MAX_SINGLE_MIGRATIONS:  # PVE/API2/Nodes.pm migrateall
+            options = "--with-local-disks 1 --maxworkers 1"
+            return [f"pvesh create /nodes/{self.node.name}/migrateall --target {others[0]} {options}"]
         replicas = self.replicas
-        forms = {"vm": "qm migrate {} {} --online --with-local-disks", "ct": "pct migrate {} {} --restart"}
-        return [forms[guest.kind].format(guest.vmid, replicas.get(guest.vmid, others[0])) for guest in guests]
+        templates = {
+            "vm": "qm migrate {} {} --online --with-local-disks",
+            "ct": "pct migrate {} {} --restart",
+        }
+        return [
+            templates[guest.kind].format(guest.vmid, replicas.get(guest.vmid, others[0])) for guest in guests
+        ]
 
     def list_moving(self) -> list[str]:
         """Return the services that HA is moving from or to the node."""
@@ -177,5 +182,5 @@ class GuestChecks(NodeChecks):
         return moving + [name for name in ha.unsettled or () if name not in ha.services]
 
 
-def _named(guests: list[Guest]) -> list[str]:
+def _format_guests(guests: list[Guest]) -> list[str]:
     return [f"{guest.vmid} {guest.name}" for guest in guests]

@@ -29,19 +29,19 @@ from pve_corosync.run.request import Request, armed
 #: took 12 s on a busy node.
 ASK_S = 45
 #: seconds for one poll of whether a node is back, and between two polls.
-BACK_S = 5.0
+POLL_S = 5.0
 PAUSE_S = 3.0
 #: the function that is polled, with its arguments.
-WHICH_BOOT = ("corosync.ready_facts", {"brief": True})
+BOOT_ID_CALL = ("corosync.ready_facts", {"brief": True})
 #: seconds by which the clocks of master and node may differ.
-CLOCKS_S = 60
+CLOCK_SKEW_S = 60
 #: verdict kinds that mean an outage.
 NO_QUORUM = ("no-quorum", "cut-off")
 #: seconds after which a node that never stopped responding counts as not rebooting.
 BEGINS_S = 60
 #: seconds that an outage lasts before the run stops for it: links come up some seconds after Corosync starts.
 OUTAGE_S = 15
-#: seconds until a booted node is a member with all links, and until its whole checklist passes.
+#: seconds until a booted node is a member with all links, and until its full checklist passes.
 MEMBER_S = 180
 VERIFY_S = 120
 #: the places of a failed item that has none recorded, as in earlier releases.
@@ -49,7 +49,7 @@ ANYWHERE = ["*"]
 
 
 @dataclass(frozen=True)
-class Before:
+class PriorState:
     """The state of a node before its reboot."""
 
     boot: str
@@ -59,12 +59,12 @@ class Before:
     ceph: Sequence[str] = ()  #: its Ceph daemons that were up
 
     @classmethod
-    def read(cls, noted: dict[str, Any], finished: bool) -> Before:
+    def read(cls, record: dict[str, Any], finished: bool) -> PriorState:
         """Build the state from a journal line; earlier releases record the items without places."""
-        wrong = noted.get("where")
+        wrong = record.get("where")
         if wrong is None:
-            wrong = dict.fromkeys(noted.get("wrong") or (), ANYWHERE)
-        return cls(noted["boot"], wrong, noted.get("maintenance", False), finished, noted.get("ceph", ()))
+            wrong = dict.fromkeys(record.get("wrong") or (), ANYWHERE)
+        return cls(record["boot"], wrong, record.get("maintenance", False), finished, record.get("ceph", ()))
 
     def excuses(self, row: checklist.Item) -> bool:
         """Return whether a failing item already failed before the reboot, in the same places."""
@@ -78,12 +78,12 @@ def chosen(request: Request, nodes: Sequence[str] | None) -> list[str]:
     :raises api.RunError: the list is empty; a node is unknown, or skipped; a code cannot be forced.
     """
     nodes = request.nodes if nodes is None else nodes
-    why = format_message("nodes-allowed", nodes=request.nodes)
-    wrong = [api.bad_argument("node", name, why) for name in nodes if name not in request.nodes]
+    allowed = format_message("nodes-allowed", nodes=request.nodes)
+    problems = [api.bad_argument("node", name, allowed) for name in nodes if name not in request.nodes]
     if not nodes:
-        wrong.append(api.bad_argument("nodes", "", why))
-    if wrong := wrong + check_force(request.force):
-        raise api.RunError(wrong)
+        problems.append(api.bad_argument("nodes", "", allowed))
+    if problems := problems + check_force(request.force):
+        raise api.RunError(problems)
     return list(nodes)
 
 
@@ -108,20 +108,22 @@ def may_reboot(
     """
     request = request.for_layout_in_force(observed.in_force(request.layouts()))
     cluster = ping_networks(ports, observed.toward(request.layout, skip=request.skip))
-    there = [name for name in nodes if name in cluster.answered]
-    answers = ports.ask(there, "corosync.ready_facts", {}, ASK_S) if there else {}
-    returned, errors = phases.values(request.minions, there, answers)
+    reachable = [name for name in nodes if name in cluster.answered]
+    answers = ports.ask(reachable, "corosync.ready_facts", {}, ASK_S) if reachable else {}
+    returned, errors = phases.values(request.minions, reachable, answers)
     joined = [name for name, node in cluster.answered.items() if not node.fresh]
     returned = ceph_reboot.mark_unchecked(request, ports, joined, returned)
-    owns: dict[str, RebootFacts] = {}
+    facts_by_node: dict[str, RebootFacts] = {}
     for name, value in returned.items():
         facts, errors[name] = checked(value, ready.FACTS)
         if facts:
-            owns[name] = RebootFacts.read(facts)
+            facts_by_node[name] = RebootFacts.read(facts)
     runs = ports.at_work()
     disarms = _can_disarm(request, ports, cluster)
     return {
-        name: ready.judge(cluster, name, owns.get(name), runs, errors.get(name, ""), maintenance, disarms)
+        name: ready.judge(
+            cluster, name, facts_by_node.get(name), runs, errors.get(name, ""), maintenance, disarms
+        )
         for name in nodes
     }
 
@@ -150,88 +152,90 @@ def reboot(
     """
     request = run.request
     cluster = run.without_dead_runs(test)
-    if run.refused(_of_the_master(run, nodes)):
+    if run.refused(_check_master_host(run, nodes)):
         return "refused"
     if test:
-        return _show(run, may_reboot(request, run.ports, cluster, nodes, maintenance))
-    earlier = _rebooted_earlier(run, nodes, patience)
+        return _report_readiness(run, may_reboot(request, run.ports, cluster, nodes, maintenance))
+    earlier = _find_rebooted_earlier(run, nodes, patience)
     maintenance = maintenance and any(node.ha.get("configured") for node in cluster.answered.values())
     guard = HaGuard(run)
     guard.inherit(cluster)
     joined = [name for name, facts in cluster.answered.items() if not facts.fresh]
     ceph_reboot.unset_noout(run, [name for name in joined if name not in earlier])
-    still_wrong: list[str] = []
+    still_failing: list[str] = []
     for number, node in enumerate(nodes):
-        before = earlier.get(node)
-        if before:
+        prior = earlier.get(node)
+        if prior:
             run.ports.say(format_message("reboot-earlier", node=node))
-        if before and before.finished:
+        if prior and prior.finished:
             continue
-        outage = Outage(run, node)
+        outage = OutageDetector(run, node)
         with ha_reboot.naming_maintenance(run, node):
-            if not before:
+            if not prior:
                 if number:
                     ceph_reboot.wait_until_stoppable(run, node, patience)
-                answer = _gate(run, node, maintenance)
-                if answer.against(request.force):
-                    return _show(run, {node: answer}, rebooted=nodes[:number])
-                before = _begin(run, node, patience, guard if maintenance else None)
-            still_wrong = _see_it_back(run, node, before, patience, outage, guard)
-    return run.ends("done", _summary(run, nodes, [*earlier], still_wrong))
+                readiness = _prepare_node(run, node, maintenance)
+                if readiness.against(request.force):
+                    return _report_readiness(run, {node: readiness}, rebooted=nodes[:number])
+                prior = _start_reboot(run, node, patience, guard if maintenance else None)
+            still_failing = _wait_for_recovery(run, node, prior, patience, outage, guard)
+    return run.ends("done", _summarize(run, nodes, [*earlier], still_failing))
 
 
-def _gate(run: Procedure, node: str, maintenance: bool) -> RebootReadiness:
+def _prepare_node(run: Procedure, node: str, maintenance: bool) -> RebootReadiness:
     """Return whether a node may be rebooted now; with ``maintenance``, after HA's guests have left it."""
-    answer = may_reboot(run.request, run.ports, run.cluster_now(), [node], maintenance)[node]
-    if not maintenance or answer.against(run.request.force):
-        return answer
+    readiness = may_reboot(run.request, run.ports, run.cluster_now(), [node], maintenance)[node]
+    if not maintenance or readiness.against(run.request.force):
+        return readiness
     ha_reboot.empty(run, node)  # this may take an hour, so check again
     return may_reboot(run.request, run.ports, run.cluster_now(), [node], maintenance)[node]
 
 
-def _see_it_back(
-    run: Procedure, node: str, before: Before, patience: float, outage: Outage, guard: HaGuard
+def _wait_for_recovery(
+    run: Procedure, node: str, prior: PriorState, patience: float, outage: OutageDetector, guard: HaGuard
 ) -> list[str]:
     """Wait until a node is a full member again; return the checklist items that fail as before."""
     failing: list[checklist.Item] = []
 
-    def new_failures(items: list[checklist.Item]) -> str:
+    def describe_new_failures(items: list[checklist.Item]) -> str:
         failing[:] = [row for row in items if not row["ok"]]
-        new = [row for row in failing if not before.excuses(row)]
+        new = [row for row in failing if not prior.excuses(row)]
         if new:
-            outage.look()
+            outage.check()
         return "; ".join(format_message("item-is", item=row["item"], seen=row["seen"]) for row in new)
 
     def wait(key: str, seconds: float, items: Callable[[Procedure, str], list[checklist.Item]]) -> None:
         text = format_message(key, node=node)
-        left = run.wait_for(node, text, seconds, lambda: new_failures(items(run, node)))
-        run.ports.say(format_message("reboot/state" if left else "reboot/state-good", text=text, left=left))
-        if left:
-            raise Stopped(format_message("reboot/not-as-before", node=node, seconds=seconds, left=left))
+        pending = run.wait_for(node, text, seconds, lambda: describe_new_failures(items(run, node)))
+        run.ports.say(
+            format_message("reboot/state" if pending else "reboot/state-good", text=text, left=pending)
+        )
+        if pending:
+            raise Stopped(format_message("reboot/not-as-before", node=node, seconds=seconds, left=pending))
 
-    _wait_for_boot(run, node, before, patience, outage)
-    wait("reboot/member", MEMBER_S, _link_items)
-    ha_reboot.put_in_service(run, node, guard, before.maintenance)
-    wait("reboot/in-service", patience, _ha_item)
-    ceph_reboot.wait_until_back(run, node, before.ceph, patience)
+    _wait_for_boot(run, node, prior, patience, outage)
+    wait("reboot/member", MEMBER_S, _check_links)
+    ha_reboot.put_in_service(run, node, guard, prior.maintenance)
+    wait("reboot/in-service", patience, _check_ha)
+    ceph_reboot.wait_until_back(run, node, prior.ceph, patience)
     ceph_reboot.unset_noout(run, [node])
     _repeat_failed_replication(run, node)
-    wait("reboot/checks", VERIFY_S, _all_items)
+    wait("reboot/checks", VERIFY_S, _check_all)
     return sorted({row["item"] for row in failing})
 
 
-def _summary(run: Procedure, nodes: Sequence[str], earlier: list[str], still_wrong: list[str]) -> str:
-    now = [node for node in nodes if node not in earlier]
+def _summarize(run: Procedure, nodes: Sequence[str], earlier: list[str], still_failing: list[str]) -> str:
+    rebooted = [node for node in nodes if node not in earlier]
     arm = ha_reboot.arm_command(run)
     if arm:
-        still_wrong = [item for item in still_wrong if item != "HA"]
-    if still_wrong:
+        still_failing = [item for item in still_failing if item != "HA"]
+    if still_failing:
         key = "rebooted/open"
-    elif now:
+    elif rebooted:
         key = "rebooted/only" if arm else "rebooted"
     else:
         key = "rebooted/none"
-    summary = format_message(key, nodes=now, items=still_wrong)
+    summary = format_message(key, nodes=rebooted, items=still_failing)
     if earlier:
         summary = format_message("rebooted/earlier", summary=summary, nodes=earlier)
     if arm:
@@ -239,100 +243,112 @@ def _summary(run: Procedure, nodes: Sequence[str], earlier: list[str], still_wro
     return summary
 
 
-def _of_the_master(run: Procedure, nodes: Sequence[str]) -> list[Finding]:
+def _check_master_host(run: Procedure, nodes: Sequence[str]) -> list[Finding]:
     """Return a finding for a node that is this master's own machine: its reboot would end the run."""
-    boots = run.ask(nodes, *WHICH_BOOT, BACK_S)[0] if run.ports.boot else {}
-    own = [node for node, row in boots.items() if row.get("boot") == run.ports.boot]
-    return [found("reboot-master", node=node) for node in own]
+    boots = run.ask(nodes, *BOOT_ID_CALL, POLL_S)[0] if run.ports.boot else {}
+    master_hosts = [node for node, row in boots.items() if row.get("boot") == run.ports.boot]
+    return [found("reboot-master", node=node) for node in master_hosts]
 
 
-def _rebooted_earlier(run: Procedure, nodes: Sequence[str], patience: float) -> dict[str, Before]:
+def _find_rebooted_earlier(run: Procedure, nodes: Sequence[str], patience: float) -> dict[str, PriorState]:
     """Return the nodes whose current boot was caused by an interrupted run of the same command.
 
     An unreachable node is included if it may still be rebooting.
     """
     begun: dict[str, dict] = {}
-    reached: dict[str, str] = {}
+    new_boots: dict[str, str] = {}
     finished: Sequence[str] = ()
     for row in run.ports.left_open(run.does, run.node):
         if row["event"] == "reboot begins":
             begun[row["node"]] = row
-            reached.pop(row["node"], None)
+            new_boots.pop(row["node"], None)
             finished = nodes[: nodes.index(row["node"])]
         elif row["event"] == "rebooted":
-            reached[row["node"]] = row["boot"]
-    now = run.ask(list(begun), *WHICH_BOOT, BACK_S)[0] if begun else {}
+            new_boots[row["node"]] = row["boot"]
+    current_boots = run.ask(list(begun), *BOOT_ID_CALL, POLL_S)[0] if begun else {}
 
     def is_in_that_boot(row: dict) -> bool:
         node = row["node"]
-        answer = now.get(node)
+        answer = current_boots.get(node)
         if answer is None:
-            return node not in reached
-        if node in reached or answer["boot"] == row["boot"]:
-            return answer["boot"] == reached.get(node)
-        began = answer.get("since")  # an earlier release does not report it
-        return began is None or row["time"] - CLOCKS_S < began < row["time"] + patience
+            return node not in new_boots
+        if node in new_boots or answer["boot"] == row["boot"]:
+            return answer["boot"] == new_boots.get(node)
+        booted_at = answer.get("since")  # an earlier release does not report it
+        return booted_at is None or row["time"] - CLOCK_SKEW_S < booted_at < row["time"] + patience
 
-    return {node: Before.read(row, node in finished) for node, row in begun.items() if is_in_that_boot(row)}
+    return {
+        node: PriorState.read(row, node in finished) for node, row in begun.items() if is_in_that_boot(row)
+    }
 
 
-def _show(run: Procedure, answers: dict[str, RebootReadiness], rebooted: Sequence[str] = ()) -> Result:
+def _report_readiness(
+    run: Procedure, answers: dict[str, RebootReadiness], rebooted: Sequence[str] = ()
+) -> Result:
     """End the run with each node's readiness; ``rebooted`` are the nodes that are already back."""
-    shown = ready.report(answers, run.request.force)
-    run.report.nodes = shown["nodes"]
-    run.mark_forced(shown["findings"])
-    summary = shown["summary"]
+    report = ready.report(answers, run.request.force)
+    run.report.nodes = report["nodes"]
+    run.mark_forced(report["findings"])
+    summary = report["summary"]
     if rebooted:
         summary = format_message("rebooted/some", summary=summary, nodes=rebooted)
-    return run.ends("refused" if shown["retcode"] else "test", summary, *shown["findings"])
+    return run.ends("refused" if report["retcode"] else "test", summary, *report["findings"])
 
 
-def _begin(run: Procedure, node: str, patience: float, guard: HaGuard | None) -> Before:
+def _start_reboot(run: Procedure, node: str, patience: float, guard: HaGuard | None) -> PriorState:
     """Start a node's reboot, and return its prior state.
 
     :param guard: disarms HA first if needed; given if HA has moved the node's guests away.
     """
     items = run.exit_checklist()[1]
-    wrong = {row["item"]: row.get("where") or ANYWHERE for row in items if not row["ok"]}
+    failed_items = {row["item"]: row.get("where") or ANYWHERE for row in items if not row["ok"]}
     daemons = ceph_reboot.set_noout(run, node)
-    before = Before(run.value(node, *WHICH_BOOT)["boot"], wrong, maintenance=guard is not None, ceph=daemons)
+    prior = PriorState(
+        run.value(node, *BOOT_ID_CALL)["boot"], failed_items, maintenance=guard is not None, ceph=daemons
+    )
     if guard:
         ha_reboot.release(run, node, patience, guard)
-    about: dict[str, Any] = {"wrong": sorted(wrong), "where": wrong, "maintenance": before.maintenance}
-    run.ports.note("reboot begins", node=node, boot=before.boot, ceph=daemons, **about)
-    run.on(node, format_message("reboot", node=node), "corosync.reboot_node", {"boot": before.boot})
+    details: dict[str, Any] = {
+        "wrong": sorted(failed_items),
+        "where": failed_items,
+        "maintenance": prior.maintenance,
+    }
+    run.ports.note("reboot begins", node=node, boot=prior.boot, ceph=daemons, **details)
+    run.on(node, format_message("reboot", node=node), "corosync.reboot_node", {"boot": prior.boot})
     run.ports.say(format_message("reboot/wait", node=node, minutes=patience / 60))
-    return before
+    return prior
 
 
-def _wait_for_boot(run: Procedure, node: str, before: Before, patience: float, outage: Outage) -> None:
+def _wait_for_boot(
+    run: Procedure, node: str, prior: PriorState, patience: float, outage: OutageDetector
+) -> None:
     """Wait until the node reports a new boot id.
 
     :raises Stopped: systemd refuses the reboot; the reboot never begins; the node does not come back.
     """
-    begun = run.ports.passed()
-    went = False
+    started = run.ports.passed()
+    went_down = False
     while True:
-        answer = run.ask([node], *WHICH_BOOT, BACK_S)[0].get(node)
-        passed = run.ports.passed() - begun
-        if answer and answer["boot"] != before.boot:
+        answer = run.ask([node], *BOOT_ID_CALL, POLL_S)[0].get(node)
+        elapsed = run.ports.passed() - started
+        if answer and answer["boot"] != prior.boot:
             break
-        went = went or not answer
+        went_down = went_down or not answer
         if answer and answer.get("refused"):
             raise Stopped(format_message("reboot/refused", node=node, why=answer["refused"]))
-        if not went and passed > BEGINS_S:
+        if not went_down and elapsed > BEGINS_S:
             raise Stopped(format_message("reboot/not-begun", node=node, seconds=BEGINS_S))
-        if passed > patience:
+        if elapsed > patience:
             raise Stopped(format_message("reboot/away", node=node, minutes=patience / 60))
         run.give_way()
-        if went:
-            outage.look()
+        if went_down:
+            outage.check()
         run.ports.sleep(PAUSE_S)
     run.ports.note("rebooted", node=node, boot=answer["boot"])
-    run.note_act(run.add_row(format_message("reboot/started", node=node), [node], {}, begun))
+    run.note_act(run.add_row(format_message("reboot/started", node=node), [node], {}, started))
 
 
-class Outage:
+class OutageDetector:
     """Detector of a network failure during a reboot, which needs a failover rather than waiting."""
 
     def __init__(self, run: Procedure, node: str):
@@ -342,59 +358,59 @@ class Outage:
         loss = without(cluster.toward(run.request.layout), cluster.node(node))
         #: the others lose quorum through the reboot itself, which the operator has accepted
         self.accepted = bool(loss and loss.losers)
-        self.known = self._failover(cluster)
+        self.known_command = self._find_failover(cluster)
         self.since: float | None = None
 
-    def _failover(self, cluster: Cluster) -> str:
+    def _find_failover(self, cluster: Cluster) -> str:
         """Return the failover command that status names to regain quorum; "" if there is none."""
-        self.judged = verdict.of_request(self.run.request, cluster)
-        self.looked = self.run.ports.passed()
-        command = self.judged["command"]
-        return command if self.judged["kind"] in NO_QUORUM and "corosync." in command else ""
+        self.diagnosis = verdict.of_request(self.run.request, cluster)
+        self.last_check = self.run.ports.passed()
+        command = self.diagnosis["command"]
+        return command if self.diagnosis["kind"] in NO_QUORUM and "corosync." in command else ""
 
-    def look(self) -> None:
+    def check(self) -> None:
         """Raise :class:`Stopped` if a new outage has lasted for :data:`OUTAGE_S` seconds."""
         now = self.run.ports.passed()
-        if now < self.looked + OUTAGE_S / 3:
+        if now < self.last_check + OUTAGE_S / 3:
             return
         cluster = self.run.cluster_now()
-        command = self._failover(cluster)
+        command = self._find_failover(cluster)
         accepted = self.accepted and self.node not in cluster.answered
-        if accepted or not command or command == self.known:
+        if accepted or not command or command == self.known_command:
             self.since = None
         elif self.since is None:
             self.since = now
         elif now >= self.since + OUTAGE_S:
-            raise Stopped(format_message("reboot/outage", status=self.judged["text"].rstrip(":")), command)
+            raise Stopped(format_message("reboot/outage", status=self.diagnosis["text"].rstrip(":")), command)
 
 
-def _link_items(run: Procedure, node: str) -> list[checklist.Item]:
+def _check_links(run: Procedure, node: str) -> list[checklist.Item]:
     """Return the checklist items for links, quorum and files, and for the node's membership."""
     cluster = run.cluster_in_force()
-    return [_membership(cluster, node), *run.request.checklist(cluster)[0]]
+    return [_check_membership(cluster, node), *run.request.checklist(cluster)[0]]
 
 
-def _membership(cluster: Cluster, name: str) -> checklist.Item:
+def _check_membership(cluster: Cluster, name: str) -> checklist.Item:
     """Return the checklist item that a node is back in the quorate membership, whatever failed before."""
     node = cluster.node(name)
     nodes = cluster.answered.values()
     others = {other.nodeid for other in nodes if other.quorate}
     ok = node.quorate and others <= node.members
-    seen = "" if ok else format_message("reboot/no-member", node=name)
-    return {"item": "membership", "ok": ok, "seen": seen, "expected": ""}
+    observed = "" if ok else format_message("reboot/no-member", node=name)
+    return {"item": "membership", "ok": ok, "seen": observed, "expected": ""}
 
 
-def _ha_item(run: Procedure, node: str) -> list[checklist.Item]:
+def _check_ha(run: Procedure, node: str) -> list[checklist.Item]:
     """Return the checklist item that HA runs the node's services again and has moved them back."""
-    good, bad = run.ask([node], "ha_manager.at_reboot")
-    moving = [f"{name} {state}" for name, state in (good.get(node) or {}).get("unsettled", {}).items()]
-    seen = bad.get(node) or ", ".join(moving)
-    return [{"item": "HA", "ok": not (moving or bad), "seen": seen, "expected": ""}]
+    responses, failures = run.ask([node], "ha_manager.at_reboot")
+    moving = [f"{name} {state}" for name, state in (responses.get(node) or {}).get("unsettled", {}).items()]
+    observed = failures.get(node) or ", ".join(moving)
+    return [{"item": "HA", "ok": not (moving or failures), "seen": observed, "expected": ""}]
 
 
-def _all_items(run: Procedure, node: str) -> list[checklist.Item]:
+def _check_all(run: Procedure, node: str) -> list[checklist.Item]:
     cluster, items, _accepted = run.exit_checklist()
-    return [_membership(cluster, node), *items]
+    return [_check_membership(cluster, node), *items]
 
 
 def _repeat_failed_replication(run: Procedure, node: str) -> None:

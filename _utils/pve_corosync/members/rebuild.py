@@ -35,8 +35,10 @@ def rebuild(run: Procedure, node: str, test: bool = False) -> Result:
     joinable, fresh = _ask_joinable(run, node, cluster)
     request = run.request = request.skipping(fresh)  # they join later
     run.add_findings(*(not_member(name) | {"severity": "warning"} for name in fresh))
-    own = cluster.node(node)
-    if own.version and own.quorate and own.writable:  # an earlier rebuild was interrupted after the join
+    joining = cluster.node(node)
+    if (
+        joining.version and joining.quorate and joining.writable
+    ):  # an earlier rebuild was interrupted after the join
         run.request = request.for_layout_in_force(cluster.in_force(request.layouts()))
         if test:
             return run.ends("test", format_message("join/already", node=node))
@@ -50,14 +52,14 @@ def rebuild(run: Procedure, node: str, test: bool = False) -> Result:
     join = plan_join(request.layout, node, others, fresh, cluster)
     layouts = request.layouts()
     derived = [name for name in cluster.in_force(layouts) if name not in layouts]
-    in_force = [name for name in derived or layouts if join.fits(layouts[name])]
-    request = run.request = request.for_layout_in_force(in_force)
+    active_layouts = [name for name in derived or layouts if join.fits(layouts[name])]
+    request = run.request = request.for_layout_in_force(active_layouts)
     run.report.update(request.head() | {"links": join.links})
     links = [f"{number}: {address}" for number, address in join.links.items()]
-    words = {"node": node, "member": join.member, "host": join.host, "links": links}
+    params = {"node": node, "member": join.member, "host": join.host, "links": links}
     if test:
         entry = format_message(f"old-entry/{join.old_entry}" if join.old_entry else "old-entry")
-        return run.ends("test", format_message("join/test", entry=entry, **words))
+        return run.ends("test", format_message("join/test", entry=entry, **params))
 
     guests = run.value(join.member, "pvecm.guests")
     _set_names(run, node, [node] if join.old_entry else [node, *others])  # no peer knows a new node yet
@@ -65,7 +67,7 @@ def rebuild(run: Procedure, node: str, test: bool = False) -> Result:
     if not resumed:
         _remove_old_entry(run, join)
         _exchange_ssh_keys(run, join)
-        _join(run, join, format_message("join", **words))
+        _join(run, join, format_message("join", **params))
     result = _put_in_service(run, node, "rebuilt", new_keys=True)
 
     run.add_findings(*old_keys(run, node, join.member, joined=True))
@@ -80,8 +82,10 @@ def _ask_joinable(run: Procedure, node: str, cluster: Cluster) -> tuple[Any, lis
     if node not in run.request.layout.nodes:
         return None, []
     others = [name for name in run.request.nodes if name != node and cluster.node(name).fresh]
-    good, bad = run.ask([node, *others], "pvecm.joinable", {}, WAIT)
-    return good.get(node) or bad.get(node), [x for x in others if x in good and not good[x]["reasons"]]
+    responses, failures = run.ask([node, *others], "pvecm.joinable", {}, WAIT)
+    return responses.get(node) or failures.get(node), [
+        x for x in others if x in responses and not responses[x]["reasons"]
+    ]
 
 
 def _set_names(run: Procedure, node: str, names: list[str]) -> None:
@@ -114,24 +118,27 @@ def _exchange_ssh_keys(run: Procedure, join: Join) -> None:
     node = join.node
     member = join.member
     host = join.host
-    own = run.value(node, "pvecm.identity")
-    its = run.value(member, "pvecm.identity")
+    node_keys = run.value(node, "pvecm.identity")
+    member_keys = run.value(member, "pvecm.identity")
     run.on(
-        member, format_message("admit", member=member, node=node), "pvecm.admit", {"public": own["public"]}
+        member,
+        format_message("admit", member=member, node=node),
+        "pvecm.admit",
+        {"public": node_keys["public"]},
     )
     run.on(
         node,
         format_message("know", node=node, host=host),
         "pvecm.know",
-        {"host": host, "key": its["host_key"]},
+        {"host": host, "key": member_keys["host_key"]},
     )
 
 
 def _join(run: Procedure, join: Join, text: str) -> None:
     links = {str(number): address for number, address in join.links.items()}
-    call = {"host": join.host, "links": links} | join.identity
+    kwargs = {"host": join.host, "links": links} | join.identity
     try:
-        joined = run.on(join.node, text, "pvecm.add", call, JOIN_WAIT)
+        joined = run.on(join.node, text, "pvecm.add", kwargs, JOIN_WAIT)
     except Stopped:
         if not _has_joined(run, join):
             raise
@@ -171,9 +178,9 @@ def _put_in_service(run: Procedure, node: str, result: Result, new_keys: bool = 
     wait = settings["certs_timeout"] + 5
     new_keys = run.on(node, text, "pve_certs.update", {}, wait)["changed"] or new_keys
     for name in request.nodes:
-        call = {"always": name == node and new_keys}
+        kwargs = {"always": name == node and new_keys}
         text = format_message("reload-services/node", node=name)
-        run.on(name, text, "corosync.refresh_services", call, settings["services_timeout"])
+        run.on(name, text, "corosync.refresh_services", kwargs, settings["services_timeout"])
     _use_quorum_device(run, node)
     return _verify(run, node, result)
 
@@ -192,23 +199,23 @@ def _use_quorum_device(run: Procedure, node: str) -> None:
 def _verify(run: Procedure, node: str, result: Result) -> Result:
     """Repeat the exit checklist for the active layout until it passes or times out."""
     cluster, items, accepted = run.until(
-        VERIFY_S, lambda: _checklist(run, node), lambda seen: checklist.passed(seen[1])
+        VERIFY_S, lambda: _run_checklist(run, node), lambda outcome: checklist.passed(outcome[1])
     )
     run.add_findings(*accepted)
     run.report.update(run.request.head() | {"checklist": items})
     if checklist.passed(items):
         return run.ends("failed" if errors(accepted) else result, format_message("join/true", node=node))
-    by_hand = repairs.find_manual_repairs(cluster.toward(run.request.layout, run.request.away), items)
-    if by_hand and not errors(accepted):
-        run.add_findings(*by_hand)
+    manual_repairs = repairs.find_manual_repairs(cluster.toward(run.request.layout, run.request.away), items)
+    if manual_repairs and not errors(accepted):
+        run.add_findings(*manual_repairs)
         return run.ends(result, repairs.summarize(items))
     run.report_state(cluster)
-    look = format_message("next-look", command=run.request.command_again("verify"))
-    run.report.next = [format_message("next-work", command=commands.command("rebuild", node)), look]
+    verify_hint = format_message("next-look", command=run.request.command_again("verify"))
+    run.report.next = [format_message("next-work", command=commands.command("rebuild", node)), verify_hint]
     return run.ends("failed", format_message("join/not-true", node=node))
 
 
-def _checklist(run: Procedure, rebuilt: str) -> tuple[Cluster, list[checklist.Item], list[Finding]]:
+def _run_checklist(run: Procedure, rebuilt: str) -> tuple[Cluster, list[checklist.Item], list[Finding]]:
     """Return the facts, the exit checklist and the warnings.
 
     Failed replication to the node is only a warning if all other checks pass: the replicas were lost with the
@@ -218,14 +225,18 @@ def _checklist(run: Procedure, rebuilt: str) -> tuple[Cluster, list[checklist.It
     if checklist.passed(items):
         return cluster, items, accepted
     nodes = []
-    to_it = []
+    incoming_jobs = []
     for node in cluster.answered.values():
-        jobs_of = node.exit.get("jobs") or {}
-        to_it += [job for job, row in jobs_of.items() if row["target"] == rebuilt]
-        kept = {job: row for job, row in jobs_of.items() if job not in to_it}
-        nodes.append(node.with_facts(exit=node.exit | {"jobs": kept}) if jobs_of else node)
-    others, also = run.request.checklist(cluster.with_nodes(*nodes), full=True)
-    if not to_it or not checklist.passed(others):
+        jobs = node.exit.get("jobs") or {}
+        incoming_jobs += [job for job, row in jobs.items() if row["target"] == rebuilt]
+        other_jobs = {job: row for job, row in jobs.items() if job not in incoming_jobs}
+        nodes.append(node.with_facts(exit=node.exit | {"jobs": other_jobs}) if jobs else node)
+    other_items, warnings = run.request.checklist(cluster.with_nodes(*nodes), full=True)
+    if not incoming_jobs or not checklist.passed(other_items):
         return cluster, items, accepted
-    words = {"node": rebuilt, "seen": next(item["seen"] for item in items if not item["ok"])}
-    return cluster, others, [*also, found("rebuild-replication", jobs=sorted(to_it), words=words)]
+    params = {"node": rebuilt, "seen": next(item["seen"] for item in items if not item["ok"])}
+    return (
+        cluster,
+        other_items,
+        [*warnings, found("rebuild-replication", jobs=sorted(incoming_jobs), words=params)],
+    )

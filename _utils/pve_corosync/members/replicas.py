@@ -42,7 +42,7 @@ class Job:
     name: str
     target: str
     failed: bool
-    age_s: float | None  #: since the start of the last good run
+    age_s: float | None  #: since the start of the last successful run
     due: int | None  #: see :data:`OVERDUE`; None if a node with 05c8d87c did not understand the schedule
 
 
@@ -53,15 +53,15 @@ def describe_jobs(status: Mapping[str, Mapping[str, Any]], now: float) -> dict[s
     """
     enabled = {name: row for name, row in status.items() if row["enabled"]}
     # Jobs run in turn. One that is due may wait for the rest of a pass, and for the others in the next one.
-    one_pass = SCHEDULER_S + sum(row["duration_s"] or 0 for row in enabled.values())
-    oldest_allowed = DEFAULT_INTERVAL_S + 2 * one_pass
+    pass_s = SCHEDULER_S + sum(row["duration_s"] or 0 for row in enabled.values())
+    max_age_s = DEFAULT_INTERVAL_S + 2 * pass_s
     jobs = {}
     for name, row in enabled.items():
-        last = row["last_sync"]
-        age = now - time.mktime(time.strptime(last, "%Y-%m-%d_%H:%M:%S")) if last else None
+        last_sync = row["last_sync"]
+        age = now - time.mktime(time.strptime(last_sync, "%Y-%m-%d_%H:%M:%S")) if last_sync else None
         if row["next_sync"] not in (None, "pending"):
             due = ON_SCHEDULE
-        elif age is not None and age <= oldest_allowed:
+        elif age is not None and age <= max_age_s:
             due = DUE
         else:
             due = OVERDUE
@@ -88,6 +88,6 @@ class ReplicaChecks(NodeChecks):
         oldest = max(late or self.jobs, key=lambda job: job.age_s or 0)
         age = lasting(oldest.age_s or 0)
         if late:
-            case = "unknown" if oldest.due is None else "old"
-            return self._found(subject, "reboot-replication", case, {"age": age}, jobs=[oldest.name])
+            variant = "unknown" if oldest.due is None else "old"
+            return self._found(subject, "reboot-replication", variant, {"age": age}, jobs=[oldest.name])
         return Check(subject, format_message("ready-replication", job=oldest.name, age=age))
