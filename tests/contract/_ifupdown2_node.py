@@ -87,7 +87,7 @@ def main(package, scratch):
     boot(CARDS, case["service"])
     before = list_usable(CARDS)
     write(case["after"])
-    report = boot_network.report_addresses(run("ip", "-d", "-j", "address"), may_ask=True, timeout=60)
+    report = boot_network.report_addresses(run("ip", "-d", "-j", "address"), may_query=True, timeout=60)
     cards = {case["renamed"].get(name, name): mac for name, mac in CARDS.items()}
     boot(cards, "")
     alone = list_usable(cards)

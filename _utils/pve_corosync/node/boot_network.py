@@ -1,6 +1,6 @@
 """What the next boot does to this node's addresses, according to ifupdown2.
 
-``ifquery`` is a Python program and needs up to seconds, so its answer is kept in ``/run`` until a file that
+``ifquery`` is a Python program and needs up to seconds, so its answer is cached in ``/run`` until a file that
 it read changes.
 """
 
@@ -22,7 +22,7 @@ from pve_corosync.tools import corosync, interfaces
 INTERFACES = "/etc/network/interfaces"
 #: ``pvenetcommit.service`` puts this file in place of the other one at the next boot.
 PENDING = "/etc/network/interfaces.new"
-KEPT = f"{files.RUN_DIR}/ifquery.json"
+CACHE_FILE = f"{files.RUN_DIR}/ifquery.json"
 #: ifupdown2's settings, and the places of its record of what it has brought up.
 IFUPDOWN2_FILES = (
     "/etc/network/ifupdown2/ifupdown2.conf",
@@ -38,56 +38,56 @@ class Unreadable(Exception):
     """The configuration cannot be read; the text says why."""
 
 
-def report_addresses(ip_text: str, may_ask: bool, timeout: float) -> dict[str, Any]:
+def report_addresses(ip_text: str, may_query: bool, timeout: float) -> dict[str, Any]:
     """Return the part of the fact ``next_boot`` that is about the network.
 
     :param ip_text: the output of ``ip -d -j addr``.
-    :param may_ask: whether there is time for ``ifquery`` if no answer is kept.
-    :returns: ``{"file", "addresses": {address: fate}, "interfaces", "unread"}``. Where nothing is known,
+    :param may_query: whether there is time for ``ifquery`` if no answer is cached.
+    :returns: ``{"file", "addresses": {address: fate}, "interfaces", "unread"}``. If nothing is known,
         ``addresses`` and ``interfaces`` are None, and ``unread`` says why.
     """
     name = PENDING if os.path.isfile(files.path(PENDING)) else INTERFACES
     links = boot_addresses.read_links(corosync.ip_rows(ip_text))
     try:
-        config = _load_config(files.path(name), links, may_ask, timeout)
+        config = _load_config(files.path(name), links, may_query, timeout)
     except Unreadable as error:
         return {"file": name, "addresses": None, "interfaces": None, "unread": str(error)}
     cards = boot_addresses.predict_cards(links, _read_link_files())
     fates = boot_addresses.judge_addresses(config, links, cards)
-    listed = boot_addresses.list_by_interface(fates, links)
-    return {"file": name, "addresses": fates, "interfaces": listed, "unread": ""}
+    by_interface = boot_addresses.list_by_interface(fates, links)
+    return {"file": name, "addresses": fates, "interfaces": by_interface, "unread": ""}
 
 
-def _load_config(path: str, links: list[NetDevice], may_ask: bool, timeout: float) -> Config:
-    """Return the kept answer if it is current, or else a new one."""
+def _load_config(path: str, links: list[NetDevice], may_query: bool, timeout: float) -> Config:
+    """Return the cached answer if it is current, or else a new one."""
     if not os.path.isfile(path):
         raise Unreadable(f"{path} is missing, or not a regular file")
     # A damaged record, or one of another release, is replaced.
     with contextlib.suppress(OSError, KeyError, TypeError, AttributeError):
-        kept = files.read_json(files.path(KEPT))
-        if kept["fingerprint"] == _take_fingerprint(path, kept["sources"], links):
-            return _restore_config(kept["config"])
+        cached = files.read_json(files.path(CACHE_FILE))
+        if cached["fingerprint"] == _take_fingerprint(path, cached["sources"], links):
+            return _restore_config(cached["config"])
     _read_regular_file(path)
-    if not may_ask:
+    if not may_query:
         raise Unreadable("ifquery is not run in a hurry or without quorum")
-    return _ask_and_keep(path, links, timeout)
+    return _query_and_cache(path, links, timeout)
 
 
-def _ask_and_keep(path: str, links: list[NetDevice], timeout: float) -> Config:
-    begun = time.time()
+def _query_and_cache(path: str, links: list[NetDevice], timeout: float) -> Config:
+    started = time.time()
     commands, inputs = interfaces.build_commands(path)
     results = children.run_all(commands, timeout, inputs)
-    sources = interfaces.parse_sources(_decode(results["auto"].err))
+    sources = interfaces.parse_sources(_decode_output(results["auto"].err))
     record = {"sources": sources}
-    _keep(record | {"fingerprint": ""})  # the next call finds an unreadable source without ifquery
-    contents = [_read_regular_file(source) for source in _expand(path, sources)]
+    _write_cache(record | {"fingerprint": ""})  # the next call finds an unreadable source without ifquery
+    contents = [_read_regular_file(source) for source in _expand_sources(path, sources)]
     hotplug = []
     if any(b"allow-hotplug" in content for content in contents):
         hotplug = children.run(interfaces.build_hotplug_command(path), timeout).out.split()
     config = _build_config(results, hotplug)
     fingerprint = _take_fingerprint(path, sources, links)
-    if all(files.changed(source) <= begun for source in _list_inputs(path, sources)):
-        _keep(record | {"fingerprint": fingerprint, "config": dataclasses.asdict(config)})
+    if all(files.changed(source) <= started for source in _list_inputs(path, sources)):
+        _write_cache(record | {"fingerprint": fingerprint, "config": dataclasses.asdict(config)})
     return config
 
 
@@ -96,8 +96,8 @@ def _build_config(results: dict[str, children.Result], hotplug: list[str]) -> Co
     applied = interfaces.parse_applied(results["applied"].out)
     if refusal or (refusal is not None and not hotplug):
         return Config(applied=applied, refusal=refusal)
-    for question, result in results.items():
-        if result.rc != 0 and not (question == "auto" and refusal is not None):
+    for query, result in results.items():
+        if result.rc != 0 and not (query == "auto" and refusal is not None):
             raise Unreadable(f"ifquery: {result.complaint.rpartition('; ')[2]}")
     try:
         stanzas = interfaces.parse_stanzas(results["stanzas"].out)
@@ -107,32 +107,32 @@ def _build_config(results: dict[str, children.Result], hotplug: list[str]) -> Co
     return Config(stanzas, graph, results["auto"].out.split(), hotplug, applied)
 
 
-def _restore_config(kept: dict[str, Any]) -> Config:
+def _restore_config(cached: dict[str, Any]) -> Config:
     restored: dict[str, Any] = {
-        part: {name: interfaces.Interface(**row) for name, row in kept[part].items()}
+        part: {name: interfaces.Interface(**row) for name, row in cached[part].items()}
         for part in ("interfaces", "applied")
     }
-    return Config(**kept | restored)
+    return Config(**cached | restored)
 
 
-def _keep(record: dict[str, Any]) -> None:
-    with contextlib.suppress(OSError):  # ifquery is asked again then
-        files.write_json(files.path(KEPT), record)
+def _write_cache(record: dict[str, Any]) -> None:
+    with contextlib.suppress(OSError):  # the next call runs ifquery again
+        files.write_json(files.path(CACHE_FILE), record)
 
 
 def _take_fingerprint(path: str, sources: list[str], links: list[NetDevice]) -> str:
     """Return a digest of all that the answer depends on: ``bridge-ports regex`` depends on the cards."""
-    contents = [(name, files.sha256(_read_regular_file(name))) for name in _expand(path, sources)]
+    contents = [(name, files.sha256(_read_regular_file(name))) for name in _expand_sources(path, sources)]
     changes = [files.changed(files.path(name)) for name in IFUPDOWN2_FILES]
     cards = sorted(link.name for link in links if not link.kind)
     return files.sha256(repr([path, contents, changes, cards]).encode())
 
 
 def _list_inputs(path: str, sources: list[str]) -> list[str]:
-    return [*_expand(path, sources), *map(files.path, IFUPDOWN2_FILES)]
+    return [*_expand_sources(path, sources), *map(files.path, IFUPDOWN2_FILES)]
 
 
-def _expand(path: str, sources: list[str]) -> list[str]:
+def _expand_sources(path: str, sources: list[str]) -> list[str]:
     """Return the files that ifupdown2 would read now; its releases differ in the base of a relative path."""
     patterns = {os.path.join(base, source) for source in sources for base in ("/", os.path.dirname(path))}
     return sorted({path, *(name for pattern in patterns for name in glob.glob(pattern))})
@@ -166,6 +166,6 @@ def _read_link_files() -> list[str]:
     return texts
 
 
-def _decode(output: str) -> str:
+def _decode_output(output: str) -> str:
     """Return a child's output, which has one character per byte, in the encoding of file names."""
     return os.fsdecode(output.encode("latin-1"))

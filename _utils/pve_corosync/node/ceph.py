@@ -22,7 +22,7 @@ def survey() -> dict[str, Any]:
     """Return the state of this node's daemons."""
 
     def run_all(commands: dict[str, list[str]]) -> dict[str, children.Result]:
-        return children.run_all({key: _command(words) for key, words in commands.items()}, TIMEOUT_S)
+        return children.run_all({key: _build_command(args) for key, args in commands.items()}, TIMEOUT_S)
 
     return ceph.survey(files.host(), run_all, time.time())
 
@@ -39,15 +39,15 @@ def read_undo_note() -> list[str]:
 def set_noout(osds: Sequence[str]) -> None:
     """Set the flag. The note comes first: the run may be killed between the two."""
     files.write_json(files.path(UNDO), {"noout": sorted({*read_undo_note(), *osds})})
-    children.output(_command(["osd", "set-group", "noout", *osds]), TIMEOUT_S)
+    children.output(_build_command(["osd", "set-group", "noout", *osds]), TIMEOUT_S)
 
 
 def unset_noout() -> None:
     """Remove the flag where a run has set it, and nowhere else."""
     if osds := read_undo_note():
-        children.output(_command(["osd", "unset-group", "noout", *osds]), TIMEOUT_S)
+        children.output(_build_command(["osd", "unset-group", "noout", *osds]), TIMEOUT_S)
     files.remove(files.path(UNDO))
 
 
-def _command(words: Sequence[str]) -> list[str]:
-    return ["ceph", "--conf", files.path(CONF), *words, "--format", "json"]
+def _build_command(args: Sequence[str]) -> list[str]:
+    return ["ceph", "--conf", files.path(CONF), *args, "--format", "json"]

@@ -42,7 +42,7 @@ def get_name() -> str:
 
 
 def is_loadable(text: str | None) -> bool:
-    """Tell whether OpenSSL, which pveproxy uses, can read a certificate from a text."""
+    """Return whether OpenSSL, which pveproxy uses, can read a certificate from a text."""
     # comments may have any bytes, and the library takes ASCII only
     pem = (text or "").encode("ascii", "ignore").decode()
     try:
@@ -53,7 +53,7 @@ def is_loadable(text: str | None) -> bool:
 
 
 def is_damaged() -> bool:
-    """Tell whether this node's certificate file exists, but holds no certificate."""
+    """Return whether this node's certificate file exists, but holds no certificate."""
     name = get_name()
     text = etc_pve_client.read([name], cluster_file.READ_TIMEOUT)[name]
     return text is not None and not is_loadable(text)
@@ -83,7 +83,7 @@ def update(force: bool) -> Update:
         except files.Failed as exc:
             if not old or not is_loadable(old):
                 raise
-            raise files.Failed(f"{exc}; {_restore(old, backup)}") from exc
+            raise files.Failed(f"{exc}; {_restore_certificate(old, backup)}") from exc
     return Update(before, after, seconds, backup)
 
 
@@ -95,14 +95,14 @@ def _check_files(texts: dict[str, str | None]) -> None:
         raise files.Failed(f"pvecm updatecerts ended well, but /etc/pve/{name} is empty or damaged")
 
 
-def _restore(old: str, backup: str | None) -> str:
+def _restore_certificate(old: str, backup: str | None) -> str:
     """Put the old certificate back; return the outcome as part of an error message."""
     name = get_name()
     try:
-        now = etc_pve_client.read([name], cluster_file.READ_TIMEOUT)[name]
-        if now == old:
+        current = etc_pve_client.read([name], cluster_file.READ_TIMEOUT)[name]
+        if current == old:
             return "the certificate is unchanged"
-        expected = None if now is None else now.encode("latin-1")
+        expected = None if current is None else current.encode("latin-1")
         lock = f"pve-corosync-certificate-{files.host()}"
         etc_pve_client.replace(RESTORE_TIMEOUT_S, name, expected, old.encode("latin-1"), lock)
     except files.Failed as exc:

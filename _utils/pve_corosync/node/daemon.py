@@ -24,20 +24,20 @@ TIMEOUT = api.FACTS_S
 CHECK_TIMEOUT = 20.0
 RELOAD_TIMEOUT = 30.0
 #: the pause between attempts at a deferred reload, and the minimum timeout of an attempt.
-AGAIN_S = 0.1
-LEAST_S = 0.5
+RETRY_PAUSE_S = 0.1
+MIN_ATTEMPT_S = 0.5
 #: this setting would hide all but syntax errors from standard error.
-QUIET = re.compile(rb"to_stderr\s*:\s*no\b")
+STDERR_DISABLED = re.compile(rb"to_stderr\s*:\s*no\b")
 
 
 def ask(*keys: str, timeout: float = TIMEOUT) -> dict[str, children.Result]:
     """Run the given queries in parallel. Daemon queries use the same commands as on a peer."""
-    lines = dict(node_facts.COMMANDS)
-    own = {
+    command_lines = dict(node_facts.COMMANDS)
+    pmxcfs_commands = {
         "pve": etc_pve.command(),
         "mount": etc_pve_client.look_command(),
     }
-    commands = {key: own.get(key) or shlex.split(lines[key]) for key in keys}
+    commands = {key: pmxcfs_commands.get(key) or shlex.split(command_lines[key]) for key in keys}
     names = [*node_facts.PVE_FILES.values(), *servers.PVE_FILES]
     request = {"do": "read", "names": names, "base": files.path(etc_pve.BASE)}
     return children.run_all(commands, timeout=timeout, data={"pve": json.dumps(request).encode()})
@@ -54,15 +54,15 @@ def parsed(parse: Callable, result: children.Result) -> Any:
         return None
 
 
-def runtime(answers: dict[str, children.Result]) -> dict | None:
+def runtime(results: dict[str, children.Result]) -> dict | None:
     """Return the daemon's runtime configuration from cmap; None if it is not running."""
-    cmap = parsed(corosync.cmap, answers["cmap"])
+    cmap = parsed(corosync.cmap, results["cmap"])
     return corosync.runtime(cmap) if cmap else None
 
 
-def links(answers: dict[str, children.Result], running: dict | None) -> dict:
+def links(results: dict[str, children.Result], running: dict | None) -> dict:
     """Return the status of the links to every peer, as the running daemon reports it."""
-    stats = parsed(corosync.cmap, answers["stats"])
+    stats = parsed(corosync.cmap, results["stats"])
     return corosync.link_stats(stats, running) if running and stats else {}
 
 
@@ -88,10 +88,10 @@ def own_name(text: str | None) -> str:
 
     :param text: the content of that configuration.
     """
-    answers = ask("cmap", "addresses")
+    results = ask("cmap", "addresses")
     known = node_facts.known_nodes(node_facts.described(text, "", []))
-    addresses = parsed(corosync.ip_addresses, answers["addresses"])
-    return node_facts.own_name(runtime(answers), known, addresses, files.host())
+    addresses = parsed(corosync.ip_addresses, results["addresses"])
+    return node_facts.own_name(runtime(results), known, addresses, files.host())
 
 
 def check(data: bytes, timeout: float = CHECK_TIMEOUT) -> dict:
@@ -103,18 +103,18 @@ def check(data: bytes, timeout: float = CHECK_TIMEOUT) -> dict:
         path = os.path.join(folder, "corosync.conf")
         with open(path, "wb") as file:
             # errors other than syntax errors go to the log, so send the log to stderr (measured)
-            file.write(QUIET.sub(b"to_stderr: yes", data))
+            file.write(STDERR_DISABLED.sub(b"to_stderr: yes", data))
         os.symlink(files.path("/etc/corosync/uidgid.d"), os.path.join(folder, "uidgid.d"))
         result = children.run(["corosync", "-t", "-c", path], timeout=timeout)
     if result.late:
-        why = f"corosync -t: no answer within {timeout:g} s: is a resolver of some ringX_addr dead?"
-        return {"ok": False, "text": why, "rc": None, "warnings": []}
-    seen = corosync.check_result(result.rc, result.out, result.err.replace(f"{folder}/", ""))
+        reason = f"corosync -t: no answer within {timeout:g} s: is a resolver of some ringX_addr dead?"
+        return {"ok": False, "text": reason, "rc": None, "warnings": []}
+    verdict = corosync.check_result(result.rc, result.out, result.err.replace(f"{folder}/", ""))
     return {
-        "ok": seen["ok"],
-        "text": "; ".join(seen["errors"]),
+        "ok": verdict["ok"],
+        "text": "; ".join(verdict["errors"]),
         "rc": result.rc,
-        "warnings": seen["warnings"],
+        "warnings": verdict["warnings"],
     }
 
 
@@ -123,18 +123,18 @@ def reload(timeout: float = RELOAD_TIMEOUT) -> dict:
     start = time.monotonic()
     end = start + timeout
     while True:
-        result = children.run(["corosync-cfgtool", "-R"], timeout=max(LEAST_S, end - time.monotonic()))
-        answer = corosync.reload_result(result.out, result.err, result.rc)
-        if result.late or not answer["later"] or time.monotonic() + AGAIN_S >= end:
+        result = children.run(["corosync-cfgtool", "-R"], timeout=max(MIN_ATTEMPT_S, end - time.monotonic()))
+        status = corosync.reload_result(result.out, result.err, result.rc)
+        if result.late or not status["later"] or time.monotonic() + RETRY_PAUSE_S >= end:
             break
-        time.sleep(AGAIN_S)
+        time.sleep(RETRY_PAUSE_S)
     if result.late:
         text = f"corosync-cfgtool -R did not end within {timeout:g} s"
-        answer = {"ok": False, "refused": False, "running": True, "error": text}
+        status = {"ok": False, "refused": False, "running": True, "error": text}
     return {
-        "accepted": answer["ok"],
-        "refused": answer["refused"],
-        "running": answer["running"],
-        "text": answer["error"],
+        "accepted": status["ok"],
+        "refused": status["refused"],
+        "running": status["running"],
+        "text": status["error"],
         "seconds": time.monotonic() - start,
     }

@@ -15,7 +15,7 @@ CONFIG = "datacenter.cfg"
 NOTE = "priv/pve-corosync-datacenter.json"
 #: a damaged record is saved here, so that a failover can write a new one.
 DAMAGED_NOTE = f"{NOTE}.damaged"
-_NOTE_FORM = {answers.text: {"value! layout!": answers.text}}
+_RECORD_SCHEMA = {answers.text: {"value! layout!": answers.text}}
 #: the lock that PVE's API holds to write datacenter.cfg (PVE/Cluster.pm cfs_lock_file).
 LOCK = "file-datacenter_cfg"
 WRITE_TIMEOUT = 30.0
@@ -25,24 +25,24 @@ def follow(layout: str, home: str, left: Collection[str], test: bool) -> dict:
     """Update the file for a layout. See ``pve_node.data_network`` for the arguments and the result."""
     texts = etc_pve_client.read([CONFIG, NOTE, DAMAGED_NOTE], cluster_file.READ_TIMEOUT)
     old = texts[CONFIG] or ""
-    note = texts[NOTE]
+    record = texts[NOTE]
     damaged = None if texts[DAMAGED_NOTE] is None else DAMAGED_NOTE
     try:
-        replaced = {} if note is None else stored.parse(note, _NOTE_FORM)
+        replaced = {} if record is None else stored.parse(record, _RECORD_SCHEMA)
     except stored.DamagedRecord:
         replaced = {}
         damaged = NOTE
-    new, still = datacenter.follow(old, replaced, layout, home, left)
+    new, still_replaced = datacenter.follow(old, replaced, layout, home, left)
     # a damaged record does not block a failover, and stays in place if there is nothing to record
-    if not test and (damaged != NOTE or still):
+    if not test and (damaged != NOTE or still_replaced):
         if damaged == NOTE:
-            _write(DAMAGED_NOTE, texts[DAMAGED_NOTE], (texts[DAMAGED_NOTE] or "") + (note or ""))
+            _write(DAMAGED_NOTE, texts[DAMAGED_NOTE], (texts[DAMAGED_NOTE] or "") + (record or ""))
         # record the old values before the change, and drop them only after they are restored
-        note = _write(NOTE, note, _note(replaced | still))
+        record = _write(NOTE, record, _encode_record(replaced | still_replaced))
         if new != old:
             files.back_up(CONFIG, old.encode("latin-1"))
             _write(CONFIG, texts[CONFIG], new)
-        _write(NOTE, note, _note(still))
+        _write(NOTE, record, _encode_record(still_replaced))
     if damaged and layout == home:
         raise files.Failed(_describe_damage(damaged))
     return datacenter.changed(old, new)
@@ -57,7 +57,7 @@ def _describe_damage(name: str) -> str:
     )
 
 
-def _note(replaced: dict) -> str | None:
+def _encode_record(replaced: dict) -> str | None:
     return json.dumps(replaced, sort_keys=True) if replaced else None
 
 

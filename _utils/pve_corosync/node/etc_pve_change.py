@@ -37,16 +37,16 @@ def confirmed(base: str, change: Callable[[], _T], end: float) -> _T:
     :param end: the deadline, on the monotonic clock.
     :raises OSError: the last error; at the deadline EIO if one occurred, as the database may be broken.
     """
-    unclear: OSError | None = None
+    last_error: OSError | None = None
     while True:
         try:
             return change()
         except OSError as exc:
             if exc.errno not in UNCONFIRMED:
                 raise
-            unclear = unclear if unclear and unclear.errno == errno.EIO else exc
+            last_error = last_error if last_error and last_error.errno == errno.EIO else exc
             if time.monotonic() >= end:
-                raise unclear from None
+                raise last_error from None
         time.sleep(PAUSE_S)
         require_mounted(base)
 

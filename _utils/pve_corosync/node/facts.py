@@ -39,27 +39,27 @@ def facts(minion: str | None, timeout: float = daemon.TIMEOUT, quick: bool = Fal
     :param minion: this node's minion id. :param timeout: seconds for all tools together.
     :param quick: do not wait for ifupdown2. A node without quorum never waits.
     """
-    answers = daemon.ask("version", "unit", "cmap", "stats", "quorum", "pve", "addresses", timeout=timeout)
-    rows = {name: _row(result) for name, result in answers.items() if name != "pve"}
-    rows |= _pve_rows(answers["pve"], timeout)
-    rows |= _file_rows()
-    own = node_facts.build(rows, minion or "")
-    if own["addresses"]:
-        may_ask = not quick and bool(own["quorum"] and own["quorum"]["quorate"])
-        own["next_boot"] |= boot_network.report_addresses(rows["addresses"].text, may_ask, timeout)
-    own["alive_for"] = runs.alive_for(time.clock_gettime(time.CLOCK_BOOTTIME))
-    own["routes"] = _routes(own["runtime"], own["links"])
-    own["database"] = _database(own["quorum"], own["runtime"], own["problems"])
-    own["package"] = files.package("corosync")
-    routes = _file_row("/proc/net/route").text
-    node = Node(own["node"], own)
-    own["gateway"] = system.default_interface(routes)
-    own["servers"] = _describe_servers(node, rows, routes) if node.mounted else None
-    own["refused"] = _refused(node)
-    own["disk"] = files.why_no_room(map(files.path, files.WRITTEN))
-    own["noout"] = ceph.read_undo_note()
-    own["damaged"] = _find_damaged()
-    return own
+    results = daemon.ask("version", "unit", "cmap", "stats", "quorum", "pve", "addresses", timeout=timeout)
+    rows = {name: _to_row(result) for name, result in results.items() if name != "pve"}
+    rows |= _build_pve_rows(results["pve"], timeout)
+    rows |= _read_file_rows()
+    report = node_facts.build(rows, minion or "")
+    if report["addresses"]:
+        may_query = not quick and bool(report["quorum"] and report["quorum"]["quorate"])
+        report["next_boot"] |= boot_network.report_addresses(rows["addresses"].text, may_query, timeout)
+    report["alive_for"] = runs.alive_for(time.clock_gettime(time.CLOCK_BOOTTIME))
+    report["routes"] = _query_routes(report["runtime"], report["links"])
+    report["database"] = _index_database(report["quorum"], report["runtime"], report["problems"])
+    report["package"] = files.package("corosync")
+    routes = _read_file_row("/proc/net/route").text
+    node = Node(report["node"], report)
+    report["gateway"] = system.default_interface(routes)
+    report["servers"] = _describe_servers(node, rows, routes) if node.mounted else None
+    report["refused"] = _find_refusal(node)
+    report["disk"] = files.why_no_room(map(files.path, files.WRITTEN))
+    report["noout"] = ceph.read_undo_note()
+    report["damaged"] = _find_damaged()
+    return report
 
 
 def watchdog_open() -> bool:
@@ -72,7 +72,7 @@ def watchdog_open() -> bool:
 
 def local_conf() -> str:
     """Return the text of the local file, "" if there is none."""
-    return _file_row(files.LOCAL_CONF).text
+    return _read_file_row(files.LOCAL_CONF).text
 
 
 def _find_damaged() -> list[stored.DamagedFile]:
@@ -101,25 +101,25 @@ def _describe_servers(node: Node, rows: dict[str, node_facts.Row], routes: str) 
         rows[servers.CEPH_CONF].text,
         arbiter=node.conf.device.get("net.host", ""),
         hosts_file=rows["hosts"].text,
-        mounts=_file_row("/proc/mounts").text if storage_cfg else "",
+        mounts=_read_file_row("/proc/mounts").text if storage_cfg else "",
         routes=routes,
     )
 
 
-def _row(result: children.Result) -> node_facts.Row:
+def _to_row(result: children.Result) -> node_facts.Row:
     """Convert a child process's result to a row of facts."""
     return node_facts.Row(result.rc, result.out, "" if result.late else result.complaint)
 
 
-def _pve_rows(result: children.Result, timeout: float) -> dict[str, node_facts.Row]:
+def _build_pve_rows(result: children.Result, timeout: float) -> dict[str, node_facts.Row]:
     """Return the rows read from ``/etc/pve``. If the child process hung, every row is an error."""
     Row = node_facts.Row
     names = node_facts.PVE_FILES | {name: name for name in servers.PVE_FILES}
     try:
         answer = etc_pve_client.answered(result, timeout)
     except etc_pve_client.NoAnswer as exc:
-        none = Row(None, said=f"no answer within {timeout:g} s") if exc.late else Row(1, said=str(exc))
-        return dict.fromkeys(("link", *names), none)
+        error_row = Row(None, said=f"no answer within {timeout:g} s") if exc.late else Row(1, said=str(exc))
+        return dict.fromkeys(("link", *names), error_row)
     mode = "a1ed" if answer["writable"] else "a16d" if answer["mounted"] else "0"  # as stat -c %f prints it
     rows = {"link": Row(1, said=answer["said"]) if answer["said"] else Row(0, mode)}
     for name, path in names.items():
@@ -128,7 +128,7 @@ def _pve_rows(result: children.Result, timeout: float) -> dict[str, node_facts.R
     return rows
 
 
-def _file_rows() -> dict[str, node_facts.Row]:
+def _read_file_rows() -> dict[str, node_facts.Row]:
     """Return the rows read from the local disk."""
     names = {"local": files.LOCAL_CONF, "hosts": "/etc/hosts", "hostname": "/etc/hostname"}
     names |= _locate_records()
@@ -136,12 +136,12 @@ def _file_rows() -> dict[str, node_facts.Row]:
         "time": node_facts.Row(0, repr(time.time())),
         "host": node_facts.Row(0, files.host()),
         "watchdog": node_facts.Row(0 if watchdog_open() else 1),
-        **{row: _file_row(name) for row, name in names.items()},
-        **_key_rows(),
+        **{row: _read_file_row(name) for row, name in names.items()},
+        **_read_key_rows(),
     }
 
 
-def _file_row(name: str) -> node_facts.Row:
+def _read_file_row(name: str) -> node_facts.Row:
     try:
         # a damaged corosync.conf may have any size
         data = files.read(path := files.path(name), conf.MAX_FILE + 1 if name == files.LOCAL_CONF else -1)
@@ -152,7 +152,7 @@ def _file_row(name: str) -> node_facts.Row:
     return node_facts.Row(0, data.decode("latin-1"))
 
 
-def _key_rows() -> dict[str, node_facts.Row]:
+def _read_key_rows() -> dict[str, node_facts.Row]:
     """Return the rows for the authkey's digest, mode and owner. The key itself never leaves the node."""
     try:
         with open(files.path(AUTHKEY), "rb") as file:
@@ -162,30 +162,32 @@ def _key_rows() -> dict[str, node_facts.Row]:
         return {}
     except OSError as exc:
         return {"key": node_facts.Row(1, said=files.why(exc))}
-    owner = f"{_name_of(pwd.getpwuid, stat.st_uid)}:{_name_of(grp.getgrgid, stat.st_gid)}"
+    owner = f"{_lookup_name(pwd.getpwuid, stat.st_uid)}:{_lookup_name(grp.getgrgid, stat.st_gid)}"
     return {
         "key": node_facts.Row(0, digest),
         "keymode": node_facts.Row(0, f"{stat.st_mode & 0o7777:04o} {owner}"),
     }
 
 
-def _name_of(lookup: Callable, number: int) -> str:
+def _lookup_name(lookup: Callable, number: int) -> str:
     try:
         return lookup(number)[0]
     except KeyError:
         return str(number)
 
 
-def _routes(running: dict | None, links: dict) -> list[dict]:
+def _query_routes(running: dict | None, links: dict) -> list[dict]:
     """Return the kernel's route for each link that is down; another network's rule may be the cause."""
     if not running:
         return []
-    dead = system.dead_links(running, links)
-    asked = children.run_all(dict(enumerate(map(system.route_command, dead))), timeout=1.0)
-    return [link | {"dev": system.route_device(asked[number].out)} for number, link in enumerate(dead)]
+    down_links = system.dead_links(running, links)
+    results = children.run_all(dict(enumerate(map(system.route_command, down_links))), timeout=1.0)
+    return [
+        link | {"dev": system.route_device(results[number].out)} for number, link in enumerate(down_links)
+    ]
 
 
-def _database(quorum: dict | None, running: dict, problems: list[str]) -> dict | None:
+def _index_database(quorum: dict | None, running: dict, problems: list[str]) -> dict | None:
     """Return the index of ``/etc/pve`` for the split-brain rule to compare.
 
     Return None unless this node is quorate without some of its peers.
@@ -199,7 +201,7 @@ def _database(quorum: dict | None, running: dict, problems: list[str]) -> dict |
         return None
 
 
-def _refused(node: Node) -> str | None:
+def _find_refusal(node: Node) -> str | None:
     """Return why corosync would refuse the local file; None if it runs that file or the check times out."""
     if node.text("local") is None or node.runs and node.runs_its_file():
         return None

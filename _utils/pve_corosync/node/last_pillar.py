@@ -15,7 +15,7 @@ from pve_corosync.node import files, stored
 
 PLACE = f"{files.STATE_DIR}/pillar.json"
 FORMAT = 1
-_FORM = {
+_SCHEMA = {
     "format!": answers.one_of(FORMAT),
     "since!": answers.number,
     "digest": answers.text,
@@ -25,7 +25,7 @@ _FORM = {
 
 def kept() -> dict[str, Any]:
     """Return ``{"pillar", "since", "digest"}``; empty if there is no readable copy."""
-    return stored.read(files.path(PLACE), _FORM) or {}
+    return stored.read(files.path(PLACE), _SCHEMA) or {}
 
 
 def keep(pillar: dict, digest: str) -> None:

@@ -1,4 +1,4 @@
-"""Questions to Proxmox VE about the migrations of this node's guests."""
+"""Queries of the Proxmox VE API about the migrations of this node's guests."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from pve_corosync.tools import migration
 
 log = logging.getLogger(__name__)
 
-#: seconds for the questions about all guests, and how many are asked at once: each loads the whole API.
+#: seconds for the queries about all guests, and how many run at once: each loads the whole API.
 BUDGET_S = 25.0
 WORKERS = 4
 TASK_TIMEOUT = 10.0
@@ -34,49 +34,51 @@ def ask_preconditions(services: Services, node: str) -> dict[str, Any]:
     idle = [row.name for row in services.rows if row.state in AT_REST]
     deadline = time.monotonic() + BUDGET_S
 
-    def ask(service: str) -> Any:
+    def query(service: str) -> Any:
         kind, _, vmid = service.partition(":")
-        return _get(f"/nodes/{node}/{migration.PATHS[kind]}/{vmid}/migrate", deadline - time.monotonic())
+        return _query_api(
+            f"/nodes/{node}/{migration.PATHS[kind]}/{vmid}/migrate", deadline - time.monotonic()
+        )
 
     with ThreadPoolExecutor(WORKERS) as pool:
-        answers = dict(zip(names, pool.map(ask, names)))
+        answers = dict(zip(names, pool.map(query, names)))
     obstacles = {}
     barred = []
     for name, answer in answers.items():
         answer = answer or {}
-        if found := migration.list_obstacles(answer, targets):
-            obstacles[name] = found
-        together = {name, *answer.get("dependent-ha-resources", ())}
-        if together & services.bound or migration.is_barred(answer, name, targets, idle):
+        if guest_obstacles := migration.list_obstacles(answer, targets):
+            obstacles[name] = guest_obstacles
+        group = {name, *answer.get("dependent-ha-resources", ())}
+        if group & services.bound or migration.is_barred(answer, name, targets, idle):
             barred.append(name)
     unchecked = [name for name, answer in answers.items() if answer is None]
     return {"obstacles": obstacles, "barred": barred, "unchecked": unchecked}
 
 
 def read_last_error(service: str, seconds: float) -> str:
-    """Return why a guest's last migration within so many seconds failed, "" if no task tells it."""
+    """Return why a guest's last migration in the last ``seconds`` failed, "" if no task has a reason."""
     kind, _, vmid = service.partition(":")
     tasks = f"/nodes/{files.host()}/tasks"
     since = str(int(time.time() - seconds))
-    only = ["--vmid", vmid, "--typefilter", migration.TASKS[kind], "--since", since, "--limit", "1"]
-    last = _get(tasks, TASK_TIMEOUT, *only)
+    filters = ["--vmid", vmid, "--typefilter", migration.TASKS[kind], "--since", since, "--limit", "1"]
+    last = _query_api(tasks, TASK_TIMEOUT, *filters)
     if not last or last[0].get("status") == "OK":
         return ""
-    lines = _get(f"{tasks}/{last[0]['upid']}/log", TASK_TIMEOUT, "--limit", str(LOG_LINES))
+    lines = _query_api(f"{tasks}/{last[0]['upid']}/log", TASK_TIMEOUT, "--limit", str(LOG_LINES))
     return migration.find_cause(lines or ()) or last[0].get("status", "")
 
 
 def has_incoming() -> bool:
-    """Tell whether a VM is migrating to this node: it has no task here, only a tunnel (QemuMigrate.pm)."""
+    """Return whether a VM is migrating to this node: it has no task here, only a tunnel (QemuMigrate.pm)."""
     for pid in filter(str.isdigit, os.listdir(files.path("/proc"))):
         with contextlib.suppress(OSError):  # it ended between the listing and now
-            words = (files.read(files.path(f"/proc/{pid}/cmdline")) or b"").rstrip(b"\0").split(b"\0")
-            if words[-2:] == [b"/usr/sbin/qm", b"mtunnel"]:
+            argv = (files.read(files.path(f"/proc/{pid}/cmdline")) or b"").rstrip(b"\0").split(b"\0")
+            if argv[-2:] == [b"/usr/sbin/qm", b"mtunnel"]:
                 return True
     return False
 
 
-def _get(path: str, timeout: float, *options: str) -> Any:
+def _query_api(path: str, timeout: float, *options: str) -> Any:
     """Return the API's answer, None if it gives none in time."""
     if timeout <= 0:
         return None

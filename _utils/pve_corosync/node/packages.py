@@ -19,27 +19,27 @@ FLOCK = "hhqqi4x"
 
 def at_work() -> list[str]:
     """Describe the processes that are installing packages or blocking a shutdown."""
-    found = _inhibitors()
+    programs = _list_inhibitors()
     for path in LOCKS:
-        if (pid := _holder(files.path(path))) not in (0, *found):
-            found[pid] = (files.read(f"/proc/{pid}/comm") or b"dpkg").decode("utf-8", "replace").strip()
-    return [f"{program} (process {pid})" for pid, program in found.items()]
+        if (pid := _find_lock_holder(files.path(path))) not in (0, *programs):
+            programs[pid] = (files.read(f"/proc/{pid}/comm") or b"dpkg").decode("utf-8", "replace").strip()
+    return [f"{program} (process {pid})" for pid, program in programs.items()]
 
 
-def _holder(path: str) -> int:
+def _find_lock_holder(path: str) -> int:
     """Return the pid that holds a POSIX lock on a file (0: none, -1: unknown), without taking the lock."""
     try:
         with open(path, "rb+") as file:
-            asked = struct.pack(FLOCK, fcntl.F_WRLCK, os.SEEK_SET, 0, 0, 0)
-            kind, *_, pid = struct.unpack(FLOCK, fcntl.fcntl(file, fcntl.F_GETLK, asked))
+            request = struct.pack(FLOCK, fcntl.F_WRLCK, os.SEEK_SET, 0, 0, 0)
+            kind, *_, pid = struct.unpack(FLOCK, fcntl.fcntl(file, fcntl.F_GETLK, request))
     except FileNotFoundError:
         return 0
     return 0 if kind == fcntl.F_UNLCK else pid or -1
 
 
-def _inhibitors() -> dict[int, str]:
+def _list_inhibitors() -> dict[int, str]:
     """Return ``{pid: program}`` for the locks that block a shutdown, not those that only delay it."""
-    found: dict[int, str] = {}
+    programs: dict[int, str] = {}
     for path in sorted(pathlib.Path(files.path(INHIBITORS)).glob("*")):
         if not path.name.isdigit():  # each lock also has a FIFO, which would block a reader
             continue
@@ -47,5 +47,5 @@ def _inhibitors() -> dict[int, str]:
         lock = dict(line.split("=", 1) for line in lines if "=" in line)
         blocks = lock.get("MODE") == "block" and "shutdown" in lock.get("WHAT", "").split(":")
         if blocks and os.path.exists(f"/proc/{lock.get('PID')}"):  # logind may not have seen it exit
-            found[int(lock["PID"])] = lock.get("WHO", "systemd-inhibit")
-    return found
+            programs[int(lock["PID"])] = lock.get("WHO", "systemd-inhibit")
+    return programs

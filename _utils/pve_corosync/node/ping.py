@@ -1,7 +1,7 @@
 """Ping other nodes on networks that have no link.
 
 A firewall drops ICMP by default, so a neighbour is asked for its hardware address (ARP, RFC 826; NDP, RFC
-4861), which no ordinary rule filters. The kernel's own table does not do: it calls a neighbour reachable for
+4861), which no ordinary rule filters. The kernel's own table is no help: it calls a neighbour reachable for
 half a minute after the cable was pulled. Without that answer, as behind a router, the ssh port is tried.
 """
 
@@ -19,9 +19,9 @@ from pve_corosync.cluster.node import Node
 from pve_corosync.node import ssh_ports
 
 #: seconds for the requests to a neighbour, between two of them, and for the ssh port after them.
-NEIGHBOUR_S = 0.3
-AGAIN_S = 0.1
-SSH_S = 0.3
+NEIGHBOUR_TIMEOUT_S = 0.3
+RETRY_INTERVAL_S = 0.1
+SSH_TIMEOUT_S = 0.3
 
 ETH_P_ARP = 0x0806
 ARPHRD_ETHER = 1
@@ -39,78 +39,80 @@ def ping_all(node: Node, networks: list[dict[str, str]]) -> dict[str, bool | Non
     """
     paths = []
     for addresses in networks:
-        if own := addresses.get(node.name):
-            paths += [(own, address, peer) for peer, address in addresses.items() if peer != node.name]
+        if source := addresses.get(node.name):
+            paths += [(source, address, peer) for peer, address in addresses.items() if peer != node.name]
     if not paths or not node.own:
         return {}
     with ThreadPoolExecutor(len(paths)) as pool:
-        started = {peer: pool.submit(_ping, node, own, peer, name) for own, peer, name in paths}
+        futures = {peer: pool.submit(_ping, node, source, peer, name) for source, peer, name in paths}
     results = {}
-    for peer, result in started.items():
+    for peer, future in futures.items():
         with contextlib.suppress(OSError):  # it could not be tried
-            results[peer] = result.result()
+            results[peer] = future.result()
     return results
 
 
-def _ping(node: Node, own: str, peer: str, name: str) -> bool | None:
-    if node.lacks(own):
+def _ping(node: Node, source: str, peer: str, name: str) -> bool | None:
+    if node.lacks(source):
         return False
-    interface, subnet = node.own[own]
-    family = socket.AF_INET if ip.family(own) == "ipv4" else socket.AF_INET6
+    interface, subnet = node.own[source]
+    family = socket.AF_INET if ip.family(source) == "ipv4" else socket.AF_INET6
     with socket.socket(family) as connection:
-        connection.bind((own, 0))
+        connection.bind((source, 0))
         answered = None
         if ip.is_in(peer, subnet):
-            ask = _ask_by_arp if family == socket.AF_INET else _ask_by_ndp
+            probe = _probe_arp if family == socket.AF_INET else _probe_ndp
             with contextlib.suppress(OSError):
-                answered = ask(interface, own, peer)
+                answered = probe(interface, source, peer)
         if answered:
             return True
-        connection.settimeout(SSH_S if answered is False else NEIGHBOUR_S + SSH_S)
-        error = connection.connect_ex((peer, ssh_ports.find_port(name, peer, SSH_S)))
+        connection.settimeout(SSH_TIMEOUT_S if answered is False else NEIGHBOUR_TIMEOUT_S + SSH_TIMEOUT_S)
+        error = connection.connect_ex((peer, ssh_ports.find_port(name, peer, SSH_TIMEOUT_S)))
     if error in (0, errno.ECONNREFUSED):
         return True
     return False if error in (errno.ENETUNREACH, errno.ENETDOWN) else answered
 
 
-def _ask_by_arp(interface: str, own: str, peer: str) -> bool | None:
-    """Tell whether a neighbour answers; None on an interface without Ethernet, such as WireGuard."""
+def _probe_arp(interface: str, source: str, peer: str) -> bool | None:
+    """Return whether a neighbour answers; None on an interface without Ethernet, such as WireGuard."""
     with socket.socket(socket.AF_PACKET, socket.SOCK_DGRAM) as sock:
         sock.bind((interface, ETH_P_ARP))
         *_, kind, hardware = sock.getsockname()
         if kind != ARPHRD_ETHER:
             return None
         target = socket.inet_aton(peer)
-        request = ARP_REQUEST + hardware + socket.inet_aton(own) + bytes(6) + target
-        to = (interface, ETH_P_ARP, 0, 0, BROADCAST)
-        return _exchange(sock, request, to, ARP_REPLY, target, at=14)
+        request = ARP_REQUEST + hardware + socket.inet_aton(source) + bytes(6) + target
+        destination = (interface, ETH_P_ARP, 0, 0, BROADCAST)
+        return _exchange(sock, request, destination, ARP_REPLY, target, offset=14)
 
 
-def _ask_by_ndp(interface: str, own: str, peer: str) -> bool | None:
-    """Tell whether a neighbour answers; None on an interface without Ethernet."""
+def _probe_ndp(interface: str, source: str, peer: str) -> bool | None:
+    """Return whether a neighbour answers; None on an interface without Ethernet."""
     with socket.socket(socket.AF_PACKET, socket.SOCK_DGRAM) as sock:
         sock.bind((interface, 0))
         if sock.getsockname()[3] != ARPHRD_ETHER:
             return None
     with socket.socket(socket.AF_INET6, socket.SOCK_RAW, socket.IPPROTO_ICMPV6) as sock:
         sock.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_UNICAST_HOPS, 255)
-        sock.bind((own, 0))
+        sock.bind((source, 0))
         target = socket.inet_pton(socket.AF_INET6, peer)
         request = struct.pack("!B7x", SOLICITATION) + target  # the kernel adds the checksum
-        return _exchange(sock, request, (peer, 0), bytes([ADVERTISEMENT]), target, at=8)
+        return _exchange(sock, request, (peer, 0), bytes([ADVERTISEMENT]), target, offset=8)
 
 
-def _exchange(sock: socket.socket, request: bytes, to: tuple, head: bytes, target: bytes, at: int) -> bool:
-    """Repeat a request until a reply begins with ``head`` and has the target's address at an offset."""
+def _exchange(
+    sock: socket.socket, request: bytes, destination: tuple, prefix: bytes, target: bytes, offset: int
+) -> bool:
+    """Repeat a request until a reply begins with ``prefix`` and has the target's address at an offset."""
     due = time.monotonic()
-    end = due + NEIGHBOUR_S
+    end = due + NEIGHBOUR_TIMEOUT_S
     while (now := time.monotonic()) < end:
         if now >= due:
-            sock.sendto(request, to)
-            due = now + AGAIN_S
+            sock.sendto(request, destination)
+            due = now + RETRY_INTERVAL_S
         sock.settimeout(min(due, end) - now)
         with contextlib.suppress(TimeoutError):
             reply = sock.recv(1500)
-            if reply.startswith(head) and reply.startswith(target, at):
+            if reply.startswith(prefix) and reply.startswith(target, offset):
                 return True
     return False

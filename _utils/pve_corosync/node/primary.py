@@ -25,17 +25,17 @@ PAUSE = 0.2
 
 def names(addresses: dict, test: bool) -> dict:
     """Point the node names to these addresses in /etc/hosts. See ``pve_node.names`` for the result."""
-    wanted = _checked_addresses(addresses)
+    wanted = _validate_addresses(addresses)
     name = files.host()
     if name not in wanted:
         raise files.BadArgument(
             f"addresses has no entry for this node, {name}; it has {', '.join(sorted(wanted))}"
         )
-    interface = _interface_of(wanted[name])
+    interface = _find_interface(wanted[name])
     path = os.path.realpath(files.path(HOSTS))
     old = files.read(path) or b""
     new = hosts.move(old, wanted)
-    answer: dict[str, Any] = {
+    result: dict[str, Any] = {
         "changed": new != old,
         "diff": conf.diff_changed_lines(old, new, HOSTS),
         "backup": None,
@@ -43,29 +43,29 @@ def names(addresses: dict, test: bool) -> dict:
         "notes": [],
     }
     if b"manage_etc_hosts" in old:
-        answer["notes"].append(
+        result["notes"].append(
             f"cloud-init rewrites {HOSTS} at each boot: set manage_etc_hosts to false in /etc/cloud, or"
             " the names fall back at the next reboot"
         )
     if test:
-        return answer
-    if answer["changed"]:
-        answer["backup"] = files.back_up("hosts", old)
+        return result
+    if result["changed"]:
+        result["backup"] = files.back_up("hosts", old)
         _write_hosts(path, new)
-        log.info("%s replaced, the old one is %s", path, answer["backup"])
+        log.info("%s replaced, the old one is %s", path, result["backup"])
     try:
-        answer["own"]["resolved"] = _check_own_name(name, wanted[name])
+        result["own"]["resolved"] = _check_own_name(name, wanted[name])
     except files.Failed as exc:
-        if not answer["changed"]:
+        if not result["changed"]:
             raise
         try:
             _write_hosts(path, old)
         except OSError as error:
             raise files.Failed(
-                f"{exc}; {path} could not be put back, do it by hand from {answer['backup']}: {error}"
+                f"{exc}; {path} could not be put back, do it by hand from {result['backup']}: {error}"
             ) from error
         raise files.Failed(f"{exc}; {HOSTS} is as it was before") from exc
-    return answer
+    return result
 
 
 def resolve(name: str) -> list[str]:
@@ -74,11 +74,11 @@ def resolve(name: str) -> list[str]:
     :raises files.Failed: the name does not resolve.
     """
     result = children.run(["getent", "ahosts", name], timeout=RESOLVE_TIMEOUT)
-    words = [line.split()[0] for line in split_lines(result.out) if line.strip()]
-    if addresses := [word for word in dict.fromkeys(words) if ip.parse(word) is not None]:
+    first_fields = [line.split()[0] for line in split_lines(result.out) if line.strip()]
+    if addresses := [word for word in dict.fromkeys(first_fields) if ip.parse(word) is not None]:
         return addresses
-    why = "no answer within 8 s" if result.late else f"getent ended with {result.rc}"
-    raise files.Failed(f"{name} resolves to no address on this node ({why}): give it a line in {HOSTS}")
+    reason = "no answer within 8 s" if result.late else f"getent ended with {result.rc}"
+    raise files.Failed(f"{name} resolves to no address on this node ({reason}): give it a line in {HOSTS}")
 
 
 def members() -> dict:
@@ -91,13 +91,18 @@ def members() -> dict:
 
 def wait_members(addresses: dict, timeout: float) -> dict:
     """Wait until ``.members`` shows these addresses. See ``pve_node.wait_members`` for the result."""
-    wanted = _checked_addresses(addresses)
+    wanted = _validate_addresses(addresses)
     start = time.monotonic()
     end = start + min(timeout, MAX_WAIT)
     while True:
-        seen, missing = _look_members(wanted)
+        published, missing = _compare_members(wanted)
         if not missing or time.monotonic() >= end:
-            return {"ok": not missing, "seen": seen, "missing": missing, "seconds": _since(start)}
+            return {
+                "ok": not missing,
+                "seen": published,
+                "missing": missing,
+                "seconds": _seconds_since(start),
+            }
         time.sleep(PAUSE)
 
 
@@ -107,47 +112,47 @@ def restart(address: str, timeout: float, always: bool) -> dict:
     See ``pve_node.restart_pve_cluster`` for the arguments and the result.
     """
     name = files.host()
-    wanted = _checked_addresses({name: address})
-    _interface_of(wanted[name])
+    wanted = _validate_addresses({name: address})
+    _find_interface(wanted[name])
     _check_own_name(name, wanted[name])
     seconds: dict[str, float] = {}
-    answer: dict[str, Any] = {"changed": False, "node": name, "address": wanted[name], "seconds": seconds}
-    answer["seen"], missing = _look_members(wanted)
+    result: dict[str, Any] = {"changed": False, "node": name, "address": wanted[name], "seconds": seconds}
+    result["seen"], missing = _compare_members(wanted)
     if not missing and not always:
-        return answer
+        return result
     if not services.units(["corosync"])["corosync"]["active"]:
         raise files.Failed(
             "corosync does not run, and a restart of pve-cluster would start it with whatever file it has:"
             " put the current corosync.conf in place and start corosync first"
         )
-    if why := cluster_file.why_not():
-        raise files.Failed(f"{why}: that comes before a restart of pve-cluster")
+    if reason := cluster_file.why_not():
+        raise files.Failed(f"{reason}: that comes before a restart of pve-cluster")
     start = time.monotonic()
     timeout = min(timeout, MAX_WAIT)
 
-    def look() -> str:
-        now = etc_pve_client.look()
+    def find_obstacle() -> str:
+        state = etc_pve_client.look()
         for part in ("mounted", "writable"):
-            if now[part]:
-                seconds.setdefault(part, _since(start))
-        if not now["writable"]:
-            return pve.why_not(now)
-        answer["seen"], missing = _look_members(wanted)
+            if state[part]:
+                seconds.setdefault(part, _seconds_since(start))
+        if not state["writable"]:
+            return pve.why_not(state)
+        result["seen"], missing = _compare_members(wanted)
         return "; ".join(missing)
 
     try:
         children.output(["systemctl", "restart", "pve-cluster.service"], timeout)
-        seconds["restart"] = _since(start)
-        until(look, timeout - seconds["restart"], PAUSE)
+        seconds["restart"] = _seconds_since(start)
+        until(find_obstacle, timeout - seconds["restart"], PAUSE)
     except files.Failed as exc:
         command = ["journalctl", "-u", "pve-cluster", "-n", "5", "-o", "cat", "--no-pager"]
         journal = children.run(command, timeout=5.0).out.strip().replace("\n", " | ")
         raise files.Failed(
             f"pve-cluster is not whole again after its restart: {exc}; its journal ends with: {journal}"
         ) from exc
-    seconds["members"] = _since(start)
+    seconds["members"] = _seconds_since(start)
     log.info("pve-cluster restarted, %s is at %s in .members", name, wanted[name])
-    return answer | {"changed": True}
+    return result | {"changed": True}
 
 
 def interfaces(up: bool = False) -> dict[str, list[str]]:
@@ -161,18 +166,18 @@ def interfaces(up: bool = False) -> dict[str, list[str]]:
     return corosync.ip_addresses(children.output(command, 5.0))
 
 
-def _since(start: float) -> float:
+def _seconds_since(start: float) -> float:
     return round(time.monotonic() - start, 3)
 
 
-def _checked_addresses(given: dict) -> dict[str, str]:
+def _validate_addresses(addresses: dict) -> dict[str, str]:
     try:
-        return hosts.checked(given)
+        return hosts.checked(addresses)
     except hosts.HostsError as exc:
         raise files.BadArgument(f"addresses: {exc}") from None
 
 
-def _interface_of(address: str) -> str:
+def _find_interface(address: str) -> str:
     for interface, texts in interfaces().items():
         if address in [text.split("/")[0] for text in texts]:
             return interface
@@ -199,21 +204,21 @@ def _check_own_name(name: str, wanted: str) -> list[str]:
 
 
 def _write_hosts(path: str, data: bytes) -> None:
-    was = os.stat(path) if os.path.exists(path) else None
+    old_stat = os.stat(path) if os.path.exists(path) else None
     files.replace(path, data, mode=None)
-    if was:
-        os.chown(path, was.st_uid, was.st_gid)
+    if old_stat:
+        os.chown(path, old_stat.st_uid, old_stat.st_gid)
 
 
-def _look_members(wanted: dict[str, str]) -> tuple[dict, list[str]]:
+def _compare_members(wanted: dict[str, str]) -> tuple[dict, list[str]]:
     """Read ``.members`` and return ``({name: ip|None}, [mismatches])``."""
     try:
         nodes = {name: row["ip"] for name, row in members()["nodelist"].items()}
     except files.Failed as exc:  # pve-cluster is restarting
         return {}, [str(exc)]
-    seen = {name: ip.canonical(nodes[name]) if nodes.get(name) else None for name in wanted}
-    return seen, [
-        f".members has {seen[name] or 'no address'} for {name}, {address} wanted"
+    published = {name: ip.canonical(nodes[name]) if nodes.get(name) else None for name in wanted}
+    return published, [
+        f".members has {published[name] or 'no address'} for {name}, {address} wanted"
         for name, address in wanted.items()
-        if seen[name] != address
+        if published[name] != address
     ]

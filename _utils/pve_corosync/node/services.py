@@ -36,50 +36,58 @@ def tasks() -> list[str]:
 def reload() -> dict:
     """Reload the services that can safely be reloaded. See ``pve_node.reload_services`` for details."""
     names = (FIREWALL, *RELOADED)
-    was = units(("pve-cluster", *names))
-    why_not = cluster_file.why_not()
-    before = tasks()
-    report = {name: _refresh(name, was[name], why_not) for name in names}
-    now = units(names)
+    units_before = units(("pve-cluster", *names))
+    unwritable_reason = cluster_file.why_not()
+    tasks_before = tasks()
+    report = {name: _reload_service(name, units_before[name], unwritable_reason) for name in names}
+    units_after = units(names)
     for name, entry in report.items():
-        entry["active"] = now[name]["active"]
-        entry["pid_kept"] = bool(now[name]["pid"]) and now[name]["pid"] == was[name]["pid"]
+        entry["active"] = units_after[name]["active"]
+        entry["pid_kept"] = (
+            bool(units_after[name]["pid"]) and units_after[name]["pid"] == units_before[name]["pid"]
+        )
     touched = {name: entry for name, entry in report.items() if entry["done"] != "left alone"}
     failed = [name for name, entry in touched.items() if entry["why"] or not entry["active"]]
     if FIREWALL in touched and FIREWALL not in failed:
         # systemd counts the start time from boot, so store the boot id with it
         files.write_json(
-            files.path(STAMP), {"boot": files.boot_id(), "pve_cluster": was["pve-cluster"]["since"]}
+            files.path(STAMP), {"boot": files.boot_id(), "pve_cluster": units_before["pve-cluster"]["since"]}
         )
-    after = tasks()
+    tasks_after = tasks()
     return {
         "services": report,
-        "tasks": {"before": before, "after": after, "gone": sorted(set(before) - set(after))},
+        "tasks": {
+            "before": tasks_before,
+            "after": tasks_after,
+            "gone": sorted(set(tasks_before) - set(tasks_after)),
+        },
         "failed": failed,
     }
 
 
 def looked() -> int | None:
     """Return the start time of pve-cluster as of the last reload of pve-firewall; None if unknown."""
-    noted = stored.read(files.path(STAMP), {"boot": answers.text, "pve_cluster": answers.number}) or {}
-    return noted.get("pve_cluster") if noted.get("boot") == files.boot_id() else None
+    stamp = stored.read(files.path(STAMP), {"boot": answers.text, "pve_cluster": answers.number}) or {}
+    return stamp.get("pve_cluster") if stamp.get("boot") == files.boot_id() else None
 
 
-def _refresh(name: str, unit: dict, why_not: str) -> dict:
+def _reload_service(name: str, unit: dict, unwritable_reason: str) -> dict:
     """Reload or restart one service if that is safe. Return ``{"done", "why"}``; no ``why`` on success."""
-    why = ""
+    reason = ""
     if not unit["loaded"]:
-        why = "not installed"
+        reason = "not installed"
     elif not unit["active"]:
-        why = f"does not run ({unit['state']})"
-    elif name in RELOADED and why_not:
-        why = f"{why_not}; a start of pveproxy would block up to 80 s"
+        reason = f"does not run ({unit['state']})"
+    elif name in RELOADED and unwritable_reason:
+        reason = f"{unwritable_reason}; a start of pveproxy would block up to 80 s"
     elif name in RELOADED and not unit["can_reload"]:
-        why = "cannot reload, and a restart would kill the tasks that run in it"
+        reason = "cannot reload, and a restart would kill the tasks that run in it"
     elif name == "pveproxy" and certificate.is_damaged():
-        why = f"/etc/pve/{certificate.get_name()} is empty or damaged, and the service still has the old one"
-    if why:
-        return {"done": "left alone", "why": why}
+        reason = (
+            f"/etc/pve/{certificate.get_name()} is empty or damaged, and the service still has the old one"
+        )
+    if reason:
+        return {"done": "left alone", "why": reason}
     result = children.run(["systemctl", "reload-or-restart", system.full_name(name)], timeout=60.0)
     return {
         "done": "reloaded" if unit["can_reload"] else "restarted",

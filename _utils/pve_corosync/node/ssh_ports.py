@@ -11,7 +11,7 @@ TIMEOUT_S = 5.0
 
 
 def find_ports(nodes: Mapping[str, str], timeout: float = TIMEOUT_S) -> dict[str, int | None]:
-    """Return ``{address: port}``, with None where ssh does not tell. No connection is made.
+    """Return ``{address: port}``, with None if ssh reports no port. No connection is made.
 
     :param nodes: ``{address: name of its node}``. The port can differ from one address to the next.
     """
@@ -23,5 +23,5 @@ def find_ports(nodes: Mapping[str, str], timeout: float = TIMEOUT_S) -> dict[str
 
 
 def find_port(node: str, address: str, timeout: float = TIMEOUT_S) -> int:
-    """Return the port for one address of a node, or the default where ssh does not tell."""
+    """Return the port for one address of a node, or the default if ssh reports none."""
     return find_ports({address: node}, timeout)[address] or ssh.DEFAULT_PORT

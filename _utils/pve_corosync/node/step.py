@@ -38,8 +38,8 @@ def carry_out(txn: str, step: dict, writer: str, phase: str) -> dict:
         if stored := runs.outcome(txn, int(step["number"]), phase):
             return stored
         data = runs.checked_conf(step["conf"])
-        known = _require_stage(txn, data)
-        return StepExecutor(txn, step, data, writer, phase, budget, known).carry_out()
+        run_digests = _require_stage(txn, data)
+        return StepExecutor(txn, step, data, writer, phase, budget, run_digests).execute()
 
 
 def _require_stage(txn: str, data: bytes) -> set[str]:
@@ -66,17 +66,17 @@ class StepExecutor:
     """The execution of one step, with its clock and its outcome so far."""
 
     def __init__(
-        self, txn: str, step: dict, data: bytes, writer: str, phase: str, budget: float, known: set[str]
+        self, txn: str, step: dict, data: bytes, writer: str, phase: str, budget: float, run_digests: set[str]
     ):
         self.step = step
         self.data = data
         self.version = int(step["version"])
-        seen = set(step.get("starts_from") or ())
+        expected = set(step.get("starts_from") or ())
         #: digests of the files that the plan saw or this run writes; empty if the step lists none
-        self.may_replace = seen | known if seen else set()
+        self.may_replace = expected | run_digests if expected else set()
         self.path = files.path(files.LOCAL_CONF)
-        self.clock = time.monotonic()
-        self.end = self.clock + budget
+        self.start = time.monotonic()
+        self.end = self.start + budget
         self.node = daemon.own_name(step["conf"])
         self.is_writer = bool(writer) and writer == self.node
         self.outcome = {
@@ -97,17 +97,17 @@ class StepExecutor:
             "without_quorum_s": 0.0,
         }
 
-    def carry_out(self) -> dict:
+    def execute(self) -> dict:
         """Act, wait, and store and return the outcome, with any failure as its error.
 
         The outcome is returned even if it cannot be stored, because the step has been executed.
         """
         result = self.outcome
         acts = {
-            "local": self.local,
-            "cluster": self.cluster,
-            "publish": self.publish,
-            "restart": self.restart,
+            "local": self.run_local,
+            "cluster": self.run_cluster,
+            "publish": self.run_publish,
+            "restart": self.run_restart,
         }
         try:
             acts[self.step["act"]]()
@@ -116,9 +116,9 @@ class StepExecutor:
                 result["code"] = code
             self.fail(files.why(exc))
         if result["missing"] and not result["error"]:
-            self.fail(f"not seen within {self.end - self.clock:g} s: " + "; ".join(result["missing"]))
+            self.fail(f"not seen within {self.end - self.start:g} s: " + "; ".join(result["missing"]))
         result["ok"] = not result["error"]
-        self.note_time("total")
+        self.record_time("total")
         if not result["ok"]:
             result["log"] = syslog.refusals(result["started"])
             log.error("step %(number)s of %(txn)s (%(act)s): %(error)s", result)
@@ -130,20 +130,20 @@ class StepExecutor:
 
     # -- the four acts
 
-    def local(self) -> None:
+    def run_local(self) -> None:
         """Write the local file, reload this partition, and wait. A refused file is rolled back."""
         before = self.write_local()
-        refusals, text = self.reload_until_seen()
+        refusals, text = self.reload_until_running()
         if refusals is None:
             self.wait()
             return
-        self.look()
+        self.record_state()
         if refusals:
-            self.take_back(before, refusals[-1])
+            self.restore_local(before, refusals[-1])
         else:
             self.fail(f"the running corosync did not take version {self.version}: {text}")
 
-    def cluster(self) -> None:
+    def run_cluster(self) -> None:
         """The writer replaces the cluster file; every node waits until its own daemon runs the version."""
         before = files.read(self.path)
         if before is not None and before != self.data:
@@ -151,15 +151,15 @@ class StepExecutor:
         if self.is_writer:
             self.write_cluster()
         overdue = None
-        while self.left() > 0 and not self.has_version():
+        while self.remaining() > 0 and not self.has_version():
             if overdue is None and files.read(self.path) == self.data:
                 overdue = time.monotonic() + RELOAD_OVERDUE
-                self.note_time("write")
+                self.record_time("write")
             if overdue is not None and time.monotonic() > overdue:
-                answer = daemon.reload(timeout=max(1.0, self.left()))
-                self.note_time("reload")
-                why = "" if answer["accepted"] else f": {answer['text']}"
-                text = f"pmxcfs wrote the local file but no reload came: reloaded here{why}"
+                answer = daemon.reload(timeout=max(1.0, self.remaining()))
+                self.record_time("reload")
+                reason = "" if answer["accepted"] else f": {answer['text']}"
+                text = f"pmxcfs wrote the local file but no reload came: reloaded here{reason}"
                 self.outcome["notes"].append(text)
                 overdue = float("inf")
             time.sleep(0.1)
@@ -168,30 +168,30 @@ class StepExecutor:
             text = "does not hold the bytes of the cluster file: see journalctl -u pve-cluster"
             self.fail(f"{self.path} {text}")
 
-    def publish(self) -> None:
+    def run_publish(self) -> None:
         """The writer replaces the cluster file; every node waits until it reads the new content."""
         if self.is_writer:
             self.write_cluster()
-        late = []
+        unmet = []
         while True:
             try:
-                present = cluster_file.read()
-                has = f"has version {present['version']}" if present else "does not exist"
+                current = cluster_file.read()
+                state = f"has version {current['version']}" if current else "does not exist"
             except files.Failed as exc:
                 # pmxcfs may stall for some seconds
-                present = None
-                has = f"could not be read ({exc})"
-            if present and present["sha256"] == files.sha256(self.data):
+                current = None
+                state = f"could not be read ({exc})"
+            if current and current["sha256"] == files.sha256(self.data):
                 break
-            if self.left() <= 0:
-                late = [f"/etc/pve/corosync.conf {has}, version {self.version} wanted"]
+            if self.remaining() <= 0:
+                unmet = [f"/etc/pve/corosync.conf {state}, version {self.version} wanted"]
                 break
             time.sleep(0.2)
-        self.note_time("publish")
+        self.record_time("publish")
         self.wait()
-        self.outcome["missing"] = late + self.outcome["missing"]
+        self.outcome["missing"] = unmet + self.outcome["missing"]
 
-    def restart(self) -> None:
+    def run_restart(self) -> None:
         """In phase ``files``, write the local file; in the second phase, restart corosync and wait.
 
         The phases are separate because no daemon may start before every node has the file.
@@ -205,19 +205,19 @@ class StepExecutor:
                 f"{self.path} does not hold version {self.version} of this step: run phase files on"
                 " every node first; a daemon that starts with an older file than its peers exits"
             )
-        limit = self.left() + self.late()
+        limit = self.remaining() + self.grace()
         result = children.run(["systemctl", "restart", "corosync"], timeout=limit)
-        self.note_time("restart")
+        self.record_time("restart")
         if result.rc != 0:
-            late = f"did not end within {limit:.0f} s, and goes on: see journalctl -u corosync"
-            why = late if result.late else result.complaint + syslog.why(self.outcome["started"])
-            raise files.Failed(f"systemctl restart corosync: {why}")
+            timeout_text = f"did not end within {limit:.0f} s, and goes on: see journalctl -u corosync"
+            reason = timeout_text if result.late else result.complaint + syslog.why(self.outcome["started"])
+            raise files.Failed(f"systemctl restart corosync: {reason}")
         systemd_timer.start_qdevice()
         self.end = max(self.end, time.monotonic() + 1.0)
         while True:
             self.wait(limit=2.0)
             state = daemon.unit()["state"]
-            if not self.outcome["missing"] or state not in ("active", "activating") or self.left() <= 0:
+            if not self.outcome["missing"] or state not in ("active", "activating") or self.remaining() <= 0:
                 break
         if state not in ("active", "activating"):
             self.fail(
@@ -238,30 +238,32 @@ class StepExecutor:
         before = files.read(self.path)
         if before != self.data:
             runs.refuse_edited(self.path, before, self.may_replace)
-            has = None if before is None else runs.version_of(before.decode("latin-1"))
+            current_version = None if before is None else runs.version_of(before.decode("latin-1"))
             # a restart may reuse the version and still join its peers; a reload could not be verified
-            same_will_do = self.step["act"] == "restart" and self.may_replace
-            if has is not None and (has > self.version or (has == self.version and not same_will_do)):
+            may_reuse_version = self.step["act"] == "restart" and self.may_replace
+            if current_version is not None and (
+                current_version > self.version or (current_version == self.version and not may_reuse_version)
+            ):
                 raise files.Failed(
-                    f"{self.path} has version {has}, with other bytes than version {self.version} of this"
-                    " step: plan again with a version above every copy"
+                    f"{self.path} has version {current_version}, with other bytes than version"
+                    f" {self.version} of this step: plan again with a version above every copy"
                 )
             if before is not None:
                 self.back_up(before)
             files.ensure_folder(os.path.dirname(self.path), 0o755)
             files.replace(self.path, self.data, None)
-        self.note_time("write")
+        self.record_time("write")
         return before
 
     def write_cluster(self) -> None:
         """Replace the cluster file as PVE does, with a backup of its previous content."""
         written = cluster_file.write(
             self.step["conf"],
-            wait=max(0.0, self.left()),
-            timeout=self.left() + self.late(),
+            wait=max(0.0, self.remaining()),
+            timeout=self.remaining() + self.grace(),
             known=sorted(self.may_replace),
         )
-        self.note_time("write")
+        self.record_time("write")
         if written["backup"]:
             self.outcome["backups"].append(written["backup"])
         if not written["changed"]:
@@ -269,7 +271,7 @@ class StepExecutor:
 
     # -- the daemon
 
-    def reload_until_seen(self) -> tuple[list[str] | None, str]:
+    def reload_until_running(self) -> tuple[list[str] | None, str]:
         """Reload until the daemon runs the version. Return the refusals (None on success) and last message.
 
         A peer's reload can come before or after this node's file is written. So the running version decides,
@@ -277,13 +279,15 @@ class StepExecutor:
         """
         refusals: list[str] = []
         for _attempt in range(3):
-            answer = daemon.reload(timeout=min(daemon.RELOAD_TIMEOUT, max(1.0, self.left())))
+            answer = daemon.reload(timeout=min(daemon.RELOAD_TIMEOUT, max(1.0, self.remaining())))
             text = answer["text"] or "the reload was accepted"
-            self.note_time("reload")
+            self.record_time("reload")
             pause = time.monotonic() + (0.25 if answer["refused"] else 1.0 if answer["running"] else 0.0)
-            while not (seen := self.has_version()) and time.monotonic() < pause and self.left() > 0:
+            while (
+                not (is_running := self.has_version()) and time.monotonic() < pause and self.remaining() > 0
+            ):
                 time.sleep(0.05)
-            if seen:
+            if is_running:
                 if answer["text"]:
                     self.outcome["notes"].append(f"the version runs, but the reload said: {answer['text']}")
                 return None, text
@@ -291,31 +295,31 @@ class StepExecutor:
                 return [], f"{text}. The new file is in place: systemctl start corosync"
             if answer["refused"]:
                 refusals += [answer["text"]]
-            if len(refusals) > 1 or self.left() <= 0:
+            if len(refusals) > 1 or self.remaining() <= 0:
                 break
         return refusals, text
 
-    def take_back(self, before: bytes | None, refusal: str) -> None:
+    def restore_local(self, before: bytes | None, refusal: str) -> None:
         """Restore the previous local file: a refused reload leaves cmap damaged until one succeeds."""
         text = f"corosync refused version {self.version} ({refusal})"
         if before is None or conf.says_nothing(before.decode("latin-1")):
             self.fail(f"{text}; there was no local file before, so the refused one stays: plan again")
             return
         files.replace(self.path, before, None)
-        answer = daemon.reload(timeout=max(1.0, self.left()) + self.late())
-        self.note_time("taken_back")
-        self.look()
-        has = runs.version_of(before.decode("latin-1"))
-        again = "reloaded" if answer["accepted"] else f"its reload failed too ({answer['text']})"
+        answer = daemon.reload(timeout=max(1.0, self.remaining()) + self.grace())
+        self.record_time("taken_back")
+        self.record_state()
+        current_version = runs.version_of(before.decode("latin-1"))
+        reload_status = "reloaded" if answer["accepted"] else f"its reload failed too ({answer['text']})"
         self.fail(
-            f"{text}; the previous file, version {has}, is back and {again}."
+            f"{text}; the previous file, version {current_version}, is back and {reload_status}."
             " Peers may run the refused version: gather the facts and plan again"
         )
 
     def wait(self, limit: float = MAX_DEADLINE) -> None:
         """Wait for the step's conditions that concern this node."""
         wanted = self.step.get("wait") or {}
-        offset = self.passed()
+        offset = self.elapsed()
         connected = {}
         for link, pairs in (wanted.get("connected") or {}).items():
             connected[link] = [b if a == self.node else a for a, b in pairs if self.node in (a, b)]
@@ -328,14 +332,14 @@ class StepExecutor:
             gone=gone,
             quorate=bool(wanted.get("quorate")),
             writable=bool(wanted.get("writable")),
-            deadline=max(0.0, min(limit, self.left())),
+            deadline=max(0.0, min(limit, self.remaining())),
         )
         self.outcome |= {"seen": waited["seen"], "missing": waited["missing"]}
         self.outcome["without_quorum_s"] += waited["without_quorum_s"]
         for part, seconds in waited["seconds"].items():
             self.outcome["seconds"].setdefault(part, round(offset + seconds, 3))
 
-    def look(self) -> None:
+    def record_state(self) -> None:
         """Record the current state, without waiting."""
         self.outcome["seen"] = wait(deadline=0)["seen"]
 
@@ -343,23 +347,23 @@ class StepExecutor:
         """Return whether the daemon runs this step's version, and record when that was first seen."""
         if daemon.running_version() != self.version:
             return False
-        self.note_time("version")
+        self.record_time("version")
         return True
 
     # -- the clock, and the outcome
 
-    def passed(self) -> float:
-        return time.monotonic() - self.clock
+    def elapsed(self) -> float:
+        return time.monotonic() - self.start
 
-    def left(self) -> float:
+    def remaining(self) -> float:
         return self.end - time.monotonic()
 
-    def late(self) -> float:
+    def grace(self) -> float:
         """Return the grace period after the deadline; it is shorter for a short step."""
-        return min(LATE_S, 2.0 + self.end - self.clock)
+        return min(LATE_S, 2.0 + self.end - self.start)
 
-    def note_time(self, part: str) -> None:
-        self.outcome["seconds"].setdefault(part, round(self.passed(), 3))
+    def record_time(self, part: str) -> None:
+        self.outcome["seconds"].setdefault(part, round(self.elapsed(), 3))
 
     def fail(self, text: str) -> None:
         self.outcome["error"] = "; ".join(filter(None, (self.outcome["error"], text)))

@@ -14,7 +14,7 @@ from pve_corosync.node import files
 log = logging.getLogger(__name__)
 
 #: between the name of a damaged file and its digest, in the name of its backup.
-_MARK = ".damaged-"
+_BACKUP_INFIX = ".damaged-"
 
 
 class DamagedFile(TypedDict):
@@ -22,22 +22,22 @@ class DamagedFile(TypedDict):
 
     path: str
     backup: str
-    in_place: bool  #: nothing has replaced or removed it since
+    in_place: bool  #: the damaged file has not been replaced or removed
 
 
 class DamagedRecord(ValueError):
-    """The bytes are not the record that they should be; the text says why."""
+    """A stored record is invalid; the message gives the reason."""
 
 
-def parse(data: bytes | str, form: Any) -> Any:
-    """Return a record as it was stored. Keys that the form does not have are a later release's, and pass.
+def parse(data: bytes | str, schema: Any) -> Any:
+    """Return a record as it was stored. Keys outside the schema are accepted: a later release wrote them.
 
-    :param form: as for :func:`.cluster.answers.shaped`.
-    :raises DamagedRecord: it is not JSON, or does not have the form.
+    :param schema: as for :func:`.cluster.answers.shaped`.
+    :raises DamagedRecord: it is not JSON, or does not match the schema.
     """
     try:
         record = json.loads(data)
-        answers.shaped(form, record)
+        answers.shaped(schema, record)
     except answers.BadAnswer as error:
         raise DamagedRecord(str(error)) from None
     except (ValueError, RecursionError):
@@ -45,7 +45,7 @@ def parse(data: bytes | str, form: Any) -> Any:
     return record
 
 
-def read(path: str, form: Any) -> Any:
+def read(path: str, schema: Any) -> Any:
     """Return the record in a file, or None if it is missing or damaged.
 
     A damaged file stays in place. Its backup outlives the next write: see :func:`find_damaged`.
@@ -54,19 +54,19 @@ def read(path: str, form: Any) -> Any:
     if data is None:
         return None
     try:
-        return parse(data, form)
+        return parse(data, schema)
     except DamagedRecord as error:
         _back_up_damaged(path, data, error)
         return None
 
 
 def find_damaged(*folders: str) -> list[DamagedFile]:
-    """Return the files below some folders that were found damaged, as long as their backup is there."""
+    """Return the files below some folders that were found damaged, as long as their backup exists."""
     damaged = []
     for folder in folders:
-        pattern = os.path.join(glob.escape(folder), "**", f"*{_MARK}{'[0-9a-f]' * 8}")
+        pattern = os.path.join(glob.escape(folder), "**", f"*{_BACKUP_INFIX}{'[0-9a-f]' * 8}")
         for backup in sorted(glob.glob(pattern, recursive=True)):
-            path = backup.rpartition(_MARK)[0]
+            path = backup.rpartition(_BACKUP_INFIX)[0]
             damaged.append(DamagedFile(path=path, backup=backup, in_place=_is_backup_of(path, backup)))
     return damaged
 
@@ -76,15 +76,15 @@ def _is_backup_of(path: str, backup: str) -> bool:
         data = files.read(path)
     except OSError:
         return False
-    return data is not None and _name_backup(path, data) == backup
+    return data is not None and _build_backup_path(path, data) == backup
 
 
-def _name_backup(path: str, data: bytes) -> str:
-    return f"{path}{_MARK}{files.sha256(data)[:8]}"
+def _build_backup_path(path: str, data: bytes) -> str:
+    return f"{path}{_BACKUP_INFIX}{files.sha256(data)[:8]}"
 
 
 def _back_up_damaged(path: str, data: bytes, error: DamagedRecord) -> None:
-    backup = _name_backup(path, data)
+    backup = _build_backup_path(path, data)
     try:
         if not os.path.exists(backup):
             files.replace(backup, data, mode=0o600)

@@ -46,37 +46,37 @@ class SystemdTimer:
         """Return the record, None if no call is pending."""
         return stored.read(files.path(self.place()), self.form)
 
-    def arm(self, keep: dict, command: list[str], after: float) -> None:
+    def arm(self, record: dict, command: list[str], after: float) -> None:
         """Schedule a command to run after some seconds, replacing any pending call.
 
-        :param keep: the record, plain data for the command.
+        :param record: plain data for the command.
         :raises NotArmed: arming failed, and no call is pending.
         """
-        self.cancel(at_work=True)
+        self.cancel(stop_running=True)
         try:
-            files.write_json(files.path(self.record), keep)
+            files.write_json(files.path(self.record), record)
         except OSError as exc:
             raise NotArmed(files.why(exc)) from exc
-        how = ["--quiet", "--collect", f"--unit={self.unit}", f"--on-active={after:g}"]
-        how += ["--timer-property=AccuracySec=1s", "--property=Type=oneshot"]  # default accuracy: 1 min
-        result = children.run(["systemd-run", *how, *command], timeout=TIMEOUT)
+        options = ["--quiet", "--collect", f"--unit={self.unit}", f"--on-active={after:g}"]
+        options += ["--timer-property=AccuracySec=1s", "--property=Type=oneshot"]  # default accuracy: 1 min
+        result = children.run(["systemd-run", *options, *command], timeout=TIMEOUT)
         if result.rc != 0:
             self.forget()
             raise NotArmed(f"systemd-run: {result.complaint}")
 
-    def cancel(self, at_work: bool = False) -> dict | None:
+    def cancel(self, stop_running: bool = False) -> dict | None:
         """Stop the timer and return its record; None if no call was pending.
 
-        :param at_work: also stop a call that is already running.
+        :param stop_running: also stop a call that is already running.
         """
-        kept = self.kept()
-        if kept is not None:
+        record = self.kept()
+        if record is not None:
             units = [f"{self.unit}.timer"]
-            if at_work:
+            if stop_running:
                 units.append(f"{self.unit}.service")
             children.run(["systemctl", "stop", *units], timeout=TIMEOUT)
             self.forget()
-        return kept
+        return record
 
     def forget(self) -> None:
         """Delete the record without stopping the unit; for use by the process that the timer started."""
@@ -105,7 +105,7 @@ def cancel_back(txn: str | None = None) -> dict | None:
     record = BACK.kept()
     if record is None or txn not in (None, record["txn"]):
         return None
-    return BACK.cancel(at_work=True)
+    return BACK.cancel(stop_running=True)
 
 
 def start_qdevice() -> None:

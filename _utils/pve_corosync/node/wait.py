@@ -9,7 +9,7 @@ from pve_corosync.node import daemon, etc_pve_client, files
 from pve_corosync.tools import corosync, pve
 
 #: timeout of one daemon check in ``wait``: cmapctl alone retries for 10 s while the daemon starts.
-LOOK_TIMEOUT = 3.0
+CHECK_TIMEOUT = 3.0
 #: timeout for ``/etc/pve`` if it is not a condition: the result only helps to choose the next writer.
 EVIDENCE_TIMEOUT = 1.0
 #: pauses between checks, as (elapsed limit, pause): short while the effect is due, longer once it is late.
@@ -17,17 +17,17 @@ PAUSES = ((3.0, 0.05), (10.0, 0.15), (float("inf"), 0.4))
 MAX_DEADLINE = 600.0
 
 
-def until(missing: Callable[[], str], seconds: float, pause: float = 0.2) -> float:
+def until(find_obstacle: Callable[[], str], seconds: float, pause: float = 0.2) -> float:
     """Poll until nothing is missing, and return the elapsed seconds.
 
-    :param missing: returns one message with the unmet condition and the remedy, or "".
+    :param find_obstacle: returns one message with the unmet condition and the remedy, or "".
     :raises files.Failed: on timeout, with the last message.
     """
     start = time.monotonic()
-    while text := missing():
-        passed = time.monotonic() - start
-        if passed >= seconds:
-            raise files.Failed(f"after {passed:.0f} s: {text}")
+    while text := find_obstacle():
+        elapsed = time.monotonic() - start
+        if elapsed >= seconds:
+            raise files.Failed(f"after {elapsed:.0f} s: {text}")
         time.sleep(pause)
     return round(time.monotonic() - start, 3)
 
@@ -46,73 +46,73 @@ def wait(
         gone = [int(link) for link in gone]
     except (TypeError, ValueError) as exc:
         raise files.BadArgument(f"connected: {{link: [names]}}, gone: a list of links: {exc}") from None
-    begun = time.monotonic()
-    end = begun + min(deadline, MAX_DEADLINE)
-    asked = {
+    start = time.monotonic()
+    end = start + min(deadline, MAX_DEADLINE)
+    required = {
         "version": version is not None,
         "connected": any(connected.values()),
         "gone": gone,
         "quorate": quorate,
         "writable": writable,
     }
-    since: dict[str, float | None] = {part: None for part in asked if asked[part]}
+    met_since: dict[str, float | None] = {part: None for part in required if required[part]}
     without_quorum = 0.0
-    lost = None
+    quorum_lost_at = None
     reached = version is None
     while True:
-        last = time.monotonic() >= end
+        is_last_check = time.monotonic() >= end
         reached = reached or daemon.running_version() == version
-        if reached or last:  # the other checks cost processes, so they run only now
-            seen, why = _seen(writable)
-            passed = time.monotonic() - begun
-            if lost is not None:
-                without_quorum = without_quorum + passed - lost
-                lost = passed
-            if seen["quorate"] is not None:
-                lost = None if seen["quorate"] else passed
-            missing = list(_missing(seen, version, connected, gone, quorate))
-            if why:
-                missing.append(("writable", why))
-            for part in since:
-                since[part] = None if part in dict(missing) else since[part] or passed
+        if reached or is_last_check:  # the other checks cost processes, so they run only now
+            observed, write_error = _observe(writable)
+            elapsed = time.monotonic() - start
+            if quorum_lost_at is not None:
+                without_quorum = without_quorum + elapsed - quorum_lost_at
+                quorum_lost_at = elapsed
+            if observed["quorate"] is not None:
+                quorum_lost_at = None if observed["quorate"] else elapsed
+            missing = list(_find_unmet(observed, version, connected, gone, quorate))
+            if write_error:
+                missing.append(("writable", write_error))
+            for part in met_since:
+                met_since[part] = None if part in dict(missing) else met_since[part] or elapsed
             if writable and not missing:
                 # checked last: a write in progress when quorum is lost makes the outage longer
-                why = etc_pve_client.why_no_write(max(LOOK_TIMEOUT, end - time.monotonic()))
-                seen["writable"] = not why
-                if why:
-                    missing.append(("writable", why))
-                    since["writable"] = None
+                write_error = etc_pve_client.why_no_write(max(CHECK_TIMEOUT, end - time.monotonic()))
+                observed["writable"] = not write_error
+                if write_error:
+                    missing.append(("writable", write_error))
+                    met_since["writable"] = None
                 else:
-                    since["writable"] = (since["writable"] or 0) + time.monotonic() - begun - passed
-            if last or not missing:
+                    met_since["writable"] = (met_since["writable"] or 0) + time.monotonic() - start - elapsed
+            if is_last_check or not missing:
                 break
-        pause = next(pause for limit, pause in PAUSES if time.monotonic() - begun < limit)
+        pause = next(pause for limit, pause in PAUSES if time.monotonic() - start < limit)
         time.sleep(min(pause, max(0.0, end - time.monotonic())))
-    if seen["writable"] is None:
-        seen["writable"] = etc_pve_client.look(EVIDENCE_TIMEOUT)["writable"]
+    if observed["writable"] is None:
+        observed["writable"] = etc_pve_client.look(EVIDENCE_TIMEOUT)["writable"]
     return {
         "ok": not missing,
-        "seen": seen,
+        "seen": observed,
         "missing": [text for _part, text in missing],
-        "seconds": {part: round(seconds, 4) for part, seconds in since.items() if seconds is not None},
+        "seconds": {part: round(seconds, 4) for part, seconds in met_since.items() if seconds is not None},
         "without_quorum_s": round(without_quorum, 4),
     }
 
 
-def _seen(with_pve: bool) -> tuple[dict, str]:
+def _observe(with_pve: bool) -> tuple[dict, str]:
     """Check the daemon once; return its state, and the reason why ``/etc/pve`` is not writable.
 
     ``/etc/pve`` is checked only with ``with_pve``, because that check can use up the whole timeout.
     """
-    questions = ["cmap", "stats", "quorum"]
+    queries = ["cmap", "stats", "quorum"]
     if with_pve:
-        questions.append("mount")
-    answers = daemon.ask(*questions, timeout=LOOK_TIMEOUT)
-    running = daemon.runtime(answers)
-    quorum = daemon.parsed(corosync.quorum, answers["quorum"]) or {}
-    state = etc_pve_client.looked(answers["mount"]) if with_pve else {"writable": None}
+        queries.append("mount")
+    results = daemon.ask(*queries, timeout=CHECK_TIMEOUT)
+    running = daemon.runtime(results)
+    quorum = daemon.parsed(corosync.quorum, results["quorum"]) or {}
+    state = etc_pve_client.looked(results["mount"]) if with_pve else {"writable": None}
     connected: dict = {}
-    for peer, links in daemon.links(answers, running).items():
+    for peer, links in daemon.links(results, running).items():
         for number, link in links.items():
             connected.setdefault(number, {})[peer] = bool(link["connected"])
     return {
@@ -124,20 +124,20 @@ def _seen(with_pve: bool) -> tuple[dict, str]:
     }, pve.why_not(state) if with_pve else ""
 
 
-def _missing(
-    seen: dict, version: int | None, connected: dict, gone: list[int], quorate: bool
+def _find_unmet(
+    observed: dict, version: int | None, connected: dict, gone: list[int], quorate: bool
 ) -> Iterator[tuple[str, str]]:
     """Yield the unmet conditions as ``(part, text)``."""
-    if version is not None and seen["version"] != version:
-        has = "not running" if seen["version"] is None else f"at version {seen['version']}"
-        yield "version", f"runtime {has}, version {version} wanted"
-    why = {False: "not connected", None: "not configured in the running daemon"}
+    if version is not None and observed["version"] != version:
+        actual = "not running" if observed["version"] is None else f"at version {observed['version']}"
+        yield "version", f"runtime {actual}, version {version} wanted"
+    reasons = {False: "not connected", None: "not configured in the running daemon"}
     for link, peers in sorted(connected.items()):
         for peer in peers:
-            if not (up := seen["connected"].get(link, {}).get(peer)):
-                yield "connected", f"link {link} to {peer} {why[up]}"
+            if not (up := observed["connected"].get(link, {}).get(peer)):
+                yield "connected", f"link {link} to {peer} {reasons[up]}"
     for link in gone:
-        if link in seen["connected"]:
+        if link in observed["connected"]:
             yield "gone", f"link {link} is still configured in the running daemon"
-    if quorate and not seen["quorate"]:
+    if quorate and not observed["quorate"]:
         yield "quorate", "not quorate"

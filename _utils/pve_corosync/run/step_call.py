@@ -16,7 +16,7 @@ from pve_corosync.run.backend import RunBackend
 SILENCE_S = 4.0
 RESTART_SILENCE_S = 10.0
 #: seconds that a polled node waits for a running step to end before it reports it as still running.
-LOOK_S = 3.0
+POLL_WAIT_S = 3.0
 
 
 class StepCall:
@@ -36,12 +36,12 @@ class StepCall:
         self.writer = writer
         self.phase = phase
         self.nodes = nodes
-        self.begun = ports.passed()
+        self.started = ports.passed()
         self.outcomes: dict[str, Any] = {}
         #: from the last poll: the nodes that do not know the step, and those that are running it
         self.idle: set[str] = set()
-        self.at_work: set[str] = set()
-        self.said: set[str] = set()
+        self.running: set[str] = set()
+        self.reported: set[str] = set()
 
     def carry_out(self) -> dict:
         """Return ``{node: outcome, or an error's text}`` of the nodes that answered."""
@@ -49,56 +49,58 @@ class StepCall:
         settings = ports.settings
         number = self.step.number
         call = {"txn": self.txn, "step": self.step.to_dict(), "writer": self.writer, "phase": self.phase}
-        question = {"txn": self.txn, "number": number, "phase": self.phase, "wait": LOOK_S}
+        poll = {"txn": self.txn, "number": number, "phase": self.phase, "wait": POLL_WAIT_S}
         wait = outcomes.step_wait(self.step, settings)
         end = ports.passed() + wait + settings["outcome_patience"]
         silence = RESTART_SILENCE_S if self.phase == "restart" else SILENCE_S
-        ports.ask(self.nodes, "corosync.step", call, min(wait, silence), heard=self._heard)
-        while (missing := self._missing()) and (asked := ports.passed()) < end:
-            self._say("no-answer-yet", set(missing) - self.at_work)
+        ports.ask(self.nodes, "corosync.step", call, min(wait, silence), heard=self._handle_return)
+        while (pending := self._list_pending()) and (polled_at := ports.passed()) < end:
+            self._report_once("no-answer-yet", set(pending) - self.running)
             self.idle = set()
-            self.at_work = set()
-            wait = max(0.1, min(LOOK_S + settings["gather_timeout"], end - asked))
+            self.running = set()
+            wait = max(0.1, min(POLL_WAIT_S + settings["gather_timeout"], end - polled_at))
             grace = settings["answer_grace"]
-            ports.ask(missing, "corosync.outcome", question, wait, heard=self._heard, grace=grace)
-            self._say("still-at-work", self.at_work)
-            lost = [name for name in self._missing() if name in self.idle]
+            ports.ask(pending, "corosync.outcome", poll, wait, heard=self._handle_return, grace=grace)
+            self._report_once("still-at-work", self.running)
+            lost = [name for name in self._list_pending() if name in self.idle]
             if lost and end - ports.passed() > 1:
-                ports.ask(lost, "corosync.step", call, SILENCE_S, heard=self._heard)
-            if self._missing() and ports.passed() - asked < 1:
+                ports.ask(lost, "corosync.step", call, SILENCE_S, heard=self._handle_return)
+            if self._list_pending() and ports.passed() - polled_at < 1:
                 ports.sleep(1)
         return self.outcomes
 
-    def _say(self, key: str, names: set[str]) -> None:
+    def _report_once(self, key: str, names: set[str]) -> None:
         """Write a progress message about nodes, only once."""
         line = "  " + format_message(key, nodes=sorted(names))
-        if names and line not in self.said:
-            self.said.add(line)
+        if names and line not in self.reported:
+            self.reported.add(line)
             self.ports.say(line)
 
-    def _missing(self) -> list[str]:
+    def _list_pending(self) -> list[str]:
         """Return the nodes with no outcome yet; none if the writer failed to write the cluster file."""
-        missing = [n for n in self.nodes if n not in self.outcomes]
-        written = self.outcomes.get(self.writer)
-        failed = written is not None and not (isinstance(written, dict) and written["ok"])
+        pending = [n for n in self.nodes if n not in self.outcomes]
+        writer_outcome = self.outcomes.get(self.writer)
+        failed = writer_outcome is not None and not (
+            isinstance(writer_outcome, dict) and writer_outcome["ok"]
+        )
         if failed and self.step.act in ("cluster", "publish"):
-            self.outcomes |= dict.fromkeys(missing, format_message("not-waited-for", writer=self.writer))
+            self.outcomes |= dict.fromkeys(pending, format_message("not-waited-for", writer=self.writer))
             return []
-        return missing
+        return pending
 
-    def _heard(self, name: str, event: dict) -> None:
+    def _handle_return(self, name: str, event: dict) -> None:
         value = event.get("return")
         if value is None:
             self.idle.add(name)
             return
         outcome = outcomes.finished(value, self.step.number, self.phase)
         if isinstance(outcome, str) and isinstance(value, dict) and value.get("under_way"):
-            self.at_work.add(name)
+            self.running.add(name)
             return
         missing = []
         if isinstance(outcome, dict):
-            worked = (outcome.get("seconds") or {}).get("total") or 0.0
-            outcome["delivery_s"] = round(max(0.0, self.ports.passed() - self.begun - worked), 2)
+            work_s = (outcome.get("seconds") or {}).get("total") or 0.0
+            outcome["delivery_s"] = round(max(0.0, self.ports.passed() - self.started - work_s), 2)
             missing = outcomes.missing(name, self.step, outcome, self.phase)
         self.outcomes[name] = outcome
         self.ports.say(progress.answer(name, outcome, missing))
