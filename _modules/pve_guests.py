@@ -56,16 +56,16 @@ def list_() -> dict:
     node = files.host()
     read = __salt__["pmxcfs.files"]
     try:
-        known = json.loads(read(".vmlist")[".vmlist"] or "{}").get("ids") or {}
-        own = {vmid: row["type"] for vmid, row in known.items() if row["node"] == node}
+        all_guests = json.loads(read(".vmlist")[".vmlist"] or "{}").get("ids") or {}
+        local_guests = {vmid: row["type"] for vmid, row in all_guests.items() if row["node"] == node}
     except (ValueError, KeyError, TypeError, AttributeError) as exc:
         raise OutputError("/etc/pve/.vmlist", repr(exc), "not understood") from None
-    found = {}
+    result = {}
     for kind, (folder, command, parse) in TYPES.items():
-        if ids := [vmid for vmid, type_ in own.items() if type_ == kind]:
+        if ids := [vmid for vmid, type_ in local_guests.items() if type_ == kind]:
             listed = parse(shell.run(command, LIST_TIMEOUT))
             paths = {vmid: f"nodes/{node}/{folder}/{vmid}.conf" for vmid in ids if vmid in listed}
             texts = read(*paths.values())
             for vmid, path in paths.items():
-                found[vmid] = listed[vmid] | {"onboot": guests.starts_at_boot(texts[path] or "")}
-    return found
+                result[vmid] = listed[vmid] | {"onboot": guests.starts_at_boot(texts[path] or "")}
+    return result

@@ -27,13 +27,13 @@ OF_ONE = (
 #: text that needs no quoting, either for a shell or for Salt, which parses arguments as YAML.
 _PLAIN = re.compile(r"[A-Za-z][A-Za-z0-9_.+-]*(?:,[A-Za-z][A-Za-z0-9_.-]*)*|[1-9][0-9]{0,17}")
 _WORDS = re.compile(r"[A-Za-z][A-Za-z0-9_.-]*(?: [A-Za-z0-9][A-Za-z0-9_.-]*)+")
-_YAML_WORDS = ("true", "false", "yes", "no", "on", "off", "null", "y", "n", "none")
+_YAML_KEYWORDS = ("true", "false", "yes", "no", "on", "off", "null", "y", "n", "none")
 
 
 def typed(text: Any) -> str:
     """Return a name, such as a layout's or a cluster's, quoted for a command line."""
     text = str(text)
-    if _PLAIN.fullmatch(text) and text.lower() not in _YAML_WORDS:
+    if _PLAIN.fullmatch(text) and text.lower() not in _YAML_KEYWORDS:
         return text
     if _WORDS.fullmatch(text):
         return f"'{text}'"
@@ -52,7 +52,7 @@ def quoted(value: Any) -> str:
 
 
 @dataclass(frozen=True)
-class _Reader:
+class _CommandContext:
     """The context in which a report is read, as far as it affects the report's commands."""
 
     #: the cluster as the operator named it, since the master may have several.
@@ -63,7 +63,7 @@ class _Reader:
     line: str = ""
 
 
-_READER = contextvars.ContextVar("reader", default=_Reader())
+_CONTEXT = contextvars.ContextVar("reader", default=_CommandContext())
 
 
 @contextlib.contextmanager
@@ -74,24 +74,24 @@ def for_cluster(name: str | None, orchestration: str = "", line: str = "") -> It
     :param orchestration: the typed command line, if it is an orchestration.
     :param line: the typed command line otherwise.
     """
-    token = _READER.set(_Reader(name, orchestration, orchestration or line))
+    token = _CONTEXT.set(_CommandContext(name, orchestration, orchestration or line))
     try:
         yield
     finally:
-        _READER.reset(token)
+        _CONTEXT.reset(token)
 
 
 def salt_run(call: str) -> str:
     """Return the command line that calls a function of a runner."""
-    cluster = _READER.get().cluster
+    cluster = _CONTEXT.get().cluster
     function = call.split()[0].removeprefix("corosync.")
-    named = f" cluster={typed(cluster)}" if cluster and function in OF_ONE else ""
-    return f"salt-run {call}{named}"
+    cluster_argument = f" cluster={typed(cluster)}" if cluster and function in OF_ONE else ""
+    return f"salt-run {call}{cluster_argument}"
 
 
 def argument(name: str, *values: str) -> str:
     """Return an argument to append to the typed command, such as ``skip=pve3``."""
-    if _READER.get().orchestration:
+    if _CONTEXT.get().orchestration:
         return f"pillar={quoted({name: values[0] if name == 'cluster' else values})}"
     return f"{name}={','.join(map(typed, values))}"
 
@@ -101,12 +101,12 @@ def go_on(command: str) -> str:
 
     :param command: the fallback if none was typed.
     """
-    return _READER.get().line or command
+    return _CONTEXT.get().line or command
 
 
 def do_it(command: str) -> str:
     """Return the command line that applies a preview: the typed orchestration, or else ``command``."""
-    return _READER.get().orchestration or command
+    return _CONTEXT.get().orchestration or command
 
 
 def call(
@@ -122,53 +122,53 @@ def call(
 
     :param subject: a layout or a node.
     """
-    words = [f"corosync.{function}"]
+    parts = [f"corosync.{function}"]
     if subject:
-        words.append(typed(subject))
+        parts.append(typed(subject))
     if skip:
-        words.append(f"skip={','.join(skip)}")
+        parts.append(f"skip={','.join(skip)}")
     if force:
-        words.append(f"force={','.join(force)}")
+        parts.append(f"force={','.join(force)}")
     if strategy != "live":
-        words.append(f"strategy={strategy}")
+        parts.append(f"strategy={strategy}")
     if until:
-        words.append(f"until={timespec.typed(until)}")
+        parts.append(f"until={timespec.typed(until)}")
     if why:
-        words.append(f"why={typed(why)}")
-    return " ".join(words)
+        parts.append(f"why={typed(why)}")
+    return " ".join(parts)
 
 
-def command(function: str, subject: str = "", *args: Any, **how: Any) -> str:
+def command(function: str, subject: str = "", *args: Any, **options: Any) -> str:
     """Return the command line that calls a function of the runner; arguments are those of :func:`call`."""
-    return salt_run(call(function, subject, *args, **how))
+    return salt_run(call(function, subject, *args, **options))
 
 
-def to_layout(layout: str, wanted: str, start: bool = False, **how: Any) -> str:
+def to_layout(layout: str, wanted: str, start: bool = False, **options: Any) -> str:
     """Return the command line that moves a cluster to a layout, including the phases after the links.
 
     :param wanted: the pillar's layout.
     :param start: use ``corosync.restart``, which starts corosync on nodes where it is stopped.
-    :param how: as for :func:`call`; ``until`` and ``why`` apply only to a planned failover.
+    :param options: as for :func:`call`; ``until`` and ``why`` apply only to a planned failover.
     """
     if start:
-        return command("restart", layout, **_without(how, "strategy", *PLANNED))
+        return command("restart", layout, **_without(options, "strategy", *PLANNED))
     if layout == wanted != FAILOVER:
-        return command("failback", **_without(how, *PLANNED))
-    return command("failover", "" if layout == FAILOVER else layout, **how)
+        return command("failback", **_without(options, *PLANNED))
+    return command("failover", "" if layout == FAILOVER else layout, **options)
 
 
-def _without(how: dict[str, Any], *names: str) -> dict[str, Any]:
-    return {key: value for key, value in how.items() if key not in names}
+def _without(options: dict[str, Any], *names: str) -> dict[str, Any]:
+    return {key: value for key, value in options.items() if key not in names}
 
 
-def next_commands(layout: str, in_force_before: Iterable[str], **how: Any) -> list[str]:
+def next_commands(layout: str, previous_layouts: Iterable[str], **options: Any) -> list[str]:
     """Return the commands to resume, check and roll back a run that stopped halfway.
 
-    :param how: as for :func:`call`.
+    :param options: as for :func:`call`.
     """
-    lines = [f"go on:   {go_on(command('apply', layout, **how))}", f"look:    {command('status')}"]
-    if back := [name for name in in_force_before if name != layout]:
-        lines.append(f"go back: {command('apply', back[0], **_without(how, *PLANNED))}")
+    lines = [f"go on:   {go_on(command('apply', layout, **options))}", f"look:    {command('status')}"]
+    if rollback_layouts := [name for name in previous_layouts if name != layout]:
+        lines.append(f"go back: {command('apply', rollback_layouts[0], **_without(options, *PLANNED))}")
     return lines
 
 

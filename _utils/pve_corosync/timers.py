@@ -18,9 +18,9 @@ LEAST_PING_TIMEOUT = 200
 
 def token_timeout(totem: dict[str, Any], nodes: int) -> int:
     """Return the token timeout: the configured one plus the coefficient for each node above two."""
-    given = whole(totem.get("token"))
+    configured = whole(totem.get("token"))
     coefficient = whole(totem.get("token_coefficient"))
-    base = given or DEFAULT_TOKEN  # 0 stands for the default
+    base = configured or DEFAULT_TOKEN  # 0 stands for the default
     return base + (DEFAULT_COEFFICIENT if coefficient is None else coefficient) * max(0, nodes - 2)
 
 

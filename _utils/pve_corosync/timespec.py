@@ -11,9 +11,9 @@ ALLOWED = "a time to come, within a year: 01:30, 2026-12-23T01:30 or 90m (m, h, 
 #: seconds per unit.
 UNITS = {"m": 60, "h": 3600, "d": 86400}
 #: a time within this many seconds of now is shown without a date.
-DAY_S = 20 * 3600
+NO_DATE_S = 20 * 3600
 _CLOCK = re.compile(r"(?:([0-9]{4}-[0-9]{2}-[0-9]{2})[T ])?([0-9]{1,2}:[0-9]{2})")
-_LASTS = re.compile(r"([0-9]{1,6}) ?([mhd])")
+_DURATION = re.compile(r"([0-9]{1,6}) ?([mhd])")
 #: YAML reads 10:00 to 23:59 without quotes as a number, in minutes.
 _MINUTES = range(10 * 60, 24 * 60)
 
@@ -27,8 +27,8 @@ def read(value: Any, now: float | None = None) -> float:
     now = time.time() if now is None else now
     value = restore_clock(value)
     text = value.strip() if isinstance(value, str) else ""
-    if lasts := _LASTS.fullmatch(text):
-        times = [now + int(lasts[1]) * UNITS[lasts[2]]]
+    if duration := _DURATION.fullmatch(text):
+        times = [now + int(duration[1]) * UNITS[duration[2]]]
     elif clock := _CLOCK.fullmatch(text):
         today = datetime.fromtimestamp(now)
         days = [clock[1]] if clock[1] else [f"{today + timedelta(days):%Y-%m-%d}" for days in (0, 1)]
@@ -39,10 +39,10 @@ def read(value: Any, now: float | None = None) -> float:
             times += [moment.timestamp(), moment.replace(fold=1).timestamp()]
     else:
         raise ValueError(value)
-    coming = [at for at in times if now < at <= now + 366 * UNITS["d"]]
-    if not coming:
+    future = [timestamp for timestamp in times if now < timestamp <= now + 366 * UNITS["d"]]
+    if not future:
         raise ValueError(value)
-    return min(coming)
+    return min(future)
 
 
 def restore_clock(value: Any) -> Any:
@@ -50,25 +50,28 @@ def restore_clock(value: Any) -> Any:
     return f"{value // 60}:{value % 60:02}" if type(value) is int and value in _MINUTES else value
 
 
-def typed(at: float) -> str:
+def typed(timestamp: float) -> str:
     """Format a time with its date, so that :func:`read` parses it the same on a later day."""
-    return time.strftime("%Y-%m-%dT%H:%M", time.localtime(at))
+    return time.strftime("%Y-%m-%dT%H:%M", time.localtime(timestamp))
 
 
-def offset(at: float) -> float:
+def offset(timestamp: float) -> float:
     """Return the UTC offset of the local time zone at a time, in seconds."""
-    return time.localtime(at).tm_gmtoff
+    return time.localtime(timestamp).tm_gmtoff
 
 
-def zoned(at: float, ahead: float | None, now: float | None = None) -> str:
+def zoned(timestamp: float, utc_offset: float | None, now: float | None = None) -> str:
     """Format a time with its time zone, so that it reads the same on every machine.
 
-    :param ahead: from :func:`offset`; None is UTC. :param now: omit the date within :data:`DAY_S` of this.
+    :param utc_offset: from :func:`offset`; None is UTC.
+    :param now: omit the date within :data:`NO_DATE_S` of this.
     """
-    moment = datetime.fromtimestamp(at, timezone(timedelta(seconds=ahead or 0)))
-    return moment.strftime("%H:%M %Z" if now and abs(now - at) < DAY_S else "%Y-%m-%d %H:%M %Z")
+    moment = datetime.fromtimestamp(timestamp, timezone(timedelta(seconds=utc_offset or 0)))
+    return moment.strftime("%H:%M %Z" if now and abs(now - timestamp) < NO_DATE_S else "%Y-%m-%d %H:%M %Z")
 
 
-def short(at: float, now: float) -> str:
-    """Format a time for a message; the date is omitted within :data:`DAY_S` of now."""
-    return time.strftime("%H:%M" if abs(now - at) < DAY_S else "%Y-%m-%d %H:%M", time.localtime(at))
+def short(timestamp: float, now: float) -> str:
+    """Format a time for a message; the date is omitted within :data:`NO_DATE_S` of now."""
+    return time.strftime(
+        "%H:%M" if abs(now - timestamp) < NO_DATE_S else "%Y-%m-%d %H:%M", time.localtime(timestamp)
+    )

@@ -49,49 +49,52 @@ def local_share(request: NodeRequest, observed: Cluster) -> LocalStep:
     """
     nodes = dict(observed.answered)
     name = request.own
-    own = nodes.pop(name)
+    local_node = nodes.pop(name)
     others = [other for other in request.layout.nodes if other != name]
     plan = planner.plan(
-        Cluster({name: own}, tuple(others)).toward(request.layout, others),
+        Cluster({name: local_node}, tuple(others)).toward(request.layout, others),
         force=[*request.force, "skip-no-quorum", "pve-not-mounted", "pve-hung"],
         fast=request.loaded.get("fast_ping"),
     )
     findings = [item for item in plan.findings if item["code"] not in (*EXPECTED, "nothing-to-add")]
-    seen = Cluster({name: own.with_facts(cluster_file=None)})
+    local_view = Cluster({name: local_node.with_facts(cluster_file=None)})
     if errors(findings, request.force):
-        return _part("own-part", None, findings, list(request.peers), seen)
+        return _build_local_step("own-part", None, findings, list(request.peers), local_view)
     step = plan.steps[0] if plan.steps else None
     files = local_files(nodes)
-    top = max((file.version for file in files), default=0)
-    if top > plan.from_version:
-        newest = [file for file in files if file.version == top]
+    highest_version = max((file.version for file in files), default=0)
+    if highest_version > plan.from_version:
+        newest = [file for file in files if file.version == highest_version]
         text = newest[0].text
         source = newest[0].places[-1][0]
-        if len(newest) == 1 and _keeps(text, own, request):
-            findings.append(found("part-adopted", node=source, version=top))
-            step = replace(_adopted(text, top, source, request, own), starts_from=observed.digests)
+        if len(newest) == 1 and _keeps_running_links(text, local_node, request):
+            findings.append(found("part-adopted", node=source, version=highest_version))
+            step = replace(
+                _build_adoption_step(text, highest_version, source, request, local_node),
+                starts_from=observed.digests,
+            )
         elif step:
             doc = conf.parse(step.conf)
-            doc.set_version(top + 1)
-            step = replace(step, version=top + 1, conf=doc.text)
+            doc.set_version(highest_version + 1)
+            step = replace(step, version=highest_version + 1, conf=doc.text)
     if step:
         step = replace(step, number=1, act="local", nodes=[name], writers=[name], wait=Wait())
-    return _part("own-part", step, findings, list(request.peers), seen)
+    return _build_local_step("own-part", step, findings, list(request.peers), local_view)
 
 
-def _part(
-    whose: str, step: Step | None, findings: list[Finding], cut: list[str], observed: Cluster
+def _build_local_step(
+    summary_key: str, step: Step | None, findings: list[Finding], cut_off: list[str], observed: Cluster
 ) -> LocalStep:
     """Return a local step with its summary and diffs.
 
-    :param whose: the message key of the summary.
+    :param summary_key: the message key of the summary.
     """
     summary = (
-        format_message(whose, text=step.text, version=step.version)
+        format_message(summary_key, text=step.text, version=step.version)
         if step
-        else format_message(f"{whose}/done")
+        else format_message(f"{summary_key}/done")
     )
-    return LocalStep(step, findings, summary, planner.diffs(step.conf if step else "", observed), cut)
+    return LocalStep(step, findings, summary, planner.diffs(step.conf if step else "", observed), cut_off)
 
 
 def quorate_share(request: NodeRequest, observed: Cluster, plan: Plan) -> LocalStep | None:
@@ -106,25 +109,25 @@ def quorate_share(request: NodeRequest, observed: Cluster, plan: Plan) -> LocalS
     step = plan.first
     if not step:
         return None
-    group = next((list(names) for names in plan.partitions if request.own in names), [])
-    cut = [name for name in request.nodes if name not in group]
-    nodes = [observed.answered[name] for name in group]
-    more = step.act != "local" or step.nodes or step.remove or step.change
-    if not cut or more or not all(node.quorate and node.writable for node in nodes):
+    partition = next((list(names) for names in plan.partitions if request.own in names), [])
+    cut_off = [name for name in request.nodes if name not in partition]
+    nodes = [observed.answered[name] for name in partition]
+    needs_all_nodes = step.act != "local" or step.nodes or step.remove or step.change
+    if not cut_off or needs_all_nodes or not all(node.quorate and node.writable for node in nodes):
         return None
     findings = [item for item in plan.findings if item["code"] != "alone-needs-all"]
-    seen = observed.as_seen_by(*group)
-    if _has(step, seen, request):
-        return _part("quorate-part", None, findings, cut, seen)
+    partition_view = observed.as_seen_by(*partition)
+    if _nodes_run_step(step, partition_view, request):
+        return _build_local_step("quorate-part", None, findings, cut_off, partition_view)
     connected = step.wait.connected.items()
-    pairs = {n: [pair for pair in rows if set(pair) <= set(group)] for n, rows in connected}
+    pairs = {n: [pair for pair in rows if set(pair) <= set(partition)] for n, rows in connected}
     wait = Wait(pairs, quorate=True, writable=True)
     deadline = max(step.deadline_s, steps.PVE_DEADLINE_S)
-    step = replace(step, number=1, act="cluster", nodes=group, wait=wait, deadline_s=deadline)
-    return _part("quorate-part", step, findings, cut, seen)
+    step = replace(step, number=1, act="cluster", nodes=partition, wait=wait, deadline_s=deadline)
+    return _build_local_step("quorate-part", step, findings, cut_off, partition_view)
 
 
-def _has(step: Step, observed: Cluster, request: NodeRequest) -> bool:
+def _nodes_run_step(step: Step, observed: Cluster, request: NodeRequest) -> bool:
     """Return whether all these nodes already run a step's links, from identical files."""
     view = Topology(observed.toward(request.layout))
     nodes = view.cluster.answered
@@ -132,13 +135,13 @@ def _has(step: Step, observed: Cluster, request: NodeRequest) -> bool:
     for node in nodes.values():
         texts |= {node.copies[kind].raw for kind in copies.FILES}
     try:
-        one, want = (signatures(conf.parse(text)) for text in (next(iter(texts)) or "", step.conf))
+        actual, wanted = (signatures(conf.parse(text)) for text in (next(iter(texts)) or "", step.conf))
     except conf.ConfError:
         return False
-    return len(texts) == 1 and one == want and all(view.current.get(name) == want for name in nodes)
+    return len(texts) == 1 and actual == wanted and all(view.current.get(name) == wanted for name in nodes)
 
 
-def _keeps(text: str, own: Node, request: NodeRequest) -> bool:
+def _keeps_running_links(text: str, local_node: Node, request: NodeRequest) -> bool:
     """Return whether a file keeps this node's running links unchanged, for the same cluster and nodes."""
     try:
         doc = conf.parse(text)
@@ -146,19 +149,21 @@ def _keeps(text: str, own: Node, request: NodeRequest) -> bool:
         return False
     if doc.cluster_name != request.layout.cluster_name or set(doc.nodes()) != set(request.layout.nodes):
         return False
-    view = Topology(Cluster({request.own: own}).toward(request.layout))
-    have = signatures(doc)
-    return all(have.get(number) == sig for number, sig in view.current[request.own].items())
+    view = Topology(Cluster({request.own: local_node}).toward(request.layout))
+    file_links = signatures(doc)
+    return all(file_links.get(number) == sig for number, sig in view.current[request.own].items())
 
 
-def _adopted(text: str, version: int, source: str, request: NodeRequest, own: Node) -> Step:
+def _build_adoption_step(
+    text: str, version: int, source: str, request: NodeRequest, local_node: Node
+) -> Step:
     """Return the step that adopts another node's file."""
     name = request.own
     links = conf.parse(text).links()
     networks = {
         row[name]: network for network, row in reversed(request.layout.networks.items()) if name in row
     }
-    added = sorted(set(links) - set(own.nodelist[name]["addresses"]))
+    added = sorted(set(links) - set(local_node.nodelist[name]["addresses"]))
     summary = format_message("take-file/links" if added else "take-file", node=source, links=added)
     names = {number: networks.get(link["addresses"].get(name), "?") for number, link in links.items()}
     return Step("local", version, text, summary, links=names, add=added, cost=format_message("no-more-loss"))
@@ -169,10 +174,10 @@ def turn_of_others(request: NodeRequest, observed: Cluster) -> dict | None:
 
     The step is done if the local file has a link of a layout that the cluster file, now read-only, lacks.
     """
-    own = request.here(observed)
+    local_node = request.here(observed)
     name = request.own
-    files = [copies.Text(own.text(kind) or "") for kind in copies.FILES]
-    if own.quorate or not own.runs or not all(file.text for file in files):
+    files = [copies.Text(local_node.text(kind) or "") for kind in copies.FILES]
+    if local_node.quorate or not local_node.runs or not all(file.text for file in files):
         return None
     local, shared = ({row.get(name) for row in file.links.values()} for file in files)
     added = {
@@ -182,15 +187,15 @@ def turn_of_others(request: NodeRequest, observed: Cluster) -> dict | None:
     }
     for layout in _list_failovers(request, observed):
         if added & {link.network for link in layout.links.values()}:
-            asked = request.with_layout(layout.name).fitted(observed)
-            part = local_share(asked, observed)
-            if not part.step and not errors(part.findings, request.force):
-                return asked.turn_of(asked.left(observed, part.cut), observed)
+            candidate = request.with_layout(layout.name).fitted(observed)
+            local_step = local_share(candidate, observed)
+            if not local_step.step and not errors(local_step.findings, request.force):
+                return candidate.turn_of(candidate.left(observed, local_step.cut), observed)
     return None
 
 
 def _list_failovers(request: NodeRequest, observed: Cluster) -> list[Layout]:
     """Return the layouts that this node may have begun a failover to, in the order used by status."""
     wanted = request.loaded["layout"]
-    case = Diagnosis(observed, request.layouts(), wanted, skip=request.skip, on_node=request.console)
-    return list_candidates(case, commands.FAILOVER)
+    diagnosis = Diagnosis(observed, request.layouts(), wanted, skip=request.skip, on_node=request.console)
+    return list_candidates(diagnosis, commands.FAILOVER)

@@ -18,7 +18,7 @@ from pve_corosync.pillar import schema
 from pve_corosync.plan.plan import Plan
 from pve_corosync.run import request as request_of_master
 
-Same = TypeVar("Same", bound="NodeRequest")
+RequestT = TypeVar("RequestT", bound="NodeRequest")
 
 
 class NodeRequest(request_of_master.Request):
@@ -44,18 +44,18 @@ class NodeRequest(request_of_master.Request):
         over_ssh: bool = False,
     ):
         if pillar is None:
-            words = {"host": host, "minion": minion}
-            raise api.RunError(found("pillar-none", "ssh" if over_ssh else "alone", words=words))
+            details = {"host": host, "minion": minion}
+            raise api.RunError(found("pillar-none", "ssh" if over_ssh else "alone", words=details))
         super().__init__(pillar, layout, skip=skip, force=force)
         self.named = layout
         nodes = self.layout.nodes
         by_minion = [name for name, row in nodes.items() if row.minion == minion]
         if host not in nodes and not by_minion:
-            words = {"nodes": sorted(nodes)}
-            raise api.RunError(found("alone-stranger", host=host, minion=minion, words=words))
+            details = {"nodes": sorted(nodes)}
+            raise api.RunError(found("alone-stranger", host=host, minion=minion, words=details))
         self.own = host if host in nodes else by_minion[0]
         #: pillar problems that do not block work on this node.
-        self.findings = self._known_as(str(minion))
+        self.findings = self._adopt_minion_id(str(minion))
         self.console = Console(self.own, tuple(self.minions.items()) if over_ssh else ())
         self.skip = [name for name in self.skip if name != self.own]
         self.nodes = self._taking_part()
@@ -64,7 +64,7 @@ class NodeRequest(request_of_master.Request):
         """Return the nodes that are not skipped, this one first."""
         return sorted(super()._taking_part(), key=lambda name: name != self.own)
 
-    def _known_as(self, minion: str) -> list[Finding]:
+    def _adopt_minion_id(self, minion: str) -> list[Finding]:
         """Use this node's actual minion id, and warn if the pillar's differs: only a master needs that."""
         listed = self.minions[self.own]
         if listed == minion:
@@ -79,7 +79,7 @@ class NodeRequest(request_of_master.Request):
         """``{node: minion id}`` of the other nodes that are not skipped."""
         return {name: self.minions[name] for name in self.nodes if name != self.own}
 
-    def held(self: Same, observed: Cluster, home: bool = False) -> tuple[Same, dict | None]:
+    def held(self: RequestT, observed: Cluster, home: bool = False) -> tuple[RequestT, dict | None]:
         """Return the request for the layout that highstate enforces: the pinned or the configured one.
 
         :param home: the state fails back automatically, as does a state that names a layout. Every highstate
@@ -87,14 +87,14 @@ class NodeRequest(request_of_master.Request):
         :returns: the request, and the layout record with the failback command (None for the configured
             layout).
         """
-        away = pinned_layout.away(self.loaded, observed)
-        if away and (home or self.named) and not away.planned(time.time()):
-            away = None
-        request = self._but(layout=schema.resolve(self.loaded, None if away else self.named))
-        if not away:
+        pinned = pinned_layout.away(self.loaded, observed)
+        if pinned and (home or self.named) and not pinned.planned(time.time()):
+            pinned = None
+        request = self._but(layout=schema.resolve(self.loaded, None if pinned else self.named))
+        if not pinned:
             return request, None
-        note = away.to_dict() | {"command": request.on_master()}
-        return request._but(layout=schema.resolve(self.loaded, away.layout)), note
+        record = pinned.to_dict() | {"command": request.on_master()}
+        return request._but(layout=schema.resolve(self.loaded, pinned.layout)), record
 
     def here(self, observed: Cluster) -> Node:
         """Return this node as observed."""
@@ -102,31 +102,31 @@ class NodeRequest(request_of_master.Request):
 
     def command_again(self, function: str) -> str:
         """Return the command line of a function on this node."""
-        return self.console.command(self._call(function))
+        return self.console.command(self._format_call(function))
 
-    def _call(self, function: str) -> str:
+    def _format_call(self, function: str) -> str:
         return call(function, self.layout.name, self.skip, self.force)
 
-    def left(self, observed: Cluster, cut: list[str]) -> list[str]:
-        """Return the nodes of ``cut`` whose step is pending: they do not run this node's file yet."""
+    def left(self, observed: Cluster, cut_off: list[str]) -> list[str]:
+        """Return the nodes of ``cut_off`` whose step is pending: they do not run this node's file yet."""
 
-        def runs(name: str) -> tuple:
+        def file_and_version(name: str) -> tuple:
             node = observed.node(name)
             return node.copies["local"].raw, node.version
 
-        return [name for name in cut if runs(name) != runs(self.own)]
+        return [name for name in cut_off if file_and_version(name) != file_and_version(self.own)]
 
-    def turn_of(self, left: list[str], observed: Cluster) -> dict | None:
-        """Return the verdict that this node has done its step and the nodes in ``left`` must do theirs."""
-        if not left:
+    def turn_of(self, pending: list[str], observed: Cluster) -> dict | None:
+        """Return the verdict that this node has done its step and the nodes in ``pending`` must do theirs."""
+        if not pending:
             return None
-        here = [name for name in self.nodes if name not in left]
+        finished = [name for name in self.nodes if name not in pending]
         text = format_message(
-            "turn-of/whole" if self.here(observed).quorate else "turn-of", done=here, left=left
+            "turn-of/whole" if self.here(observed).quorate else "turn-of", done=finished, left=pending
         )
-        command = self.console.command(f"{self._call('apply')} degraded=True", left)
-        told = {"kind": "waiting", "ok": False, "text": text, "command": command, "also": []}
-        return told | {"on": self.console.place(left)}
+        command = self.console.command(f"{self._format_call('apply')} degraded=True", pending)
+        verdict = {"kind": "waiting", "ok": False, "text": text, "command": command, "also": []}
+        return verdict | {"on": self.console.place(pending)}
 
     def on_master(self) -> str:
         """Return the command line for the master."""
@@ -143,15 +143,17 @@ class NodeRequest(request_of_master.Request):
         """
         plan = super().plan(observed, findings)
         plan.steps = [replace(step, writers=[self.own]) for step in plan.steps]
-        foreign = [step for step in plan.steps if step.act in ("local", "restart")]
-        if foreign:
+        remote_steps = [step for step in plan.steps if step.act in ("local", "restart")]
+        if remote_steps:
             plan.first = plan.steps[0]
             plan.steps = []
             plan.complete = False
             plan.to_version = plan.from_version
-            which = [format_message("step-named", number=step.number, text=step.text) for step in foreign]
-            words = {"which": which, "command": self.on_master()}
-            numbers = [step.number for step in foreign]
-            item = found("alone-needs-all", steps=numbers, words=words)
-            plan.findings = ordered([*plan.findings, item])
+            step_names = [
+                format_message("step-named", number=step.number, text=step.text) for step in remote_steps
+            ]
+            details = {"which": step_names, "command": self.on_master()}
+            numbers = [step.number for step in remote_steps]
+            finding = found("alone-needs-all", steps=numbers, words=details)
+            plan.findings = ordered([*plan.findings, finding])
         return plan

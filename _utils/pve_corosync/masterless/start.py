@@ -20,9 +20,9 @@ def unreadable(node: Node) -> Finding:
 def safe_start(request: NodeRequest, observed: Cluster) -> tuple[Step | None, list[str]]:
     """Return ``(the step that starts this node's Corosync, [])``, or ``(None, why it is not safe)``: see
     :func:`.diagnosis.rejoin.file_to_start`."""
-    file, why = rejoin.file_to_start(observed, request.own, request.layout.cluster_name, request.peers)
+    file, reasons = rejoin.file_to_start(observed, request.own, request.layout.cluster_name, request.peers)
     if file is None:
-        return None, why
+        return None, reasons
     others = [node for name, node in observed.answered.items() if name != request.own]
     text = format_message("start-own" if any(node.runs for node in others) else "start-own/newest")
     return Step(
@@ -41,29 +41,29 @@ def safe_start(request: NodeRequest, observed: Cluster) -> tuple[Step | None, li
 def expected(request: NodeRequest, observed: Cluster, step: Step) -> Cluster | None:
     """Return the expected cluster once this node's daemon runs; None if it would have no quorum."""
     doc = conf.parse(step.conf)
-    own = request.own
+    local_name = request.own
     answered = observed.answered
     nodes = doc.nodes()
     running = [name for name, node in answered.items() if node.runs]
-    there = [name for name in nodes if name in {own, *running}]
+    members = [name for name in nodes if name in {local_name, *running}]
     votes = {name: row["votes"] for name, row in nodes.items()}
-    total = sum(votes[name] for name in there)
+    total = sum(votes[name] for name in members)
     if not running or 2 * total <= sum(votes.values()):
         return None
     peer = answered[running[0]]
     quorum = peer.quorum | {"quorate": True, "expected": sum(votes.values()), "total": total}
-    quorum |= {"members": sorted(nodes[name]["nodeid"] for name in there)}
+    quorum |= {"members": sorted(nodes[name]["nodeid"] for name in members)}
     linked = {number: {"connected": True} for number in doc.links()}
     files = [node.copies["local"] for node in answered.values()]
     digest = next((file.sha256 for file in files if file.raw == step.conf), None)
-    started = answered[own].with_facts(
-        corosync=answered[own].corosync | {"state": "active"},
+    started = answered[local_name].with_facts(
+        corosync=answered[local_name].corosync | {"state": "active"},
         local={"version": step.version, "sha256": digest, "text": step.conf},
-        runtime=peer.runtime | {"nodeid": nodes[own]["nodeid"]},
+        runtime=peer.runtime | {"nodeid": nodes[local_name]["nodeid"]},
         links=dict.fromkeys(running, linked),
     )
-    others = [answered[name] for name in there if name != own]
-    others = [node.with_facts(links=node.measured | {own: linked}) for node in others]
+    others = [answered[name] for name in members if name != local_name]
+    others = [node.with_facts(links=node.measured | {local_name: linked}) for node in others]
     return observed.with_nodes(
         *(
             node.with_facts(quorum=quorum, pmxcfs=node.pmxcfs | {"writable": node.mounted})
@@ -73,19 +73,19 @@ def expected(request: NodeRequest, observed: Cluster, step: Step) -> Cluster | N
 
 
 def advice(
-    request: NodeRequest, observed: Cluster, why: list[str], only_rejoins: bool
+    request: NodeRequest, observed: Cluster, reasons: list[str], rejoin_only: bool
 ) -> tuple[Finding, list[str]]:
     """Return the finding for an unsafe start, and the commands to try next.
 
-    :param only_rejoins: no layout was requested, so the commands name none.
+    :param rejoin_only: no layout was requested, so the commands name none.
     """
-    own = request.own
-    silent = [name for name in request.peers if name not in observed.answered]
-    ways = []
-    if silent:
-        again = request.console.command(commands.REJOIN) if only_rejoins else request.command_again("apply")
-        ways.append(format_message("next-by-ssh", nodes=silent, command=again))
+    local_name = request.own
+    unreachable = [name for name in request.peers if name not in observed.answered]
+    next_commands = []
+    if unreachable:
+        retry = request.console.command(commands.REJOIN) if rejoin_only else request.command_again("apply")
+        next_commands.append(format_message("next-by-ssh", nodes=unreachable, command=retry))
     if any(node.runs for node in observed.answered.values()):
-        ways.append(format_message("next-on-master", command=commands.command("status")))
-    words = {"version": observed.highest + 1}
-    return found("alone-not-started", node=own, why=why, words=words), ways
+        next_commands.append(format_message("next-on-master", command=commands.command("status")))
+    details = {"version": observed.highest + 1}
+    return found("alone-not-started", node=local_name, why=reasons, words=details), next_commands

@@ -1,4 +1,4 @@
-"""What keeps a command from its work: arguments, settings, the pillar of a cluster, the master."""
+"""Messages about invalid arguments and settings, the lookup of a cluster's pillar, and the master."""
 
 TEXT = """
 # arguments and settings

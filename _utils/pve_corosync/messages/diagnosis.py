@@ -1,4 +1,4 @@
-"""What the answers of nodes, and the outcomes of a step, mean."""
+"""Messages about the nodes' responses and the outcomes of steps."""
 
 TEXT = """
 # an answer that is none

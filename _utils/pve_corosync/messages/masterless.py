@@ -1,4 +1,4 @@
-"""A run from one node: its share, the start of its own daemon, and what it leaves to others."""
+"""Messages of a run on one node: its local step, the start of its daemon, and the nodes still pending."""
 
 TEXT = """
 pillar-none/alone | {host}: no pillar `corosync` on minion {minion!r}

@@ -1,4 +1,4 @@
-"""Nodes that come and go."""
+"""Messages about adding, rebuilding and removing nodes."""
 
 TEXT = """
 rebuild-unknown | {value!r} is no node of the pillar; allowed: {allowed}

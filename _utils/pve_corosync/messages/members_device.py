@@ -1,4 +1,4 @@
-"""A quorum device that is set up, changed or removed."""
+"""Messages about setting up, changing and removing a quorum device."""
 
 TEXT = """
 device-none | the pillar has no corosync:device, so the quorum device stays as it is

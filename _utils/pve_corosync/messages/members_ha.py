@@ -1,4 +1,4 @@
-"""Guests and HA around a reboot."""
+"""Messages about guests and HA during a reboot."""
 
 TEXT = """
 reboot-unread/watchdog | not known whether HA is armed on {members:and}, and resets {members:it|them} without quorum

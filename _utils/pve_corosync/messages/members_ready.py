@@ -1,4 +1,4 @@
-"""Whether a node may be rebooted, and the reboot."""
+"""Messages about the readiness of a node for a reboot, and the reboot."""
 
 TEXT = """
 # what stands against it

@@ -1,4 +1,4 @@
-"""What uses a network."""
+"""Messages about the users of a network."""
 
 TEXT = """
 user/names | the node names

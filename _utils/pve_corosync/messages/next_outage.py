@@ -1,4 +1,4 @@
-"""What would happen if a network failed now."""
+"""Messages about the effect that a network failure would have now."""
 
 TEXT = """
 no-failover | {cluster} has quorum{place}, but {why}.

@@ -1,4 +1,4 @@
-"""What is wrong in the pillar: each problem with its place, and what is allowed there."""
+"""Messages about an invalid pillar: each problem, its place and the allowed values."""
 
 TEXT = """
 # any key

@@ -1,4 +1,4 @@
-"""A running cluster that gets its pillar."""
+"""Messages about generating the pillar for a running cluster."""
 
 TEXT = """
 adopt-none | no minion that matches {target!r} reported its facts: it is offline, or lacks this project's modules

@@ -1,4 +1,4 @@
-"""What a plan cannot do, or does at a price."""
+"""Messages about a plan's steps, limits and costs."""
 
 TEXT = """
 # parts of sentences

@@ -1,4 +1,4 @@
-"""What a test of links' ports found."""
+"""Messages about the test of the links' UDP ports."""
 
 TEXT = """
 port-filtered | link {link}: UDP {port} from {nodes[0]} ({addresses[0]}) does not reach {nodes[1]} ({addresses[1]})

@@ -1,4 +1,4 @@
-"""Runs on a cluster: what happened, how to go on, and the lines of progress."""
+"""Messages of runs: results, next commands and progress."""
 
 TEXT = """
 # a run to a layout

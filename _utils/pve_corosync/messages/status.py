@@ -1,4 +1,4 @@
-"""Recommendations on a healthy cluster: a screen shows what to do, in one line each."""
+"""Recommendations for a healthy cluster, one line each."""
 
 TEXT = """
 traffic | Corosync traffic: {links:and}

@@ -1,4 +1,4 @@
-"""What is true of a cluster, and what to type: the first lines of a status."""
+"""The verdict at the top of a status: the cluster's state and the next command."""
 
 TEXT = """
 # parts of sentences

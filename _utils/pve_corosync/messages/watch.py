@@ -1,4 +1,4 @@
-"""What the watch does, and why."""
+"""Messages about the decisions of the watch."""
 
 TEXT = """
 # why it acts
