@@ -28,8 +28,8 @@ Answer = tuple[str, str, str] | None
 def first_of(findings: list[Finding]) -> str:
     """Return the text of the first finding, and how many more there are."""
     text = findings[0]["text"]
-    more = len(findings) - 1
-    return format_message("more", text=text, count=more) if more else text
+    others = len(findings) - 1
+    return format_message("more", text=text, count=others) if others else text
 
 
 def remedy(item: Finding) -> list[str]:
@@ -82,8 +82,8 @@ class Diagnosis:
         self.other = self.in_force[0] if self.in_force and wanted not in self.in_force else ""
         self.layout = self.layouts[self.other or (edit.layout if edit else wanted)]
         self.name = self.layout.cluster_name
-        gone = [item["data"]["node"] for item in self.findings if item["code"] == "node-not-in-cluster"]
-        self.members = [node for node in self.layout.nodes if node not in (*self.skip, *gone, *away)]
+        removed = [item["data"]["node"] for item in self.findings if item["code"] == "node-not-in-cluster"]
+        self.members = [node for node in self.layout.nodes if node not in (*self.skip, *removed, *away)]
         self.silent = [node for node in self.members if node in observed.silent]
         self.view = Topology(observed.toward(self.layout, self.skip))
         self.nodes = self.view.cluster.answered
@@ -119,15 +119,15 @@ class Diagnosis:
 
     def unheard(self) -> str:
         """Describe why nodes reported no facts: no response, offline, no key, no code, or an error."""
-        other = [node for node in self.unanswered if node not in (*self.off, *self.keyless)]
-        rows = {
-            "unheard/ssh" if self.on_node else "unheard": other,
+        unresponsive = [node for node in self.unanswered if node not in (*self.off, *self.keyless)]
+        nodes_by_reason = {
+            "unheard/ssh" if self.on_node else "unheard": unresponsive,
             "unheard/off": self.off,
             "unheard/key": self.keyless,
             "unheard/code": self.without_code,
             "unheard/facts": self.are(Presence.REFUSES),
         }
-        return "; ".join(format_message(key, nodes=nodes) for key, nodes in rows.items() if nodes)
+        return "; ".join(format_message(key, nodes=nodes) for key, nodes in nodes_by_reason.items() if nodes)
 
     def down(self) -> list[str]:
         """Describe each network that is down, and between which nodes."""
@@ -135,11 +135,11 @@ class Diagnosis:
 
     def between(self, network: str, pairs: list[tuple[str, str]]) -> str:
         nodes = sorted(set[str]().union(*pairs))
-        shared = set(pairs[0]).intersection(*pairs)
+        common_nodes = set(pairs[0]).intersection(*pairs)
         if len(pairs) == len(nodes) * (len(nodes) - 1) // 2:
             return format_message("down", network=network, nodes=nodes)
-        if len(shared) == 1 and len(nodes) == len(self.view.running):
-            return format_message("down/node", network=network, node=shared.pop())
+        if len(common_nodes) == 1 and len(nodes) == len(self.view.running):
+            return format_message("down/node", network=network, node=common_nodes.pop())
         return format_message("down/pairs", network=network, pairs=["-".join(pair) for pair in pairs])
 
     def besides(self) -> list[str]:
@@ -156,15 +156,15 @@ class Diagnosis:
 
     def up_for(self, networks: list[str]) -> str:
         """Describe the minimum uptime of these networks; "" unless every node's beacon reports it."""
-        times = []
+        uptimes = []
         for network, (one, two), number in self.view.networks():
             if network in networks:
-                times.append(self.nodes[one].alive_for.get(two, {}).get(number))
-                times.append(self.nodes[two].alive_for.get(one, {}).get(number))
-        known = [time for time in times if time is not None]
+                uptimes.append(self.nodes[one].alive_for.get(two, {}).get(number))
+                uptimes.append(self.nodes[two].alive_for.get(one, {}).get(number))
+        known = [time for time in uptimes if time is not None]
         return (
             format_message("away/time", time=lasting(min(known)))
-            if known and len(known) == len(times)
+            if known and len(known) == len(uptimes)
             else ""
         )
 
@@ -172,8 +172,8 @@ class Diagnosis:
         """Describe the active layout and since when it is active; "" if it is the pillar's."""
         if not self.other:
             return ""
-        last = next((row for row in self.past if row["result"] == "reached"), {})
-        since = self.since(last.get("ended_at") if last.get("layout") == self.other else None)
+        last_run = next((row for row in self.past if row["result"] == "reached"), {})
+        since = self.since(last_run.get("ended_at") if last_run.get("layout") == self.other else None)
         return format_message("place", layout=self.other, since=since)
 
     def since(self, at: float | None) -> str:
@@ -201,10 +201,10 @@ class Diagnosis:
 
     def in_detail(self, findings: list[Finding]) -> list[Finding]:
         """Return the findings, with the specific parse errors in place of "no file can be read"."""
-        lines = [item for item in self.findings if item["code"] == "conf-unparsable"]
-        if not lines or findings[0]["code"] != "conf-none" or findings[0]["data"].get("silent"):
+        parse_errors = [item for item in self.findings if item["code"] == "conf-unparsable"]
+        if not parse_errors or findings[0]["code"] != "conf-none" or findings[0]["data"].get("silent"):
             return findings
-        return [*lines, *findings[1:]]
+        return [*parse_errors, *findings[1:]]
 
     def act_on(self, findings: list[Finding]) -> str:
         """Return the first finding's command. If it has none, add its remedy to ``also``."""
@@ -214,12 +214,12 @@ class Diagnosis:
     def to_layout(self, layout: str, skip: Iterable[str] | None = None, start: bool = False) -> str:
         if self.on_node and self.quorate:
             return self.on_node.command(commands.call("apply", layout))
-        given = self.skip if skip is None else list(skip)
-        how = commands.to_layout(layout, self.wanted, start, skip=given)
+        skipped = self.skip if skip is None else list(skip)
+        command = commands.to_layout(layout, self.wanted, start, skip=skipped)
         if not start and (layout == commands.FAILOVER or layout != self.wanted):
-            named = {"layout": layout} if layout not in (self.wanted, commands.FAILOVER) else {}
-            self.failovers[how] = named | ({"skip": list(given)} if given else {})
-        return how
+            pillar = {"layout": layout} if layout not in (self.wanted, commands.FAILOVER) else {}
+            self.failovers[command] = pillar | ({"skip": list(skipped)} if skipped else {})
+        return command
 
     def apply(self) -> str:
         """Return the command that updates the files from the pillar and keeps the active layout."""

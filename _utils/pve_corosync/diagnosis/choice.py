@@ -16,40 +16,40 @@ from pve_corosync.pillar import derived_layouts
 from pve_corosync.pillar.layout import Layout
 
 
-def choose_failover(case: Diagnosis, first: str, force: Iterable[str] = ()) -> Failover:
+def choose_failover(diagnosis: Diagnosis, first: str, force: Iterable[str] = ()) -> Failover:
     """Return the failover that connects the nodes again.
 
-    :param first: the layout that counts before its equals. :param force: codes that refuse nothing.
+    :param first: the layout that wins a tie. :param force: error codes to override.
     """
-    spelled = {first: case.layouts[first]} | case.layouts
-    if not case.dead:
-        return case.search(spelled, first, force)
-    return _Choice(case, case.dead).search(spelled, first, force)
+    defined = {first: diagnosis.layouts[first]} | diagnosis.layouts
+    if not diagnosis.dead:
+        return diagnosis.search(defined, first, force)
+    return _Choice(diagnosis, diagnosis.dead).search(defined, first, force)
 
 
-def choose_move(case: Diagnosis, down: Collection[str]) -> Failover:
+def choose_move(diagnosis: Diagnosis, down: Collection[str]) -> Failover:
     """Return the failover that moves names, migration and replication off some networks, while quorum lasts.
 
     It is one to the active layout if that fits: its links were moved, and the rest was not.
     """
-    choice = _Choice(case, down)
-    if case.other and choice.moves_enough(case.layout):
-        return Failover(case.other, skip=tuple(case.skip))
-    spelled = {name: layout for name, layout in case.layouts.items() if choice.moves_enough(layout)}
-    return choice.search(spelled, case.wanted)
+    choice = _Choice(diagnosis, down)
+    if diagnosis.other and choice.is_sufficient(diagnosis.layout):
+        return Failover(diagnosis.other, skip=tuple(diagnosis.skip))
+    defined = {name: layout for name, layout in diagnosis.layouts.items() if choice.is_sufficient(layout)}
+    return choice.search(defined, diagnosis.wanted)
 
 
-def has_traffic_on(case: Diagnosis, networks: Collection[str]) -> bool:
-    """Tell whether names, migration or replication are on one of these networks."""
-    usage = find_usage(case.view.cluster)
+def has_traffic_on(diagnosis: Diagnosis, networks: Collection[str]) -> bool:
+    """Return whether names, migration or replication are on one of these networks."""
+    usage = find_usage(diagnosis.view.cluster)
     return any(usage[name].has_movable_users for name in networks if name in usage)
 
 
-def list_candidates(case: Diagnosis, first: str) -> list[Layout]:
+def list_candidates(diagnosis: Diagnosis, first: str) -> list[Layout]:
     """Return the layouts for the links that are down, in the order in which they are tried."""
-    spelled = dict(sorted(case.layouts.items(), key=lambda item: item[0] != first))
+    defined = dict(sorted(diagnosis.layouts.items(), key=lambda item: item[0] != first))
     layouts: list[Layout] = []
-    for group in _Choice(case, case.dead).list_groups(spelled):
+    for group in _Choice(diagnosis, diagnosis.dead).list_groups(defined):
         layouts += group.values()
     return layouts
 
@@ -57,49 +57,63 @@ def list_candidates(case: Diagnosis, first: str) -> list[Layout]:
 class _Choice:
     """The networks that are down, and what uses each network now."""
 
-    def __init__(self, case: Diagnosis, down: Collection[str]) -> None:
-        self.case = case
-        self.cluster = case.view.cluster
+    def __init__(self, diagnosis: Diagnosis, down: Collection[str]) -> None:
+        self.diagnosis = diagnosis
+        self.cluster = diagnosis.view.cluster
         self.down = set(down)
         self.usage = find_usage(self.cluster)
 
-    def search(self, spelled: dict[str, Layout], first: str, force: Iterable[str] = ()) -> Failover:
+    def search(self, defined: dict[str, Layout], first: str, force: Iterable[str] = ()) -> Failover:
         """Return the first failover that brings all nodes back by reloads, else the closest one."""
-        has_fitting = any(map(self.fits, spelled.values()))
-        ways = []
+        has_fitting = any(map(self.is_suitable, defined.values()))
+        candidates = []
         reasons: dict[str, tuple[Reason, ...]] = {}
-        for layouts in self.list_groups(spelled):
-            way = self.case.search(layouts, first, force)
-            if way.layout and way.strategy == "live" and way.complete and not way.price and not way.gaps:
-                return way
-            if way.layout:
-                ways.append(way)
-            elif layouts.keys() <= spelled.keys() or not (has_fitting or reasons):
-                reasons |= way.reasons
-        return min(ways, key=_rank_way, default=Failover(reasons=reasons))
+        for layouts in self.list_groups(defined):
+            failover = self.diagnosis.search(layouts, first, force)
+            if (
+                failover.layout
+                and failover.strategy == "live"
+                and failover.complete
+                and not failover.price
+                and not failover.gaps
+            ):
+                return failover
+            if failover.layout:
+                candidates.append(failover)
+            elif layouts.keys() <= defined.keys() or not (has_fitting or reasons):
+                reasons |= failover.reasons
+        return min(candidates, key=_rank_failover, default=Failover(reasons=reasons))
 
-    def list_groups(self, spelled: dict[str, Layout]) -> Iterator[dict[str, Layout]]:
+    def list_groups(self, defined: dict[str, Layout]) -> Iterator[dict[str, Layout]]:
         """Yield the layouts in groups of equals, the best first."""
-        fitting = {name: layout for name, layout in spelled.items() if self.fits(layout)}
+        fitting = {name: layout for name, layout in defined.items() if self.is_suitable(layout)}
         yield fitting
         for layout in self.list_derived():
-            if layout.name not in spelled:
+            if layout.name not in defined:
                 yield {layout.name: layout}
-        yield {name: layout for name, layout in spelled.items() if name not in fitting}
+        yield {name: layout for name, layout in defined.items() if name not in fitting}
 
-    def fits(self, layout: Layout) -> bool:
-        return self.moves_enough(layout) and not self._moves_too_much(layout)
+    def is_suitable(self, layout: Layout) -> bool:
+        return self.is_sufficient(layout) and not self._is_excessive(layout)
 
-    def moves_enough(self, layout: Layout) -> bool:
-        """Tell whether names, migration and replication are on no network that is down with a layout."""
-        pinned = [usage for usage in self.usage.values() if usage.network in self.down and _has_data(usage)]
-        return layout.primary not in self.down and all(row.names or _leaves(layout, row) for row in pinned)
+    def is_sufficient(self, layout: Layout) -> bool:
+        """Return whether names, migration and replication are on no network that is down with a layout."""
+        pinned = [
+            usage for usage in self.usage.values() if usage.network in self.down and _has_data_traffic(usage)
+        ]
+        return layout.primary not in self.down and all(
+            row.names or _is_abandoned(layout, row) for row in pinned
+        )
 
-    def _moves_too_much(self, layout: Layout) -> bool:
+    def _is_excessive(self, layout: Layout) -> bool:
         for name, usage in self.usage.items():
             if name in self.down:
                 continue
-            if layout.primary != name if usage.names else _has_data(usage) and _leaves(layout, usage):
+            if (
+                layout.primary != name
+                if usage.names
+                else _has_data_traffic(usage) and _is_abandoned(layout, usage)
+            ):
                 return True
         if any(usage.links for name, usage in self.usage.items() if name in self.down):
             return False
@@ -110,30 +124,30 @@ class _Choice:
 
         A network that an earlier failover has left is still avoided if possible, unless it is known to be up.
         """
-        case = self.case
-        if not case.may_derive:
+        diagnosis = self.diagnosis
+        if not diagnosis.may_derive:
             return []
-        left = {
+        abandoned = {
             name
             for name, usage in self.usage.items()
-            if _leaves(case.layout, usage) and not self._is_up(name)
+            if _is_abandoned(diagnosis.layout, usage) and not self._is_up(name)
         }
-        home = case.layouts[case.wanted]
-        layouts = derived_layouts.derive_layouts(home, self.down | left) or derived_layouts.derive_layouts(
-            home, self.down
-        )
-        usable = [layout for layout in layouts if self._can_step_in(layout.via)]
-        return sorted(usable, key=lambda layout: self._rank_layout(layout, home))
+        base = diagnosis.layouts[diagnosis.wanted]
+        layouts = derived_layouts.derive_layouts(
+            base, self.down | abandoned
+        ) or derived_layouts.derive_layouts(base, self.down)
+        usable = [layout for layout in layouts if self._can_substitute(layout.via)]
+        return sorted(usable, key=lambda layout: self._rank_layout(layout, base))
 
     def _is_up(self, network: str) -> bool:
         pings = reach.read_pings(self.cluster, self.usage[network])
-        return network in self.case.up() or (bool(pings) and all(pings.values()))
+        return network in self.diagnosis.up() or (bool(pings) and all(pings.values()))
 
-    def _can_step_in(self, network: str) -> bool:
+    def _can_substitute(self, network: str) -> bool:
         return not network or all(reach.can_replace(self.cluster, network, failed) for failed in self.down)
 
-    def _rank_layout(self, layout: Layout, home: Layout) -> tuple[bool, ...]:
-        """Return what speaks against the network that steps in, the worst first.
+    def _rank_layout(self, layout: Layout, base: Layout) -> tuple[bool, ...]:
+        """Return the drawbacks of the substitute network, the worst first.
 
         Bulk traffic delays Corosync's token, so a network that is Corosync's alone is the last for the names.
         One that is in use is known to connect the nodes.
@@ -142,20 +156,20 @@ class _Choice:
         is_dedicated = bool(usage.links) and not (usage.has_movable_users or usage.has_fixed_users)
         return (
             not usage.is_used and not (layout.via and self._is_up(layout.via)),
-            is_dedicated and layout.primary != home.primary,
+            is_dedicated and layout.primary != base.primary,
             not usage.names,
-            not _has_data(usage),
+            not _has_data_traffic(usage),
             usage.ceph,
         )
 
 
-def _rank_way(way: Failover) -> tuple:
-    return way.strategy != "live", len(way.skip), way.gaps, not way.complete
+def _rank_failover(failover: Failover) -> tuple:
+    return failover.strategy != "live", len(failover.skip), failover.gaps, not failover.complete
 
 
-def _has_data(usage: Usage) -> bool:
+def _has_data_traffic(usage: Usage) -> bool:
     return usage.migration or usage.replication
 
 
-def _leaves(layout: Layout, usage: Usage) -> bool:
+def _is_abandoned(layout: Layout, usage: Usage) -> bool:
     return not set(layout.left).isdisjoint(usage.addresses.values())

@@ -25,11 +25,11 @@ from pve_corosync.plan import planner
 from pve_corosync.plan.plan import Plan
 
 #: errors that skipping the nodes they name does not resolve.
-OF_ALL = (
+CLUSTER_WIDE_ERRORS = (
     "absent-cut goal-cannot-carry primary-dead quorate-halves run-busy skip-no-quorum skip-runs skip-unknown"
 ).split()
 #: switches of votequorum with which a minority can have quorum (votequorum(5)).
-LOOSE = {"two_node", "last_man_standing", "allow_downscale"}
+MINORITY_QUORUM_SWITCHES = {"two_node", "last_man_standing", "allow_downscale"}
 #: reasons without a finding: the layout is already active; it connects too few votes.
 ACTIVE = "layout-active"
 TOO_FEW = "votes-too-few"
@@ -72,30 +72,33 @@ def search(
     :param skip: nodes that are skipped anyway.
     :param force: error codes to override. :param fast: as for ``plan.planner.plan``.
     """
-    rest = cluster.without(skip)
-    lost = {name for name, node in rest.answered.items() if not (node.quorate or node.fresh)}
-    free = _skippable(rest)
+    included = cluster.without(skip)
+    inquorate = {name for name, node in included.answered.items() if not (node.quorate or node.fresh)}
+    skippable = _find_skippable(included)
     reasons = dict[str, tuple[Reason, ...]]()
-    for strategy in ("live", "restart") if _may_restart(rest) else ("live",):
-        ways = []
-        how = {"force": force, "fast": fast}
+    for strategy in ("live", "restart") if _can_restart_help(included) else ("live",):
+        candidates = []
+        planner_args = {"force": force, "fast": fast}
         for name in sorted(layouts, key=lambda name: name != first):
-            way = _with_most(cluster.toward(layouts[name], skip, strategy), free, lost, how)
-            if way.layout:
-                ways.append(way)
+            failover = _plan_with_fewest_skips(
+                cluster.toward(layouts[name], skip, strategy), skippable, inquorate, planner_args
+            )
+            if failover.layout:
+                candidates.append(failover)
             else:
-                reasons = way.reasons | reasons
-        if ways:
-            return min(ways, key=lambda way: _cost(way, layouts[way.layout]))
+                reasons = failover.reasons | reasons
+        if candidates:
+            return min(candidates, key=lambda failover: _rank_failover(failover, layouts[failover.layout]))
     return Failover(reasons=reasons)
 
 
-def _cost(way: Failover, layout: Layout) -> tuple:
+def _rank_failover(failover: Failover, layout: Layout) -> tuple:
     """Return the sort key of a failover, worst drawback first; if gaps remain, more links are better."""
-    return len(way.skip), way.gaps, not way.complete, -len(layout.links) if way.gaps else 0
+    links = len(layout.links) if failover.gaps else 0
+    return len(failover.skip), failover.gaps, not failover.complete, -links
 
 
-def _may_restart(cluster: Cluster) -> bool:
+def _can_restart_help(cluster: Cluster) -> bool:
     """Return whether restarting all nodes can help: a daemon is stopped, no node has quorum to lose, and no
     HA watchdog is waiting for quorum.
     """
@@ -104,57 +107,60 @@ def _may_restart(cluster: Cluster) -> bool:
     return stopped and not any(node.quorate or node.armed and node.lost_quorum for node in nodes)
 
 
-def _skippable(cluster: Cluster) -> set[str]:
+def _find_skippable(cluster: Cluster) -> set[str]:
     """Return the nodes that may be skipped."""
     quorum = cluster.view.quorum
     total = sum(cluster.votes().values())
     expected = [node.quorum.get("expected") for node in cluster.nodes.values()]
     expected.append(whole(quorum.get("expected_votes")))
-    if LOOSE & switched_on(quorum) or any(votes is not None and votes < total for votes in expected):
+    expects_fewer = any(votes is not None and votes < total for votes in expected)
+    if expects_fewer or MINORITY_QUORUM_SWITCHES & switched_on(quorum):
         return set()
     return {*cluster.silent, *(name for name, node in cluster.nodes.items() if not node.quorate)}
 
 
-def _with_most(cluster: Cluster, free: set[str], lost: set[str], how: dict[str, Any]) -> Failover:
+def _plan_with_fewest_skips(
+    cluster: Cluster, skippable: set[str], inquorate: set[str], planner_args: dict[str, Any]
+) -> Failover:
     """Return the failover to the cluster's layout that skips the fewest nodes, or else its obstacles.
 
-    :param free: the nodes that may be skipped. :param lost: the nodes without quorum.
-    :param how: further arguments of the planner.
+    :param skippable: the nodes that may be skipped. :param inquorate: the nodes without quorum.
+    :param planner_args: further arguments of the planner.
     """
     name = cluster.layout.name
-    price = dict[str, Reason]()
-    first: tuple[Reason, ...] = ()
+    skip_reasons = dict[str, Reason]()
+    first_reasons: tuple[Reason, ...] = ()
     while True:
-        plan = planner.plan(cluster, **how)
-        refused = errors(plan.findings, how["force"])
+        plan = planner.plan(cluster, **planner_args)
+        refused = errors(plan.findings, planner_args["force"])
         reasons = tuple(Reason(item["code"], item["data"], item) for item in refused)
-        first = first or reasons
-        left = free - {*cluster.skip}
-        more = {}
+        first_reasons = first_reasons or reasons
+        remaining = skippable - {*cluster.skip}
+        new_skips = {}
         for reason in reasons:
-            more.update({node: reason for node in named(reason) if node in left})
-        if not more:
+            new_skips.update({node: reason for node in _list_nodes_to_skip(reason) if node in remaining})
+        if not new_skips:
             break
-        price |= more
-        cluster = cluster.toward(cluster.layout, [*cluster.skip, *more], cluster.strategy)
+        skip_reasons |= new_skips
+        cluster = cluster.toward(cluster.layout, [*cluster.skip, *new_skips], cluster.strategy)
     if reasons:
-        return Failover(reasons={name: first})
+        return Failover(reasons={name: first_reasons})
     view = Topology(planner.aimed(cluster))
     view = view.started() if plan.strategy == "restart" else view
-    if useless := _useless(plan, view, lost):
-        return Failover(reasons={name: first or (useless,)})
+    if obstacle := _check_restores_quorum(plan, view, inquorate):
+        return Failover(reasons={name: first_reasons or (obstacle,)})
     gaps = len(view.apart(view.goal))
-    return Failover(name, plan.strategy, cluster.skip, price, gaps, plan.complete)
+    return Failover(name, plan.strategy, cluster.skip, skip_reasons, gaps, plan.complete)
 
 
-def named(reason: Reason) -> list[str]:
+def _list_nodes_to_skip(reason: Reason) -> list[str]:
     """Return the nodes to skip to resolve an error.
 
     Depending on the error: the node it names, the nodes with a given file, all groups but the largest, the
     node common to most pairs, or the nodes that a skipped node separates from the others.
     """
     data = reason.data
-    if reason.code in OF_ALL:
+    if reason.code in CLUSTER_WIDE_ERRORS:
         return []
     if reason.code == "skip-between":
         return list(data["with"])
@@ -167,14 +173,16 @@ def named(reason: Reason) -> list[str]:
     return [node for node in [data.get("node") or data.get("viewer")] if node]
 
 
-def _useless(plan: Plan, view: Topology, lost: set[str]) -> Reason | None:
+def _check_restores_quorum(plan: Plan, view: Topology, inquorate: set[str]) -> Reason | None:
     """Return why an error-free plan restores quorum on no node; None if it does restore it."""
     # a derived layout may move names or migration, and no link
     moves_more = view.layout.avoids and view.joined and not view.cluster.is_active(view.layout)
     if not plan.steps and not moves_more:
         return Reason(ACTIVE)
-    have = {name for name, node in view.members.items() if node.quorate}
+    quorate = {name for name, node in view.members.items() if node.quorate}
     # a node must reach all quorate nodes to join their membership
-    apart = set[str]().union(*(pair for pair in view.apart(view.goal) if have.intersection(pair)))
+    disconnected = set[str]().union(*(pair for pair in view.apart(view.goal) if quorate.intersection(pair)))
     groups = view.quorate_groups(view.goal)
-    return None if any(not lost or (lost - apart) & {*group} for group in groups) else Reason(TOO_FEW)
+    if any(not inquorate or (inquorate - disconnected) & {*group} for group in groups):
+        return None
+    return Reason(TOO_FEW)

@@ -1,4 +1,4 @@
-"""What the verdict says of HA beside its command. Pure."""
+"""Notes on HA that accompany the verdict. Pure."""
 
 from __future__ import annotations
 
@@ -12,25 +12,27 @@ from pve_corosync.messages import format_message
 
 def describe_reset(nodes: Mapping[str, Node]) -> list[str]:
     """Return the line on the nodes that HA is about to reset, if there are any."""
-    doomed = {name: node for name, node in nodes.items() if node.armed and node.lost_quorum}
-    if not doomed:
+    to_be_reset = {name: node for name, node in nodes.items() if node.armed and node.lost_quorum}
+    if not to_be_reset:
         return []
     # Without quorum, a node's copy of the manager's status stays as it was within a round of the loss.
     ages = [
-        node.time - node.ha["written"] for node in doomed.values() if node.time and node.ha.get("written")
+        node.time - node.ha["written"]
+        for node in to_be_reset.values()
+        if node.time and node.ha.get("written")
     ]
     if ages and 0 <= max(ages) < FENCE_AFTER:
-        return [format_message("ha/reset", nodes=list(doomed), seconds=FENCE_AFTER - max(ages))]
-    return [format_message("ha/reset/untimed", nodes=list(doomed), seconds=FENCE_AFTER)]
+        return [format_message("ha/reset", nodes=list(to_be_reset), seconds=FENCE_AFTER - max(ages))]
+    return [format_message("ha/reset/untimed", nodes=list(to_be_reset), seconds=FENCE_AFTER)]
 
 
-def describe_maintenance(case: Diagnosis) -> list[str]:
+def describe_maintenance(diagnosis: Diagnosis) -> list[str]:
     """Return the lines on the nodes in HA's maintenance mode, each with the command that ends it."""
-    quorate = [name for name, node in case.nodes.items() if node.quorate]
+    quorate = [name for name, node in diagnosis.nodes.items() if node.quorate]
     if not quorate:
         return []
     lines = []
-    for name in case.nodes[quorate[0]].ha.get("maintenance") or ():
-        end = case.on(quorate[:1], f"ha_manager.maintenance {name} enable=False")
-        lines += [format_message("ha/maintenance", node=name), f"  {end}"]
+    for name in diagnosis.nodes[quorate[0]].ha.get("maintenance") or ():
+        command = diagnosis.on(quorate[:1], f"ha_manager.maintenance {name} enable=False")
+        lines += [format_message("ha/maintenance", node=name), f"  {command}"]
     return lines

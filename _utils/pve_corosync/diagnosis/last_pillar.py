@@ -31,14 +31,16 @@ def used(since: float | None) -> str:
 
     :param since: when that pillar was received, in seconds since the epoch; None if unknown.
     """
-    return format_message("last-pillar/of", age=_age(since)) if since else format_message("last-pillar")
+    return (
+        format_message("last-pillar/of", age=_format_age(since)) if since else format_message("last-pillar")
+    )
 
 
 def alone(since: float) -> Finding:
     """Return the finding that a masterless run uses the last good pillar."""
-    return found("pillar-last", words={"age": _age(since)}, since=since)
+    return found("pillar-last", words={"age": _format_age(since)}, since=since)
 
 
-def _age(since: float) -> str:
+def _format_age(since: float) -> str:
     when = time.strftime("%Y-%m-%d %H:%M", time.localtime(since))
     return format_message("last-pillar/age", when=when, ago=lasting(time.time() - since))

@@ -1,4 +1,4 @@
-"""What is down with a network, and what would go down with it, as lines of a report. Pure."""
+"""Report lines on the services that an outage of a network affects, or would affect. Pure."""
 
 from __future__ import annotations
 
@@ -27,9 +27,9 @@ def describe_risks(cluster: Cluster) -> list[str]:
     lines = []
     for name, usage in find_usage(cluster).items():
         if usage.ceph or usage.storages:
-            about = {"network": name, "users": list_users(usage), "fixed": list_fixed_users(usage)}
+            fields = {"network": name, "users": list_users(usage), "fixed": list_fixed_users(usage)}
             lines.append(
-                format_message("users-risk/both" if usage.has_movable_users else "users-risk/fixed", **about)
+                format_message("users-risk/both" if usage.has_movable_users else "users-risk/fixed", **fields)
             )
         elif usage.has_movable_users and not usage.links:
             lines.append(format_message("users-risk", network=name, users=list_users(usage)))
@@ -41,16 +41,16 @@ def describe_left_behind(cluster: Cluster) -> list[str]:
 
     :param cluster: seen from that layout.
     """
-    left = set(cluster.layout.left)
+    abandoned = set(cluster.layout.left)
     return [
         format_message("users-stay", network=name, users=list_fixed_users(usage))
         for name, usage in find_usage(cluster).items()
-        if usage.has_fixed_users and left.intersection(usage.addresses.values())
+        if usage.has_fixed_users and abandoned.intersection(usage.addresses.values())
     ]
 
 
 def list_users(usage: Usage) -> list[str]:
-    """Return all users of a network besides its links, in words."""
+    """Return all users of a network besides its links, as text."""
     movable = {"names": usage.names, "migration": usage.migration, "replication": usage.replication}
     return [
         *(format_message(f"user/{user}") for user, uses in movable.items() if uses),
@@ -59,7 +59,7 @@ def list_users(usage: Usage) -> list[str]:
 
 
 def list_fixed_users(usage: Usage) -> list[str]:
-    """Return the users of a network that no failover can move, in words."""
+    """Return the users of a network that no failover can move, as text."""
     users = []
     if usage.ceph:
         key = "user/ceph-storages" if usage.ceph_storages else "user/ceph"

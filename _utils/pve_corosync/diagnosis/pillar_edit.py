@@ -42,7 +42,7 @@ class PillarEdit:
 def find_pillar_edit(loaded: dict, observed: Cluster, skip: Iterable[str] = ()) -> PillarEdit | None:
     """Return the edit that has not been applied yet; None if a layout is active, or a node lacks quorum.
 
-    If links and names both differ, and no run has noted this layout on the nodes, somebody may have failed
+    If links and names both differ, and no run has recorded this layout on the nodes, someone may have failed
     over by hand. That is no edit.
 
     :param loaded: what ``schema.load`` returned.
@@ -50,18 +50,18 @@ def find_pillar_edit(loaded: dict, observed: Cluster, skip: Iterable[str] = ()) 
     layouts = schema.resolve_all(loaded)
     if observed.in_force(layouts):
         return None
-    held = pinned_layout.held(loaded, observed)
+    pinned = pinned_layout.held(loaded, observed)
     cluster = observed.toward(
-        effective_layout.fitted(observed.toward(layouts[held], skip), layouts[held]), skip
+        effective_layout.fitted(observed.toward(layouts[pinned], skip), layouts[pinned]), skip
     )
     if not all(node.quorate for node in cluster.members.values()):
         return None
     changes = _find_link_changes(cluster)
     moves_names = bool(phases.movers(cluster))
-    note = pinned_layout.newest(loaded, observed)
-    if not changes or (moves_names and not (note and note.layout == held)):
+    record = pinned_layout.newest(loaded, observed)
+    if not changes or (moves_names and not (record and record.layout == pinned)):
         return None
-    return PillarEdit(held, changes, moves_names)
+    return PillarEdit(pinned, changes, moves_names)
 
 
 def _find_link_changes(cluster: Cluster) -> list[LinkChange]:

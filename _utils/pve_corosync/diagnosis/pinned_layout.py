@@ -27,15 +27,15 @@ def away(loaded: dict, cluster: Cluster) -> LayoutRecord | None:
     Changing ``layout`` in the pillar ends the pin. So does a failback that left no record, by hand or by a
     master with older code: another layout is active then.
     """
-    note = newest(loaded, cluster)
+    record = newest(loaded, cluster)
     wanted = loaded["layout"]
-    if not note or note.wanted != wanted or note.layout == wanted:
+    if not record or record.wanted != wanted or record.layout == wanted:
         return None
     layouts = schema.resolve_all(loaded)
-    if not layouts.has(note.layout):
+    if not layouts.has(record.layout):
         return None
     active = cluster.in_force(layouts)
-    return note if note.layout in active or not active else None
+    return record if record.layout in active or not active else None
 
 
 def outdated(loaded: dict, cluster: Cluster, named: str | None = None) -> bool:
@@ -46,20 +46,20 @@ def outdated(loaded: dict, cluster: Cluster, named: str | None = None) -> bool:
 
     :param named: the layout that a state names; defaults to the pillar's.
     """
-    note = newest(loaded, cluster)
-    return note is not None and note.wanted != (named or loaded["layout"])
+    record = newest(loaded, cluster)
+    return record is not None and record.wanted != (named or loaded["layout"])
 
 
 def planned(loaded: dict, cluster: Cluster) -> dict[str, Any] | None:
     """Return the :data:`PLANNED` fields of a planned failover, even an expired one; else None."""
-    moved = away(loaded, cluster)
-    return {key: getattr(moved, key) for key in PLANNED} if moved and moved.until else None
+    record = away(loaded, cluster)
+    return {key: getattr(record, key) for key in PLANNED} if record and record.until else None
 
 
 def held(loaded: dict, cluster: Cluster) -> str:
     """Return the name of the layout that highstate enforces."""
-    moved = away(loaded, cluster)
-    return moved.layout if moved else loaded["layout"]
+    record = away(loaded, cluster)
+    return record.layout if record else loaded["layout"]
 
 
 def note(
@@ -79,13 +79,13 @@ def note(
     :param wanted: the configured layout; defaults to the pillar's.
     :param planned: ``until`` and ``why``, if the run was given them.
     """
-    told: dict[str, Any] = {"since": None, "by": by, "run": run, "why": None, "until": None, "offset": None}
+    origin: dict[str, Any] = {"since": None, "by": by, "run": run, "why": None, "until": None, "offset": None}
     if before and before.layout == layout:
-        told = {key: value for key, value in before.to_dict().items() if key in told}
-    told |= planned or {}
+        origin = {key: value for key, value in before.to_dict().items() if key in origin}
+    origin |= planned or {}
     if planned and planned.get("until"):
-        told["offset"] = timespec.offset(planned["until"])
-    return told | {
+        origin["offset"] = timespec.offset(planned["until"])
+    return origin | {
         "format": FORMAT,
         "cluster": loaded["cluster_name"],
         "layout": layout,

@@ -46,54 +46,54 @@ def file_to_start(
     others = {other: node for other, node in nodes.items() if other != name}
     running = {other: node for other, node in others.items() if node.runs}
     quorate = {other: node for other, node in running.items() if node.quorate}
-    why = []
+    obstacles = []
     if not quorate:
-        silent = [peer for peer in peers if peer not in others and cluster.may_run(peer)]
-        why += [format_message("no-start-silent", node=peer) for peer in silent]
-        why += [
+        unreachable = [peer for peer in peers if peer not in others and cluster.may_run(peer)]
+        obstacles += [format_message("no-start-silent", node=peer) for peer in unreachable]
+        obstacles += [
             format_message("no-start-unasked", node=other, state=node.corosync.get("state"))
             for other, node in others.items()
             if not node.runs and not is_stopped(node)
         ]
     file, problems = current_file(quorate or running, nodes)
     if file is None:
-        return None, why + problems
+        return None, obstacles + problems
     doc = conf.parse(file.text)
     version = file.version
     if name not in doc.nodes():
-        why.append(format_message("no-start-unlisted", node=name))
+        obstacles.append(format_message("no-start-unlisted", node=name))
     if doc.cluster_name != cluster_name:
-        why.append(format_message("no-start-cluster", cluster=doc.cluster_name))
+        obstacles.append(format_message("no-start-cluster", cluster=doc.cluster_name))
     if not quorate:
         unseen = set(doc.nodes()) - {name, *others, *peers}
-        why += [format_message("no-start-unseen", node=other) for other in sorted(unseen)]
-    have = {other: node.copies["local"].version or 0 for other, node in nodes.items()}
-    if have[name] > version:
-        why.append(format_message("no-start-version", own=have[name], version=version))
-    why += [
-        format_message("no-start-newer", node=other, own=have[other], version=version)
+        obstacles += [format_message("no-start-unseen", node=other) for other in sorted(unseen)]
+    versions = {other: node.copies["local"].version or 0 for other, node in nodes.items()}
+    if versions[name] > version:
+        obstacles.append(format_message("no-start-version", own=versions[name], version=version))
+    obstacles += [
+        format_message("no-start-newer", node=other, own=versions[other], version=version)
         for other in others
-        if have[other] > version
+        if versions[other] > version
     ]
-    return (None, why) if why else (file, [])
+    return (None, obstacles) if obstacles else (file, [])
 
 
-def current_file(having: dict[str, Node], every: dict[str, Node]) -> tuple[Text | None, list[str]]:
+def current_file(authoritative: dict[str, Node], all_nodes: dict[str, Node]) -> tuple[Text | None, list[str]]:
     """Return ``(the authoritative file, [])`` or ``(None, [the obstacle])``.
 
-    :param having: the nodes whose daemons are authoritative; empty if no daemon runs.
+    :param authoritative: the nodes whose daemons are authoritative; empty if no daemon runs.
     """
-    files = [file for file in local_files(having or every) if file.version]
+    files = [file for file in local_files(authoritative or all_nodes) if file.version]
     if not files:
-        return None, [format_message("no-start-unread", nodes=sorted(having or every))]
-    top = max(files, key=lambda file: file.version)
-    if any(file is not top for file in files if having or file.version == top.version):
-        names = sorted(name for name, node in (having or every).items() if node.conf.version)
+        return None, [format_message("no-start-unread", nodes=sorted(authoritative or all_nodes))]
+    newest = max(files, key=lambda file: file.version)
+    if any(file is not newest for file in files if authoritative or file.version == newest.version):
+        names = sorted(name for name, node in (authoritative or all_nodes).items() if node.conf.version)
         return None, [format_message("no-start-differ", nodes=names)]
-    behind = [name for name, node in having.items() if node.version != top.version]
+    behind = [name for name, node in authoritative.items() if node.version != newest.version]
     if behind:
-        return None, [format_message("no-start-behind", nodes=behind, version=top.version)]
-    return top, []
+        return None, [format_message("no-start-behind", nodes=behind, version=newest.version)]
+    return newest, []
 
 
 def able(cluster: Cluster, view: Topology) -> list[str]:
@@ -106,30 +106,30 @@ def able(cluster: Cluster, view: Topology) -> list[str]:
         return []
     reasons = not_back(cluster)
     started = view.started()
-    found = []
+    rejoinable = []
     for name, node in view.members.items():
         if node.quorate or node.disk or not (node.runs or is_stopped(node)):
             continue
         if any(reason.known and reason.reason in OF_KEY for reason in reasons.get(name, ())):
             continue
         file, _ = file_to_start(cluster, name, cluster.layout.cluster_name, ())
-        if not file or _runs(node, file):
+        if not file or _is_running_file(node, file):
             continue
-        if _encrypts_otherwise(node, file) or _reaches(started, name, quorate):
-            found.append(name)
-    return found
+        if _has_other_encryption(node, file) or _can_reach(started, name, quorate):
+            rejoinable.append(name)
+    return rejoinable
 
 
-def _runs(node: Node, file: Text) -> bool:
+def _is_running_file(node: Node, file: Text) -> bool:
     return node.runs and node.version == file.version and node.text("local") == file.text
 
 
-def _encrypts_otherwise(node: Node, file: Text) -> bool:
+def _has_other_encryption(node: Node, file: Text) -> bool:
     """Return whether a node's encryption differs from the file's, which alone keeps its links down."""
     return start.crypto(node.conf.totem, node.encrypts) != start.crypto(file.view.totem, node.encrypts)
 
 
-def _reaches(view: Topology, name: str, peers: list[str]) -> bool:
+def _can_reach(view: Topology, name: str, peers: list[str]) -> bool:
     """Return whether a node could reach each peer over a link that the peer runs."""
     for peer in peers:
         if not address_sets(view.current[peer]) & view.carries[in_order(name, peer)]:

@@ -21,10 +21,10 @@ from pve_corosync.rules.copies import in_file
 def _advise_on_next_start(world: World, node: Node) -> list[str]:
     """A run writes corosync.conf, but leaves the settings in it that the layout does not name."""
     wanted = world.cluster.wanted_file
-    staying = start.of_file(wanted.text, node.encrypts) if wanted else []
+    lasting_reasons = start.of_file(wanted.text, node.encrypts) if wanted else []
     remedies = []
     for reason in world.not_back.get(node.name, ()):
-        if reason in staying:
+        if reason in lasting_reasons:
             remedies.append(format_message("by-hand/key", key=reason.key, in_file=in_file(world.cluster)))
         elif reason.known:
             remedies.append(reason.remedy)
@@ -80,5 +80,5 @@ def find_manual_repairs(cluster: Cluster, items: list[Item]) -> list[Finding]:
 
 def summarize(items: list[Item]) -> str:
     """Return the summary of an exit checklist whose failed checks are left to the operator."""
-    left = [item["item"] for item in items if not item["ok"]]
-    return format_message("checks/by-hand", good=len(items) - len(left), count=len(items), items=left)
+    failed = [item["item"] for item in items if not item["ok"]]
+    return format_message("checks/by-hand", good=len(items) - len(failed), count=len(items), items=failed)

@@ -24,11 +24,11 @@ PRIORITY = OPTIONS["priority"].conf
 
 
 class Layouts(dict[str, Layout]):
-    """The layouts that the pillar spells out, by name. ``layouts[name]`` also returns a derived one."""
+    """The layouts that the pillar defines, by name. ``layouts[name]`` also returns a derived one."""
 
-    def __init__(self, layouts: Mapping[str, Layout], home: str) -> None:
+    def __init__(self, layouts: Mapping[str, Layout], base: str) -> None:
         super().__init__(layouts)
-        self.home = home  #: the pillar's layout
+        self.home = base  #: the pillar's layout
 
     def __missing__(self, name: str) -> Layout:
         if layout := derive_named(self[self.home], name):
@@ -36,26 +36,26 @@ class Layouts(dict[str, Layout]):
         raise KeyError(name)
 
     def has(self, name: str) -> bool:
-        """Tell whether a layout is spelled out or can be derived."""
+        """Return whether a layout is defined or can be derived."""
         return name in self or derive_named(self[self.home], name) is not None
 
 
-def derive_layouts(home: Layout, avoided: Collection[str]) -> list[Layout]:
-    """Return every layout that avoids these networks of the pillar: one for each network that can step in.
+def derive_layouts(base: Layout, avoided: Collection[str]) -> list[Layout]:
+    """Return every layout that avoids these networks of the pillar: one for each possible substitute.
 
-    :param home: the pillar's layout.
+    :param base: the pillar's layout.
     """
-    names = [name for name in sorted(home.networks) if name in avoided]
+    names = [name for name in sorted(base.networks) if name in avoided]
     if not names:
         return []
-    if home.primary not in names and not _loses_all_links(home, names):
-        return [_derive(home, names, "")]
-    return [_derive(home, names, via) for via in _list_usable_networks(home) if via not in names]
+    if base.primary not in names and not _are_all_links_avoided(base, names):
+        return [_derive(base, names, "")]
+    return [_derive(base, names, via) for via in _list_usable_networks(base) if via not in names]
 
 
-def derive_named(home: Layout, name: str) -> Layout | None:
+def derive_named(base: Layout, name: str) -> Layout | None:
     """Return the derived layout of this name, None if there is none."""
-    layouts = derive_layouts(home, parse_avoided(name, home.networks))
+    layouts = derive_layouts(base, parse_avoided(name, base.networks))
     return next((layout for layout in layouts if layout.name == name), None)
 
 
@@ -70,40 +70,40 @@ def parse_avoided(name: str, networks: Collection[str]) -> list[str]:
     return []
 
 
-def list_names(home: Layout, like: str = "") -> list[str]:
+def list_names(base: Layout, like: str = "") -> list[str]:
     """Return the names of the derived layouts that avoid the networks of a name, else any one network."""
-    avoided = parse_avoided(like, home.networks)
-    failures = [avoided] if avoided else [[network] for network in sorted(home.networks)]
+    avoided = parse_avoided(like, base.networks)
+    failures = [avoided] if avoided else [[network] for network in sorted(base.networks)]
     names = []
     for failure in failures:
-        names += [layout.name for layout in derive_layouts(home, failure)]
+        names += [layout.name for layout in derive_layouts(base, failure)]
     return names
 
 
-def _derive(home: Layout, avoided: list[str], via: str) -> Layout:
-    links = dict(home.links)
-    if _loses_all_links(home, avoided):
+def _derive(base: Layout, avoided: list[str], via: str) -> Layout:
+    links = dict(base.links)
+    if _are_all_links_avoided(base, avoided):
         number = next((free for free in range(MAX_LINK) if free not in links), MAX_LINK)
-        links[number] = Link(via, home.networks[via])
+        links[number] = Link(via, base.networks[via])
     return replace(
-        home,
+        base,
         name=PREFIX + AND.join(avoided) + (VIA + via if via else ""),
         links=_demote_links(dict(sorted(links.items())), avoided),
-        primary=via if home.primary in avoided else home.primary,
-        left=list(chain.from_iterable(home.networks[network].values() for network in avoided)),
+        primary=via if base.primary in avoided else base.primary,
+        left=list(chain.from_iterable(base.networks[network].values() for network in avoided)),
         avoids=tuple(avoided),
         via=via,
     )
 
 
-def _loses_all_links(home: Layout, avoided: Collection[str]) -> bool:
-    return all(link.network in avoided for link in home.links.values())
+def _are_all_links_avoided(base: Layout, avoided: Collection[str]) -> bool:
+    return all(link.network in avoided for link in base.links.values())
 
 
-def _list_usable_networks(home: Layout) -> Iterable[str]:
+def _list_usable_networks(base: Layout) -> Iterable[str]:
     """Yield the networks on which every node has an address, all of one family."""
-    for name, addresses in sorted(home.networks.items()):
-        if addresses.keys() == home.nodes.keys() and len(set(map(ip.family, addresses.values()))) == 1:
+    for name, addresses in sorted(base.networks.items()):
+        if addresses.keys() == base.nodes.keys() and len(set(map(ip.family, addresses.values()))) == 1:
             yield name
 
 
@@ -114,13 +114,13 @@ def _demote_links(links: dict[int, Link], avoided: Collection[str]) -> dict[int,
     of 1, so the other links are raised.
     """
     order = sorted(links, key=lambda number: (-(int(links[number].options.get(PRIORITY, 1)) or 1), number))
-    kept = [number for number in order if links[number].network not in avoided]
-    if order[: len(kept)] == kept:
+    preferred = [number for number in order if links[number].network not in avoided]
+    if order[: len(preferred)] == preferred:
         return links
     demoted = {}
     for number, link in links.items():
         options = {key: value for key, value in link.options.items() if key != PRIORITY}
-        if number in kept:
-            options[PRIORITY] = str(1 + len(kept) - kept.index(number))
+        if number in preferred:
+            options[PRIORITY] = str(1 + len(preferred) - preferred.index(number))
         demoted[number] = replace(link, options=options)
     return demoted

@@ -90,7 +90,7 @@ class Key:
         return int(self.default) if self.default.isdigit() else word[1] if word else None
 
 
-def _table(text: str) -> dict[str, dict[str, Key]]:
+def _parse_table(text: str) -> dict[str, dict[str, Key]]:
     table: dict[str, dict[str, Key]] = {}
     for line in filter(None, text.splitlines()):
         name, *columns = (column.strip() for column in line.split("|"))
@@ -98,11 +98,11 @@ def _table(text: str) -> dict[str, dict[str, Key]]:
             section = table.setdefault(name[2:], {})
             code = columns[0]
         else:
-            kind, limits, default, what = columns
-            section[name] = Key(name, kind, limits, default, what, code)
+            kind, limits, default, description = columns
+            section[name] = Key(name, kind, limits, default, description, code)
     return table
 
 
 #: ``{section: {key: row}}``
-TABLE = _table(_TEXT)
+TABLE = _parse_table(_TEXT)
 TOP, NODE, LAYOUT, LINK, FIREWALL, WATCH, DEVICE = TABLE

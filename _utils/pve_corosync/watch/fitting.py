@@ -12,19 +12,21 @@ from pve_corosync.pillar.layout import Layout
 
 
 def may_choose(policy: dict, layouts: Collection[str]) -> bool:
-    """Tell whether the watch may choose the layout. A layout of the pillar that is named ``auto`` wins."""
+    """Return whether the watch may choose the layout. A layout of the pillar that is named ``auto`` wins."""
     return policy["failover"] == ANY_LAYOUT and ANY_LAYOUT not in layouts
 
 
-def choose_layout(cluster: Cluster, layouts: dict[str, Layout], home: str, skip: Iterable[str]) -> str | None:
+def choose_layout(
+    cluster: Cluster, layouts: dict[str, Layout], wanted: str, skip: Iterable[str]
+) -> str | None:
     """Return the layout that fits the links that are down; None if none is needed, or none helps."""
-    case = Diagnosis(cluster, layouts, home, skip=skip)
-    if not case.dead:
+    diagnosis = Diagnosis(cluster, layouts, wanted, skip=skip)
+    if not diagnosis.dead:
         return None
-    if case.lost() or not all(case.view.connected.values()):
-        way = choice.choose_failover(case, home)
-    elif choice.has_traffic_on(case, case.dead):
-        way = choice.choose_move(case, case.dead)
+    if diagnosis.lost() or not all(diagnosis.view.connected.values()):
+        failover = choice.choose_failover(diagnosis, wanted)
+    elif choice.has_traffic_on(diagnosis, diagnosis.dead):
+        failover = choice.choose_move(diagnosis, diagnosis.dead)
     else:
         return None
-    return way.layout if way.layout and way.strategy == "live" else None
+    return failover.layout if failover.layout and failover.strategy == "live" else None

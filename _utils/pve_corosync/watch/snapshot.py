@@ -18,7 +18,7 @@ from pve_corosync.diagnosis.failover import search
 from pve_corosync.pillar.layout import Layout
 
 #: values by peer and link number; both keys are strings, as in the beacon's data.
-OfLinks = dict[str, dict[str, Any]]
+LinkValues = dict[str, dict[str, Any]]
 
 
 @dataclass(frozen=True)
@@ -31,37 +31,39 @@ class Daemon:
     ago: float = 0.0  #: seconds since it was queried
     busy: str = ""  #: the run that locks the node
     armed: bool = False  #: whether HA is armed
-    links: OfLinks = field(default_factory=dict)  #: whether each link is connected
-    downs: OfLinks = field(default_factory=dict)  #: how often each link went down
-    pongs: OfLinks = field(default_factory=dict)  #: how many pings were answered
-    dead_for: OfLinks = field(default_factory=dict)  #: seconds that each link is known to be down
+    links: LinkValues = field(default_factory=dict)  #: whether each link is connected
+    downs: LinkValues = field(default_factory=dict)  #: how often each link went down
+    pongs: LinkValues = field(default_factory=dict)  #: how many pings were answered
+    dead_for: LinkValues = field(default_factory=dict)  #: seconds that each link is known to be down
     interval: dict[str, float] = field(default_factory=dict)  #: seconds between two pings, by link
 
     @classmethod
-    def read(cls, row: dict, over: Collection[str]) -> Daemon:
-        """Build the status from one value of :func:`read`; ``over`` has the IDs of dead runs."""
+    def read(cls, row: dict, dead_runs: Collection[str]) -> Daemon:
+        """Build the status from one value of :func:`read`; ``dead_runs`` has run IDs."""
         node = Node("", row["facts"])
-        look = row["look"]
+        status = row["look"]
         ago = row.get("ago") or 0
         run = node.busy.get("txn") or ""
         dead_for = {
             peer: {number: seconds + ago for number, seconds in links.items()}
-            for peer, links in (look.get("dead_for") or {}).items()
+            for peer, links in (status.get("dead_for") or {}).items()
         }
         return cls(
-            state=look["state"],
-            age=look.get("age"),
-            quorate=bool(look.get("quorate")),
+            state=status["state"],
+            age=status.get("age"),
+            quorate=bool(status.get("quorate")),
             ago=ago,
-            busy="" if run in over else run,
+            busy="" if run in dead_runs else run,
             armed=node.armed,
             dead_for=dead_for,
-            **{key: look.get(key) or {} for key in ("links", "downs", "pongs", "interval")},
+            **{key: status.get(key) or {} for key in ("links", "downs", "pongs", "interval")},
         )
 
     def of_link(self, peer: str, number: str) -> list[Any]:
         """Return a link's connected, downs, pongs and dead_for; None for each that is not reported."""
-        return [of.get(peer, {}).get(number) for of in (self.links, self.downs, self.pongs, self.dead_for)]
+        return [
+            table.get(peer, {}).get(number) for table in (self.links, self.downs, self.pongs, self.dead_for)
+        ]
 
 
 @dataclass(frozen=True)
@@ -96,13 +98,15 @@ class ClusterSnapshot:
     fitting: str | None = None  #: the layout that suits the outage, if the watch may choose
 
     def now(
-        self, values: dict[str, dict], locked: bool = False, over: Collection[str] = ()
+        self, values: dict[str, dict], locked: bool = False, dead_runs: Collection[str] = ()
     ) -> ClusterSnapshot:
-        """Return a copy with the current daemon status; ``over`` has the IDs of dead runs.
+        """Return a copy with the current daemon status; ``dead_runs`` has run IDs.
 
         :param values: ``{node: value}``, from :func:`read`.
         """
-        nodes = {name: Daemon.read(values[name], over) if name in values else None for name in self.nodes}
+        nodes = {
+            name: Daemon.read(values[name], dead_runs) if name in values else None for name in self.nodes
+        }
         return replace(self, nodes=nodes, locked=locked)
 
     @property
@@ -123,8 +127,10 @@ class ClusterSnapshot:
             ends = ((rows[one], two), (rows[two], one))
             for number in sorted(rows[one].links.get(two, {}).keys() & rows[two].links.get(one, {}).keys()):
                 interval = max(end.interval.get(number, 0) for end, _peer in ends)
-                told = map(list, zip(*(end.of_link(peer, number) for end, peer in ends)))
-                links.append(WatchedLink((one, two), number, self.networks.get(number), interval, *told))
+                values_by_field = map(list, zip(*(end.of_link(peer, number) for end, peer in ends)))
+                links.append(
+                    WatchedLink((one, two), number, self.networks.get(number), interval, *values_by_field)
+                )
         return links
 
 
@@ -139,43 +145,43 @@ def read(minions: dict[str, str], answers: dict) -> tuple[dict, dict]:
     for name, minion in minions.items():
         if (event := answers.get(minion)) is None:
             continue
-        value, error = _checked(event, answers_of_nodes.WATCHED)
+        value, error = _validate(event, answers_of_nodes.WATCHED)
         if value:
             values[name] = value
         facts[minion] = event | {"return": value["facts"] if value else error or event.get("return")}
     return values, facts
 
 
-def renewed(minions: dict[str, str], values: dict, looks: dict) -> dict | None:
+def renewed(minions: dict[str, str], values: dict, status_events: dict) -> dict | None:
     """Return the nodes' values with fresh daemon status; None if their other facts are outdated.
 
     A node's facts stay valid while its running configuration, local file and links are unchanged. A node that
     is now unreachable or busy is shown as such. A run that locks a node blocks other runs by itself.
 
     :param values: from :func:`read`.
-    :param looks: the current ``{minion id: return event}`` of corosync_look.look.
+    :param status_events: the current ``{minion id: return event}`` of corosync_look.look.
     """
     fresh = {}
     for name, old in values.items():
-        if look := _checked(looks.get(minions[name]), answers_of_nodes.LOOK)[0]:
-            if look["state"] != "busy" and not _same(old, look):
+        if status := _validate(status_events.get(minions[name]), answers_of_nodes.LOOK)[0]:
+            if status["state"] != "busy" and not _is_unchanged(old, status):
                 return None
-            fresh[name] = old | {"look": look, "ago": 0}
+            fresh[name] = old | {"look": status, "ago": 0}
     return fresh
 
 
-def _same(old: dict, look: dict) -> bool:
+def _is_unchanged(old: dict, status: dict) -> bool:
     copies = Node("", old["facts"]).copies
-    links = look.get("links")
-    versions = look.get("version"), look.get("local")
+    links = status.get("links")
+    versions = status.get("version"), status.get("local")
     return (
-        look["state"] == "running"
+        status["state"] == "running"
         and versions == (copies["runtime"].version, copies["local"].version)
         and links == (old["look"].get("links") or links)
     )
 
 
-def _checked(event: dict | None, shape: Any) -> tuple[Any, str]:
+def _validate(event: dict | None, shape: Any) -> tuple[Any, str]:
     """Validate a node's return value against a shape; return ``(value, "")`` or ``(None, error)``."""
     if not event or situation.answer_error(event):
         return None, ""
@@ -193,10 +199,10 @@ def without(cluster: Cluster, layout: Layout, skip: list[str], values: Iterable[
     busy = any(row["look"]["state"] == "busy" for row in values)  # lasts a second after a membership change
     if busy or any(node.quorate for node in cluster.answered.values()):
         return []
-    way = search({layout.name: layout}, cluster, layout.name, skip=skip)
-    if way.strategy != "live":
+    failover = search({layout.name: layout}, cluster, layout.name, skip=skip)
+    if failover.strategy != "live":
         return []
-    return [*way.price]
+    return [*failover.price]
 
 
 def observe(
@@ -211,12 +217,12 @@ def observe(
     cluster = cluster.as_seen_by(*nodes)
     names = cluster.in_force(layouts)
     layout = next((name for name in [*preferred, *names] if name in names), None)
-    networks = _networks(next(iter(layouts.values())), cluster.answered.values())
+    networks = _map_links_to_networks(next(iter(layouts.values())), cluster.answered.values())
     usage = find_usage(cluster.toward(next(iter(layouts.values()))))
     return ClusterSnapshot(layout, networks, dict.fromkeys(nodes), usage=usage)
 
 
-def _networks(layout: Layout, nodes: Iterable[Node]) -> dict[str, str | None]:
+def _map_links_to_networks(layout: Layout, nodes: Iterable[Node]) -> dict[str, str | None]:
     """Return ``{link: network}`` of the running links; None for addresses that the pillar does not know."""
     known: dict[str, str] = {}
     for network, addresses in layout.networks.items():

@@ -58,7 +58,9 @@ class State:
     def read(cls, row: dict) -> State:
         """Build the state from the output of :meth:`to_dict`, also from that of another release."""
         parts = {"suspect": Suspicion, "goal": Goal}
-        return _known(cls, row | {key: _known(kind, row[key]) for key, kind in parts.items() if row.get(key)})
+        return _build_record(
+            cls, row | {key: _build_record(kind, row[key]) for key, kind in parts.items() if row.get(key)}
+        )
 
     def to_dict(self) -> dict[str, Any]:
         row = dataclasses.asdict(self)
@@ -72,7 +74,7 @@ class State:
         return [at for at in self.failovers if abs(now - at) < DAY_S]
 
 
-def _known(kind: type[T], row: dict) -> T:
+def _build_record(kind: type[T], row: dict) -> T:
     """Build a dataclass from a dict, ignoring unknown keys."""
     names = [part.name for part in dataclasses.fields(kind)]  # type: ignore[arg-type]
     return kind(**{name: row[name] for name in names if name in row})

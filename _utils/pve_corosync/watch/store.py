@@ -25,12 +25,12 @@ LOCK = "watch.lock"
 NOTES = "watch"
 
 #: seconds after which an unchanged decision is reported again.
-SAID_S = 300
+REPEAT_AFTER_S = 300
 #: seconds until the next check of a cluster that is not watched, or whose pillar is broken.
-REST_S = 600
+IDLE_S = 600
 
-_PAUSE_FORM = {"until!": answers.number}
-_STATE_FORM = {
+_PAUSE_SHAPE = {"until!": answers.number}
+_STATE_SHAPE = {
     "suspect": {"kind!": answers.text, "first! seen! since! due!": answers.number, "links!": [answers.plain]},
     "goal": {"layout! kind!": answers.text, "next! tries": answers.number, "skip": answers.TEXTS},
     "away healthy": {"since!": answers.number},
@@ -68,8 +68,8 @@ class WatchStore:
 
     def load(self) -> State:
         """Return the state of the last check, or a new state if the file is missing or unreadable."""
-        pause = stored.read(self._path(PAUSE), _PAUSE_FORM) or {"until": 0.0}
-        saved = stored.read(self._path(STATE), _STATE_FORM) or {}
+        pause = stored.read(self._path(PAUSE), _PAUSE_SHAPE) or {"until": 0.0}
+        saved = stored.read(self._path(STATE), _STATE_SHAPE) or {}
         known = {key: value for key, value in saved.items() if value is not None}
         return State.read(known | {"paused_until": float(pause["until"])})
 
@@ -92,18 +92,22 @@ class WatchStore:
             lookup.write(os.path.join(self.base, NOTES, f"{minion}.json"), row)
 
     def rest(self, minions: Iterable[str]) -> None:
-        """Keep beacon events from starting a check for :data:`REST_S`, as it would have nothing to do."""
+        """Keep beacon events from starting a check for :data:`IDLE_S`, as it would have nothing to do."""
         now = time.time()
-        self.note(minions, now + REST_S, now)
+        self.note(minions, now + IDLE_S, now)
 
     def say(self, state: State, decision: dict) -> State:
-        """Fire a decision's event, unless it is a repeat within :data:`SAID_S`; return the new state."""
+        """Fire a decision's event, unless it repeats within :data:`REPEAT_AFTER_S`; return the new state."""
         now = time.time()
-        if state.said and state.said["code"] == decision["code"] and now - state.said["time"] < SAID_S:
+        if (
+            state.said
+            and state.said["code"] == decision["code"]
+            and now - state.said["time"] < REPEAT_AFTER_S
+        ):
             return state
         self.fire(decision["code"], decision)
-        said = {key: decision[key] for key in ("code", "text", "remedy")}
-        return replace(state, said=said | {"time": now})
+        event = {key: decision[key] for key in ("code", "text", "remedy")}
+        return replace(state, said=event | {"time": now})
 
     def fire(self, tag: str, data: dict) -> None:
         self.here.fire(
@@ -125,8 +129,13 @@ def known(here: master.Master, name: str, minions: dict[str, str]) -> dict:
     """
     notes = os.path.join(here.state_dir(), NOTES)
     started = here.started()
-    heard = {
+    last_beacon = {
         node: max(started, files.changed(os.path.join(notes, f"{minion}.seen")))
         for node, minion in minions.items()
     }
-    return {"state": WatchStore(here, name).load(), "heard": heard, "minions": minions, "now": time.time()}
+    return {
+        "state": WatchStore(here, name).load(),
+        "heard": last_beacon,
+        "minions": minions,
+        "now": time.time(),
+    }

@@ -18,59 +18,59 @@ from pve_corosync.watch.state import State
 
 
 def with_watch(
-    report: dict[str, Any], pillar: object, kept: dict[str, Any], cluster: Cluster
+    report: dict[str, Any], pillar: object, stored: dict[str, Any], cluster: Cluster
 ) -> dict[str, Any]:
     """Add the watch status to the status report of a cluster.
 
     :param report: from ``diagnosis.status.judge``. :param pillar: the value of the pillar key ``corosync``.
-    :param kept: from ``watch.store.known``.
+    :param stored: from ``watch.store.known``.
     """
     loaded = status.load(pillar)[0]
-    now = kept["now"]
+    now = stored["now"]
     policy = loaded["watch"] if loaded else None
-    answered = report["observed"]["nodes"]
-    heard = {node: at for node, at in kept["heard"].items() if node in answered}
-    unheard = check_heard(policy, heard, kept["minions"], now)
-    report |= {"watch": shown(policy, kept["state"], now, unheard)}
-    if loaded and report["watch"]["state"] == "armed" and _blocked(report, loaded, cluster):
+    reachable = report["observed"]["nodes"]
+    last_beacon = {node: at for node, at in stored["heard"].items() if node in reachable}
+    beacon_finding = check_heard(policy, last_beacon, stored["minions"], now)
+    report |= {"watch": shown(policy, stored["state"], now, beacon_finding)}
+    if loaded and report["watch"]["state"] == "armed" and _is_blocked(report, loaded, cluster):
         report["watch"] |= {"state": "blocked", "armed": False, "text": format_message("watch/blocked")}
-    if unheard and report["verdict"]["ok"]:
-        report["findings"] = ordered([*report["findings"], unheard])
+    if beacon_finding and report["verdict"]["ok"]:
+        report["findings"] = ordered([*report["findings"], beacon_finding])
     return report
 
 
-def _blocked(report: dict[str, Any], loaded: dict[str, Any], cluster: Cluster) -> bool:
+def _is_blocked(report: dict[str, Any], loaded: dict[str, Any], cluster: Cluster) -> bool:
     """Return whether none of the layouts that the watch may use would work in the next outage."""
-    coming = report["verdict"].get("next")
-    own = {loaded["watch"]["failover"], loaded["layout"], *report["in_force"]}
+    next_outage = report["verdict"].get("next")
+    allowed = {loaded["watch"]["failover"], loaded["layout"], *report["in_force"]}
     is_limited = not may_choose(loaded["watch"], loaded["layouts"])
-    if is_limited and coming and coming["layout"] and coming["layout"] not in own:
-        layouts = {name: schema.resolve(loaded, name) for name in sorted(own)}
-        how = {"skip": loaded["skip"], "fast": loaded["fast_ping"], "may_derive": False}
-        coming = verdict.verdict(cluster, layouts, loaded["layout"], **how).get("next")
-    return bool(coming and not coming["ok"] and not coming["skip"])
+    if is_limited and next_outage and next_outage["layout"] and next_outage["layout"] not in allowed:
+        layouts = {name: schema.resolve(loaded, name) for name in sorted(allowed)}
+        options = {"skip": loaded["skip"], "fast": loaded["fast_ping"], "may_derive": False}
+        next_outage = verdict.verdict(cluster, layouts, loaded["layout"], **options).get("next")
+    return bool(next_outage and not next_outage["ok"] and not next_outage["skip"])
 
 
-def shown(policy: dict | None, state: State, now: float, unheard: Finding | None = None) -> dict:
+def shown(policy: dict | None, state: State, now: float, beacon_finding: Finding | None = None) -> dict:
     """Return the watch status: ``{"state", "armed", "text", "policy", "last", …}``.
 
     ``state`` is ``off``, ``silent``, ``paused``, ``reports`` or ``armed``. :func:`with_watch` changes it to
     ``blocked`` if a failover would not work now.
 
     :param policy: None if the pillar has no watch. :param state: the saved state.
-    :param unheard: from :func:`check_heard`.
+    :param beacon_finding: from :func:`check_heard`.
     """
     paused = max(0, round(state.paused_until - now))
     used = len(state.of_a_day(now))
-    said = state.said
+    last_event = state.said
     armed = bool(policy and policy["failover"] and not paused and used < policy["at_most"])
     kind = "armed" if armed else "reports"
     if policy is None:
         kind = "off"
         text = format_message("watch/off")
-    elif unheard and unheard["severity"] == "warning":
+    elif beacon_finding and beacon_finding["severity"] == "warning":
         kind = "silent"
-        text = format_message("watch/silent", text=unheard["text"], remedy=unheard["remedy"])
+        text = format_message("watch/silent", text=beacon_finding["text"], remedy=beacon_finding["remedy"])
     elif paused:
         kind = "paused"
         text = format_message("watch/paused", time=timespec.short(state.paused_until, now))
@@ -79,10 +79,12 @@ def shown(policy: dict | None, state: State, now: float, unheard: Finding | None
     else:
         text = format_message("watch/armed" if armed else "watch", used=used, most=policy["at_most"])
     last_check = ""
-    if said and kind not in ("off", "silent", "paused"):
-        remedy = format_message("watch/remedy", remedy=said["remedy"]) if said.get("remedy") else ""
+    if last_event and kind not in ("off", "silent", "paused"):
+        remedy = (
+            format_message("watch/remedy", remedy=last_event["remedy"]) if last_event.get("remedy") else ""
+        )
         last_check = format_message(
-            "watch/last", ago=lasting(now - said["time"]), why=said["text"], remedy=remedy
+            "watch/last", ago=lasting(now - last_event["time"]), why=last_event["text"], remedy=remedy
         )
     return {
         "state": kind,
@@ -93,17 +95,17 @@ def shown(policy: dict | None, state: State, now: float, unheard: Finding | None
         "paused_s": paused,
         "failovers": used,
         "last": state.last,
-        "said": said or None,
+        "said": last_event or None,
         "goal": state.to_dict()["goal"],
     }
 
 
 #: seconds without a beacon event that cannot be chance: five in a row are then lost.
-SILENT_S = 300
+BEACON_TIMEOUT_S = 300
 
 
 def check_heard(
-    policy: dict | None, heard: dict[str, float], minions: dict[str, str], now: float
+    policy: dict | None, last_beacon: dict[str, float], minions: dict[str, str], now: float
 ) -> Finding | None:
     """Return the finding for nodes whose events do not reach the master, or None.
 
@@ -111,22 +113,22 @@ def check_heard(
     triggers a check of all nodes.
 
     :param policy: the watch settings from ``schema.check``; None without a watch.
-    :param heard: ``heard`` of ``watch.store.known``, for the nodes that are reachable now.
+    :param last_beacon: ``heard`` of ``watch.store.known``, for the nodes that are reachable now.
     :param minions: ``{node: minion id}``.
     """
-    silent = sorted(node for node, at in heard.items() if now - at > SILENT_S)
-    if policy is None or not silent:
+    overdue = sorted(node for node, at in last_beacon.items() if now - at > BEACON_TIMEOUT_S)
+    if policy is None or not overdue:
         return None
-    none = len(silent) == len(heard)
-    last = max(heard[node] for node in silent)
+    all_overdue = len(overdue) == len(last_beacon)
+    last = max(last_beacon[node] for node in overdue)
     since = (
         format_message("since", time=time.strftime("%Y-%m-%d %H:%M", time.localtime(last))) if last else ""
     )
     return found(
         "watch-unheard",
-        "all" if none else "",
-        severity="warning" if none else "info",
-        words={"time": since, "minions": shlex.quote(",".join(minions[node] for node in silent))},
-        nodes=silent,
+        "all" if all_overdue else "",
+        severity="warning" if all_overdue else "info",
+        words={"time": since, "minions": shlex.quote(",".join(minions[node] for node in overdue))},
+        nodes=overdue,
         since=last or None,
     )
