@@ -20,7 +20,7 @@ renew(globals())
 
 import salt.utils.path
 from pve_corosync.adapters.salt_module import public
-from pve_corosync.api import Flag, Line
+from pve_corosync.api.arguments import Flag, Line
 from salt.exceptions import CommandExecutionError
 
 try:
@@ -96,7 +96,7 @@ def facts(address: Line | None = None) -> dict:
         for peer, name in names.items()
     }
     wrong = {peer: entry["why"] for peer, entry in known.items() if not entry["ok"]}
-    problems = certificates.as_problems(faults)
+    problems = certificates.format_problems(faults)
     to_update = list(problems)
     if node in wrong:  # another node's file is that node's part
         to_update.append(wrong[node])

@@ -30,8 +30,8 @@ __func_alias__ = {"list_": "list"}
 LIST_TIMEOUT = 15.0
 #: type in ``/etc/pve/.vmlist`` -> configuration folder, list command, parser of its output.
 TYPES = {
-    "qemu": ("qemu-server", ["qm", "list"], guests.qm_list),
-    "lxc": ("lxc", ["pct", "list"], guests.pct_list),
+    "qemu": ("qemu-server", ["qm", "list"], guests.parse_qm_list),
+    "lxc": ("lxc", ["pct", "list"], guests.parse_pct_list),
 }
 
 

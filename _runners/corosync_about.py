@@ -11,9 +11,10 @@ from pve_corosync.node.upgrade import renew
 renew(globals())
 
 import salt.version
-from pve_corosync import api
 from pve_corosync.adapters import installation, salt_master
 from pve_corosync.adapters.salt_master import public
+from pve_corosync.api import exit_codes
+from pve_corosync.api.errors import RunError
 from salt.exceptions import SaltException
 
 __virtualname__ = "corosync"
@@ -40,8 +41,8 @@ def about() -> dict:
         salt-run corosync.about
     """
     master = salt_master.of(globals())
-    report = installation.describe(master.opts) | {"salt": salt.version.__version__, "retcode": api.OK}
+    report = installation.describe(master.opts) | {"salt": salt.version.__version__, "retcode": exit_codes.OK}
     try:
         return report | {"nodes": installation.query_node_versions(master)}
-    except (api.RunError, SaltException, OSError, ValueError) as exc:  # the last: options without a role
+    except (RunError, SaltException, OSError, ValueError) as exc:  # the last: options without a role
         return report | {"nodes": {}, "summary": str(exc)}

@@ -14,10 +14,11 @@ from pve_corosync.node.upgrade import renew
 
 renew(globals())
 
-from pve_corosync import api, timespec
+from pve_corosync import timespec
 from pve_corosync.adapters import salt_caller, salt_master, terminal
 from pve_corosync.adapters.salt_master import public
-from pve_corosync.api import Count, Data, Flag, Names, one_of
+from pve_corosync.api.arguments import Count, Data, Flag, Names, one_of
+from pve_corosync.api.errors import refuse_unknown
 from pve_corosync.fleet import many as orchestrations
 from pve_corosync.fleet import overview
 from pve_corosync.run.run import at_work
@@ -52,7 +53,7 @@ def fleet() -> dict:
         salt-run corosync.fleet
         salt-run corosync.fleet --out=json
     """
-    return overview.fleet(salt_master.of(globals()))
+    return overview.build_overview(salt_master.of(globals()))
 
 
 @public
@@ -108,8 +109,8 @@ def many(
     given = salt_caller.restore_typed(here.opts, given or {})
     if "until" in given:  # each cluster's process takes it for typed
         given["until"] = timespec.restore_clock(given["until"])
-    api.refuse_unknown(f"orch.{orchestration}", given, (*orchestrations.GIVEN, "cluster"))
-    rows = functools.cache(lambda: overview.fleet(here)["clusters"])
+    refuse_unknown(f"orch.{orchestration}", given, (*orchestrations.GIVEN, "cluster"))
+    rows = functools.cache(lambda: overview.build_overview(here)["clusters"])
     pillars = orchestrations.chosen(clusters, orchestration, given, rows)
     left = orchestrations.left_alone(clusters, pillars, rows)
     commands_of = {
@@ -118,7 +119,7 @@ def many(
     }
     folder = os.path.join(here.state_dir(), ".many", here.jid)
     with at_work(f"orch.{orchestration} of {', '.join(commands_of)}"):
-        say = terminal.say if progress else lambda text: None
+        say = terminal.write_line if progress else lambda text: None
         ended = orchestrations.side_by_side(commands_of, at_once, folder, say)
-    after = {row["cluster"]: row for row in overview.fleet(here)["clusters"]} if ended else {}
+    after = {row["cluster"]: row for row in overview.build_overview(here)["clusters"]} if ended else {}
     return orchestrations.report(orchestration, ended, after, test, left)

@@ -17,12 +17,13 @@ renew(globals())
 
 import salt.utils.atomicfile
 import salt.utils.user
-from pve_corosync import api
 from pve_corosync.adapters import cluster_store
 from pve_corosync.adapters.salt_master import public
-from pve_corosync.api import Count, Line, Name, bad_argument
-from pve_corosync.diagnosis import journal as run_journal
-from pve_corosync.history import run_report
+from pve_corosync.api import exit_codes
+from pve_corosync.api.arguments import Count, Line, Name
+from pve_corosync.api.errors import RunError, bad_argument
+from pve_corosync.history import journal as run_journal
+from pve_corosync.history import outage_report
 
 if TYPE_CHECKING:
     from pve_corosync.adapters.salt_globals import __opts__
@@ -30,7 +31,7 @@ if TYPE_CHECKING:
 __virtualname__ = "corosync"
 
 #: file extension of a report -> its renderer.
-RENDERERS = {".html": run_report.html, ".md": run_report.markdown}
+RENDERERS = {".html": outage_report.html, ".md": outage_report.markdown}
 
 
 def __virtual__() -> str:
@@ -58,8 +59,10 @@ def journal(jid: Name | None = None, last: Count = 10) -> dict:
     journals = _read_journals(jid, last)
     if jid is not None and not journals:
         raise _make_unknown_run_error("jid", jid)
-    runs = [cluster_store.past_run(*journal) | ({"notes": journal[1]} if jid else {}) for journal in journals]
-    return {"runs": runs, "findings": [], "result": "ok", "retcode": api.OK}
+    runs = [
+        cluster_store.summarize_run(*journal) | ({"notes": journal[1]} if jid else {}) for journal in journals
+    ]
+    return {"runs": runs, "findings": [], "result": "ok", "retcode": exit_codes.OK}
 
 
 @public
@@ -90,7 +93,7 @@ def report(run: Name | None = None, out: Line | None = None) -> dict:
         out is not None and not os.path.isdir(os.path.dirname(os.path.abspath(out)))
     ):
         allowed = "; allowed: a file that ends with .html or .md, in a folder that exists"
-        raise api.RunError(bad_argument("out", out, allowed, "write out=/tmp/run.html"))
+        raise RunError(bad_argument("out", out, allowed, "write out=/tmp/run.html"))
     if not (journals := _read_journals(run, 1)):
         raise _make_unknown_run_error("run", run)
     jid = str(journals[0][1][0]["jid"])
@@ -98,9 +101,9 @@ def report(run: Name | None = None, out: Line | None = None) -> dict:
     lines = []
     for _path, run_lines, _newest in journals:
         lines += run_lines
-    page = RENDERERS[extension](run_report.Account(lines, cluster_store.past_run(*journals[-1])))
+    page = RENDERERS[extension](outage_report.Account(lines, cluster_store.summarize_run(*journals[-1])))
     if out is None:
-        return {"text": page, "run": jid, "findings": [], "result": "ok", "retcode": api.OK}
+        return {"text": page, "run": jid, "findings": [], "result": "ok", "retcode": exit_codes.OK}
     try:
         with salt.utils.atomicfile.atomic_open(out, "w") as file:
             file.write(page)
@@ -109,22 +112,23 @@ def report(run: Name | None = None, out: Line | None = None) -> dict:
             f": {exc.strerror}; the master runs as user {salt.utils.user.get_user()}, who cannot write there"
         )
         remedy = "choose a folder that this user can write to: out=/tmp/run.html"
-        raise api.RunError(bad_argument("out", out, reason, remedy)) from exc
+        raise RunError(bad_argument("out", out, reason, remedy)) from exc
     return {
         "run": jid,
         "file": out,
         "findings": [],
         "summary": f"report written to {out}",
         "result": "written",
-        "retcode": api.OK,
+        "retcode": exit_codes.OK,
     }
 
 
 def _read_journals(run: str | None, last: int) -> list[tuple[str, list[dict], bool]]:
-    """Return the journals of the latest runs, or of one run, as arguments for ``cluster_store.past_run``."""
+    """Return the journals of the latest runs, or of one run, as arguments for
+    ``cluster_store.summarize_run``."""
     paths = []
     for folder in pathlib.Path(_get_state_dir()).glob("*/"):
-        paths += [(path, index == 0) for index, path in enumerate(cluster_store.journals(str(folder)))]
+        paths += [(path, index == 0) for index, path in enumerate(cluster_store.list_journals(str(folder)))]
     if run is not None:
         paths = [row for row in paths if os.path.basename(row[0]) == f"{run}.jsonl"]
     paths.sort(key=lambda row: os.path.basename(row[0]), reverse=True)
@@ -136,25 +140,25 @@ def _read_journals(run: str | None, last: int) -> list[tuple[str, list[dict], bo
 
 def _read_outage_journals(journal: tuple[str, list[dict], bool]) -> list[tuple[str, list[dict], bool]]:
     """Return the journals of all runs in the same outage as this run, oldest first."""
-    paths = cluster_store.journals(os.path.dirname(journal[0]))
+    paths = cluster_store.list_journals(os.path.dirname(journal[0]))
     journals = [journal]
     index = paths.index(journal[0])
     for path in paths[index + 1 :]:
         lines = cluster_store.read_journal(path)
-        if not lines or not run_journal.continues(journals[0][1], lines):
+        if not lines or not run_journal.is_continuation(journals[0][1], lines):
             break
         journals.insert(0, (path, lines, False))
     for path in reversed(paths[:index]):
         lines = cluster_store.read_journal(path)
-        if not lines or not run_journal.continues(lines, journals[-1][1]):
+        if not lines or not run_journal.is_continuation(lines, journals[-1][1]):
             break
         journals.append((path, lines, path == paths[0]))
     return journals
 
 
-def _make_unknown_run_error(argument: str, run: str | None) -> api.RunError:
+def _make_unknown_run_error(argument: str, run: str | None) -> RunError:
     reason = f": there is no {'such run' if run else 'run yet'} in {_get_state_dir()}"
-    return api.RunError(bad_argument(argument, run, reason, "salt-run corosync.journal lists them"))
+    return RunError(bad_argument(argument, run, reason, "salt-run corosync.journal lists them"))
 
 
 def _get_state_dir() -> str:

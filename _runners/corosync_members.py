@@ -14,7 +14,8 @@ renew(globals())
 
 from pve_corosync.adapters import master, salt_master
 from pve_corosync.adapters.salt_master import public
-from pve_corosync.api import Flag, Name, Names, SomeNames, inserted_argument, up_to
+from pve_corosync.api.arguments import Flag, Name, Names, SomeNames, up_to
+from pve_corosync.api.public_function import inserted_argument
 from pve_corosync.members import device as device_run
 from pve_corosync.members import reboot as reboot_run
 from pve_corosync.members import rebuild as rebuild_run
@@ -226,7 +227,9 @@ def ready(
         salt-run corosync.ready pve2 --out=json | grep '"result": "ready"' && salt pve2 system.reboot
     """
     managed, request = master.request(salt_master.of(globals()), None, skip, force, cluster)
-    return reboot_run.ask(request, managed, managed.see()[0], [node] if node else None)
+    return reboot_run.report_readiness(
+        request, managed, managed.gather_unlocked()[0], [node] if node else None
+    )
 
 
 @public
@@ -290,7 +293,7 @@ def reboot(
     """
     managed, request = master.request(salt_master.of(globals()), force=force, cluster=cluster)
     with managed.lock(progress, gives_way=True):
-        nodes = reboot_run.chosen(request, nodes)
+        nodes = reboot_run.select_nodes(request, nodes)
         return reboot_run.reboot(
             request, managed, *nodes, patience=timeout, maintenance=maintenance, test=test
         )

@@ -17,7 +17,7 @@ renew(globals())
 
 from pve_corosync.adapters import master, salt_master
 from pve_corosync.adapters.salt_master import public
-from pve_corosync.api import Flag, Name, SomeNames, up_to
+from pve_corosync.api.arguments import Flag, Name, SomeNames, up_to
 from pve_corosync.run import follow, rehearsal
 
 __virtualname__ = "corosync"

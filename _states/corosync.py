@@ -21,7 +21,7 @@ from pve_corosync.node.upgrade import renew
 renew(globals())
 
 from pve_corosync.adapters.salt_module import state
-from pve_corosync.api import Flag, Name, Path, Seconds, SomeNames
+from pve_corosync.api.arguments import Flag, Name, Path, Seconds, SomeNames
 from pve_corosync.cluster.node import Node
 from pve_corosync.render import states
 
@@ -114,14 +114,17 @@ def ring_layout(
     known = {} if degraded or skip else __salt__["corosync.proved"](layout, hold=True, home=home)
     if known and not known["unproved"]:
         text = f"already active (config_version {known['version']})"
-        return {"comment": "\n".join([*states.away(known["away"]), text])}
+        return {"comment": "\n".join([*states.format_pinned_layout(known["away"]), text])}
     report = __salt__["corosync.apply"](layout, test=__opts__["test"], **how)
     if known and report["result"] == "already" and not __opts__["test"]:
         __salt__["corosync.keep_proof"](known["note"])
     joined, said = _rebuilt(report, rebuild)
     if joined and not __opts__["test"]:
         report = __salt__["corosync.apply"](layout, **how)
-    comment = [states.for_state(said), "" if joined and __opts__["test"] else states.comment(report)]
+    comment = [
+        states.wrap_comment(said),
+        "" if joined and __opts__["test"] else states.format_comment(report),
+    ]
     would = __opts__["test"] and (joined or report["result"] == "test")
     return {
         "changes": joined | _changes(report),

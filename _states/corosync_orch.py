@@ -37,8 +37,8 @@ import salt.pillar
 from pve_corosync import commands
 from pve_corosync.adapters import salt_caller, terminal
 from pve_corosync.adapters.salt_module import state
-from pve_corosync.api import Data, Line, Name, one_of
-from pve_corosync.diagnosis import phases
+from pve_corosync.api.arguments import Data, Line, Name, one_of
+from pve_corosync.plan import phases
 from pve_corosync.render import states
 from salt.exceptions import CommandExecutionError
 
@@ -132,13 +132,13 @@ def phase(
     elif shows:
         if shows == phases.PHASES["apply"]:
             __context__[FAILOVER] = _report(function, orchestration, _of_pillar(orchestration) | given)
-        ret = states.of_phase(__context__.get(FAILOVER), shows)
+        ret = states.build_phase_result(__context__.get(FAILOVER), shows)
     elif __opts__["test"] and __context__.get(OPEN):
-        return {"result": None, "comment": states.LATER}
+        return {"result": None, "comment": states.NOT_PLANNED_YET}
     elif __opts__["test"] and function not in (*DRY, *ASKS):
-        return {"comment": states.UNASKED}
+        return {"comment": states.NOT_CHECKED}
     else:
-        ret = states.of_work(_report(function, orchestration, given), function)
+        ret = states.build_function_result(_report(function, orchestration, given), function)
     if ret["result"] is None:
         __context__[OPEN] = True
     if ret["result"] is False:
@@ -154,14 +154,14 @@ def _carry_out(title: str, function: str, orchestration: str, arguments: dict) -
         __context__[SHARED] = {}
         __context__[FAILOVER] = {}
     if blocked := _find_blocked_phase(title):
-        return states.of_stopped_phase(blocked)
+        return states.build_skipped_result(blocked)
     if not (__opts__["test"] and __context__[FAILOVER]):
         more = {"phase": title, "shared": __context__[SHARED]}
         report = _report(function, orchestration, arguments, **more)
         if not report.get("phases"):  # refused before it began
-            return states.of_work(report, title)
+            return states.build_function_result(report, title)
         __context__[FAILOVER] = report
-    return states.of_phase(__context__[FAILOVER], title)
+    return states.build_phase_result(__context__[FAILOVER], title)
 
 
 def _find_blocked_phase(title: str) -> str:
@@ -207,13 +207,13 @@ def _report(function: str, orchestration: str, arguments: dict, **more: object) 
         keys = ", ".join(map(repr, unknown))
         allowed = ", ".join(ours)
         text = f"orch.{orchestration} knows no pillar key {keys}; allowed: {allowed}. Nothing was done"
-        return {"retcode": 1, "result": "refused", "report": states.for_state(text)}
+        return {"retcode": 1, "result": "refused", "report": states.wrap_comment(text)}
     run = _run(orchestration, given, test)
     call = arguments | {"brief": True, "__run": run | more}
     if test and function in DRY:
         call["test"] = True
     if "fun" in __opts__:  # typed, and no process of the master's own
-        terminal.ends_process(run["command"])
+        terminal.exit_on_interrupt(run["command"])
     report = _called(function, call)
     if report["result"] == "interrupted":
         raise terminal.Interrupted(report["report"])
@@ -254,7 +254,7 @@ def _called(function: str, call: dict) -> dict:
             raise CommandExecutionError("the master lacks the runner corosync\n  salt-run saltutil.sync_all")
         return runners[name](**call)
     except CommandExecutionError as exc:
-        return {"retcode": 1, "result": "failed", "report": states.for_state(str(exc))}
+        return {"retcode": 1, "result": "failed", "report": states.wrap_comment(str(exc))}
 
 
 def _master() -> dict:
@@ -277,7 +277,9 @@ def _run(orchestration: str, given: dict, test: bool) -> dict:
     # orch.… may be the user's own file: this one was started by its full name then
     command = f"salt-run state.orchestrate {typed if typed == f'corosync.{own}' else own}"
     if given:
-        command += f" pillar={commands.quoted(json.loads(json.dumps(given, sort_keys=True, default=str)))}"
+        command += (
+            f" pillar={commands.quote_json(json.loads(json.dumps(given, sort_keys=True, default=str)))}"
+        )
     jid = globals().get("__orchestration_jid__")
     run = {"command": command, "user": salt_caller.find_user(__opts__, globals().get("__user__"))}
     return run | ({"jid": jid} if jid and not test else {})

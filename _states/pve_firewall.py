@@ -11,7 +11,7 @@ from pve_corosync.node.upgrade import renew
 renew(globals())
 
 from pve_corosync.adapters.salt_module import state
-from pve_corosync.api import Data, Name, Names, Seconds, one_of
+from pve_corosync.api.arguments import Data, Name, Names, Seconds, one_of
 
 if TYPE_CHECKING:
     from pve_corosync.adapters.salt_globals import __opts__, __pillar__, __salt__

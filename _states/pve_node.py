@@ -14,7 +14,7 @@ from pve_corosync.node.upgrade import renew
 renew(globals())
 
 from pve_corosync.adapters.salt_module import state
-from pve_corosync.api import Name, Seconds
+from pve_corosync.api.arguments import Name, Seconds
 
 if TYPE_CHECKING:
     from pve_corosync.adapters.salt_globals import __opts__, __salt__

@@ -76,7 +76,7 @@ def functions(tree):
 def warning(node):
     """Return the first line of the help of a function that is internal, "" for any other."""
     if any(getattr(mark, "id", None) == "internal" for mark in node.decorator_list):
-        core = ast.parse((ROOT / "_utils/pve_corosync/api.py").read_text(encoding="utf-8"))
+        core = ast.parse((ROOT / "_utils/pve_corosync/api/public_function.py").read_text(encoding="utf-8"))
         return constant(core, "INTERNAL", "")
     first = (ast.get_docstring(node) or "").split("\n")[0]
     return first if first.startswith("Internal:") else ""

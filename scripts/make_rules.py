@@ -91,7 +91,7 @@ def takes(key: pillar_keys.Key) -> str:
 def what(key: pillar_keys.Key) -> str:
     """Return what a key of the pillar is; an option of a link begins with its key in corosync.conf."""
     conf = [f"`{link_options.OPTIONS[key.name].conf}`"] if key.kind == "option" else []
-    return "; ".join(filter(None, [*conf, key.what]))
+    return "; ".join(filter(None, [*conf, key.description]))
 
 
 PAGES = {DOCS / "rules.md": rules, DOCS / "pillar.md": pillar}

@@ -20,7 +20,7 @@ REJOIN = "corosync.apply rejoin=True"
 #: the arguments of a planned failover.
 PLANNED = ("until", "why")
 #: the runner functions that act on one cluster and accept its name.
-OF_ONE = (
+CLUSTER_FUNCTIONS = (
     "apply confirm device failback failover move_primary plan probe ready reboot rebuild reload_services"
     " remove replicate restart status update_certs verify watch watch_look"
 ).split()
@@ -30,7 +30,7 @@ _WORDS = re.compile(r"[A-Za-z][A-Za-z0-9_.-]*(?: [A-Za-z0-9][A-Za-z0-9_.-]*)+")
 _YAML_KEYWORDS = ("true", "false", "yes", "no", "on", "off", "null", "y", "n", "none")
 
 
-def typed(text: Any) -> str:
+def quote_name(text: Any) -> str:
     """Return a name, such as a layout's or a cluster's, quoted for a command line."""
     text = str(text)
     if _PLAIN.fullmatch(text) and text.lower() not in _YAML_KEYWORDS:
@@ -38,10 +38,10 @@ def typed(text: Any) -> str:
     if _WORDS.fullmatch(text):
         return f"'{text}'"
     # Salt does not parse an argument as YAML if it contains a #
-    return quoted(text).replace("#", r"\u0023")
+    return quote_json(text).replace("#", r"\u0023")
 
 
-def quoted(value: Any) -> str:
+def quote_json(value: Any) -> str:
     """Return a value as JSON in single quotes, with any single quote inside escaped."""
     # Salt refuses the \ud83d that json.dumps makes of an emoji
     text = json.dumps(value, ensure_ascii=False).replace("'", r"\u0027")
@@ -85,18 +85,18 @@ def salt_run(call: str) -> str:
     """Return the command line that calls a function of a runner."""
     cluster = _CONTEXT.get().cluster
     function = call.split()[0].removeprefix("corosync.")
-    cluster_argument = f" cluster={typed(cluster)}" if cluster and function in OF_ONE else ""
+    cluster_argument = f" cluster={quote_name(cluster)}" if cluster and function in CLUSTER_FUNCTIONS else ""
     return f"salt-run {call}{cluster_argument}"
 
 
 def argument(name: str, *values: str) -> str:
     """Return an argument to append to the typed command, such as ``skip=pve3``."""
     if _CONTEXT.get().orchestration:
-        return f"pillar={quoted({name: values[0] if name == 'cluster' else values})}"
-    return f"{name}={','.join(map(typed, values))}"
+        return f"pillar={quote_json({name: values[0] if name == 'cluster' else values})}"
+    return f"{name}={','.join(map(quote_name, values))}"
 
 
-def go_on(command: str) -> str:
+def format_resume(command: str) -> str:
     """Return the command line that resumes a run: the typed one, which has all its arguments.
 
     :param command: the fallback if none was typed.
@@ -104,7 +104,7 @@ def go_on(command: str) -> str:
     return _CONTEXT.get().line or command
 
 
-def do_it(command: str) -> str:
+def format_apply(command: str) -> str:
     """Return the command line that applies a preview: the typed orchestration, or else ``command``."""
     return _CONTEXT.get().orchestration or command
 
@@ -124,7 +124,7 @@ def call(
     """
     parts = [f"corosync.{function}"]
     if subject:
-        parts.append(typed(subject))
+        parts.append(quote_name(subject))
     if skip:
         parts.append(f"skip={','.join(skip)}")
     if force:
@@ -132,9 +132,9 @@ def call(
     if strategy != "live":
         parts.append(f"strategy={strategy}")
     if until:
-        parts.append(f"until={timespec.typed(until)}")
+        parts.append(f"until={timespec.format_argument(until)}")
     if why:
-        parts.append(f"why={typed(why)}")
+        parts.append(f"why={quote_name(why)}")
     return " ".join(parts)
 
 
@@ -166,7 +166,10 @@ def next_commands(layout: str, previous_layouts: Iterable[str], **options: Any) 
 
     :param options: as for :func:`call`.
     """
-    lines = [f"go on:   {go_on(command('apply', layout, **options))}", f"look:    {command('status')}"]
+    lines = [
+        f"go on:   {format_resume(command('apply', layout, **options))}",
+        f"look:    {command('status')}",
+    ]
     if rollback_layouts := [name for name in previous_layouts if name != layout]:
         lines.append(f"go back: {command('apply', rollback_layouts[0], **_without(options, *PLANNED))}")
     return lines
@@ -185,7 +188,7 @@ def salt(minions: Iterable[str], call: str, program: str = "salt") -> str:
 class Console:
     """The place where masterless commands are typed: a node's console, or a master that uses salt-ssh."""
 
-    own: str = ""
+    node: str = ""
     #: ``(node, minion id)`` of the whole cluster, as salt-ssh names them; empty on a console.
     minions: tuple[tuple[str, str], ...] = ()
 
@@ -202,8 +205,8 @@ class Console:
         if not self.over_ssh:
             return f"salt-call --local {call}"
         ids = dict(self.minions)
-        return salt([ids.get(node, node) for node in nodes or [self.own]], call, "salt-ssh")
+        return salt([ids.get(node, node) for node in nodes or [self.node]], call, "salt-ssh")
 
-    def place(self, nodes: Iterable[str]) -> list[str]:
+    def list_consoles(self, nodes: Iterable[str]) -> list[str]:
         """Return the nodes on whose consoles the command must be typed; none with salt-ssh."""
         return [] if self.over_ssh else list(nodes)

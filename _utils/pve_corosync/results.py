@@ -17,11 +17,11 @@ Result = Literal[
     "interrupted",  # by the operator
 ]
 #: these end a command with exit code 0
-GOOD = ("reached", "rebuilt", "removed", "done", "already", "test")
+SUCCESSFUL = ("reached", "rebuilt", "removed", "done", "already", "test")
 #: journal only: two results for a run with no recorded end, and one for a failed exit checklist
 BROKEN_OFF = "broken off"
 UNDER_WAY = "under way"
-NOT_TRUE = "not true"
+CHECK_FAILED = "not true"
 #: these leave work unfinished
-OPEN = ("failed", "interrupted", NOT_TRUE, BROKEN_OFF)
-BAD = ("refused", *OPEN)
+UNFINISHED = ("failed", "interrupted", CHECK_FAILED, BROKEN_OFF)
+UNSUCCESSFUL = ("refused", *UNFINISHED)

@@ -41,7 +41,7 @@ def lasting(seconds: float) -> str:
 def on_purpose(planned: dict[str, Any], now: float) -> str:
     """Return until when a planned failover lasts, with its reason.
 
-    :param planned: of ``diagnosis.pinned_layout.planned``.
+    :param planned: of ``cluster.pinned_layout.get_planned_failover``.
     """
-    until = timespec.zoned(planned["until"], planned.get("offset"), now)
+    until = timespec.format_with_zone(planned["until"], planned.get("offset"), now)
     return f"on purpose until {until}" + (f" ({planned['why']})" if planned["why"] else "")

@@ -13,7 +13,7 @@ DEFAULT_TOKEN = 3000  # corosync >= 3.1.0
 DEFAULT_COEFFICIENT = 650  # for each node above two
 DEFAULT_PONG_COUNT = 2
 #: knet refuses a shorter ping timeout, since 1.27 (``libknet/links.c``, knet_link_set_ping_timers).
-LEAST_PING_TIMEOUT = 200
+MIN_PING_TIMEOUT = 200
 
 
 def token_timeout(totem: dict[str, Any], nodes: int) -> int:

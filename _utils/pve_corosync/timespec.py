@@ -18,7 +18,7 @@ _DURATION = re.compile(r"([0-9]{1,6}) ?([mhd])")
 _MINUTES = range(10 * 60, 24 * 60)
 
 
-def read(value: Any, now: float | None = None) -> float:
+def parse(value: Any, now: float | None = None) -> float:
     """Parse a time into epoch seconds; a time without a date means its next occurrence in local time.
 
     :param now: defaults to the current time.
@@ -50,27 +50,27 @@ def restore_clock(value: Any) -> Any:
     return f"{value // 60}:{value % 60:02}" if type(value) is int and value in _MINUTES else value
 
 
-def typed(timestamp: float) -> str:
-    """Format a time with its date, so that :func:`read` parses it the same on a later day."""
+def format_argument(timestamp: float) -> str:
+    """Format a time with its date, so that :func:`parse` parses it the same on a later day."""
     return time.strftime("%Y-%m-%dT%H:%M", time.localtime(timestamp))
 
 
-def offset(timestamp: float) -> float:
+def get_utc_offset(timestamp: float) -> float:
     """Return the UTC offset of the local time zone at a time, in seconds."""
     return time.localtime(timestamp).tm_gmtoff
 
 
-def zoned(timestamp: float, utc_offset: float | None, now: float | None = None) -> str:
+def format_with_zone(timestamp: float, utc_offset: float | None, now: float | None = None) -> str:
     """Format a time with its time zone, so that it reads the same on every machine.
 
-    :param utc_offset: from :func:`offset`; None is UTC.
+    :param utc_offset: from :func:`get_utc_offset`; None is UTC.
     :param now: omit the date within :data:`NO_DATE_S` of this.
     """
     moment = datetime.fromtimestamp(timestamp, timezone(timedelta(seconds=utc_offset or 0)))
     return moment.strftime("%H:%M %Z" if now and abs(now - timestamp) < NO_DATE_S else "%Y-%m-%d %H:%M %Z")
 
 
-def short(timestamp: float, now: float) -> str:
+def format_short(timestamp: float, now: float) -> str:
     """Format a time for a message; the date is omitted within :data:`NO_DATE_S` of now."""
     return time.strftime(
         "%H:%M" if abs(now - timestamp) < NO_DATE_S else "%Y-%m-%d %H:%M", time.localtime(timestamp)

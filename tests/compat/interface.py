@@ -34,7 +34,8 @@ KINDS = {
 if __name__ == "__main__":
     sys.path[:0] = [str(REPO / folder) for folder in ("_utils", ".", "tests/functional")]
 
-from pve_corosync import api, findings
+from pve_corosync import findings
+from pve_corosync.api.settings import SETTINGS
 from pve_corosync.fleet import metrics
 from pve_corosync.pillar import keys as pillar_keys
 from pve_corosync.pillar import link_options, schema  # noqa: E402
@@ -46,7 +47,7 @@ def today():
     of_a_run = re.split("\n#+ ", page.split("# Of a run", 1)[1])[0]
     names = {
         "finding codes": [row[0] for rows in findings.TABLE.values() for row in rows],
-        "settings of the master": api.SETTINGS,
+        "settings of the master": SETTINGS,
         "metrics": [metrics.PREFIX + name for name in metrics.HELP],
         "events": re.findall(r"`((?:corosync|salt/beacon)/[\w/]+)`", page),
         "pillar of states": re.findall(r'__pillar__\.get\("(corosync_\w+)"', source("_states")),
@@ -83,7 +84,7 @@ def defaults():
         "layouts": {"nominal": {"links": {0: {"network": "lan"}}, "primary": "lan"}},
         "layout": "nominal",
     }
-    found = {f"pve_corosync:{name}": [str(value)] for name, value in api.SETTINGS.items()}
+    found = {f"pve_corosync:{name}": [str(value)] for name, value in SETTINGS.items()}
     loaded = schema.load(least | {"watch": {}, "firewall": {}})
     for part in ("fast_ping", "firewall", "watch"):
         found |= {f"corosync:{part}:{name}": [str(value)] for name, value in loaded[part].items()}

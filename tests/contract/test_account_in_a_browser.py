@@ -6,7 +6,7 @@ import subprocess
 import zlib
 
 import pytest
-from pve_corosync.history import run_report
+from pve_corosync.history import outage_report
 
 from tests.support.journal_notes import notes
 
@@ -29,7 +29,7 @@ OPTIONS = [
 def browser(tmp_path):
     """A function that runs Chromium on the page of a failover."""
     page = tmp_path / "page.html"
-    page.write_text(run_report.html(run_report.Account(notes())), encoding="utf-8")
+    page.write_text(outage_report.html(outage_report.Account(notes())), encoding="utf-8")
     program = shutil.which("chromium")
     assert program, "Debian's chromium is not installed"
 
@@ -70,7 +70,7 @@ def test_the_browser_lays_the_page_out(browser, tmp_path):
     browser("--window-size=900,1000", "--screenshot=page.png")
     width, height, colours = pixels((tmp_path / "page.png").read_bytes())
     assert (width, height) == (900, 1000)
-    wanted = {bytes.fromhex(run_report.COLOURS[state][1:]) for state in (True, False)}
+    wanted = {bytes.fromhex(outage_report.COLOURS[state][1:]) for state in (True, False)}
     assert wanted <= colours, "both states of the timeline are drawn"
 
 

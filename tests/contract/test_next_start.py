@@ -69,7 +69,7 @@ def starts(cluster, edits):
             "corosync runs, or has ended",
         )
         assert runs
-        return node.ended("corosync") is None, start.obstacles(text)
+        return node.ended("corosync") is None, start.find_obstacles(text)
     finally:
         node.stop("corosync")
 

@@ -67,7 +67,7 @@ class World(master.Master):
                 if name in facts
             }
         if fun not in ("corosync.watch_facts", "corosync_look.look"):
-            got = self.nodes.ask(ids, fun, kwarg, wait, heard=heard)
+            got = self.nodes.call_nodes(ids, fun, kwarg, wait, on_response=heard)
             if fun == "corosync.stage":
                 self.while_staged()
             return got

@@ -15,5 +15,5 @@ def node(tmp_path, monkeypatch):
 def pair(tmp_path, monkeypatch):
     """Two nodes of recorded tools; the code runs on pve1."""
     monkeypatch.setattr("socket.gethostname", lambda: "pve1.example")
-    monkeypatch.setattr(base, "CHANGE_S", 3.0)
+    monkeypatch.setattr(base, "SETTLE_S", 3.0)
     return Pair(tmp_path, monkeypatch)

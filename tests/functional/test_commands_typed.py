@@ -47,7 +47,7 @@ NAMES += ["2026-11-26", "a=b", "=", "!x", "&a", "\u2028", "{}", "@x", "1.5", "12
 
 @pytest.mark.parametrize("name", NAMES, ids=repr)
 def test_a_name_comes_back_as_it_was(name):
-    words = shlex.split(f"{commands.typed(name)} cluster={commands.typed(name)}")
+    words = shlex.split(f"{commands.quote_name(name)} cluster={commands.quote_name(name)}")
     args, kwargs = salt.utils.args.parse_input(words, condition=False)
     assert (str(args[0]), str(kwargs["cluster"])) == (name, name)
 

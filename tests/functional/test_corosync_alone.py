@@ -14,10 +14,10 @@ from _two_nodes import INTERFACES
 from pve_corosync import conf as corosync_conf
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.node import Node
-from pve_corosync.diagnosis import checklist
 from pve_corosync.masterless import backend, local_step, on_node
 from pve_corosync.node import etc_pve_lock
 from pve_corosync.render import tables
+from pve_corosync.verification import checklist
 from salt.exceptions import CommandExecutionError, SaltInvocationError
 
 pytestmark = pytest.mark.slow
@@ -370,7 +370,7 @@ def test_a_certificate_that_cannot_be_read_is_not_known(pair, monkeypatch):
     pair.quorum(False, dead=[0, 2])
     pair.deaf.touch()
     report = pair.call("corosync.apply", "degraded", degraded=True, patience=0)
-    lines = tables.checklist_table(report["checklist"])
+    lines = tables.format_checklist_table(report["checklist"])
     (line,) = (line for line in lines if "certificate on pve1" in line)
     assert line.startswith("? ") and "not known" in line, lines
     assert not any("certificate on" in item["text"] for item in report["findings"])
@@ -409,7 +409,7 @@ def test_both_nodes_come_to_the_same_bytes_without_seeing_each_other(pair):
     pair.quorum(False, dead=[0])
     facts = {"pve1": pair.call("corosync.facts"), "pve2": pair.call("corosync.observe")["nodes"]["pve2"]}
     parts = [
-        local_step.local_share(
+        local_step.plan_local_step(
             on_node.NodeRequest(pair.pillar, name, name, "degraded"),
             Cluster({name: Node(name, facts[name])}, (other,)),
         )

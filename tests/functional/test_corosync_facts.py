@@ -7,8 +7,8 @@ import time
 
 import pytest
 from _corosync_world import PUBLIC, VRACK, conf, step
-from pve_corosync import api
 from pve_corosync import conf as corosync_conf
+from pve_corosync.api.settings import FACTS_MARGIN_S, FACTS_S, compute_facts_timeout, parse_settings
 from pve_corosync.tools import system
 from salt.exceptions import SaltInvocationError
 
@@ -228,10 +228,10 @@ def test_hanging_tools_and_a_hanging_etc_pve_cost_one_deadline(node):
 
 
 def test_the_facts_of_a_node_with_a_hung_tool_are_on_their_way_before_the_runner_gives_up():
-    wait = api.settings(None)["gather_timeout"]
-    assert api.facts_timeout(wait) == api.FACTS_S <= wait - api.FACTS_MARGIN_S
-    assert api.facts_timeout(4) == 2 and api.facts_timeout(1) == 0.5
-    assert api.facts_timeout(60) == api.FACTS_S, "a healthy node needs no more"
+    wait = parse_settings(None)["gather_timeout"]
+    assert compute_facts_timeout(wait) == FACTS_S <= wait - FACTS_MARGIN_S
+    assert compute_facts_timeout(4) == 2 and compute_facts_timeout(1) == 0.5
+    assert compute_facts_timeout(60) == FACTS_S, "a healthy node needs no more"
 
 
 def test_ha_is_configured_and_armed(node):

@@ -109,7 +109,7 @@ def test_every_sign_of_life_is_kept_of_nodes_that_there_are(opts, started):
     opts["pidfile"] = f"{opts['cachedir']}/none"
 
     def age(node):
-        return time.time() - store.known(master, "prod", {node: node})["heard"][node]
+        return time.time() - store.read_watch_data(master, "prod", {node: node})["heard"][node]
 
     assert age("pve1") > 1e9
     assert heard.event("pve1", "begin") == "started" and age("pve1") < 60
@@ -230,7 +230,7 @@ def test_a_sign_of_life_starts_only_what_is_due(opts, started):
 def test_every_minion_that_a_pillar_may_name_is_heard(opts, started, minion):
     assert ODD_MINION_ID.fullmatch(minion)
     master = types.SimpleNamespace(state_dir=lambda: f"{opts['cachedir']}/pve-corosync")
-    store.WatchStore(master, "prod").note([minion], None, time.time())
+    store.WatchStore(master, "prod").record_check([minion], None, time.time())
     assert heard.event(minion, "alive") == "nothing to do"
     assert heard.event(minion, "change", True) == "started"
 

@@ -6,8 +6,8 @@ import time
 
 import pytest
 from _corosync_world import PUBLIC, VRACK, conf, step
-from pve_corosync import api
-from pve_corosync.node.step import LATE_S
+from pve_corosync.api.settings import parse_settings
+from pve_corosync.node.step import GRACE_S
 from salt.exceptions import CommandExecutionError, SaltInvocationError
 
 from lab.patience import patient
@@ -422,8 +422,8 @@ def test_stage_keeps_the_local_file_once_or_refuses(node):
 
 
 def test_what_is_late_is_told_before_the_runner_gives_up(staged):
-    times = api.settings(None)
-    assert LATE_S + 14 < times["step_margin"] + times["outcome_patience"]
+    times = parse_settings(None)
+    assert GRACE_S + 14 < times["step_margin"] + times["outcome_patience"]
 
     with open(staged.root / "var/lock/pvecm.lock", "ab") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)

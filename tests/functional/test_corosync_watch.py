@@ -10,7 +10,7 @@ import pytest
 from _watched import POLICY, World, plain_pillar
 from pve_corosync.adapters import salt_master
 from pve_corosync.cluster.node import UNDER_WAY
-from pve_corosync.messages import format_message, message
+from pve_corosync.messages import format_finding, format_message
 from pve_corosync.run import failover
 from pve_corosync.run.request import Request
 from pve_corosync.watch import check
@@ -235,7 +235,7 @@ def test_a_node_that_is_being_upgraded_is_no_silent_one(world):
     world.publish = answered
     report = runner.watch_look(minion="pve1")
     assert report["result"] == "watch-silent" and world.runs == []
-    assert report["summary"] == message("watch-silent", "upgrade", {"nodes": ["pve2"]})[0]
+    assert report["summary"] == format_finding("watch-silent", "upgrade", {"nodes": ["pve2"]})[0]
 
 
 @pytest.mark.parametrize("why", ["watch-silent", "watch-run-under-way", "watch-paused"])

@@ -7,7 +7,8 @@ import signal
 import sys
 
 import pytest
-from pve_corosync.masterless import backend, on_node
+from pve_corosync.masterless import on_node
+from pve_corosync.masterless.backend import LocalBackend
 from salt.exceptions import SaltInvocationError
 
 LINKS = {"0 public": {"port": 5405, "addresses": {"pve1": "198.51.100.10", "pve2": "203.0.113.20"}}}
@@ -24,14 +25,14 @@ def test_ports_are_tested_by_all_nodes_at_once_each_with_its_own_salt(pair):
         return {"links": {}}
 
     functions = {"corosync.facts": lambda: pair.call("corosync.facts"), "pve_probe.links": links}
-    ports = backend.LocalBackend(request, functions, (), "run1")
-    ports.gather()
-    told = ports.ask(
+    backend = LocalBackend(request, functions, (), "run1")
+    backend.gather()
+    told = backend.call_nodes(
         ["pve1", "pve2"],
         "pve_probe.links",
         {"txn": "run1", "links": LINKS},
         9,
-        heard=lambda *a: heard.append(a[0]),
+        on_response=lambda *a: heard.append(a[0]),
     )
     assert sorted(heard) == sorted(told) == ["pve1", "pve2"] and told["pve1"]["return"] == {"links": {}}
     given = json.loads(bytes.fromhex(told["pve2"]["return"]["asked"]))
@@ -44,9 +45,9 @@ def test_ports_are_tested_by_all_nodes_at_once_each_with_its_own_salt(pair):
 def test_a_node_that_cannot_test_says_so(pair, says):
     pair.two.tool("salt-call", says)
     request = on_node.NodeRequest(pair.pillar, "pve1", "pve1", "degraded")
-    ports = backend.LocalBackend(request, {"corosync.facts": lambda: pair.call("corosync.facts")}, (), "run1")
-    ports.gather()
-    told = ports.ask(["pve2"], "pve_probe.links", {"txn": "run1", "links": LINKS}, 9)
+    backend = LocalBackend(request, {"corosync.facts": lambda: pair.call("corosync.facts")}, (), "run1")
+    backend.gather()
+    told = backend.call_nodes(["pve2"], "pve_probe.links", {"txn": "run1", "links": LINKS}, 9)
     assert told["pve2"]["success"] is False and told["pve2"]["return"]
 
 
@@ -59,7 +60,7 @@ class Gone(io.StringIO):
 
 def test_the_run_goes_on_when_its_terminal_is_closed(pair, monkeypatch):
     """The operator's ssh may die of what the run does: it came over the network that is left."""
-    told, idle = [], backend.LocalBackend.idle
+    told, idle = [], LocalBackend.gather_when_idle
     before = signal.signal(signal.SIGHUP, lambda *_: told.append("hangup"))
 
     def hung_up(self):
@@ -67,7 +68,7 @@ def test_the_run_goes_on_when_its_terminal_is_closed(pair, monkeypatch):
         monkeypatch.setattr(sys, "stderr", Gone())
         return idle(self)
 
-    monkeypatch.setattr(backend.LocalBackend, "idle", hung_up)
+    monkeypatch.setattr(LocalBackend, "gather_when_idle", hung_up)
     try:
         with pair.pmxcfs():
             report = pair.call("corosync.apply", "degraded", progress=True)

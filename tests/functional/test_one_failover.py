@@ -12,8 +12,8 @@ from _pve_world import REPO
 from _watched import World, plain_pillar
 from pve_corosync import render
 from pve_corosync.adapters import base, master
-from pve_corosync.diagnosis import phases
 from pve_corosync.fleet import many
+from pve_corosync.plan import phases
 from pve_corosync.render import states, tables
 
 from _runners import corosync, corosync_watch
@@ -179,7 +179,7 @@ def cut(folder):
         patch.setattr(base, "time", clock)
         patch.setattr(master, "time", clock)
         patch.setattr(master.ManagedCluster, "sleep", staticmethod(clock.sleep))
-        patch.setattr(states, "IN_STATE", tables.WIDTH)
+        patch.setattr(states, "COMMENT_WIDTH", tables.WIDTH)
         for runner in (corosync, corosync_watch):
             patch.setattr(runner, "__context__", {}, raising=False)
             patch.setattr(runner, "__opts__", {}, raising=False)

@@ -20,7 +20,7 @@ def test_until_is_read_as_it_was_typed(form):
         assert parsed(form % clock) == clock
     for number in ("900", "90", "1:30:00"):
         with pytest.raises(ValueError, match=number):
-            timespec.read(parsed(form % number))
+            timespec.parse(parsed(form % number))
 
 
 def test_the_login_is_named_in_place_of_the_masters_user(tmp_path, monkeypatch):

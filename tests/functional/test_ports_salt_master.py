@@ -9,7 +9,7 @@ import salt.config
 import salt.utils.minions
 from pve_corosync import commands
 from pve_corosync.adapters import master, salt_master
-from pve_corosync.api import Flag, Name
+from pve_corosync.api.arguments import Flag, Name
 from pve_corosync.findings import found
 from salt.exceptions import AuthenticationError, SaltClientError, SaltReqTimeoutError
 

@@ -226,9 +226,9 @@ def test_guests_are_listed_with_their_digests(node):
     node.file("etc/pve/nodes/pve1/pve-ssl.pem", "x")
     before = node.salt["pvecm.guests"]()
     assert sorted(before) == ["pve1/lxc/101.conf", "pve2/qemu-server/100.conf"]
-    assert join.guests_changed(before, node.salt["pvecm.guests"](), "pve2") == []
+    assert join.check_guests_unchanged(before, node.salt["pvecm.guests"](), "pve2") == []
     node.file("etc/pve/nodes/pve1/lxc/101.conf", "memory: 3\n")
-    found = join.guests_changed(before, node.salt["pvecm.guests"](), "pve2")
+    found = join.check_guests_unchanged(before, node.salt["pvecm.guests"](), "pve2")
     assert found[0]["data"]["paths"] == ["pve1/lxc/101.conf"]
 
 

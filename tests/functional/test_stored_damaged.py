@@ -21,7 +21,7 @@ DAMAGED_NOTES = ['{"migration": {"lay', "", "[]", '{"migration": {"value": 1, "l
 def failed_over(pair):
     """A node as a failover of an earlier release left it, with the backup of its datacenter.cfg."""
     shutil.copytree(LEFT_BY_FAILOVER / "var", pair.one.root / "var", dirs_exist_ok=True)
-    for name in (data_network.CONFIG, data_network.NOTE):
+    for name in (data_network.CONFIG, data_network.RECORD):
         put(pair.one.pve / name, (LEFT_BY_FAILOVER / "etc/pve" / name).read_text())
     (backup,) = pair.one.root.glob("var/lib/pve-corosync/backups/datacenter.cfg.*")
     return backup
@@ -38,19 +38,19 @@ def test_a_failback_restores_the_file_from_the_note_of_an_earlier_release(pair, 
 
 @pytest.mark.parametrize("text", DAMAGED_NOTES)
 def test_a_failback_names_a_damaged_note_and_the_backup(pair, failed_over, text):
-    put(pair.one.pve / data_network.NOTE, text)
+    put(pair.one.pve / data_network.RECORD, text)
     with pytest.raises(CommandExecutionError) as error:
         fail_back(pair)
-    assert data_network.NOTE in str(error.value) and str(failed_over) in str(error.value)
-    assert (pair.one.pve / data_network.NOTE).read_text() == text
+    assert data_network.RECORD in str(error.value) and str(failed_over) in str(error.value)
+    assert (pair.one.pve / data_network.RECORD).read_text() == text
 
 
 def test_a_damaged_note_does_not_stop_a_failover(pair, failed_over):
     put(pair.one.pve / data_network.CONFIG, failed_over.read_text())
-    put(pair.one.pve / data_network.NOTE, "[]")
+    put(pair.one.pve / data_network.RECORD, "[]")
     moved = pair.call("pve_node.data_network", "degraded", "nominal", ["10.66.0.1"])
     assert moved["replaced"] == ["10.66.0.0/24"]
-    assert (pair.one.pve / data_network.DAMAGED_NOTE).read_text() == "[]"
+    assert (pair.one.pve / data_network.DAMAGED_RECORD).read_text() == "[]"
     with pytest.raises(CommandExecutionError, match="damaged"):
         fail_back(pair)
     assert (pair.one.pve / data_network.CONFIG).read_bytes() == failed_over.read_bytes()
@@ -118,7 +118,7 @@ def test_status_names_the_backup_of_a_damaged_pause_after_a_new_one(tmp_path, mo
 
 
 @pytest.mark.parametrize(
-    "name, read", [(last_pillar.PLACE, last_pillar.kept), (services.STAMP, services.looked)]
+    "name, read", [(last_pillar.PATH, last_pillar.load), (services.STAMP, services.read_reload_stamp)]
 )
 def test_a_damaged_note_of_a_node_counts_as_missing_and_is_kept(tmp_path, monkeypatch, name, read):
     monkeypatch.setattr(files, "root", lambda: str(tmp_path))

@@ -19,7 +19,7 @@ def watch_site(tmp_path, monkeypatch):
         def build(design, count=2, pillar="bare", **policy):
             world = World(tmp_path, monkeypatch, nodes=[f"pve{n}" for n in range(1, count + 1)])
             site = stack.enter_context(build_site(design, count, pillar))
-            world.sim, world.nodes = site.sim, site.ports
+            world.sim, world.nodes = site.sim, site.backend
             world.given = site.pillar | {"watch": POLICY | policy}
             return site, world
 

@@ -1,6 +1,6 @@
 """The answers of a running cluster's minions, and the pillar that is generated from them."""
 
-from pve_corosync.diagnosis import pillar_generator
+from pve_corosync import pillar_generator
 from pve_corosync.pillar import schema
 
 

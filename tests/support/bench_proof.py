@@ -14,9 +14,9 @@ from pathlib import Path
 REPO = Path(__file__).resolve().parents[2]
 sys.path[:0] = [str(REPO), str(REPO / "_utils")]
 
-from pve_corosync.diagnosis import checklist  # noqa: E402
 from pve_corosync.masterless import on_node, proof
 from pve_corosync.pillar import schema  # noqa: E402
+from pve_corosync.verification import checklist  # noqa: E402
 
 from tests.support import simulation  # noqa: E402
 from tests.support.clusters import as_cluster  # noqa: E402

@@ -89,7 +89,7 @@ def check_contract(site):
     """What a reboot relies on. ``site`` is a healthy Ceph on pve1 to pve3, with the stand-in's methods."""
 
     def survey():
-        return ceph.survey("pve2", site.run_all, site.now())
+        return ceph.survey_daemons("pve2", site.run_all, site.now())
 
     def wait_until(condition):
         for _ in range(30):

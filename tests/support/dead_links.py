@@ -7,10 +7,10 @@ from pve_corosync.run.run import Run
 from tests.support.clusters import as_cluster
 
 
-def explain(ports, outcome):
+def explain(backend, outcome):
     step = Step("cluster", 6, "", "", wait=Wait({0: [["pve1", "pve2"]]}))
     links = probe.unconnected(step, {"pve1": outcome})
-    return probe.after(Run(ports.request, ports), links, as_cluster(ports.gather()[0]))
+    return probe.after(Run(backend.request, backend), links, as_cluster(backend.gather()[0]))
 
 
 DEAD = {"ok": False, "seen": {"connected": {"0": {"pve2": False}}}}

@@ -48,10 +48,10 @@ class Cluster(SimulatedCluster):
             row["quorum"]["expected"] = len(self.nodes) + 1
         return as_cluster(observed), findings
 
-    def ask(self, nodes, function, kwarg, wait, heard=None, grace=None):
+    def call_nodes(self, nodes, function, kwarg, wait, on_response=None, grace=None):
         if function not in ("corosync.device", "corosync.stage", "corosync.finish", "network.connect"):
             self.did.append((function.partition(".")[2], *nodes))
-        return super().ask(nodes, function, kwarg, wait, heard, grace)
+        return super().call_nodes(nodes, function, kwarg, wait, on_response, grace)
 
     def network_connect(self, name, host, port, timeout):
         assert (host, port) == (HOST, 5403)
@@ -93,7 +93,7 @@ class Cluster(SimulatedCluster):
         self.nodes[name] |= {"authority": "", "cluster": "", "store": False}
         return self.corosync_device(name)
 
-    def elsewhere(self, minion, function, kwarg, wait):
+    def call_outside_minion(self, minion, function, kwarg, wait):
         assert minion == "arbiter"
         value = getattr(self, "_there_" + function.partition(".")[2])(**kwarg)
         return {"return": value, "retcode": 0, "success": True}
@@ -133,47 +133,47 @@ def cluster(device=DEVICE, nodes=("pve1", "pve2"), **more):
     return Cluster(Request(given, **more), simulation.Sim({0: "vrack"}, nodes))
 
 
-def carry_out(ports, device=..., test=False):
+def carry_out(backend, device=..., test=False):
     """Run with the pillar as it is, or with another device in it."""
     if device is not ...:
-        ports.request = Request(ports.request.pillar | {"device": device})
-    ports.kept, ports.did = {}, []
-    request = Request(ports.request.pillar, force=ports.request.force)
-    return set_up(request, ports, test=test)
+        backend.request = Request(backend.request.pillar | {"device": device})
+    backend.kept, backend.did = {}, []
+    request = Request(backend.request.pillar, force=backend.request.force)
+    return set_up(request, backend, test=test)
 
 
-def odd(ports):
+def odd(backend):
     return cluster(nodes=("pve1", "pve2", "pve3"))
 
 
-def silent(ports):
-    ports.sim.silent = ["pve2"]
+def silent(backend):
+    backend.sim.silent = ["pve2"]
 
 
-def cut(ports):
-    ports.sim.dead = {"vrack"}
+def cut(backend):
+    backend.sim.dead = {"vrack"}
 
 
-def edited(ports, old, new):
-    for daemon in ports.sim.daemons.values():
+def edited(backend, old, new):
+    for daemon in backend.sim.daemons.values():
         daemon.local = daemon.cluster = daemon.local.replace(old, new)
 
 
-def two_node(ports):
-    edited(ports, "quorum {\n", "quorum {\n  two_node: 1\n")
+def two_node(backend):
+    edited(backend, "quorum {\n", "quorum {\n  two_node: 1\n")
 
 
-def votes(ports):
-    edited(ports, "nodeid: 1\n    quorum_votes: 1", "nodeid: 1\n    quorum_votes: 2")
+def votes(backend):
+    edited(backend, "nodeid: 1\n    quorum_votes: 1", "nodeid: 1\n    quorum_votes: 2")
 
 
-def filtered(ports):
-    ports.arbiter["installed"] = True
-    ports.filtered = {"pve2"}
+def filtered(backend):
+    backend.arbiter["installed"] = True
+    backend.filtered = {"pve2"}
 
 
-def namesake(ports):
-    ports.arbiter |= {
+def namesake(backend):
+    backend.arbiter |= {
         "installed": True,
         "listed": 'Cluster "prod":\n  Client address: ::ffff:10.0.0.9:41000\n',
     }

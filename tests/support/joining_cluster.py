@@ -48,7 +48,7 @@ class Joining(SimulatedCluster):
         self.databases = set(self.ids)  # nodes whose pmxcfs has one
         self.complains = ""  # what pvecm add ends with, once, after the join itself
 
-    def gives_way(self):
+    def is_preempted(self):
         return self.effects >= self.called_at
 
     def effect(self):
@@ -160,9 +160,9 @@ class Joining(SimulatedCluster):
         return {"joined": False}
 
 
-def rebuild(ports, test=False, **more):
+def rebuild(backend, test=False, **more):
     """Type the command, once more if a run was killed: its locks are still there."""
-    ports.over |= {ports.jid}
-    ports.busy |= dict.fromkeys(ports.locks, ports.jid)
-    ports.jid = str(int(ports.jid) + 1)
-    return rebuilds.rebuild(Request(pillar(ports.ids) | more), ports, ports.node, test=test)
+    backend.finished_runs |= {backend.jid}
+    backend.busy |= dict.fromkeys(backend.locks, backend.jid)
+    backend.jid = str(int(backend.jid) + 1)
+    return rebuilds.rebuild(Request(pillar(backend.ids) | more), backend, backend.node, test=test)

@@ -9,14 +9,14 @@ HEAD = {"jid": "20261126", "cluster": "prod"}
 
 def notes(loses=(), **how):
     """The journal of a run, as it lies on the disk."""
-    ports, times = cluster(**how), []
-    note, ports.loses = ports.note, dict(loses)
+    backend, times = cluster(**how), []
+    note, backend.loses = backend.write_journal, dict(loses)
 
     def timed(event, tag="run", **data):
-        times.append(ports.passed())
+        times.append(backend.elapsed())
         note(event, tag, **data)
 
-    ports.note = timed
-    run(ports)
-    rows = [HEAD | row | {"time": 1000 + at, "at": at} for at, row in zip(times, ports.notes)]
+    backend.write_journal = timed
+    run(backend)
+    rows = [HEAD | row | {"time": 1000 + at, "at": at} for at, row in zip(times, backend.notes)]
     return json.loads(json.dumps(rows))

@@ -6,7 +6,8 @@ import ipaddress
 import shlex
 from unittest import mock
 
-from pve_corosync.diagnosis import pillar_generator, status, verdict
+from pve_corosync import pillar_generator
+from pve_corosync.diagnosis import status, verdict
 from pve_corosync.masterless import local_step, on_node
 from pve_corosync.run import failover, ping
 from pve_corosync.run.request import Request
@@ -86,7 +87,7 @@ def build_site(design, count=3, pillar="generated"):
 
 
 class Site:
-    """A cluster of a design: ``sim`` has its daemons and networks, ``ports`` what its nodes keep."""
+    """A cluster of a design: ``sim`` has its daemons and networks, ``backend`` what its nodes keep."""
 
     def __init__(self, design, count, pillar):
         self.design = design
@@ -97,8 +98,8 @@ class Site:
         for name, daemon in self.sim.daemons.items():
             daemon.hosts, daemon.published = dict(hosts), hosts[name]
         self.pillar = pillar_generator.adopt(self.sim.observed()["nodes"], "pve*")[0]
-        self.ports = SimulatedCluster(Request(self.pillar), self.sim)
-        self.ports.datacenter_cfg = design.datacenter_cfg
+        self.backend = SimulatedCluster(Request(self.pillar), self.sim)
+        self.backend.datacenter_cfg = design.datacenter_cfg
         if pillar != "generated":
             self.pillar["layouts"].pop("degraded")
         if pillar == "old":
@@ -111,11 +112,11 @@ class Site:
         links = [{"network": spare[0]}, {"network": first, "priority": 10}]
         return {"links": dict(enumerate(links)), "primary": spare[0]}
 
-    def _ports_for(self, request):
-        self.ports.request, self.ports.own = request, getattr(request, "own", None)
-        self.ports.jid = str(int(self.ports.jid) + 1)  # nodes keep the outcomes of a run by its id
+    def _backend_for(self, request):
+        self.backend.request, self.backend.own = request, getattr(request, "own", None)
+        self.backend.jid = str(int(self.backend.jid) + 1)  # nodes keep the outcomes of a run by its id
         self.sim.skipped = set()
-        return self.ports
+        return self.backend
 
     def _node_request(self, name, layout=None):
         return on_node.NodeRequest(self.pillar, name, name, layout)
@@ -125,15 +126,15 @@ class Site:
     def status(self):
         """Return the report of ``corosync.status``."""
         request = Request(self.pillar)
-        ports = self._ports_for(request)
-        return status.judge("prod", self.pillar, ping.add_pings(request, ports, ports.gather()[0]), [])
+        backend = self._backend_for(request)
+        return status.judge("prod", self.pillar, ping.add_pings(request, backend, backend.gather()[0]), [])
 
     def verdict_on(self, name):
         """Return the verdict of ``corosync.status`` on a node's console."""
         request = self._node_request(name)
-        observed = self._ports_for(request).gather()[0]
+        observed = self._backend_for(request).gather()[0]
         findings = status.compare(request.layouts(), request.layout.name, observed, request.skip)[1]
-        turn = local_step.turn_of_others(request, observed)
+        turn = local_step.diagnose_pending_nodes(request, observed)
         return turn or verdict.of_request(request, observed, findings, on_node=request.console)
 
     def type(self, command):
@@ -145,27 +146,31 @@ class Site:
         lists = {key: value.split(",") for key, value in (word.split("=") for word in words if "=" in word)}
         default = "degraded" if function == "corosync.failover" else None
         request = Request(self.pillar, next((word for word in words if "=" not in word), default), **lists)
-        ports = self._ports_for(request)
-        return failover.carry_out(request, ports, Screen(lambda text: None, ports.passed), command, by="root")
+        backend = self._backend_for(request)
+        return failover.run_failover(
+            request, backend, Screen(lambda text: None, backend.elapsed), command, by="root"
+        )
 
     def type_on(self, name, command):
         """Run a command line with ``corosync.apply`` on a node, and return its report."""
         words = shlex.split(command.partition("corosync.apply")[2])
         layout = next((word for word in words if "=" not in word), None)
         flags = {word.removesuffix("=True"): True for word in words if "=" in word}
-        return run(self._ports_for(self._node_request(name, layout)), **flags)
+        return run(self._backend_for(self._node_request(name, layout)), **flags)
 
     def highstate(self):
         """Hold the links on each node, and then names and datacenter.cfg by that node's own note."""
         for name in self.nodes:
             request = self._node_request(name)
-            ports = self._ports_for(request)
-            run(ports, hold=True)
-            layout = request.held(ports.gather()[0].as_seen_by(name))[0].layout
-            ports.pve_node_names(name, layout.primary_addresses)
+            backend = self._backend_for(request)
+            run(backend, hold=True)
+            layout = request.with_enforced_layout(backend.gather()[0].as_seen_by(name))[0].layout
+            backend.pve_node_names(name, layout.primary_addresses)
             if self.sim.daemons[name].published != layout.primary_addresses[name]:
-                ports.pve_node_restart_pve_cluster(name, layout.primary_addresses[name])
-            ports.pve_node_data_network(name, layout.name, request.loaded["layout"], layout.left)
+                backend.pve_node_restart_pve_cluster(name, layout.primary_addresses[name])
+            backend.pve_node_data_network(
+                name, layout.name, request.loaded["layout"], layout.abandoned_addresses
+            )
 
     def reboot(self):
         """Start every daemon anew, from its file."""
@@ -188,7 +193,7 @@ class Site:
         """Return the network of the names, of migration and of replication, as Proxmox VE chooses them."""
         daemons = self.sim.daemons.values()
         (names,) = {self.sim.nets[a] for row in daemons for a in (row.published, *row.hosts.values())}
-        lines = dict(line.split(": ") for line in self.ports.datacenter_cfg.splitlines())
+        lines = dict(line.split(": ") for line in self.backend.datacenter_cfg.splitlines())
         used = {"names": names}
         for user in ("migration", "replication"):
             parts = lines.get(user, lines.get("migration", "")).split(",")
@@ -199,7 +204,7 @@ class Site:
     def state(self):
         """Return all that a failover can move."""
         links = {name: dict(daemon.links) for name, daemon in self.sim.daemons.items()}
-        return links, self.links(), self.traffic(), self.ports.datacenter_cfg
+        return links, self.links(), self.traffic(), self.backend.datacenter_cfg
 
     def count_restarts(self):
-        return sum(call[0] == "pve_node.restart_pve_cluster" for call in self.ports.calls)
+        return sum(call[0] == "pve_node.restart_pve_cluster" for call in self.backend.calls)

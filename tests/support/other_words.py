@@ -22,5 +22,5 @@ def reword(text: str) -> str:
 
 def begin() -> None:
     """Let all messages of this process be written so."""
-    write = messages._write
-    messages._write = lambda text, values: write(reword(text), values)
+    write = messages._format_template
+    messages._format_template = lambda text, values: write(reword(text), values)

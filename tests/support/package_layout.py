@@ -9,6 +9,5 @@ EXTRAS: dict[str, set[str]] = {
     "fleet": {"watch"},
     "masterless": set(),
     "members": set(),
-    "history": set(),
     "watch": set(),
 }

@@ -81,7 +81,7 @@ class Site:
         request = on_node.NodeRequest(self.pillar, name, name)
         observed = SimulatedCluster(request, self.sim).gather()[0]
         findings = status.compare(request.layouts(), request.layout.name, observed, request.skip)[1]
-        turn = share.turn_of_others(request, observed)
+        turn = share.diagnose_pending_nodes(request, observed)
         return turn or verdict.of_request(request, observed, findings, on_node=request.console)
 
 
@@ -283,8 +283,8 @@ def play(outage, command, consoles=None):
     for name in target if words[0] == "salt" else consoles or outage.nodes:
         if name in outage.sim.unknown or outage.sim.daemons[name].off:
             continue
-        ports = SimulatedCluster(on_node.NodeRequest(pillar_, name, name, layout), outage.sim)
-        report = run(ports, degraded="degraded=True" in words, rejoin="rejoin=True" in words)
+        backend = SimulatedCluster(on_node.NodeRequest(pillar_, name, name, layout), outage.sim)
+        report = run(backend, degraded="degraded=True" in words, rejoin="rejoin=True" in words)
     return report
 
 

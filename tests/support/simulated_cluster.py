@@ -6,11 +6,11 @@ A test makes a cluster, breaks it, lets a run loose on it, and reads the report 
 
     def test_the_others_fail_over_without_a_node_that_is_off():
         ports = cluster("degraded", nodes=("pve1", "pve2", "pve3"), skip=["pve3"])
-        ports.sim.harm("pve3", "it is off")
+        backend.sim.harm("pve3", "it is off")
         assert run(ports)["result"] == "reached"
-        assert ports.sim.partitions() == [["pve1", "pve2"]]
+        assert backend.sim.partitions() == [["pve1", "pve2"]]
 
-``ports.sim`` is the model of daemons, files, votes and networks (``simulation.py``, whose ``FAULTS`` have
+``backend.sim`` is the model of daemons, files, votes and networks (``simulation.py``, whose ``FAULTS`` have
 names); ``ports`` are what ``run/backend.py`` lists, and keep what was done to the nodes. Only waiting moves
 the clock. What else a test can give, and faults that begin during a run, are attributes: see ``__init__``.
 
@@ -22,7 +22,8 @@ import contextlib
 import itertools
 import json
 
-from pve_corosync import api, conf
+from pve_corosync import conf
+from pve_corosync.api.settings import parse_settings
 from pve_corosync.cluster import certificates
 from pve_corosync.masterless import node_run, on_node
 from pve_corosync.plan.plan import Step
@@ -35,7 +36,7 @@ from tests.support.checklist_facts import exit_facts
 from tests.support.clusters import as_cluster
 
 NODES = ("pve1", "pve2")
-SETTINGS = api.settings(None)
+SETTINGS = parse_settings(None)
 NO_HA = {"armed": False, "configured": False, "lrm": "active", "crm": "active", "disarm_supported": True}
 ARMED = NO_HA | {"armed": True, "configured": True}
 NOT_MOUNTED = "/etc/pve is not mounted"
@@ -72,16 +73,16 @@ def cluster(layout="degraded", dead=("vrack",), nodes=NODES, silent=(), links=No
     return SimulatedCluster(request, simulation.Sim(links or {0: "vrack"}, nodes, dead=dead, silent=silent))
 
 
-def run(ports, **how):
+def run(backend, **how):
     """Take the links to the layout that is asked for, from the master or from a node."""
-    if isinstance(ports.request, on_node.NodeRequest):
-        return node_run.apply(ports.request, ports, **how)
-    return apply(ports.request, ports, by="root", **how)
+    if isinstance(backend.request, on_node.NodeRequest):
+        return node_run.apply(backend.request, backend, **how)
+    return apply(backend.request, backend, by="root", **how)
 
 
-def step_calls(ports):
+def step_calls(backend):
     """The calls by which nodes were told to carry out a step."""
-    return [call for call in ports.calls if call[0] == "corosync.step"]
+    return [call for call in backend.calls if call[0] == "corosync.step"]
 
 
 class TwoSides(BaseException):
@@ -133,7 +134,7 @@ class SimulatedCluster:
         self.datacenter_cfg, self.replaced = "", {}  # the file, and what is replaced in it
 
         # what earlier runs have left
-        self.over = frozenset()  # names of runs that are known to be dead
+        self.finished_runs = frozenset()  # names of runs that are known to be dead
         self.busy = {}  # node -> the run that holds it
         self.in_flight = {}  # node -> what a step of a dead run there still does
         self.began_with = []  # where the last run came from, if it ended half-way
@@ -161,25 +162,25 @@ class SimulatedCluster:
 
     # ---- the ports of any run
 
-    def passed(self):
+    def elapsed(self):
         return round(self.clock, 2)
 
     def sleep(self, seconds):
         self.clock += seconds
 
-    def say(self, text):
+    def report_progress(self, text):
         self.said.append(text)
 
     def break_at(self, what):
         if what in self.breaks:
             raise self.breaks[what]
 
-    def note(self, event, tag="run", **data):
+    def write_journal(self, event, tag="run", **data):
         self.break_at("note")
-        line = {"event": event, "tag": tag, "at": self.passed(), "time": self.passed()} | data
+        line = {"event": event, "tag": tag, "at": self.elapsed(), "time": self.elapsed()} | data
         self.notes.append(json.loads(json.dumps(line)))
 
-    def came_from(self):
+    def read_origin_layouts(self):
         return self.began_with
 
     def wake(self):
@@ -219,7 +220,7 @@ class SimulatedCluster:
                 facts["busy"] = {"txn": self.busy[name], "by": "x", "since": 0.0}
         return as_cluster(observed), []
 
-    def ask(self, nodes, function, kwarg, wait, heard=None, grace=None):
+    def call_nodes(self, nodes, function, kwarg, wait, on_response=None, grace=None):
         self.calls.append((function, list(nodes), kwarg))
         begun, answers, takes = self.clock, {}, self.takes.get(function, 0.3)
         self.wake()
@@ -235,9 +236,9 @@ class SimulatedCluster:
                 continue
             good = not isinstance(value, str)
             answers[name] = {"return": value, "retcode": int(not good), "success": good}
-            if heard:
+            if on_response:
                 self.clock, now = begun + takes, self.clock
-                heard(name, answers[name])
+                on_response(name, answers[name])
                 self.clock = now
         patience = min(wait, takes + grace) if answers and grace else wait
         self.clock = begun + (takes if len(answers) == len(nodes) else patience)
@@ -256,20 +257,20 @@ class SimulatedCluster:
 
     # ---- those of a run on the master
 
-    def see(self):
+    def gather_unlocked(self):
         return self.gather()
 
     @contextlib.contextmanager
     def lock(self):
         yield self
 
-    def at_work(self):
+    def list_active_runs(self):
         return []
 
-    def left_open(self, does, node):
+    def read_unfinished_attempts(self, does, node):
         return self.earlier
 
-    def gives_way(self):
+    def is_preempted(self):
         return self.clock > self.called
 
     # ---- those of a run from one node
@@ -278,10 +279,10 @@ class SimulatedCluster:
     def locked(self, layout):
         yield
 
-    def lost(self):
+    def has_lost_lock(self):
         return False
 
-    def idle(self):
+    def gather_when_idle(self):
         return self.gather()
 
     def start(self):
@@ -571,7 +572,7 @@ class SimulatedCluster:
             "certificate": {"sans": sans, "covers_name": True, "days_left": 700},
             "foreign": name in self.foreign,
             "faults": faults,
-            "problems": certificates.as_problems(faults),
+            "problems": certificates.format_problems(faults),
         }
         found = certificates.accept_kept(found, keep=False)
         return found | {"host_key": {"fingerprint": f"key of {name}"}, "known_hosts": known}

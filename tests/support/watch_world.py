@@ -5,7 +5,7 @@ import itertools
 import json
 
 from pve_corosync.watch import watch
-from pve_corosync.watch.snapshot import ClusterSnapshot, Daemon
+from pve_corosync.watch.snapshot import ClusterSnapshot, DaemonStatus
 from pve_corosync.watch.state import State
 
 from tests.support import simulation
@@ -59,7 +59,7 @@ def seen(layout="nominal", nodes=("pve1", "pve2"), dead=(), age=1e6, locked=Fals
 
 def as_watched(found):
     """What the watch decides on, of such plain data."""
-    nodes = {name: row and Daemon(**copy.deepcopy(row)) for name, row in found["nodes"].items()}
+    nodes = {name: row and DaemonStatus(**copy.deepcopy(row)) for name, row in found["nodes"].items()}
     return ClusterSnapshot(**(found | {"nodes": nodes}))
 
 
@@ -74,7 +74,7 @@ class Watch:
     def look(self, found, after=0.0):
         """One look, some seconds after the last; returns its decision."""
         self.now += after
-        state = State.read(json.loads(json.dumps(self.state)))
+        state = State.from_dict(json.loads(json.dumps(self.state)))
         self.decision, state = watch.decide(
             as_watched(found), self.policy, self.layouts, self.home, state, self.now
         )
@@ -86,10 +86,10 @@ class Watch:
 
     def due(self):
         """In how many seconds the next look is due without anything new."""
-        return watch.due(self.decision, State.read(self.state), self.now) - self.now
+        return watch.due(self.decision, State.from_dict(self.state), self.now) - self.now
 
     def after(self, ok=True, links_ok=None, seconds=10):
         """The act of the last look ended."""
         self.now += seconds
         links_ok = ok if links_ok is None else links_ok
-        self.state = watch.after(State.read(self.state), self.decision, ok, links_ok, self.now).to_dict()
+        self.state = watch.after(State.from_dict(self.state), self.decision, ok, links_ok, self.now).to_dict()

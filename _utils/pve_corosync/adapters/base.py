@@ -19,17 +19,17 @@ from pve_corosync.render import progress
 
 #: how long a check is retried, in seconds. A membership change takes 4 to 10 s if the quorum device's
 #: arbiter hangs (measured, 3.1.7), otherwise less than one.
-CHANGE_S = 10.0
+SETTLE_S = 10.0
 PAUSE_S = 0.5
 
 
-def settled(gather: Callable[[], tuple[Cluster, list]]) -> tuple[Cluster, list]:
+def gather_until_settled(gather: Callable[[], tuple[Cluster, list]]) -> tuple[Cluster, list]:
     """Repeat a check until every running Corosync has responded or the time is up, and return its result.
 
     It is retried at least once even if the first check used up the time: on an overloaded node, a tool that
     was too slow once may succeed now.
     """
-    deadline = time.monotonic() + CHANGE_S
+    deadline = time.monotonic() + SETTLE_S
     cluster, findings = gather()
     while any(map(_is_unresponsive, cluster.answered.values())):
         time.sleep(PAUSE_S)
@@ -55,27 +55,27 @@ class BaseBackend:
     def __init__(self, progress: bool = False):
         self.progress = progress
         self.begun = time.monotonic()
-        self.warn: Callable[[str], None] = self.say
+        self.warn: Callable[[str], None] = self.report_progress
 
-    def passed(self) -> float:
+    def elapsed(self) -> float:
         return round(time.monotonic() - self.begun, 2)
 
-    def lost(self) -> bool:
+    def has_lost_lock(self) -> bool:
         """Return whether another process took the cluster's lock from this run; never true on a master."""
         return False
 
-    def say(self, text: str) -> None:
+    def report_progress(self, text: str) -> None:
         """Write a progress line to standard error. A closed terminal or pipe does not stop the run."""
         if not self.progress:
             return
         try:
-            print(progress.line(text, self.passed()), file=sys.stderr, flush=True)
+            print(progress.format_line(text, self.elapsed()), file=sys.stderr, flush=True)
         except (OSError, ValueError):
             self.progress = False
 
 
 @contextlib.contextmanager
-def hangup_ignored() -> Iterator[None]:
+def ignore_hangup() -> Iterator[None]:
     """Ignore SIGHUP, so that a run finishes even if its terminal is closed.
 
     The operator's SSH session may drop during a run, perhaps because of the run. SIGHUP would end the process

@@ -8,34 +8,34 @@ from collections.abc import Mapping
 from pve_corosync.adapters import salt_module
 from pve_corosync.cluster import copies
 from pve_corosync.cluster.node import Node
-from pve_corosync.diagnosis import last_pillar as decision
-from pve_corosync.diagnosis import situation
 from pve_corosync.node import daemon, facts, last_pillar
+from pve_corosync.pillar import last_good as decision
 from pve_corosync.pillar import schema
+from pve_corosync.pillar.digest import compute_digest
 
 log = logging.getLogger(__name__)
 
 
-def report(own_pillar: dict) -> dict:
+def describe_pillar(own_pillar: dict) -> dict:
     """Return ``{"node", "cluster", "pillar", "since"}``, with the last good pillar if compilation broke it.
 
     :param own_pillar: ``__pillar__``.
     """
-    text = facts.local_conf()
-    cached = last_pillar.kept()
+    text = facts.read_local_conf()
+    cached = last_pillar.load()
     pillar = salt_module.pillar(own_pillar)
-    if own_pillar.get("_errors") and decision.counts(cached.get("pillar"), pillar):
+    if own_pillar.get("_errors") and decision.should_replace(cached.get("pillar"), pillar):
         pillar = cached["pillar"]
-    is_cached = pillar is not None and situation.digest(pillar) == cached.get("digest")
+    is_cached = pillar is not None and compute_digest(pillar) == cached.get("digest")
     return {
-        "node": daemon.own_name(text or None),
+        "node": daemon.find_own_name(text or None),
         "cluster": copies.read(text)[0].cluster_name if text else None,
         "pillar": pillar,
         "since": cached["since"] if is_cached else None,
     }
 
 
-def keep(opts: Mapping, own_pillar: dict, node: Node) -> None:
+def save_pillar(opts: Mapping, own_pillar: dict, node: Node) -> None:
     """Cache the pillar from the master, if it is valid and describes this node's cluster.
 
     Only a call from a master gets here: within a state, the pillar may be one that the caller passed in.
@@ -45,12 +45,12 @@ def keep(opts: Mapping, own_pillar: dict, node: Node) -> None:
     """
     if opts["file_client"] == "local" or own_pillar.get("_errors"):
         return
-    if not node.pillar or node.pillar == last_pillar.kept().get("digest"):
+    if not node.pillar or node.pillar == last_pillar.load().get("digest"):
         return
     pillar = salt_module.pillar(own_pillar)
     try:
         cluster = schema.load(pillar)
         if cluster["cluster_name"] == node.cluster_name and node.called in cluster["nodes"]:
-            last_pillar.keep(pillar, node.pillar)
+            last_pillar.save(pillar, node.pillar)
     except (schema.LayoutError, OSError) as exc:
         log.info("the pillar is not kept: %s", exc)

@@ -19,10 +19,10 @@ MAX_PAST_RUNS = 20
 
 def query_status(managed: master.ManagedCluster) -> tuple[dict, Cluster]:
     """Query the nodes; return the report of ``corosync.status``, and the cluster that it describes."""
-    observed, findings = managed.see()
+    observed, findings = managed.gather_unlocked()
     context: dict[str, Any] = {
         "skip": managed.skip,
-        "past": cluster_store.past_runs(managed.folder, MAX_PAST_RUNS),
+        "past": cluster_store.read_past_runs(managed.folder, MAX_PAST_RUNS),
     }
     findings += managed.master.served()
     findings += report_damaged(stored.find_damaged(managed.folder))
@@ -34,7 +34,7 @@ def query_status(managed: master.ManagedCluster) -> tuple[dict, Cluster]:
         if not report["retcode"] and not reach.is_any_used_down(
             detailed.toward(request.layout, request.skip)
         ):
-            detailed = checks.with_exit_facts(request, managed, detailed)
+            detailed = checks.add_exit_facts(request, managed, detailed)
         if detailed is not observed:
             observed = detailed
             report = status_of.judge(managed.name, managed.pillar, observed, findings, **context)

@@ -11,9 +11,11 @@ import time
 from collections.abc import Callable, Iterator
 from typing import IO
 
-from pve_corosync import api
+from pve_corosync.api import exit_codes
+from pve_corosync.api.errors import RunError
 from pve_corosync.cluster import answers
-from pve_corosync.diagnosis import journal, situation
+from pve_corosync.cluster.run_locks import describe_held_lock
+from pve_corosync.history import journal
 from pve_corosync.node import etc_pve_lock, files, stored
 
 log = logging.getLogger(__name__)
@@ -24,9 +26,9 @@ PREEMPTION_LOCK = "lock.wanted"
 TRIES = 4
 PAUSE_S = 0.1
 #: how long that run may take to stop, in seconds: it may be in a step, which can take 20 s.
-GIVE_WAY_S = 40
+PREEMPTION_S = 40
 #: how many journals are kept per cluster, and the seconds without a write after which one counts as closed.
-KEPT = 500
+MAX_JOURNALS = 500
 RECENT_S = 86400
 #: how many rehearsals are skipped in the search for other runs: a month of nightly ones.
 MAX_REHEARSALS = 31
@@ -41,14 +43,14 @@ _LINE_FORM = answers.fits(
 )
 
 
-def idle(folder: str) -> bool:
+def is_idle(folder: str) -> bool:
     """Return whether the cluster's lock on this master is free."""
     return not files.is_locked(os.path.join(folder, LOCK))
 
 
-def holder(folder: str) -> str | None:
+def find_lock_holder(folder: str) -> str | None:
     """Return the job ID of the run that holds the cluster's lock, or None."""
-    owner = None if idle(folder) else files.read_json(os.path.join(folder, LOCK))
+    owner = None if is_idle(folder) else files.read_json(os.path.join(folder, LOCK))
     return str(owner["jid"]) if isinstance(owner, dict) and owner.get("jid") is not None else None
 
 
@@ -59,14 +61,14 @@ def locked(folder: str, jid: str, gives_way: bool = False) -> Iterator[Callable[
     The lock is a ``flock``, so it ends with its process. The holder writes its identity into the file.
 
     :param gives_way: whether this run is preemptible: it stops when an operator's command waits for the lock.
-    :raises api.RunError: another run holds the lock.
+    :raises RunError: another run holds the lock.
     """
     os.makedirs(folder, mode=0o700, exist_ok=True)
     preemption_path = os.path.join(folder, PREEMPTION_LOCK)
     with open(os.path.join(folder, LOCK), "a+", encoding="utf-8") as file:
         if not _try_lock(file) and (gives_way or not _preempt_holder(file, preemption_path)):
             file.seek(0)
-            raise api.RunError(situation.under_way(file.read()), api.FAILED)
+            raise RunError(describe_held_lock(file.read()), exit_codes.FAILED)
         file.truncate(0)
         owner = {"jid": jid, "pid": os.getpid(), "start": time.time()}
         json.dump(owner | {"gives_way": gives_way}, file)
@@ -91,7 +93,7 @@ def _preempt_holder(file: IO, preemption_path: str) -> bool:
     owner = files.read_json(file.name)
     if not isinstance(owner, dict) or not owner.get("gives_way"):
         return False
-    deadline = time.monotonic() + GIVE_WAY_S
+    deadline = time.monotonic() + PREEMPTION_S
     with open(preemption_path, "a", encoding="ascii") as preemption_file:
         _try_lock(preemption_file)
         while time.monotonic() < deadline:
@@ -100,7 +102,7 @@ def _preempt_holder(file: IO, preemption_path: str) -> bool:
     return False
 
 
-def journals(folder: str) -> list[str]:
+def list_journals(folder: str) -> list[str]:
     """Return the paths of a cluster's journals, newest first."""
     if not os.path.isdir(folder):
         return []
@@ -120,27 +122,28 @@ def read_journal(path: str) -> list[dict]:
     return rows
 
 
-def drop_oldest(folder: str) -> None:
-    """Remove all but the latest :data:`KEPT` journals, except recently written ones, which may be in use."""
+def prune_journals(folder: str) -> None:
+    """Remove all but the latest :data:`MAX_JOURNALS` journals, except recently written ones, which may be in
+    use."""
     with contextlib.suppress(OSError):  # the next run does it
-        for path in journals(folder)[KEPT:]:
+        for path in list_journals(folder)[MAX_JOURNALS:]:
             if os.stat(path).st_mtime < time.time() - RECENT_S:
                 files.remove(path)
 
 
-def past_runs(folder: str, limit: int) -> list[dict]:
+def read_past_runs(folder: str, limit: int) -> list[dict]:
     """Return summaries of a cluster's latest runs, newest first.
 
     Of repeated rehearsals of the same layouts only the newest is listed, and it does not count toward
     ``limit``.
     """
-    paths = journals(folder)[: limit + MAX_REHEARSALS]
+    paths = list_journals(folder)[: limit + MAX_REHEARSALS]
     runs = list[dict]()
     rehearsed = set[tuple[str, ...]]()
     for path in paths:
         if not (lines := read_journal(path)):
             continue
-        run = past_run(path, lines, path == paths[0])
+        run = summarize_run(path, lines, path == paths[0])
         layouts = tuple(phase["layout"] for phase in run["phases"])
         if run["phases"][0]["phase"] != "probe":
             runs.append(run)
@@ -152,15 +155,15 @@ def past_runs(folder: str, limit: int) -> list[dict]:
     return runs
 
 
-def past_run(path: str, lines: list[dict], is_latest: bool) -> dict:
-    """Return the summary of a run from its journal lines; see ``diagnosis.journal.past_run``.
+def summarize_run(path: str, lines: list[dict], is_latest: bool) -> dict:
+    """Return the summary of a run from its journal lines; see ``history.journal.summarize_run``.
 
     :param is_latest: whether it is the cluster's latest run, the only one that can hold the lock.
     """
-    return journal.past_run(lines, over=not is_latest or idle(os.path.dirname(path)))
+    return journal.summarize_run(lines, has_ended=not is_latest or is_idle(os.path.dirname(path)))
 
 
-def process_begun(pid: int) -> float | None:
+def get_process_start(pid: int) -> float | None:
     """Return the start time of a process in seconds since the epoch, or None if it is gone."""
     ticks = etc_pve_lock.started(pid)
     if ticks is None:

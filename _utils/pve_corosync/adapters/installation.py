@@ -7,9 +7,10 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
-from pve_corosync import __version__, api
+from pve_corosync import __version__
 from pve_corosync.adapters import lookup
 from pve_corosync.adapters.master import Master
+from pve_corosync.api.settings import parse_settings
 from pve_corosync.cluster.node import LACKS_CODE
 
 
@@ -31,9 +32,9 @@ def query_node_versions(master: Master) -> dict[str, dict[str, str | None]]:
 
     Without a version, ``problem`` is ``unreachable``, ``old`` (or not synced) or ``error``.
 
-    :raises api.RunError: the master has no cluster.
+    :raises RunError: the master has no cluster.
     """
-    settings = api.settings(master.opts.get("pve_corosync"))
+    settings = parse_settings(master.opts.get("pve_corosync"))
     clusters = lookup.fleet(master, settings["minions"])
     events = master.publish(sorted(clusters), "corosync.project_version", {}, settings["gather_timeout"])
     return {

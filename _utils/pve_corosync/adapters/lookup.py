@@ -16,12 +16,11 @@ import urllib.parse
 from collections.abc import Iterable
 from typing import TYPE_CHECKING, Any
 
-from pve_corosync import api
-from pve_corosync.diagnosis import last_pillar
+from pve_corosync.api.errors import RunError
 from pve_corosync.findings import Finding, found
 from pve_corosync.messages import format_message
 from pve_corosync.node import files
-from pve_corosync.pillar import schema
+from pve_corosync.pillar import last_good, schema
 
 if TYPE_CHECKING:
     from pve_corosync.adapters.master import Master
@@ -98,7 +97,7 @@ def cluster(
     :param glob: over the accepted keys that can be nodes.
     :param wanted: the name that the operator gave, or None where there is to be one cluster only.
     :param for_state: without any good pillar, return one that has the nodes alone.
-    :raises api.RunError: none, several, not the wanted one, or a disputed one.
+    :raises RunError: none, several, not the wanted one, or a disputed one.
     """
     lookup = _Lookup(master, glob, for_state)
     try:
@@ -113,7 +112,7 @@ def fleet(master: Master, glob: str, again: Iterable[str] = ()) -> dict[str, str
     compiled.
 
     :param again: minions whose entry in the index is wrong.
-    :raises api.RunError: there is no cluster.
+    :raises RunError: there is no cluster.
     """
     lookup = _Lookup(master, glob)
     for minion in again:
@@ -124,7 +123,7 @@ def fleet(master: Master, glob: str, again: Iterable[str] = ()) -> dict[str, str
     lookup.keep()
     owners = {minion: name for minion, name in sorted(lookup.known.items()) if name is not None}
     if not owners:
-        raise api.RunError(lookup.unrendered(lookup.broken) or found("cluster-none", words={"glob": glob}))
+        raise RunError(lookup.unrendered(lookup.broken) or found("cluster-none", words={"glob": glob}))
     return owners
 
 
@@ -175,14 +174,14 @@ class _Lookup:
         if self.for_state and (not claims or wanted and wanted not in claims):
             claims |= self.by_nodes()
         if not claims and self.broken:
-            raise api.RunError(self.unrendered(self.broken))
+            raise RunError(self.unrendered(self.broken))
         if item := self._not_one(sorted(claims), wanted):
             # the wanted one may be that of a pillar that could not be compiled
             lost = [minion for minion in self.broken if self.pillars[minion][0] is None]
-            raise api.RunError([item, *self.unrendered(lost)])
+            raise RunError([item, *self.unrendered(lost)])
         name = wanted or next(iter(claims))
         own = self._undisputed(name, claims[name], bool(proven))
-        members = api.members(own).values()
+        members = schema.map_minions(own).values()
         concerned = [minion for minion in self.broken if minion in members or self.pillars[minion][0] == name]
         self.findings += self.unrendered(concerned, _severity(own))
         return name, own
@@ -205,7 +204,7 @@ class _Lookup:
         for name in sorted(names) if wanted is None else [wanted]:
             for minion in [minion for minion in self.keys if self.known.get(minion) == name]:
                 cluster, own = self._pillar(minion)
-                if cluster == name and minion in api.members(own).values():
+                if cluster == name and minion in schema.map_minions(own).values():
                     claims[name] = [minion]
                     break
             if len(claims) > 1:  # several for sure; the others are only to be named
@@ -243,9 +242,9 @@ class _Lookup:
             alike = [other for other in self.keys if self.known.get(other) == self.known.get(minion)]
             self.asked |= set(alike)
             self.last |= self.master.last_pillars(alike)
-        rows = [row for row in self.last.values() if minion in api.members(row["pillar"]).values()]
+        rows = [row for row in self.last.values() if minion in schema.map_minions(row["pillar"]).values()]
         row = max(rows, key=lambda row: row["since"] or 0, default=None)
-        if not row or not last_pillar.counts(row["pillar"], compiled):
+        if not row or not last_good.should_replace(row["pillar"], compiled):
             return compiled
         self.used[minion] = row["since"]
         return row["pillar"]
@@ -267,7 +266,7 @@ class _Lookup:
         the minions named in them have.
 
         :param proven: the index had the cluster, so that one pillar is enough where nobody disputes it.
-        :raises api.RunError: as many have one as have another.
+        :raises RunError: as many have one as have another.
         """
         claims: dict[Nodes, list[str]] = {}
         for minion in minions:
@@ -287,7 +286,7 @@ class _Lookup:
         first, *others = sorted(claims, key=lambda nodes: -len(votes[nodes]))
         if others:
             if len(votes[first]) == len(votes[others[0]]):
-                raise api.RunError(_disputed(name, claims, ""))
+                raise RunError(_disputed(name, claims, ""))
             self.findings.append(_disputed(name, claims, votes[first][0]))
         for nodes in others:
             for minion in claims[nodes]:
@@ -295,14 +294,14 @@ class _Lookup:
         return self._pillar((votes[first] or claims[first])[0])[1]
 
     def _nodes(self, minion: str) -> Nodes:
-        return tuple(sorted(api.members(self._pillar(minion)[1]).items()))
+        return tuple(sorted(schema.map_minions(self._pillar(minion)[1]).items()))
 
     def unrendered(self, minions: Iterable[str], severity: str = "error") -> list[Finding]:
         """Return the findings on broken pillars; minions with the same error are one finding."""
         same: dict[str, list[str]] = {}
         for minion in sorted(minions):
             same.setdefault(self.broken[minion], []).append(minion)
-        since = {minion: last_pillar.used(at) for minion, at in self.used.items()}
+        since = {minion: last_good.describe_fallback(at) for minion, at in self.used.items()}
         return [
             found(
                 "pillar-render",

@@ -16,19 +16,23 @@ from collections.abc import Callable, Collection, Iterable, Iterator
 from dataclasses import dataclass, field
 from typing import Any
 
-from pve_corosync import api, commands
+from pve_corosync import commands
 from pve_corosync.adapters import base, cluster_store, lookup
-from pve_corosync.cluster import compat
+from pve_corosync.api.errors import RunError
+from pve_corosync.api.settings import compute_facts_timeout, parse_settings
+from pve_corosync.cluster import compat, sync_state
 from pve_corosync.cluster.answers import LAST_PILLAR, checked
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.node import SLOW
-from pve_corosync.diagnosis import situation, status
-from pve_corosync.diagnosis.journal import LEFT_OPEN_S
+from pve_corosync.cluster.responses import decode_cluster
+from pve_corosync.cluster.run_locks import drop_dead_locks
+from pve_corosync.diagnosis import status
 from pve_corosync.findings import Finding, errors, found
+from pve_corosync.history.journal import RESUME_WINDOW_S
 from pve_corosync.messages import format_message
 from pve_corosync.node import files
 from pve_corosync.pillar import schema
-from pve_corosync.results import GOOD
+from pve_corosync.results import SUCCESSFUL
 from pve_corosync.run.apply import AGAIN
 from pve_corosync.run.request import Request
 from pve_corosync.run.run import journal_command
@@ -213,7 +217,7 @@ class Master:
 
         :param function: that tells the facts. :param wait: seconds for the nodes.
         """
-        call = {"timeout": api.facts_timeout(wait)}
+        call = {"timeout": compute_facts_timeout(wait)}
         most = wait + ANSWER_S * len(minions)
         return self.publish(sorted(minions), function, call, most) if minions else {}
 
@@ -381,7 +385,7 @@ class ManagedCluster(base.BaseBackend):
     :param cluster: the cluster's name; None if there is to be one only.
     :param skip: nodes that are not waited for.
     :param for_state: its state can be shown without a good pillar, too.
-    :raises api.RunError: no such cluster, unknown nodes, bad settings.
+    :raises RunError: no such cluster, unknown nodes, bad settings.
     """
 
     def __init__(
@@ -393,13 +397,13 @@ class ManagedCluster(base.BaseBackend):
     ):
         self.master = master
         self.jid = master.jid
-        self.settings = api.settings(master.opts.get("pve_corosync"))
+        self.settings = parse_settings(master.opts.get("pve_corosync"))
         self.skip = list(skip or ())
         known = lookup.cluster(master, self.settings["minions"], cluster, for_state)
         self.name, self.pillar, self.findings = known
         #: of lock and journals
         self.folder = os.path.join(master.state_dir(), lookup.folder_name(self.name))
-        self.minions = api.members(self.pillar)
+        self.minions = schema.map_minions(self.pillar)
         self.reported: dict[str, Collection[str]] = {}  #: ``{node: keys of its facts}``
         unknown = []
         for name in self.skip:
@@ -407,7 +411,7 @@ class ManagedCluster(base.BaseBackend):
                 words = {"allowed": sorted(self.minions), "given": name}
                 unknown.append(found("skip-unknown", "argument", words=words))
         if unknown:
-            raise api.RunError(unknown)
+            raise RunError(unknown)
         self.accepted = master.accepted(list(self.minions.values()), "list")
         self.boot = files.boot_id()  #: of this machine
         self.bus_gone = False
@@ -421,11 +425,11 @@ class ManagedCluster(base.BaseBackend):
 
         :param quick: no node waits for ``ifquery``; what it would say may be "not known" then.
         """
-        return base.settled(lambda: self._look(quick))
+        return base.gather_until_settled(lambda: self._look(quick))
 
     def _look(self, quick: bool) -> tuple[Cluster, list[Finding]]:
         wait = self.settings["gather_timeout"]
-        call = {"timeout": api.facts_timeout(wait), "keep_pillar": True, "quick": quick}
+        call = {"timeout": compute_facts_timeout(wait), "keep_pillar": True, "quick": quick}
         begun = time.monotonic()
         late = dict[str, float]()
 
@@ -433,7 +437,7 @@ class ManagedCluster(base.BaseBackend):
             if (passed := time.monotonic() - begun) > wait:
                 late[name] = passed
 
-        answers = self.ask(list(self.minions), "corosync.facts", call, wait, heard)
+        answers = self.call_nodes(list(self.minions), "corosync.facts", call, wait, heard)
         cluster, findings = self.observe(answers)
         if late:
             look = commands.salt([self.minions[name] for name in sorted(late)], "status.loadavg")
@@ -445,21 +449,19 @@ class ManagedCluster(base.BaseBackend):
 
         From now on a node with an earlier release gets only the arguments that it takes.
         """
-        cluster, findings = situation.observe(
-            self.minions, answers, self.accepted, self.master.code, self.skip
-        )
+        cluster, findings = decode_cluster(self.minions, answers, self.accepted, self.master.code, self.skip)
         nodes = cluster.answered
         self.reported = {name: node.facts.keys() for name, node in nodes.items()}
-        findings += situation.check_pillar(self.minions, nodes, self.pillar, self.skip)
+        findings += sync_state.check_pillar(self.minions, nodes, self.pillar, self.skip)
         return cluster, findings + self.findings
 
-    def ask(
+    def call_nodes(
         self,
         names: Collection[str],
         fun: str,
         kwarg: dict,
         wait: float,
-        heard: Callable[[str, dict], None] | None = None,
+        on_response: Callable[[str, dict], None] | None = None,
         grace: float | None = None,
     ) -> dict[str, dict]:
         """Call a function on nodes at once and return ``{minion: return event}``.
@@ -473,7 +475,7 @@ class ManagedCluster(base.BaseBackend):
             self.warn("  " + format_message("no-answer-yet/slow" if slow else "no-answer-yet", nodes=nodes))
 
         answers: dict[str, dict] = {}
-        for some, taken in compat.calls(fun, kwarg, names, self.reported):
+        for some, taken in compat.split_call(fun, kwarg, names, self.reported):
             if reachable := [minion for name in some if (minion := self.minions[name]) in self.accepted]:
                 answers |= self.master.publish(
                     reachable,
@@ -481,25 +483,25 @@ class ManagedCluster(base.BaseBackend):
                     taken,
                     wait,
                     optional={self.minions[name] for name in names if name in self.skip},
-                    heard=heard and (lambda minion, event: heard(node_of[minion], event)),
+                    heard=on_response and (lambda minion, event: on_response(node_of[minion], event)),
                     grace=grace,
                     silent=silent,
                 )
         return answers
 
-    def elsewhere(self, minion: str, function: str, kwarg: dict, wait: float) -> dict | None:
+    def call_outside_minion(self, minion: str, function: str, kwarg: dict, wait: float) -> dict | None:
         if minion not in self.master.accepted([minion], "list"):
             return None
         return self.master.publish([minion], function, kwarg, wait).get(minion)
 
-    def see(self) -> tuple[Cluster, list[Finding]]:
+    def gather_unlocked(self) -> tuple[Cluster, list[Finding]]:
         """Return what :meth:`gather` does, without the locks of runs that are dead, for who holds no lock.
 
         It waits for ``ifquery``, so it does not belong on the way to quorum.
         """
         over = self.dead_runs()
         cluster, findings = self.gather(quick=False)
-        cluster, _held, dead = situation.dead_runs(cluster, over)
+        cluster, _held, dead = drop_dead_locks(cluster, over)
         return cluster, findings + dead
 
     # -- one run at a time
@@ -510,26 +512,27 @@ class ManagedCluster(base.BaseBackend):
 
         :param progress: whether it writes what happens to standard error.
         :param gives_way: whether it ends where an operator's command waits for the lock; other work does not.
-        :raises api.RunError: another run holds it.
+        :raises RunError: another run holds it.
         """
         with cluster_store.locked(self.folder, self.jid, gives_way) as wanted:
             self.master.gives_way = wanted
             self.begun = time.monotonic()
             self.progress = progress
-            with base.hangup_ignored():
+            with base.ignore_hangup():
                 yield self
 
-    def gives_way(self) -> bool:
+    def is_preempted(self) -> bool:
         return self.master.gives_way()
 
     def dead_runs(self) -> frozenset[str]:
-        """Return :attr:`over` for who holds no lock: none is dead for sure while someone holds it."""
-        if not cluster_store.idle(self.folder):
+        """Return :attr:`finished_runs` for who holds no lock: none is dead for sure while someone holds
+        it."""
+        if not cluster_store.is_idle(self.folder):
             return frozenset()
-        return self.over
+        return self.finished_runs
 
     @property
-    def over(self) -> frozenset[str]:
+    def finished_runs(self) -> frozenset[str]:
         """The names that runs with a journal here have on the nodes, this one's not among them.
 
         For who holds the lock, or knows that nobody does: then none of them is alive any more.
@@ -547,44 +550,44 @@ class ManagedCluster(base.BaseBackend):
         return os.path.join(self.folder, f"{self.jid}.jsonl")
 
     def _earlier_journals(self) -> list[str]:
-        return [path for path in cluster_store.journals(self.folder) if path != self.journal]
+        return [path for path in cluster_store.list_journals(self.folder) if path != self.journal]
 
-    def came_from(self) -> list[str]:
+    def read_origin_layouts(self) -> list[str]:
         """Return the layouts that the last run of this master began with, if it ended half-way: where none is
         in force, that is where the cluster came from."""
         for rows in map(cluster_store.read_journal, self._earlier_journals()):
             planned = [row["origin"] for row in rows if row["event"] == "planned" and "origin" in row]
             if planned:
-                return [] if rows[-1].get("result") in GOOD else planned[0]
+                return [] if rows[-1].get("result") in SUCCESSFUL else planned[0]
         return []
 
-    def at_work(self) -> list[str]:
+    def list_active_runs(self) -> list[str]:
         """Return the run that holds the lock of this cluster, if it is another one."""
-        jid = cluster_store.holder(self.folder)
+        jid = cluster_store.find_lock_holder(self.folder)
         if jid is None or jid == self.jid:
             return []
         return [jid]
 
-    def left_open(self, does: str, node: str) -> list[dict]:
+    def read_unfinished_attempts(self, does: str, node: str) -> list[dict]:
         """Return what the runs of one work noted since it was last done, those of the last hours."""
-        since = time.time() - LEFT_OPEN_S
+        since = time.time() - RESUME_WINDOW_S
         noted: list[dict] = []
         for rows in map(cluster_store.read_journal, self._earlier_journals()):
             if rows and rows[-1]["time"] < since:
                 break
             if rows and rows[0].get(does) == node:
-                if rows[-1].get("result") in GOOD and rows[-1]["result"] != "test":
+                if rows[-1].get("result") in SUCCESSFUL and rows[-1]["result"] != "test":
                     break
                 noted = rows + noted
         return noted
 
-    def note(self, event: str, tag: str | int = "run", **data: Any) -> None:
+    def write_journal(self, event: str, tag: str | int = "run", **data: Any) -> None:
         """Write one line to the journal of the run, on disk before anything goes on, and fire it as an
         event."""
         about = {"jid": self.jid, "cluster": self.name}
         if event == "begun":
             about |= {"by": self.master.user, "command": self.master.command}
-        row = {"event": event, "time": round(time.time(), 2), "at": self.passed()} | about | data
+        row = {"event": event, "time": round(time.time(), 2), "at": self.elapsed()} | about | data
         files.append_line(self.journal, json.dumps(row, default=str))
         try:
             self.master.fire(row, f"corosync/{self.name}/run/{self.jid}/{tag}")
@@ -594,7 +597,7 @@ class ManagedCluster(base.BaseBackend):
                 self.warn(f"the master's bus cannot be reached ({exc!r}); the run goes on")
             self.bus_gone = True
         if event == "ended":
-            cluster_store.drop_oldest(self.folder)
+            cluster_store.prune_journals(self.folder)
             if self.bus_gone:
                 self.warn(f"the report may be lost; it is in the journal: {journal_command(self.jid)}")
 

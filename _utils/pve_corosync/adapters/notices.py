@@ -5,8 +5,8 @@ Every event goes to the bus. ``states/reactor/webhook.sls`` forwards those that 
 
 from __future__ import annotations
 
-from pve_corosync.diagnosis import journal
-from pve_corosync.results import BAD
+from pve_corosync.history import journal
+from pve_corosync.results import UNSUCCESSFUL
 
 #: decisions of the watch that need no operator, or that the next check replaces within seconds.
 QUIET_CODES = frozenset(
@@ -48,10 +48,10 @@ class Notices:
             return f"the cluster has quorum on layout {self.begun['layout']}"
         if self.is_automatic or ended["result"] == "test":
             return ""  # the watch reports the end itself
-        if ended["result"] in BAD:
+        if ended["result"] in UNSUCCESSFUL:
             name = "the rehearsal" if phase == "probe" else phase or "the run"
             return f"{name} did not succeed (layout {self.begun.get('layout')}): {summary}"
-        return summary if phase in (None, journal.LAST, journal.DEVICE) else ""
+        return summary if phase in (None, journal.LAST_PHASE, journal.DEVICE_PHASE) else ""
 
 
 def _describe_watch(data: dict, tag: str) -> str:

@@ -23,8 +23,11 @@ import salt.utils.event
 import salt.utils.jid
 import salt.utils.minions
 import salt.utils.network
-from pve_corosync import addresses, api, commands, render
+from pve_corosync import addresses, commands, render
 from pve_corosync.adapters import master, notices, salt_caller, salt_pillar, terminal
+from pve_corosync.api import exit_codes
+from pve_corosync.api.errors import RunError, refuse_unknown
+from pve_corosync.api.public_function import PublicFunction
 from pve_corosync.findings import Finding, found, refusal, with_reason
 from pve_corosync.node import files as node_files
 from pve_corosync.pillar import schema
@@ -238,7 +241,7 @@ def public(work: Callable) -> Callable:
     keys. ``__run`` comes from the states ``corosync_run``: ``{"jid", "command", "user"}``. All phases of an
     orchestration are one run in the journal, and ``command`` does the rest.
     """
-    function = api.Function(work)
+    function = PublicFunction(work)
     known = function.signature.parameters
     text = function.signature.return_annotation is str
 
@@ -248,19 +251,19 @@ def public(work: Callable) -> Callable:
         ours = salt_caller.restore_typed(work.__globals__.get("__opts__") or {}, ours)
 
         def do() -> dict:
-            api.refuse_unknown(f"corosync.{function.name}", kwargs, known)
+            refuse_unknown(f"corosync.{function.name}", kwargs, known)
             try:
-                bound = function.read(args, ours)
+                bound = function.parse_arguments(args, ours)
             except TypeError as exc:
                 words = {"function": f"corosync.{function.name}", "error": exc}
-                raise api.RunError(found("argument-unknown", "call", words=words)) from exc
+                raise RunError(found("argument-unknown", "call", words=words)) from exc
             value = work(*bound.args, **bound.kwargs)
-            return {"text": value, "retcode": api.OK} if text else value
+            return {"text": value, "retcode": exit_codes.OK} if text else value
 
         given = dict(zip(known, args)) | ours
         run = kwargs.get("__run")
         context = work.__globals__["__context__"]
-        typed = terminal.typed(work.__globals__.get("__opts__") or {})
+        typed = terminal.get_command_line(work.__globals__.get("__opts__") or {})
         words = [*map(str, args), *(f"{key}={value}" for key, value in ours.items())]
         # nobody types the call of a reactor
         line = typed or shlex.join(["salt-run", f"corosync.{function.name}", *words])
@@ -283,7 +286,7 @@ def public(work: Callable) -> Callable:
             raise salt.exceptions.NotImplemented("")
         return {"data": {"retcode": report["retcode"]}, "outputter": "corosync_table"}
 
-    return function.offered(answer, takes_all=True)
+    return function.wrap(answer, accepts_unknown=True)
 
 
 #: functions that only ask: nobody wonders whether a refused one has changed something.
@@ -310,13 +313,13 @@ def reported(
     :param user: who started it, if Salt's user says too little.
     :raises CommandExecutionError: the function has a defect.
     """
-    context["retcode"] = api.FAILED
+    context["retcode"] = exit_codes.FAILED
     context[master.ORCHESTRATED] = run or {"command": line, "user": user}
     try:
         report = with_reason({"do": do} | _done(work, do))
         if run:
             report["command"] = run["command"]
-        report = states.brief(report) if brief else report | {"outputter": "corosync_table"}
+        report = states.shorten_report(report) if brief else report | {"outputter": "corosync_table"}
     except TypeError as exc:  # Salt turns it into success
         raise CommandExecutionError(f"corosync.{do} has a defect: {exc!r}") from exc
     context["retcode"] = report["retcode"]
@@ -332,15 +335,15 @@ def _done(work: Callable[[], dict], do: str) -> dict:
         return work()
     except CommandExecutionError:
         raise
-    except (api.RunError, schema.LayoutError) as exc:
+    except (RunError, schema.LayoutError) as exc:
         findings = exc.findings
-        retcode = getattr(exc, "retcode", api.USAGE)
+        retcode = getattr(exc, "retcode", exit_codes.USAGE)
         more = getattr(exc, "report", {})
     except (SaltException, OSError) as exc:
         path = getattr(exc, "filename", None)
         failed = found("master-failed", "file" if path else "", words={"path": path, "error": exc})
         findings = [failed]
-        retcode = api.FAILED
+        retcode = exit_codes.FAILED
         more = {}
     summary = findings[0]["text"] if do in READS else refusal(findings)
     return {"findings": findings, "result": "refused", "summary": summary, "retcode": retcode} | more

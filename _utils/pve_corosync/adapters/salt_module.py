@@ -15,7 +15,8 @@ import sys
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
-from pve_corosync import api
+from pve_corosync.api.errors import RunError
+from pve_corosync.api.public_function import PublicFunction
 from pve_corosync.node import children, files, upgrade
 from pve_corosync.tools.corosync import OutputError
 from salt.exceptions import CommandExecutionError, SaltInvocationError
@@ -81,12 +82,12 @@ def pillar(own: dict, given: Any = None) -> Any:
 def public(work: Callable) -> Callable:
     """Have a function of an execution module check its arguments, and what the core refuses or fails in be an
     error of Salt's own, which is shown as its text alone."""
-    function = api.Function(work)
+    function = PublicFunction(work)
 
     def answer(*args: Any, **kwargs: Any) -> Any:
         try:
-            bound = function.read(args, kwargs)
-        except api.RunError as exc:
+            bound = function.parse_arguments(args, kwargs)
+        except RunError as exc:
             raise SaltInvocationError(str(exc)) from None
         try:
             return work(*bound.args, **bound.kwargs)
@@ -101,29 +102,29 @@ def public(work: Callable) -> Callable:
                 raise CommandExecutionError(upgrade.UNDER_WAY) from exc
             raise
 
-    return function.offered(answer)
+    return function.wrap(answer)
 
 
 def state(work: Callable) -> Callable:
     """Have the function of a state check its arguments, and return only what is not as usual: no changes, no
     comment, success. What is wrong with the arguments, or goes wrong, fails it."""
-    function = api.Function(work)
+    function = PublicFunction(work)
 
     def answer(*args: Any, **kwargs: Any) -> Any:
         given = dict(zip(function.signature.parameters, args)) | kwargs
         ret = {"name": given.get("name", ""), "changes": {}, "result": True, "comment": ""}
         try:
-            bound = function.read(args, kwargs)
+            bound = function.parse_arguments(args, kwargs)
             return ret | work(*bound.args, **bound.kwargs)
-        except api.RunError as exc:
+        except RunError as exc:
             said = f"{exc}. Nothing was done"
         except (CommandExecutionError, SaltInvocationError) as exc:
             said = str(exc)
         from pve_corosync.render import states  # execution modules do without it
 
-        return ret | {"result": False, "comment": states.for_state(said)}
+        return ret | {"result": False, "comment": states.wrap_comment(said)}
 
-    return function.offered(answer)
+    return function.wrap(answer)
 
 
 def run(argv: Sequence[str], timeout: float = 15.0, data: bytes | None = None) -> str:

@@ -16,9 +16,9 @@ from typing import Any
 import salt.fileserver
 import salt.pillar
 import salt.utils.minions
-from pve_corosync.diagnosis import last_pillar
 from pve_corosync.findings import Finding, found
 from pve_corosync.node import last_pillar as last
+from pve_corosync.pillar import last_good
 
 log = logging.getLogger(__name__)
 
@@ -80,15 +80,15 @@ def of_node(opts: dict, grains: dict, own: dict, compiled: Any) -> tuple[Any, li
     :param opts, grains: of the minion, ``__opts__`` and ``__grains__``. :param own: ``__pillar__``.
     :param compiled: its key ``corosync``, as plain types.
     """
-    kept = last.kept()
+    kept = last.load()
     if not kept:
         return compiled, []
-    if own.get("_errors") and last_pillar.counts(kept["pillar"], compiled):
-        used = last_pillar.used(kept["since"])
+    if own.get("_errors") and last_good.should_replace(kept["pillar"], compiled):
+        used = last_good.describe_fallback(kept["since"])
         failed = broken(opts, grains, own, [])
         return kept["pillar"], [row | {"severity": "warning", "text": row["text"] + used} for row in failed]
     if compiled is None and not own.get("_errors") and opts["file_client"] == "local":
-        return kept["pillar"], [last_pillar.alone(kept["since"])]
+        return kept["pillar"], [last_good.make_fallback_finding(kept["since"])]
     return compiled, []
 
 

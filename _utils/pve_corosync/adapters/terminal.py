@@ -20,15 +20,15 @@ from collections.abc import Callable, Iterator, Mapping
 from types import FrameType, TracebackType
 from typing import Any
 
-from pve_corosync import api
 from pve_corosync.adapters import cluster_store
+from pve_corosync.api import exit_codes
 from pve_corosync.render import progress
 from pve_corosync.run.run import Interrupted
 
 Handler = Callable[[int, FrameType | None], Any] | int | None
 
-#: the signals that end a command; ``adapters.base.hangup_ignored`` lets a run outlive its terminal.
-ENDS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
+#: the signals that end a command; ``adapters.base.ignore_hangup`` lets a run outlive its terminal.
+STOP_SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
 #: the summary of an interrupt while no node was working.
 IDLE = "interrupted; no node is changing anything"
 
@@ -40,19 +40,19 @@ def handle_interrupt(function: Callable[[], dict], command: str) -> Callable[[],
     """
 
     def interruptible() -> dict:
-        hide_unclosed()
+        hide_unclosed_warnings()
         try:
             with raise_on_interrupt():
                 return function()
         except Interrupted as exc:
             summary = f"interrupted: {exc}; the nodes finish it" if str(exc) else IDLE
-            report = {"findings": [], "result": "interrupted", "retcode": api.FAILED}
+            report = {"findings": [], "result": "interrupted", "retcode": exit_codes.FAILED}
             return report | {"summary": summary, "again": command}
 
     return interruptible if command else function
 
 
-def hide_unclosed() -> None:
+def hide_unclosed_warnings() -> None:
     """Hide Salt 3008's exit warnings about its unclosed objects (``salt/utils/resource_warnings.py``)."""
     for handler in filter(None, (logging.lastResort, *logging.getLogger().handlers)):
         handler.addFilter(_is_useful)
@@ -62,21 +62,21 @@ def _is_useful(record: logging.LogRecord) -> bool:
     return not str(record.msg).startswith("unclosed ")
 
 
-def typed(opts: Mapping) -> str:
+def get_command_line(opts: Mapping) -> str:
     """Return the command line of ``salt-run``; "" in any other process, whose options have no ``fun``."""
     return shlex.join(["salt-run", opts["fun"], *map(str, opts.get("arg") or ())]) if opts.get("fun") else ""
 
 
-def loading(opts: Mapping) -> float:
+def get_startup_seconds(opts: Mapping) -> float:
     """Return the seconds since ``salt-run`` was started, which it spent loading Salt.
 
     Return 0 in the master's own processes, which started long ago; their options have no ``fun``.
     """
-    started = cluster_store.process_begun(os.getpid()) if "fun" in opts else None
+    started = cluster_store.get_process_start(os.getpid()) if "fun" in opts else None
     return max(0.0, time.time() - started) if started else 0.0
 
 
-def say(text: str) -> None:
+def write_line(text: str) -> None:
     write(f"{text}\n")
 
 
@@ -87,7 +87,7 @@ def write(text: str) -> None:
         sys.stderr.flush()
 
 
-def ends_process(command: str) -> None:
+def exit_on_interrupt(command: str) -> None:
     """Make Ctrl-C end this process from now on, with one line that names the command to resume.
 
     Otherwise Salt would continue an orchestration, or show all of its states.
@@ -99,7 +99,7 @@ def ends_process(command: str) -> None:
 
     def hook(kind: type[BaseException], exc: BaseException, trace: TracebackType | None) -> None:
         if isinstance(exc, Interrupted):
-            print(str(exc) or "\n".join(progress.interrupted(IDLE, command)), file=sys.stderr)
+            print(str(exc) or "\n".join(progress.format_interruption(IDLE, command)), file=sys.stderr)
             logging.disable()  # Salt's loader complains while the process ends
         else:
             previous_hook(kind, exc, trace)
@@ -114,11 +114,12 @@ def _raise_interrupted(*_: object) -> None:
 
 
 def _install_handlers() -> dict[signal.Signals, Handler]:
-    """Make the signals in :data:`ENDS` raise :class:`Interrupted`, and return their previous handlers.
+    """Make the signals in :data:`STOP_SIGNALS` raise :class:`Interrupted`, and return their previous
+    handlers.
 
     Signals that ``nohup`` or a shell has disabled stay ignored.
     """
-    previous = {number: signal.getsignal(number) for number in ENDS}
+    previous = {number: signal.getsignal(number) for number in STOP_SIGNALS}
     for number, handler in previous.items():
         if handler is not signal.SIG_IGN:
             signal.signal(number, _raise_interrupted)

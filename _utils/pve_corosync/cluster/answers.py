@@ -258,7 +258,7 @@ _FACTS = {
     "damaged": [{"path! backup!": text, "in_place!": flag}],
     "problems portless noout": TEXTS,
 }
-FACTS = translated(_FACTS, compat.facts)
+FACTS = translated(_FACTS, compat.convert_facts)
 #: as ``corosync_look.look`` returns it.
 LOOK = {
     "state! node": text,
@@ -284,7 +284,7 @@ CERTIFICATES = {
 EXIT = {
     "problems!": {text: text},
     "resolved": {text: TEXTS},
-    "certificates": translated(CERTIFICATES, compat.certificates),
+    "certificates": translated(CERTIFICATES, compat.convert_certificates),
     "jobs": {text: JOB},
     "ssh": {text: maybe({"ok!": flag, "error": text, "connection": {"to": text}})},
     "ha": {

@@ -121,7 +121,7 @@ def predict_cards(links: Iterable[NetDevice], link_files: Iterable[str]) -> set[
     return names
 
 
-def judge_addresses(config: Config, links: list[NetDevice], cards: set[str]) -> dict[str, Fate]:
+def predict_fates(config: Config, links: list[NetDevice], cards: set[str]) -> dict[str, Fate]:
     """Return the fate of every address that a node has now.
 
     :param cards: the result of :func:`predict_cards`.

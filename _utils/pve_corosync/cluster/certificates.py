@@ -59,7 +59,7 @@ def accept_kept(answer: Answer, keep: bool) -> Answer:
     reason = find_keep_reason(answer, keep)
     if not faults or not reason:
         return answer
-    accepted = set(as_problems(faults))
+    accepted = set(format_problems(faults))
     remaining = {
         key: [text for text in answer.get(key, ()) if text not in accepted]
         for key in ("problems", "to_update")
@@ -76,6 +76,6 @@ def accept_all_kept(cluster: Cluster, keep: bool) -> Cluster:
     return cluster.with_nodes(*nodes)
 
 
-def as_problems(faults: list[str]) -> list[str]:
+def format_problems(faults: list[str]) -> list[str]:
     """Return the faults of a certificate as they appear among the problems of a node."""
     return [f"certificate: {text}" for text in faults]

@@ -7,7 +7,7 @@ live elsewhere:
 - ``node.upgrade``: a process with old code in memory imports it by that name;
 - ``node.systemd_timer``, ``corosync_alone.go_back``, ``pve_firewall``: the commands of timers still armed;
 - ``node.files``: the names of temporary files left by a killed process;
-- ``diagnosis.journal``: the result ``withdrawn``, which a journal can still contain;
+- ``history.journal``: the result ``withdrawn``, which a journal can still contain;
 - ``adapters.salt_master``: a master that was set up for f11903f;
 - arguments and functions that only earlier callers use: at the functions themselves.
 """
@@ -33,7 +33,7 @@ OPTIONAL_ARGUMENTS = {
 JOURNAL_KEYS = {"event", "time", "at", "jid", "cluster"}
 
 
-def calls(
+def split_call(
     function: str, kwarg: dict[str, Any], names: Collection[str], reported: dict[str, Collection[str]]
 ) -> list[tuple[Collection[str], dict[str, Any]]]:
     """Split a call by node, so that each node gets only the arguments that its code accepts.
@@ -54,7 +54,7 @@ def calls(
     return [call for call in ((older, reduced), (others, kwarg)) if call[0]]
 
 
-def facts(answer: dict[str, Any]) -> dict[str, Any]:
+def convert_facts(answer: dict[str, Any]) -> dict[str, Any]:
     """Return a node's facts in the current form.
 
     Up to 4a41133 only the version shows whether corosync encrypts by default: it does after 3.1.10
@@ -86,12 +86,12 @@ def derive_fates(listed: dict[str, list[str]], own: dict[str, tuple[str, str]]) 
     return fates if any(row["fate"] != LOST for row in fates.values()) else None
 
 
-def certificates(answer: dict[str, Any]) -> dict[str, Any]:
+def convert_certificates(answer: dict[str, Any]) -> dict[str, Any]:
     """Return a node's certificate check in the current form. Up to 4a41133 all problems are in one list."""
     return answer if answer.get("faults") is not None else answer | {"faults": answer["problems"]}
 
 
-def put_keys_back(nodes: Iterable[dict[str, Any]]) -> None:
+def restore_keys(nodes: Iterable[dict[str, Any]]) -> None:
     """Restore the key in all copies of corosync.conf, if a node with an earlier release reported it.
 
     Up to 196f9fa nodes write a file as they receive it, and do not know the key's placeholder
@@ -107,7 +107,7 @@ def put_keys_back(nodes: Iterable[dict[str, Any]]) -> None:
         row["text"] = conf.restore(row["text"], unredacted)
 
 
-def journal(lines: list[dict[str, Any]]) -> list[dict[str, Any]]:
+def convert_journal(lines: list[dict[str, Any]]) -> list[dict[str, Any]]:
     """Return the lines of a journal in the current form.
 
     Up to 4a41133 a rebuild records only the text of each action, and a successful run only the codes of its

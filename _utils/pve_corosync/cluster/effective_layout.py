@@ -22,7 +22,7 @@ if TYPE_CHECKING:
     from pve_corosync.cluster.node import Node
 
 
-def fitted(cluster: Cluster, layout: Layout) -> Layout:
+def adapt_layout(cluster: Cluster, layout: Layout) -> Layout:
     """Return a layout for the nodes of the nodelist, with the links that skipped nodes may still need."""
     return _keep_down_links(cluster, _match_nodelist(cluster, layout))
 
@@ -30,7 +30,7 @@ def fitted(cluster: Cluster, layout: Layout) -> Layout:
 # ---- nodes -------------------------------------------------------------------------------------------------
 
 
-def not_joined(cluster: Cluster, layout: Layout) -> list[str]:
+def find_not_joined(cluster: Cluster, layout: Layout) -> list[str]:
     """Return the layout's or responding nodes that have no vote: they are in no nodelist but their own.
 
     This excludes a node that another still lists (the nodelists conflict), a node that the nodelist has under
@@ -39,15 +39,15 @@ def not_joined(cluster: Cluster, layout: Layout) -> list[str]:
     rows = cluster.nodelist
     if not rows:
         return []
-    other_names = renamed(cluster, layout)
+    other_names = find_renamed(cluster, layout)
     return [
         name
         for name in dict.fromkeys([*layout.nodes, *cluster.answered])
-        if name not in rows and name not in other_names and not listed(cluster, name)
+        if name not in rows and name not in other_names and not is_listed(cluster, name)
     ]
 
 
-def listed(cluster: Cluster, name: str) -> bool:
+def is_listed(cluster: Cluster, name: str) -> bool:
     """Return whether another node still lists this node in its files or its daemon.
 
     A node's own list counts if the nodelist has one entry: it may have been cut down to regain quorum.
@@ -59,7 +59,7 @@ def listed(cluster: Cluster, name: str) -> bool:
     return bool(listing_nodes - {name}) or (bool(listing_nodes) and len(cluster.nodelist) == 1)
 
 
-def renamed(cluster: Cluster, layout: Layout) -> dict[str, str]:
+def find_renamed(cluster: Cluster, layout: Layout) -> dict[str, str]:
     """Return ``{name in the layout: name in the nodelist}`` for the nodes whose names differ."""
     names = {}
     rows = cluster.nodelist
@@ -75,9 +75,9 @@ def renamed(cluster: Cluster, layout: Layout) -> dict[str, str]:
     return names
 
 
-def unknown(cluster: Cluster, layout: Layout) -> list[str]:
+def find_unknown(cluster: Cluster, layout: Layout) -> list[str]:
     """Return the nodes of the nodelist that a layout lacks, without renamed ones."""
-    known = {*layout.nodes, *renamed(cluster, layout).values()}
+    known = {*layout.nodes, *find_renamed(cluster, layout).values()}
     return [name for name in cluster.nodelist if name and name not in known]
 
 
@@ -87,8 +87,8 @@ def _match_nodelist(cluster: Cluster, layout: Layout) -> Layout:
     Added members are marked ``unknown``: they have no known minion, so ``Cluster`` skips them. While all
     nodes have quorum there is time to correct the pillar, so none is added and a rule reports them.
     """
-    unjoined = not_joined(cluster, layout)
-    unlisted = unknown(cluster, layout)
+    unjoined = find_not_joined(cluster, layout)
+    unlisted = find_unknown(cluster, layout)
     if not any(node.lost_quorum for node in cluster.answered.values()):
         unlisted = []
     if not unjoined and not unlisted:
@@ -124,7 +124,7 @@ def _find_address(cluster: Cluster, name: str, network: dict[str, str]) -> str:
 # ---- links -------------------------------------------------------------------------------------------------
 
 
-def network_of(layout: Layout, addresses: dict[str, str]) -> str:
+def name_network(layout: Layout, addresses: dict[str, str]) -> str:
     """Return the name of the network with these addresses, or the addresses if the pillar names none."""
     names = [name for name, known in layout.networks.items() if addresses.items() <= known.items()]
     return min(names, default="/".join(addresses.values()))
@@ -141,7 +141,7 @@ def find_cut_off(cluster: Cluster, layout: Layout) -> list[str]:
     return [name for name in skipped if not any(cluster.connected(name, peer) for peer in cluster.nodes)]
 
 
-def behind(cluster: Cluster, text: str) -> tuple[list[str], list[str]]:
+def find_outdated(cluster: Cluster, text: str) -> tuple[list[str], list[str]]:
     """Return the outdated skipped nodes: those that can receive the file, and those that cannot.
 
     A node can if it responds under its own name, and its daemon or one of its files belongs to this cluster.
@@ -184,7 +184,7 @@ def _keep_down_links(cluster: Cluster, layout: Layout) -> Layout:
         is_unanimous = all(node.running.get(number) == addresses for node in running)
         if is_unanimous and set(addresses) == set(layout.nodes) and _is_down(cluster, running, number):
             options = cluster.view.interfaces.get(number, {})
-            links[number] = Link(network_of(layout, addresses), addresses, options)
+            links[number] = Link(name_network(layout, addresses), addresses, options)
     if not links:
         return layout
     down_addresses = [link.addresses for link in links.values()]

@@ -314,7 +314,7 @@ class _Builder:
             return own
         if resources and pmxcfs["writable"] and services.needs_watchdog(node):
             own["armed"] = True
-        return own | {"written": services.written, "maintenance": sorted(services.kept_free)}
+        return own | {"written": services.written, "maintenance": sorted(services.in_maintenance)}
 
 
 def _runs(cmap: dict[str, Any], local: dict[str, Any] | None) -> bool:

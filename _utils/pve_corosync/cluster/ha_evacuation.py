@@ -27,7 +27,7 @@ class Evacuation:
     """The progress of one node, from successive answers of ``ha_manager.at_reboot``."""
 
     def __init__(self, now: float) -> None:
-        self.begun = now
+        self.started_at = now
         self.failing: list[str] = []  #: services whose migration has failed too often
         self.is_stalled = False  #: services remain, and HA moves none of them
         self._attempts: dict[str, set[str]] = defaultdict(set)

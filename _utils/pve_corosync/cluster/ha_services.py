@@ -58,7 +58,7 @@ class Services:
     disarmed: str  #: the mode, ``freeze`` or ``ignore``, if HA is disarmed or about to be
     active: bool  #: whether a manager is running
     nodes: Mapping[str, str]  #: ``{node: online, maintenance, unknown, …}``
-    kept_free: frozenset[str]  #: nodes for which an operator requested maintenance mode
+    in_maintenance: frozenset[str]  #: nodes for which an operator requested maintenance mode
     master: str  #: the node of the manager
     written: float | None  #: when it last wrote its status
     queued: tuple[str, ...]  #: commands that it has not processed yet
@@ -90,14 +90,16 @@ class Services:
             disarmed=(status.get("disarm") or {}).get("mode") or "",
             active=abs(now - (status.get("timestamp") or 0)) <= ha.STALE_AFTER,
             nodes=nodes,
-            kept_free=frozenset(name for name, row in requests.items() if (row or {}).get("maintenance")),
+            in_maintenance=frozenset(
+                name for name, row in requests.items() if (row or {}).get("maintenance")
+            ),
             master=status.get("master_node") or "",
             written=status.get("timestamp"),
             queued=tuple(split_lines(texts.get(QUEUE) or "")),
             bound=_find_bound(texts, config),
         )
 
-    def on(self, node: str) -> dict[str, str]:
+    def list_on_node(self, node: str) -> dict[str, str]:
         """Return the services that run on a node or are moving to it: ``{"vm:100": state}``."""
         rows = [service for service in self.rows if node in (service.node, service.target)]
         return {service.name: service.state for service in rows if service.state not in AT_REST}
@@ -106,10 +108,10 @@ class Services:
         """Return the other nodes that are online for HA."""
         return sorted(name for name, state in self.nodes.items() if state == "online" and name != node)
 
-    def stuck(self, node: str) -> list[str]:
+    def list_stuck(self, node: str) -> list[str]:
         """Return the services on a node if HA cannot move them: it is inactive, disarmed or has no target."""
         can_move = self.active and not self.disarmed and self.list_targets(node)
-        return [] if can_move else list(self.on(node))
+        return [] if can_move else list(self.list_on_node(node))
 
     def list_attempts(self, node: str) -> dict[str, str]:
         """Return the uid of each migration away from a node."""
@@ -122,14 +124,14 @@ class Services:
         evacuated = [row for row in self.rows if row.origin == node != row.node]
         return {row.name: row.node for row in evacuated if row.state not in (*MOVING, "freeze")}
 
-    def unsettled(self, node: str) -> dict[str, str]:
+    def list_unsettled(self, node: str) -> dict[str, str]:
         """Return ``{service: progress}`` for the services that HA must still start on or move to a node."""
         if self.disarmed:
             return {}
         staying = self.list_staying(node)
         pending = {}
         for service in self.rows:
-            is_returning = service.origin == node != service.node and node not in self.kept_free
+            is_returning = service.origin == node != service.node and node not in self.in_maintenance
             is_on_node = node in (service.node, service.target)
             if is_on_node and service.state in (*MOVING, "freeze", "starting", "request_start"):
                 pending[service.name] = service.state

@@ -1,6 +1,6 @@
 """The record of the layout that the last run reached, which ``corosync.finish`` saves on each node.
 
-Highstate follows it (``diagnosis.pinned_layout``). A later release may add keys. A change that this release
+Highstate follows it (``cluster.pinned_layout``). A later release may add keys. A change that this release
 would misread gets a new format number, and such a record is ignored here.
 """
 
@@ -39,7 +39,7 @@ class LayoutRecord:
     until: float | None = None
     offset: float | None = None  #: the UTC offset of that time's zone, in seconds
 
-    def planned(self, now: float) -> bool:
+    def is_planned(self, now: float) -> bool:
         """Return whether this is a planned failover that has not expired."""
         return self.until is not None and now < self.until
 

@@ -28,7 +28,7 @@ class Loss:
         return self.others if self.votes < self.needed else ()
 
 
-def without(cluster: Cluster, *nodes: Node) -> Loss | None:
+def predict_loss(cluster: Cluster, *nodes: Node) -> Loss | None:
     """Return the effect on the other nodes' quorum if these nodes leave, or None if it is unknown.
 
     :param cluster: the cluster with its active layout.
@@ -49,3 +49,9 @@ def without(cluster: Cluster, *nodes: Node) -> Loss | None:
         rows.append(((peer.quorum.get("total") or 0) - leaving_votes, peer.quorum.get("quorum") or 1))
     votes, needed = min(rows, key=lambda row: row[0] - row[1])
     return Loss(tuple(sorted(names.get(member, str(member)) for member in others)), votes, needed)
+
+
+def has_regained_quorum(before: Cluster, now: Cluster) -> bool:
+    """Tell whether a node had no quorum before, and all that answer have it now."""
+    lost = any(node.lost_quorum for node in before.answered.values())
+    return lost and bool(now.answered) and all(node.quorate for node in now.answered.values())

@@ -22,7 +22,7 @@ def find_traffic_links(cluster: Cluster) -> list[dict[str, object]]:
         for peer in node.links:
             for number in _choose_links(node, peer):
                 addresses = {n: a for n, a in node.running[number].items() if n in cluster.layout.nodes}
-                networks.setdefault(number, effective_layout.network_of(cluster.layout, addresses))
+                networks.setdefault(number, effective_layout.name_network(cluster.layout, addresses))
     return [{"link": number, "network": network} for number, network in sorted(networks.items())]
 
 

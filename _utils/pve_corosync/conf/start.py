@@ -32,7 +32,7 @@ class Obstacle(NamedTuple):
 
 
 @functools.lru_cache(maxsize=32)  # a cluster's copies are nearly always identical
-def obstacles(text: str, encrypts: bool = False) -> tuple[Obstacle, ...]:
+def find_obstacles(text: str, encrypts: bool = False) -> tuple[Obstacle, ...]:
     """Return the obstacles to starting Corosync with a file that ``corosync -t`` accepts.
 
     :param encrypts: the installed Corosync requires encryption, as versions after 3.1.10 do.
@@ -42,7 +42,7 @@ def obstacles(text: str, encrypts: bool = False) -> tuple[Obstacle, ...]:
     totem, quorum, device = map(document.values, ("totem", "quorum", "quorum.device"))
     votes = [row["votes"] for row in document.rows()]
     problems = []
-    if encrypts and "none" in crypto(totem, True):
+    if encrypts and "none" in derive_crypto(totem, True):
         problems.append(Obstacle("totem.secauth", "encryption"))
     problems += _check_votequorum(quorum, votes, device)
     if not re.fullmatch(r"max|min|\s*[+-]?\d*", priority := document.get("system.priority") or ""):
@@ -56,7 +56,7 @@ def obstacles(text: str, encrypts: bool = False) -> tuple[Obstacle, ...]:
 
 def _check_votequorum(quorum: dict[str, str], votes: list[int], device: dict[str, str]) -> list[Obstacle]:
     provider = quorum.get("provider", VOTEQUORUM)
-    enabled = switched_on(quorum)
+    enabled = list_enabled_options(quorum)
     has_odd_votes = sum(votes) % 2
     if provider not in PROVIDERS:
         return [Obstacle("quorum.provider", "provider", {"value": provider})]
@@ -82,7 +82,7 @@ def _check_ping_timeouts(links: dict[int, dict[str, str]], token: int) -> list[O
     """Return the ping timeouts that knet rejects as too short, whether set or derived from the token."""
     problems = []
     for number, options in links.items():
-        if (timeout := timers.ping_timeout(options, token)) < timers.LEAST_PING_TIMEOUT:
+        if (timeout := timers.ping_timeout(options, token)) < timers.MIN_PING_TIMEOUT:
             explicit = [key for key in ("knet_ping_timeout", "knet_pong_count") if whole(options.get(key))]
             if not explicit:
                 return [Obstacle("totem.token", "token", {"timeout": timeout})]
@@ -91,7 +91,7 @@ def _check_ping_timeouts(links: dict[int, dict[str, str]], token: int) -> list[O
     return problems
 
 
-def crypto(totem: dict[str, str], encrypts: bool = False) -> tuple[str, str]:
+def derive_crypto(totem: dict[str, str], encrypts: bool = False) -> tuple[str, str]:
     """Return (cipher, hash) as corosync derives them from the totem section (totem_get_crypto).
 
     :param encrypts: whether encryption is the default, as it is after corosync 3.1.10.
@@ -101,12 +101,12 @@ def crypto(totem: dict[str, str], encrypts: bool = False) -> tuple[str, str]:
     return totem.get("crypto_cipher", cipher), totem.get("crypto_hash", digest)
 
 
-def switched_on(quorum: dict[str, str]) -> set[str]:
+def list_enabled_options(quorum: dict[str, str]) -> set[str]:
     """Return the enabled votequorum options: any value but 0 (votequorum.c checks nothing else)."""
     return {key for key in grammar.SWITCHES if grammar.integer(quorum.get(key, "0"), grammar.U8)}
 
 
 def waits_for_all(quorum: dict[str, str]) -> bool:
     """Return whether wait_for_all is enabled; two_node enables it unless it is set explicitly."""
-    enabled = switched_on(quorum)
+    enabled = list_enabled_options(quorum)
     return "wait_for_all" in enabled or ("two_node" in enabled and "wait_for_all" not in quorum)

@@ -6,7 +6,7 @@ from collections.abc import Mapping
 
 from pve_corosync.cluster.ha import FENCE_AFTER
 from pve_corosync.cluster.node import Node
-from pve_corosync.diagnosis.case import Diagnosis
+from pve_corosync.diagnosis.diagnosis import Diagnosis
 from pve_corosync.messages import format_message
 
 
@@ -33,6 +33,6 @@ def describe_maintenance(diagnosis: Diagnosis) -> list[str]:
         return []
     lines = []
     for name in diagnosis.nodes[quorate[0]].ha.get("maintenance") or ():
-        command = diagnosis.on(quorate[:1], f"ha_manager.maintenance {name} enable=False")
+        command = diagnosis.node_command(quorate[:1], f"ha_manager.maintenance {name} enable=False")
         lines += [format_message("ha/maintenance", node=name), f"  {command}"]
     return lines

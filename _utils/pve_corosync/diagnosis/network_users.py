@@ -41,7 +41,7 @@ def describe_left_behind(cluster: Cluster) -> list[str]:
 
     :param cluster: seen from that layout.
     """
-    abandoned = set(cluster.layout.left)
+    abandoned = set(cluster.layout.abandoned_addresses)
     return [
         format_message("users-stay", network=name, users=list_fixed_users(usage))
         for name, usage in find_usage(cluster).items()

@@ -12,12 +12,12 @@ from pve_corosync import commands
 from pve_corosync.cluster import reach
 from pve_corosync.cluster.cluster import Cluster, Pair, components, in_order
 from pve_corosync.cluster.topology import Topology
-from pve_corosync.diagnosis.case import Answer, Diagnosis, first_of
-from pve_corosync.diagnosis.choice import choose_failover, choose_move, has_traffic_on
-from pve_corosync.diagnosis.failover import Failover
-from pve_corosync.diagnosis.journal import last_test
-from pve_corosync.diagnosis.outage import obstacles
+from pve_corosync.diagnosis.diagnosis import Diagnosis, RuleResult, summarize_findings
+from pve_corosync.diagnosis.failover_choice import choose_failover, choose_move, has_traffic_on
+from pve_corosync.diagnosis.failover_search import Failover
+from pve_corosync.diagnosis.outage import list_obstacles
 from pve_corosync.findings import Finding
+from pve_corosync.history.journal import find_last_test
 from pve_corosync.messages import format_message
 from pve_corosync.pillar.layout import Layout
 from pve_corosync.texts import lasting
@@ -28,10 +28,10 @@ class NextOutage:
     """The predicted effect of one network failing now."""
 
     network: str
-    lost: tuple[str, ...] = ()  #: the nodes that would lose quorum
-    way: Failover | None = None  #: the failover that status would name; None if none is needed
+    inquorate: tuple[str, ...] = ()  #: the nodes that would lose quorum
+    failover: Failover | None = None  #: the failover that status would name; None if none is needed
     obstacles: tuple[Finding, ...] = ()  #: errors that block the failover or make it skip nodes
-    test: dict[str, Any] | None = None  #: from ``journal.last_test``
+    test: dict[str, Any] | None = None  #: from ``journal.find_last_test``
     up: bool = False  #: whether links are already up on the failover's networks
 
     @property
@@ -39,14 +39,14 @@ class NextOutage:
         """Whether all nodes survive the outage; None if there is no layout to fail over to."""
         if self.obstacles or (self.test and not self.test["ok"]):
             return False
-        return True if not self.way or self.way.layout else None
+        return True if not self.failover or self.failover.layout else None
 
 
-def play(diagnosis: Diagnosis) -> NextOutage | None:
+def predict_outage(diagnosis: Diagnosis) -> NextOutage | None:
     """Return the worst outage that one network could cause now; None if no network is in use."""
-    outages = [_simulate_failure(diagnosis, network) for network in diagnosis.view.alive()]
+    outages = [_simulate_failure(diagnosis, network) for network in diagnosis.topology.alive()]
     # worst first: the failover would fail, no layout exists for it, a failover is needed
-    return min(outages, key=lambda row: (row.ok is not False, row.ok is True, not row.way), default=None)
+    return min(outages, key=lambda row: (row.ok is not False, row.ok is True, not row.failover), default=None)
 
 
 def list_failovers(diagnosis: Diagnosis) -> list[str]:
@@ -56,38 +56,38 @@ def list_failovers(diagnosis: Diagnosis) -> list[str]:
     """
     with_traffic = [network for network in diagnosis.layout.networks if has_traffic_on(diagnosis, [network])]
     names = []
-    for network in {*diagnosis.view.alive(), *with_traffic}:
+    for network in {*diagnosis.topology.alive(), *with_traffic}:
         outage = _simulate_failure(diagnosis, network)
-        if outage.way and outage.way.layout:
-            names.append(outage.way.layout)
+        if outage.failover and outage.failover.layout:
+            names.append(outage.failover.layout)
         elif outage.obstacles:
             names += diagnosis.layouts
-    others = {name for name in names if name not in diagnosis.in_force}
+    others = {name for name in names if name not in diagnosis.active_layouts}
     return sorted(others, key=lambda name: (name not in diagnosis.layouts, name))
 
 
 def _simulate_failure(diagnosis: Diagnosis, network: str) -> NextOutage:
     options: dict[str, Any] = {
         "skip": diagnosis.skip,
-        "fast": diagnosis.fast,
+        "fast": diagnosis.fast_ping,
         "now": diagnosis.now,
         "on_node": diagnosis.on_node,
     }
-    cluster = diagnosis.view.cluster
+    cluster = diagnosis.topology.cluster
     on_same_interface = [
-        name for name in diagnosis.view.alive() if reach.is_same_interface(cluster, name, network)
+        name for name in diagnosis.topology.alive() if reach.is_same_interface(cluster, name, network)
     ]
     failed = sorted({network, *on_same_interface})
     layouts = _select_layouts(diagnosis, network)
     after_failure = Diagnosis(
-        _fail_networks(failed, diagnosis.view),
+        _fail_networks(failed, diagnosis.topology),
         layouts,
         diagnosis.wanted,
         may_derive=diagnosis.may_derive,
         **options,
     )
-    lost = [name for name in after_failure.lost() if diagnosis.nodes[name].quorate]
-    if lost or len(after_failure.view.partitions) > 1:
+    lost = [name for name in after_failure.list_inquorate() if diagnosis.nodes[name].quorate]
+    if lost or len(after_failure.topology.partitions) > 1:
         failover = choose_failover(after_failure, diagnosis.wanted)
     elif has_traffic_on(after_failure, failed):
         failover = choose_move(after_failure, failed)
@@ -98,14 +98,18 @@ def _simulate_failure(diagnosis: Diagnosis, network: str) -> NextOutage:
         defined_failover = after_failure.search(layouts, diagnosis.wanted)
         failover = (
             defined_failover
-            if not defined_failover.layout and obstacles(after_failure, defined_failover)
+            if not defined_failover.layout and list_obstacles(after_failure, defined_failover)
             else failover
         )
-    blockers = [reason.finding for reason in failover.price.values() if reason.finding]
+    blockers = [reason.finding for reason in failover.skip_reasons.values() if reason.finding]
     if not failover.layout:
-        blockers = obstacles(after_failure, failover)
-    up = bool(failover.layout) and {*diagnosis.networks(failover.layout)} <= {*diagnosis.up()}
-    test = last_test(diagnosis.past, diagnosis.layouts[failover.layout]) if failover.layout else None
+        blockers = list_obstacles(after_failure, failover)
+    up = bool(failover.layout) and {*diagnosis.list_networks(failover.layout)} <= {
+        *diagnosis.list_up_networks()
+    }
+    test = (
+        find_last_test(diagnosis.past_runs, diagnosis.layouts[failover.layout]) if failover.layout else None
+    )
     if up and test and "port-filtered" in test["codes"]:
         test = None  # the port is open now
     return NextOutage(network, tuple(lost), failover, tuple(blockers), test, up)
@@ -115,13 +119,13 @@ def _select_layouts(diagnosis: Diagnosis, failed: str) -> dict[str, Layout]:
     """Return the pillar's layouts, except those that need a bridge without a port or the failed NIC."""
     others = diagnosis.layout.networks.keys() - {failed}
     useless = {
-        network for network in others if not reach.can_replace(diagnosis.view.cluster, network, failed)
+        network for network in others if not reach.can_replace(diagnosis.topology.cluster, network, failed)
     }
     selected = {}
     for name, layout in diagnosis.layouts.items():
         spares = {link.network for link in layout.links.values()} - {failed}
         is_useless = layout.primary in useless or (spares and spares <= useless)
-        if not is_useless or name in (diagnosis.wanted, *diagnosis.in_force):
+        if not is_useless or name in (diagnosis.wanted, *diagnosis.active_layouts):
             selected[name] = layout
     return selected
 
@@ -153,22 +157,24 @@ def _fail_networks(failed: list[str], view: Topology) -> Cluster:
 def describe_outage(diagnosis: Diagnosis, outage: NextOutage) -> str:
     """Return the description of a predicted outage, as part of a sentence."""
     network = outage.network
-    failover = outage.way or Failover()
+    failover = outage.failover or Failover()
     test = outage.test
     if outage.obstacles:
-        cause = first_of([*outage.obstacles])
-        if failover.price:
+        cause = summarize_findings([*outage.obstacles])
+        if failover.skip_reasons:
             return format_message(
-                "network-fails/without", network=network, nodes=list(failover.price), why=cause
+                "network-fails/without", network=network, nodes=list(failover.skip_reasons), why=cause
             )
         return format_message("network-fails/refused", network=network, why=cause)
     if not failover.layout:
-        return format_message("network-fails/none" if outage.way else "network-fails/kept", network=network)
-    networks = [name for name in diagnosis.networks(failover.layout) if name != network]
+        return format_message(
+            "network-fails/none" if outage.failover else "network-fails/kept", network=network
+        )
+    networks = [name for name in diagnosis.list_networks(failover.layout) if name != network]
     if outage.up and outage.ok:
         return format_message("network-fails/up", network=network, networks=networks)
     if not test:  # without a history, as at the end of a run, do not claim that it is untested
-        key = "network-fails/untested" if diagnosis.past else "network-fails"
+        key = "network-fails/untested" if diagnosis.past_runs else "network-fails"
         return format_message(key, network=network, networks=networks)
     fields = {"networks": networks, "ago": lasting(diagnosis.now - test["at"]), "why": test["summary"]}
     return format_message(
@@ -176,25 +182,34 @@ def describe_outage(diagnosis: Diagnosis, outage: NextOutage) -> str:
     )
 
 
-def report(diagnosis: Diagnosis) -> dict[str, Any]:
+def build_report(diagnosis: Diagnosis) -> dict[str, Any]:
     """Return ``{"ok", "network", "lost", "layout", "skip", "up", "tested", "text"}`` of the next outage."""
-    outage = diagnosis.next_outage or play(diagnosis)
+    outage = diagnosis.next_outage or predict_outage(diagnosis)
     if not outage:
         return {}
-    failover = outage.way or Failover()
-    fields = {"ok": outage.ok, "network": outage.network, "lost": [*outage.lost], "layout": failover.layout}
-    fields |= {"skip": [*failover.price], "up": outage.up, "tested": outage.test and outage.test["at"]}
+    failover = outage.failover or Failover()
+    fields = {
+        "ok": outage.ok,
+        "network": outage.network,
+        "lost": [*outage.inquorate],
+        "layout": failover.layout,
+    }
+    fields |= {"skip": [*failover.skip_reasons], "up": outage.up, "tested": outage.test and outage.test["at"]}
     return fields | {"text": describe_outage(diagnosis, outage)}
 
 
-def no_failover(diagnosis: Diagnosis) -> Answer:
+def diagnose_blocked_failover(diagnosis: Diagnosis) -> RuleResult:
     """Diagnose a healthy cluster whose failover would not work if a network failed."""
-    outage = play(diagnosis)
+    outage = predict_outage(diagnosis)
     diagnosis.next_outage = outage
     if not outage or outage.ok is not False:
         return None
-    fields = {"place": diagnosis.place(), "why": describe_outage(diagnosis, outage)}
-    if outage.obstacles or not outage.way:
-        return "no-failover", diagnosis.says("no-failover", **fields), diagnosis.act_on([*outage.obstacles])
-    command = commands.command("probe", outage.way.layout)
-    return "no-failover", diagnosis.says("no-failover/test", **fields), command
+    fields = {"place": diagnosis.describe_active_layout(), "why": describe_outage(diagnosis, outage)}
+    if outage.obstacles or not outage.failover:
+        return (
+            "no-failover",
+            diagnosis.format_message("no-failover", **fields),
+            diagnosis.pick_command([*outage.obstacles]),
+        )
+    command = commands.command("probe", outage.failover.layout)
+    return "no-failover", diagnosis.format_message("no-failover/test", **fields), command

@@ -8,38 +8,42 @@ from pve_corosync import commands
 from pve_corosync.cluster import loss
 from pve_corosync.cluster.cluster import components
 from pve_corosync.cluster.node import Presence
-from pve_corosync.diagnosis import rejoin, situation
-from pve_corosync.diagnosis.case import Answer, Diagnosis, first_of, remedy
-from pve_corosync.diagnosis.choice import choose_failover
-from pve_corosync.diagnosis.failover import Failover, Reason
+from pve_corosync.diagnosis import rejoin
+from pve_corosync.diagnosis.diagnosis import Diagnosis, RuleResult, list_remedy, summarize_findings
+from pve_corosync.diagnosis.failover_choice import choose_failover
+from pve_corosync.diagnosis.failover_search import Failover, Reason
 from pve_corosync.findings import Finding, errors
 from pve_corosync.messages import MESSAGES, format_message
+from pve_corosync.pillar.layout import choose_reference_layout
 from pve_corosync.rules import votes
 
 #: reasons that only a repair of the network, or of an unreachable node, removes.
 CONNECTIVITY_REASONS = ("corosync-stopped", "goal-cannot-carry", "node-silent", "nothing-to-add")
 
 
-def two_clusters(diagnosis: Diagnosis) -> Answer:
+def diagnose_mixed_clusters(diagnosis: Diagnosis) -> RuleResult:
     """Diagnose a pillar that mixes clusters: all nodes have quorum, but their nodelists are disjoint."""
     nodes = diagnosis.nodes
     groups = components(nodes, lambda one, two: two in nodes[one].nodelist or one in nodes[two].nodelist)
     if len(groups) < 2 or not all(node.quorate for node in nodes.values()):
         return None
-    return "wrong", diagnosis.says("two", groups=groups), ""
+    return "wrong", diagnosis.format_message("two", groups=groups), ""
 
 
-def split_brain(diagnosis: Diagnosis) -> Answer:
+def diagnose_split_brain(diagnosis: Diagnosis) -> RuleResult:
     """Diagnose a split brain: repairing the network would discard one side's writes."""
     finding = next((item for item in errors(diagnosis.findings) if item["code"] == votes.HALVES), None)
     if not finding:
         return None
     force = [votes.HALVES]
     failover = choose_failover(diagnosis, diagnosis.wanted, force)
-    diagnosis.also.append(
-        format_message("split/repair" if diagnosis.dead else "split/wait", networks=list(diagnosis.dead))
+    diagnosis.notes.append(
+        format_message(
+            "split/repair" if diagnosis.down_networks else "split/wait",
+            networks=list(diagnosis.down_networks),
+        )
     )
-    text = diagnosis.says("split", why=finding["text"])
+    text = diagnosis.format_message("split", why=finding["text"])
     if not failover.layout:
         return "halves", f"{text} {format_message('split/none')}", ""
     command = commands.to_layout(failover.layout, diagnosis.wanted, skip=failover.skip, force=force)
@@ -50,19 +54,19 @@ def split_brain(diagnosis: Diagnosis) -> Answer:
     )
 
 
-def no_quorum(diagnosis: Diagnosis) -> Answer:
+def diagnose_lost_quorum(diagnosis: Diagnosis) -> RuleResult:
     if diagnosis.quorate:
         return None
-    unknown = 2 * len(diagnosis.silent) > len(diagnosis.layout.nodes)
+    unknown = 2 * len(diagnosis.unreachable) > len(diagnosis.layout.nodes)
     fields = {"cause": _describe_cause(diagnosis), "seen": list(diagnosis.nodes)}
     return _advise_failover(
-        diagnosis, "no-quorum", diagnosis.says("lost/seen" if unknown else "lost", **fields)
+        diagnosis, "no-quorum", diagnosis.format_message("lost/seen" if unknown else "lost", **fields)
     )
 
 
-def cut_off(diagnosis: Diagnosis) -> Answer:
+def diagnose_partial_quorum(diagnosis: Diagnosis) -> RuleResult:
     """Diagnose a cluster in which only some nodes have quorum."""
-    lost = diagnosis.lost()
+    lost = diagnosis.list_inquorate()
     if not lost:
         return None
     quorate = diagnosis.with_quorum
@@ -70,60 +74,64 @@ def cut_off(diagnosis: Diagnosis) -> Answer:
     return _advise_failover(
         diagnosis,
         "cut-off",
-        diagnosis.says("cut-off", lost=lost, have=quorate, cause=_describe_cause(diagnosis)),
+        diagnosis.format_message("cut-off", lost=lost, have=quorate, cause=_describe_cause(diagnosis)),
         preferred,
     )
 
 
-def _advise_failover(diagnosis: Diagnosis, kind: str, headline: str, preferred: Iterable[str] = ()) -> Answer:
+def _advise_failover(
+    diagnosis: Diagnosis, kind: str, headline: str, preferred: Iterable[str] = ()
+) -> RuleResult:
     """Return the verdict with a failover; ``preferred`` names the quorate nodes' active layouts."""
-    failover = choose_failover(diagnosis, situation.reference_layout(list(preferred), diagnosis.wanted))
+    failover = choose_failover(diagnosis, choose_reference_layout(list(preferred), diagnosis.wanted))
     is_live = failover.strategy == "live"
     if not failover.layout or (not is_live and diagnosis.hung):
         return _advise_without_failover(diagnosis, kind, headline, failover)
     # A restart of all would miss unreachable nodes, and is not needed while some daemons run. But a
     # node can start alone only if it reaches all running ones, which a network that is down may prevent.
-    start_alone = diagnosis.silent or (diagnosis.view.running and not diagnosis.dead)
+    start_alone = diagnosis.unreachable or (diagnosis.topology.running and not diagnosis.down_networks)
     if not is_live and start_alone and _can_start_stopped(diagnosis):
         return _advise_start(diagnosis, kind, headline)
-    command = diagnosis.to_layout(failover.layout, skip=failover.skip, start=not is_live)
-    networks = diagnosis.networks(failover.layout)
-    networks = [network for network in networks if network not in diagnosis.dead] or networks
+    command = diagnosis.layout_command(failover.layout, skip=failover.skip, start=not is_live)
+    networks = diagnosis.list_networks(failover.layout)
+    networks = [network for network in networks if network not in diagnosis.down_networks] or networks
     text = format_message("failover" if is_live else "failover/start", networks=networks)
-    if failover.price:
+    if failover.skip_reasons:
         skipped = [
             format_message("price", node=node, why=_describe_skip_reason(reason))
-            for node, reason in failover.price.items()
+            for node, reason in failover.skip_reasons.items()
         ]
         text = format_message("failover/without", way=text, price=skipped)
-    unreachable = [node for node in failover.price if node not in diagnosis.nodes]
+    unreachable = [node for node in failover.skip_reasons if node not in diagnosis.nodes]
     if unreachable and diagnosis.on_node:
         rejoin_command = diagnosis.on_node.command(commands.REJOIN, unreachable)
-        diagnosis.also += [format_message("failover/later-there", nodes=unreachable), f"  {rejoin_command}"]
+        diagnosis.notes += [format_message("failover/later-there", nodes=unreachable), f"  {rejoin_command}"]
     elif unreachable:
-        diagnosis.also += [
+        diagnosis.notes += [
             format_message("failover/later", nodes=unreachable),
-            f"  {diagnosis.on(unreachable, commands.REJOIN)}",
+            f"  {diagnosis.node_command(unreachable, commands.REJOIN)}",
         ]
     if not diagnosis.on_node:
         broken = [
-            node for node in failover.price if node in diagnosis.nodes and not diagnosis.nodes[node].fresh
+            node
+            for node in failover.skip_reasons
+            if node in diagnosis.nodes and not diagnosis.nodes[node].fresh
         ]
         if broken:
-            diagnosis.also += [format_message("failover/price", nodes=broken)]
+            diagnosis.notes += [format_message("failover/price", nodes=broken)]
         return kind, f"{headline} {text}:", command
     if not is_live and not _can_start_stopped(diagnosis):  # the nodes would refuse their local step
         return kind, f"{headline} {format_message('failover/on-master', way=text)}:", command
     if not diagnosis.on_node.over_ssh:  # a salt-ssh user has no minions to orchestrate
-        diagnosis.also += [format_message("failover/master"), f"  {command}"]
+        diagnosis.notes += [format_message("failover/master"), f"  {command}"]
     return (
         kind,
         f"{headline} {format_message('failover/every', way=text)}:",
-        diagnosis.by_each_node(failover.layout),
+        diagnosis.masterless_command(failover.layout),
     )
 
 
-def restart_hung(diagnosis: Diagnosis) -> tuple[str, str]:
+def advise_restart(diagnosis: Diagnosis) -> tuple[str, str]:
     """Return the advice and the command for restarting unresponsive daemons.
 
     A daemon that starts with an older file than its peers exits, so it is stopped and gets the current file
@@ -132,15 +140,19 @@ def restart_hung(diagnosis: Diagnosis) -> tuple[str, str]:
     newest = max(node.version for node in diagnosis.nodes.values())
     older = [name for name in diagnosis.hung if (diagnosis.nodes[name].copies["local"].version or 0) < newest]
     if older:
-        return format_message("hung/stop", nodes=older), diagnosis.on(older, "service.stop corosync")
-    lost = loss.without(diagnosis.view.cluster, *(diagnosis.nodes[name] for name in diagnosis.hung))
+        return format_message("hung/stop", nodes=older), diagnosis.node_command(
+            older, "service.stop corosync"
+        )
+    lost = loss.predict_loss(diagnosis.topology.cluster, *(diagnosis.nodes[name] for name in diagnosis.hung))
     key = "hung/needed" if lost and lost.losers else "hung/restart"
-    return format_message(key, nodes=diagnosis.hung), diagnosis.on(diagnosis.hung, "service.restart corosync")
+    return format_message(key, nodes=diagnosis.hung), diagnosis.node_command(
+        diagnosis.hung, "service.restart corosync"
+    )
 
 
-def _advise_start(diagnosis: Diagnosis, kind: str, headline: str) -> Answer:
+def _advise_start(diagnosis: Diagnosis, kind: str, headline: str) -> RuleResult:
     text = format_message("blocked/start", nodes=diagnosis.stopped_on)
-    return kind, f"{headline} {text}", diagnosis.on(diagnosis.stopped_on, commands.REJOIN)
+    return kind, f"{headline} {text}", diagnosis.node_command(diagnosis.stopped_on, commands.REJOIN)
 
 
 def _can_start_stopped(diagnosis: Diagnosis) -> bool:
@@ -148,7 +160,9 @@ def _can_start_stopped(diagnosis: Diagnosis) -> bool:
     if diagnosis.quorate:  # a node that cannot reach all quorate nodes would displace one of them
         return bool(diagnosis.stopped_on) and {*diagnosis.stopped_on} <= {*diagnosis.rejoining}
     for node in diagnosis.stopped_on:
-        if not rejoin.file_to_start(diagnosis.view.cluster, node, diagnosis.name, diagnosis.members)[0]:
+        if not rejoin.choose_start_file(diagnosis.topology.cluster, node, diagnosis.name, diagnosis.members)[
+            0
+        ]:
             return False
     return bool(diagnosis.stopped_on)
 
@@ -159,18 +173,20 @@ def _describe_skip_reason(reason: Reason) -> str:
     return format_message(key if key in MESSAGES else "price/other")
 
 
-def _advise_without_failover(diagnosis: Diagnosis, kind: str, headline: str, failover: Failover) -> Answer:
+def _advise_without_failover(
+    diagnosis: Diagnosis, kind: str, headline: str, failover: Failover
+) -> RuleResult:
     """Return the verdict if no failover helps: what to repair, or what to run on the nodes."""
     if diagnosis.hung:
-        advice, command = restart_hung(diagnosis)
+        advice, command = advise_restart(diagnosis)
         return kind, f"{headline} {advice}", command
     if not diagnosis.quorate and _can_start_stopped(diagnosis):
         return _advise_start(diagnosis, kind, headline)
-    if blocking := obstacles_by_layout(diagnosis, failover):
+    if blocking := group_obstacles(diagnosis, failover):
         first = blocking.pop(next(iter(blocking)))
-        command = diagnosis.act_on(first)
-        diagnosis.also += other_repairs(blocking)
-        return kind, f"{headline} {format_message('blocked', why=first_of(first))}", command
+        command = diagnosis.pick_command(first)
+        diagnosis.notes += describe_other_repairs(blocking)
+        return kind, f"{headline} {format_message('blocked', why=summarize_findings(first))}", command
     if diagnosis.stopped_on:
         if align_command := _build_align_command(diagnosis):
             return (
@@ -184,62 +200,62 @@ def _advise_without_failover(diagnosis: Diagnosis, kind: str, headline: str, fai
         return (
             kind,
             f"{headline} {format_message('blocked/code', nodes=diagnosis.without_code)}",
-            diagnosis.sync(),
+            diagnosis.sync_command(),
         )
     if diagnosis.keyless:
-        return kind, f"{headline} {format_message('blocked/key')}", diagnosis.accept()
-    if diagnosis.silent:
+        return kind, f"{headline} {format_message('blocked/key')}", diagnosis.accept_key_command()
+    if diagnosis.unreachable:
         return _advise_on_unreachable(diagnosis, kind, headline)
-    if diagnosis.dead:
+    if diagnosis.down_networks:
         return kind, f"{headline} {_advise_repair(diagnosis)}", ""
     return kind, f"{headline} {format_message('repair/votes')}", ""
 
 
-def _advise_on_unreachable(diagnosis: Diagnosis, kind: str, headline: str) -> Answer:
+def _advise_on_unreachable(diagnosis: Diagnosis, kind: str, headline: str) -> RuleResult:
     """Return the verdict on unreachable nodes. A Corosync member with a link up is not offline."""
-    cluster = diagnosis.view.cluster
+    cluster = diagnosis.topology.cluster
     ids = set[int]().union(*(node.members for node in diagnosis.nodes.values()))
     running = [
         name
-        for name in diagnosis.silent
+        for name in diagnosis.unreachable
         if diagnosis.layout.nodes[name].nodeid in ids and cluster.may_run(name)
     ]
-    if unknown := [name for name in diagnosis.silent if name not in running]:
-        diagnosis.also.append(
+    if unknown := [name for name in diagnosis.unreachable if name not in running]:
+        diagnosis.notes.append(
             format_message(
-                "blocked/runs-all" if diagnosis.on_node else "blocked/runs", nodes=diagnosis.silent
+                "blocked/runs-all" if diagnosis.on_node else "blocked/runs", nodes=diagnosis.unreachable
             )
         )
         return kind, f"{headline} {format_message('blocked/off', nodes=unknown)}", ""
-    command = f"ssh {running[0]} true" if diagnosis.on_node else diagnosis.on(running, "test.ping")
+    command = f"ssh {running[0]} true" if diagnosis.on_node else diagnosis.node_command(running, "test.ping")
     return kind, f"{headline} {format_message('blocked/member', nodes=running)}", command
 
 
 def _advise_repair(diagnosis: Diagnosis) -> str:
     """Return the advice on which networks to repair; one is enough if it connects all nodes."""
-    disconnected = {pair for pair, links in diagnosis.view.connected.items() if not links}
-    disconnected &= set().union(*diagnosis.dead.values())
-    sufficient = [network for network, pairs in diagnosis.dead.items() if disconnected <= {*pairs}]
+    disconnected = {pair for pair, links in diagnosis.topology.connected.items() if not links}
+    disconnected &= set().union(*diagnosis.down_networks.values())
+    sufficient = [network for network, pairs in diagnosis.down_networks.items() if disconnected <= {*pairs}]
     key = "repair/one" if len(sufficient) > 1 else "repair"
-    return format_message(key, networks=sufficient or list(diagnosis.dead))
+    return format_message(key, networks=sufficient or list(diagnosis.down_networks))
 
 
 def _build_align_command(diagnosis: Diagnosis) -> str:
     """Return the command that aligns the quorate nodes' files, if they differ, so others can adopt one."""
     quorate = {name: diagnosis.nodes[name] for name in diagnosis.with_quorum}
-    if not quorate or rejoin.current_file(quorate, quorate)[0]:
+    if not quorate or rejoin.find_current_file(quorate, quorate)[0]:
         return ""
     others = [name for name in diagnosis.members if name not in quorate]
     failover = diagnosis.search_to(diagnosis.layout.name, without=others)
     return commands.command("apply", failover.layout, failover.skip) if failover.layout else ""
 
 
-def obstacles(diagnosis: Diagnosis, failover: Failover) -> list[Finding]:
+def list_obstacles(diagnosis: Diagnosis, failover: Failover) -> list[Finding]:
     """Return the errors that block a failover and can be fixed on a reachable node or in the pillar."""
-    return next(iter(obstacles_by_layout(diagnosis, failover).values()), [])
+    return next(iter(group_obstacles(diagnosis, failover).values()), [])
 
 
-def obstacles_by_layout(diagnosis: Diagnosis, failover: Failover) -> dict[str, list[Finding]]:
+def group_obstacles(diagnosis: Diagnosis, failover: Failover) -> dict[str, list[Finding]]:
     blocking: dict[str, list[Finding]] = {}
     for name in sorted(failover.reasons, key=lambda name: name != commands.FAILOVER):
         reasons = failover.reasons[name]
@@ -247,16 +263,16 @@ def obstacles_by_layout(diagnosis: Diagnosis, failover: Failover) -> dict[str, l
             reason.finding for reason in reasons if reason.finding and reason.code not in CONNECTIVITY_REASONS
         ]
         if items and items not in blocking.values():
-            blocking[name] = diagnosis.in_detail(items)
+            blocking[name] = diagnosis.expand_parse_errors(items)
     return blocking
 
 
-def other_repairs(blocking: dict[str, list[Finding]]) -> list[str]:
+def describe_other_repairs(blocking: dict[str, list[Finding]]) -> list[str]:
     """Return the lines that give each layout's first obstacle and its remedy."""
     lines = []
     for layout, findings in blocking.items():
-        lines.append(format_message("blocked/or", layout=layout, why=first_of(findings)))
-        lines += remedy(findings[0])
+        lines.append(format_message("blocked/or", layout=layout, why=summarize_findings(findings)))
+        lines += list_remedy(findings[0])
     return lines
 
 
@@ -265,11 +281,13 @@ def _describe_cause(diagnosis: Diagnosis) -> str:
     known = {
         "stopped": diagnosis.stopped_on,
         "hangs": diagnosis.hung,
-        "installed": diagnosis.are(Presence.FRESH),
+        "installed": diagnosis.list_nodes(Presence.FRESH),
     }
-    causes = [format_message(key, nodes=nodes) for key, nodes in known.items() if nodes] + diagnosis.down()
+    causes = [
+        format_message(key, nodes=nodes) for key, nodes in known.items() if nodes
+    ] + diagnosis.describe_down_networks()
     # nodes without quorum that run another configuration than the others
-    versions = {node: diagnosis.view.members[node].version for node in diagnosis.view.running}
+    versions = {node: diagnosis.topology.members[node].version for node in diagnosis.topology.running}
     quorate_version = max([versions[node] for node in versions if diagnosis.nodes[node].quorate], default=0)
     other_versions = {
         versions[node] for node in versions if quorate_version and not diagnosis.nodes[node].quorate
@@ -277,6 +295,6 @@ def _describe_cause(diagnosis: Diagnosis) -> str:
     for version in sorted(other_versions):
         nodes = [node for node in versions if versions[node] == version]
         causes.append(format_message("other-version", nodes=nodes, version=version, theirs=quorate_version))
-    if diagnosis.silent:
-        causes += [diagnosis.unheard()]
-    return "; ".join(causes) or format_message("votes", votes=diagnosis.votes())
+    if diagnosis.unreachable:
+        causes += [diagnosis.describe_unreachable()]
+    return "; ".join(causes) or format_message("votes", votes=diagnosis.describe_votes())

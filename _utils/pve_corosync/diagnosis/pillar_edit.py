@@ -9,11 +9,11 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 from typing import Literal
 
-from pve_corosync.cluster import effective_layout
+from pve_corosync.cluster import effective_layout, pinned_layout
 from pve_corosync.cluster.cluster import Cluster
-from pve_corosync.diagnosis import phases, pinned_layout
-from pve_corosync.messages import format_message, joined
+from pve_corosync.messages import format_message, join_names
 from pve_corosync.pillar import schema
+from pve_corosync.plan import phases
 
 
 @dataclass(frozen=True)
@@ -36,7 +36,7 @@ class PillarEdit:
 
     def describe(self) -> str:
         """Return the changes as a part of a sentence: ``adds link 1 on public``."""
-        return joined(format_message(f"edit/{change.action}", **vars(change)) for change in self.changes)
+        return join_names(format_message(f"edit/{change.action}", **vars(change)) for change in self.changes)
 
 
 def find_pillar_edit(loaded: dict, observed: Cluster, skip: Iterable[str] = ()) -> PillarEdit | None:
@@ -50,15 +50,15 @@ def find_pillar_edit(loaded: dict, observed: Cluster, skip: Iterable[str] = ()) 
     layouts = schema.resolve_all(loaded)
     if observed.in_force(layouts):
         return None
-    pinned = pinned_layout.held(loaded, observed)
+    pinned = pinned_layout.get_enforced_layout(loaded, observed)
     cluster = observed.toward(
-        effective_layout.fitted(observed.toward(layouts[pinned], skip), layouts[pinned]), skip
+        effective_layout.adapt_layout(observed.toward(layouts[pinned], skip), layouts[pinned]), skip
     )
     if not all(node.quorate for node in cluster.members.values()):
         return None
     changes = _find_link_changes(cluster)
     moves_names = bool(phases.movers(cluster))
-    record = pinned_layout.newest(loaded, observed)
+    record = pinned_layout.find_newest_record(loaded, observed)
     if not changes or (moves_names and not (record and record.layout == pinned)):
         return None
     return PillarEdit(pinned, changes, moves_names)
@@ -80,7 +80,7 @@ def _find_link_changes(cluster: Cluster) -> list[LinkChange]:
             changes.append(LinkChange("add", number, new=layout.links[number].network))
             continue
         addresses = {name: address for name, address in running[0][number].items() if name in layout.nodes}
-        old = effective_layout.network_of(layout, addresses)
+        old = effective_layout.name_network(layout, addresses)
         if wanted is None:
             changes.append(LinkChange("remove", number, old=old))
         elif not addresses.items() <= wanted.addresses.items():

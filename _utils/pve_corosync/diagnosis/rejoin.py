@@ -15,7 +15,7 @@ from pve_corosync.cluster.node import Node
 from pve_corosync.cluster.topology import Topology, address_sets
 from pve_corosync.conf import start
 from pve_corosync.messages import format_message
-from pve_corosync.rules.start import OF_KEY, not_back
+from pve_corosync.rules.start import AUTHKEY_CODES, find_rejoin_problems
 
 #: unit states in which the daemon is neither running nor starting.
 STOPPED = ("inactive", "failed")
@@ -26,12 +26,12 @@ def is_stopped(node: Node) -> bool:
     return not node.runs and node.corosync.get("state") in STOPPED
 
 
-def local_files(nodes: dict[str, Node]) -> list[Text]:
+def list_local_files(nodes: dict[str, Node]) -> list[Text]:
     """Return the distinct local files of the nodes, each with the nodes that have it."""
     return texts_of(dict(sorted(nodes.items())), "local")
 
 
-def file_to_start(
+def choose_start_file(
     cluster: Cluster, name: str, cluster_name: str, peers: Collection[str]
 ) -> tuple[Text | None, list[str]]:
     """Return ``(the file to start a node's Corosync with, [])``, or ``(None, why it is not safe)``.
@@ -55,7 +55,7 @@ def file_to_start(
             for other, node in others.items()
             if not node.runs and not is_stopped(node)
         ]
-    file, problems = current_file(quorate or running, nodes)
+    file, problems = find_current_file(quorate or running, nodes)
     if file is None:
         return None, obstacles + problems
     doc = conf.parse(file.text)
@@ -78,12 +78,14 @@ def file_to_start(
     return (None, obstacles) if obstacles else (file, [])
 
 
-def current_file(authoritative: dict[str, Node], all_nodes: dict[str, Node]) -> tuple[Text | None, list[str]]:
+def find_current_file(
+    authoritative: dict[str, Node], all_nodes: dict[str, Node]
+) -> tuple[Text | None, list[str]]:
     """Return ``(the authoritative file, [])`` or ``(None, [the obstacle])``.
 
     :param authoritative: the nodes whose daemons are authoritative; empty if no daemon runs.
     """
-    files = [file for file in local_files(authoritative or all_nodes) if file.version]
+    files = [file for file in list_local_files(authoritative or all_nodes) if file.version]
     if not files:
         return None, [format_message("no-start-unread", nodes=sorted(authoritative or all_nodes))]
     newest = max(files, key=lambda file: file.version)
@@ -96,7 +98,7 @@ def current_file(authoritative: dict[str, Node], all_nodes: dict[str, Node]) -> 
     return newest, []
 
 
-def able(cluster: Cluster, view: Topology) -> list[str]:
+def list_rejoinable(cluster: Cluster, view: Topology) -> list[str]:
     """Return the nodes without quorum that only need to start Corosync with the quorate nodes' file.
 
     :param view: the topology of the same cluster, with its layout.
@@ -104,15 +106,15 @@ def able(cluster: Cluster, view: Topology) -> list[str]:
     quorate = [name for name, node in view.members.items() if node.quorate]
     if not quorate or len(quorate) == len(view.members):
         return []
-    reasons = not_back(cluster)
+    reasons = find_rejoin_problems(cluster)
     started = view.started()
     rejoinable = []
     for name, node in view.members.items():
         if node.quorate or node.disk or not (node.runs or is_stopped(node)):
             continue
-        if any(reason.known and reason.reason in OF_KEY for reason in reasons.get(name, ())):
+        if any(reason.known and reason.reason in AUTHKEY_CODES for reason in reasons.get(name, ())):
             continue
-        file, _ = file_to_start(cluster, name, cluster.layout.cluster_name, ())
+        file, _ = choose_start_file(cluster, name, cluster.layout.cluster_name, ())
         if not file or _is_running_file(node, file):
             continue
         if _has_other_encryption(node, file) or _can_reach(started, name, quorate):
@@ -126,7 +128,9 @@ def _is_running_file(node: Node, file: Text) -> bool:
 
 def _has_other_encryption(node: Node, file: Text) -> bool:
     """Return whether a node's encryption differs from the file's, which alone keeps its links down."""
-    return start.crypto(node.conf.totem, node.encrypts) != start.crypto(file.view.totem, node.encrypts)
+    return start.derive_crypto(node.conf.totem, node.encrypts) != start.derive_crypto(
+        file.view.totem, node.encrypts
+    )
 
 
 def _can_reach(view: Topology, name: str, peers: list[str]) -> bool:

@@ -9,21 +9,23 @@ from collections.abc import Collection, Iterable, Iterator
 from dataclasses import replace
 from typing import Any
 
-from pve_corosync import api, commands
-from pve_corosync.cluster import reach
+from pve_corosync import commands
+from pve_corosync.api import exit_codes
+from pve_corosync.cluster import pinned_layout, reach, state_rows
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.traffic import find_traffic_links
 from pve_corosync.conf.links import PRECISION
-from pve_corosync.conf.start import switched_on
-from pve_corosync.diagnosis import outcomes, pinned_layout, situation, verdict
+from pve_corosync.conf.start import list_enabled_options
+from pve_corosync.diagnosis import verdict
 from pve_corosync.diagnosis.pillar_edit import find_pillar_edit
 from pve_corosync.findings import Finding, alarms, errors, found, ordered
 from pve_corosync.pillar import schema
 from pve_corosync.pillar.derived_layouts import Layouts
-from pve_corosync.pillar.layout import Layout, Link
+from pve_corosync.pillar.layout import Layout, Link, choose_reference_layout
 from pve_corosync.pillar.link_options import MAX_LINK
 from pve_corosync.rules import every, links
 from pve_corosync.rules.nodes import in_clear
+from pve_corosync.verification import outcomes
 
 
 def load(pillar: object) -> tuple[dict | None, list[Finding]]:
@@ -47,7 +49,7 @@ def judge(
 
     :param pillar: the value of its pillar key ``corosync``. :param findings: those on the answers.
     :param skip: nodes that do not count, beside those that the pillar skips.
-    :param past: runs, newest first, of ``journal.past_run``.
+    :param past: runs, newest first, of ``journal.summarize_run``.
     """
     loaded, broken = load(pillar)
     findings = ordered(findings)
@@ -57,8 +59,8 @@ def judge(
     nodes = {name: node.without_texts() for name, node in observed.answered.items()}
     rows: dict = {
         "cluster": name,
-        "state": situation.state_now(observed),
-        "matrix": situation.matrix(observed),
+        "state": state_rows.list_node_states(observed),
+        "matrix": state_rows.build_link_matrix(observed),
         "in_force": [],
         "observed": {"nodes": nodes, "silent": [*observed.without_facts]},
     }
@@ -68,10 +70,10 @@ def judge(
         layouts = schema.resolve_all(loaded)
         wanted = rows["wanted"] = loaded["layout"]
         rows["in_force"], wrong = compare(layouts, wanted, observed, skip)
-        rows["networks"] = situation.networks(observed.toward(layouts[wanted], skip))
+        rows["networks"] = state_rows.list_network_states(observed.toward(layouts[wanted], skip))
         rows["traffic"] = find_traffic_links(observed.toward(layouts[wanted], skip))
         findings = ordered(findings + wrong)
-        planned = pinned_layout.planned(loaded, observed)
+        planned = pinned_layout.get_planned_failover(loaded, observed)
         rows["planned"] = planned if planned and time.time() < planned["until"] else None
         how = {"skip": skip, "past": past, "fast": loaded["fast_ping"], "planned": planned}
         how["edit"] = find_pillar_edit(loaded, observed, skip)
@@ -91,7 +93,7 @@ def compare(
 ) -> tuple[list[str], list[Finding]]:
     """Return the names of the layouts in force, and what is wrong on the way to the one that counts."""
     in_force = cluster.in_force(layouts)
-    held = layouts[situation.reference_layout(in_force or _list_noted(layouts, wanted, cluster), wanted)]
+    held = layouts[choose_reference_layout(in_force or _list_noted(layouts, wanted, cluster), wanted)]
     return in_force, [*every.check(cluster.toward(held, skip)), *outcomes.released(held, cluster)]
 
 
@@ -110,8 +112,8 @@ def ending(
     judged: dict, findings: list[Finding], state: list[dict], skip: Collection[str] = ()
 ) -> dict[str, Any]:
     """Return the end of a status: verdict, findings, result and exit code."""
-    bad = bool(alarms(findings)) or situation.sick(state, skip) or not judged["ok"]
-    result, code = ("errors", api.FAILED) if bad else ("ok", api.OK)
+    bad = bool(alarms(findings)) or state_rows.has_unhealthy_node(state, skip) or not judged["ok"]
+    result, code = ("errors", exit_codes.FAILED) if bad else ("ok", exit_codes.OK)
     return {"verdict": judged, "findings": ordered(findings), "result": result, "retcode": code}
 
 
@@ -138,7 +140,7 @@ _VERSION = re.compile(r"(\d+)\.(\d+)\.(\d+)-pve(\d+)")
 def advice(layouts: dict[str, Layout], cluster: Cluster, coming: dict[str, Any]) -> list[Finding]:
     """Return the findings, all of severity ``info``.
 
-    :param coming: of ``next_outage.report``.
+    :param coming: of ``next_outage.build_report``.
     """
     findings = [*_packages(cluster), *_arbiter(cluster), *_second_link(cluster), *_bad_links(cluster)]
     findings += _rehearsal(coming)
@@ -173,7 +175,7 @@ def _arbiter(cluster: Cluster) -> Iterator[Finding]:
     view = cluster.view
     votes = list(cluster.votes().values())
     chosen = cluster.layout.device is not None  # it is on its way, or not wanted
-    if chosen or not view or view.qdevice or ALONE & switched_on(view.quorum):
+    if chosen or not view or view.qdevice or ALONE & list_enabled_options(view.quorum):
         return
     if len(votes) == 2 and votes[0] == votes[1]:
         yield found("arbiter-none")
@@ -229,7 +231,7 @@ def _hidden_latency(cluster: Cluster) -> Iterator[Finding]:
 def _rehearsal(coming: dict[str, Any]) -> Iterator[Finding]:
     """The failover was rehearsed lately, or goes to a network that is up.
 
-    :param coming: of ``next_outage.report``.
+    :param coming: of ``next_outage.build_report``.
     """
     due = coming.get("layout") and not coming["up"]
     if due and time.time() - (coming["tested"] or 0) > REHEARSED_S:

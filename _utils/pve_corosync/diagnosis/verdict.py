@@ -8,32 +8,25 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable
 from typing import Any
 
-from pve_corosync import api, commands
-from pve_corosync.cluster import reach
+from pve_corosync import commands
+from pve_corosync.api import exit_codes
+from pve_corosync.cluster import pinned_layout, reach
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.node import Presence
 from pve_corosync.cluster.usage import find_usage
 from pve_corosync.commands import Console
-from pve_corosync.diagnosis import (
-    checklist,
-    choice,
-    ha_notes,
-    journal,
-    network_users,
-    next_outage,
-    outage,
-    pinned_layout,
-    repairs,
-)
-from pve_corosync.diagnosis.case import Answer, Diagnosis, first_of, remedy
-from pve_corosync.diagnosis.failover import Failover
+from pve_corosync.diagnosis import failover_choice, ha_notes, network_users, next_outage, outage
+from pve_corosync.diagnosis.diagnosis import Diagnosis, RuleResult, list_remedy, summarize_findings
+from pve_corosync.diagnosis.failover_search import Failover
 from pve_corosync.diagnosis.pillar_edit import find_pillar_edit
 from pve_corosync.findings import Finding, alarms, errors
-from pve_corosync.messages import format_message, joined
+from pve_corosync.history import journal
+from pve_corosync.messages import format_message, join_names
 from pve_corosync.pillar.layout import Layout
 from pve_corosync.plan import planner
 from pve_corosync.results import UNDER_WAY
 from pve_corosync.tools import pve
+from pve_corosync.verification import checklist, repairs
 
 #: kinds with which the operator need not act.
 WELL = ("away", "healthy", "no-failover")
@@ -55,34 +48,38 @@ def verdict(observed: Cluster, layouts: dict[str, Layout], wanted: str, **more: 
     """Return what is true of the cluster, and the command that helps.
 
     :param layouts: ``{name: layout}``, all of the pillar, resolved. :param wanted: the pillar's choice.
-    :param more: ``skip``, ``findings`` (of the status), ``past`` (runs, newest first, as ``journal.past_run``
+    :param more: ``skip``, ``findings`` (of the status), ``past`` (runs, newest first, as
+    ``journal.summarize_run``
         returns them), ``fast`` (as in ``plan.planner.plan``), ``now`` (seconds since the epoch), ``planned``
-        (of ``pinned_layout.planned``), ``away`` (nodes that have not joined yet), ``edit`` (of
+        (of ``pinned_layout.get_planned_failover``), ``away`` (nodes that have not joined yet), ``edit`` (of
         ``find_pillar_edit``), ``on_node`` (the ``Console``, if a node without a master says it, so that a
         command must work there).
     :returns: ``{"kind", "ok", "text", "command", "also": [text]}``; ``ok`` is False if the operator must
-        act; with ``next``: what ``next_outage.report`` returns, while there is quorum; with ``on``: the other
-        nodes on whose consoles the command is typed; with ``failover``: the pillar of ``orch.failover`` where
-        the command is that.
+        act; with ``next``: what ``next_outage.build_report`` returns, while there is quorum; with ``on``: the
+        other nodes on whose consoles the command is typed; with ``failover``: the pillar of ``orch.failover``
+        where the command is that.
     """
     case = Diagnosis(observed, layouts, wanted, **more)
     kind, text, command = next(filter(None, (look(case) for look in LOOKS)))
     # of links that are no layout's, no checklist tells whether they are as they should be
-    ok = kind in WELL and bool(case.in_force)
-    case.also[:0] = ha_notes.describe_reset(case.nodes)
-    answer = {"kind": kind, "ok": ok, "text": text, "command": command, "also": case.also}
+    ok = kind in WELL and bool(case.active_layouts)
+    case.notes[:0] = ha_notes.describe_reset(case.nodes)
+    answer = {"kind": kind, "ok": ok, "text": text, "command": command, "also": case.notes}
     if case.quorate and kind not in DIRE:
-        answer["next"] = next_outage.report(case)
-        case.also += ha_notes.describe_maintenance(case)
+        answer["next"] = next_outage.build_report(case)
+        case.notes += ha_notes.describe_maintenance(case)
     if kind in WELL:
-        case.also += network_users.describe_risks(case.view.cluster)
+        case.notes += network_users.describe_risks(case.topology.cluster)
     else:
-        down = [*case.dead, *reach.find_unreachable(case.view.cluster)]
-        case.also += network_users.describe_outage(case.view.cluster, down)
-    if case.without_code and command != case.sync():
-        case.also += [f"{format_message('unheard/code', nodes=case.without_code)}:", f"  {case.sync()}"]
-    if case.on_purpose and kind != "away":
-        case.also.append(format_message("on-purpose/besides", planned=case.on_purpose))
+        down = [*case.down_networks, *reach.find_unreachable(case.topology.cluster)]
+        case.notes += network_users.describe_outage(case.topology.cluster, down)
+    if case.without_code and command != case.sync_command():
+        case.notes += [
+            f"{format_message('unheard/code', nodes=case.without_code)}:",
+            f"  {case.sync_command()}",
+        ]
+    if case.planned_text and kind != "away":
+        case.notes.append(format_message("on-purpose/besides", planned=case.planned_text))
     if command in case.failovers:
         answer |= {"failover": case.failovers[command]}
     return answer | ({"on": case.consoles} if case.consoles else {})
@@ -98,7 +95,7 @@ def of_request(
     more |= {
         "skip": request.skip,
         "fast": loaded["fast_ping"],
-        "planned": pinned_layout.planned(loaded, observed),
+        "planned": pinned_layout.get_planned_failover(loaded, observed),
     }
     more["edit"] = find_pillar_edit(loaded, observed, request.skip)
     more["away"] = [name for name in request.minions if name not in request.layout.nodes]
@@ -115,7 +112,7 @@ def attach(report: dict, request: Any, observed: Cluster, kinds: Iterable[str] =
         return report
     judged = of_request(request, observed, report.get("findings") or (), **more)
     if judged["kind"] in kinds:
-        report |= {"verdict": judged, "retcode": api.FAILED}
+        report |= {"verdict": judged, "retcode": exit_codes.FAILED}
         if report.get("result") in ("planned", "already"):
             report |= {"result": "refused", "summary": "this layout does not help, nothing was changed"}
     return report
@@ -129,78 +126,81 @@ def of_pillar(name: str, state: list[dict], broken: list[Finding]) -> dict:
     quorate = [row["quorate"] for row in state if row["answers"]]
     quorum = format_message("quorum" if any(quorate) else "quorum/none" if quorate else "quorum/unknown")
     key = "pillar/none" if broken[0]["code"] == "pillar-none" else "pillar"
-    text = format_message(key, cluster=name, quorum=quorum, why=first_of(broken))
+    text = format_message(key, cluster=name, quorum=quorum, why=summarize_findings(broken))
     command = broken[0].get("command", "")
-    also = remedy(broken[0])
+    also = list_remedy(broken[0])
     return {"kind": "pillar", "ok": False, "text": text, "command": command, "also": also}
 
 
-def unreachable(case: Diagnosis) -> Answer:
+def unreachable(case: Diagnosis) -> RuleResult:
     if case.nodes:
         return None
-    text = case.says("unknown", unheard=case.unheard())
+    text = case.format_message("unknown", unheard=case.describe_unreachable())
     if case.without_code:
-        return "no-code", text, case.sync()
-    if refusing := case.are(Presence.REFUSES):
-        return "no-facts", text, case.on(refusing, "corosync.facts")
+        return "no-code", text, case.sync_command()
+    if refusing := case.list_nodes(Presence.REFUSES):
+        return "no-facts", text, case.node_command(refusing, "corosync.facts")
     over_ssh = Console("", tuple((node, case.layout.minion(node)) for node in case.members))
-    case.also += [format_message("unreachable/ssh"), f"  {over_ssh.command('corosync.status', case.members)}"]
-    case.also += [format_message("unreachable/console"), f"  {Console().command('corosync.status')}"]
-    text = case.says("unreachable", nodes=case.members)
-    return "unreachable", text, case.on(case.members, "test.ping")
+    case.notes += [
+        format_message("unreachable/ssh"),
+        f"  {over_ssh.command('corosync.status', case.members)}",
+    ]
+    case.notes += [format_message("unreachable/console"), f"  {Console().command('corosync.status')}"]
+    text = case.format_message("unreachable", nodes=case.members)
+    return "unreachable", text, case.node_command(case.members, "test.ping")
 
 
-def other_code(case: Diagnosis) -> Answer:
+def other_code(case: Diagnosis) -> RuleResult:
     """A node with other code than the master does not take part in a run."""
     differing = [item["data"] for item in errors(case.findings) if item["code"] == "code-differs"]
     if not differing:
         return None
     of_master = differing[0].get("nodes")  # one finding for all, else one a node
     nodes = sorted(of_master or {data["node"] for data in differing})
-    sync = case.on(nodes, "saltutil.sync_all")
+    sync = case.node_command(nodes, "saltutil.sync_all")
     if of_master:
-        case.also.append(format_message("code/installed"))
-        return "other-code", case.says("code/master"), f"salt-run saltutil.sync_all && {sync}"
-    case.also += [format_message("code/again"), format_message("code/installed")]
-    return "other-code", case.says("code", nodes=nodes), sync
+        case.notes.append(format_message("code/installed"))
+        return "other-code", case.format_message("code/master"), f"salt-run saltutil.sync_all && {sync}"
+    case.notes += [format_message("code/again"), format_message("code/installed")]
+    return "other-code", case.format_message("code", nodes=nodes), sync
 
 
-def upgrade(case: Diagnosis) -> Answer:
+def upgrade(case: Diagnosis) -> RuleResult:
     """Nodes get new code of this project: they answer in some seconds."""
-    nodes = case.are(Presence.UPGRADES)
+    nodes = case.list_nodes(Presence.UPGRADES)
     if not nodes:
         return None
-    return "upgrade", case.says("upgrade", nodes=nodes), commands.command("status")
+    return "upgrade", case.format_message("upgrade", nodes=nodes), commands.command("status")
 
 
-def silence(case: Diagnosis) -> Answer:
+def silence(case: Diagnosis) -> RuleResult:
     """The quorum is there, and a node does not answer."""
-    if not case.silent:
+    if not case.unreachable:
         return None
-    if 2 * len(case.silent) < len(case.layout.nodes):
-        how = commands.argument("skip", *case.silent)
-        case.also.append(format_message("silent/without", nodes=case.silent, how=how))
-    key = "silent/off" if case.off == case.silent else "silent"
-    text = case.says(key, unheard=case.unheard(), nodes=case.off)
+    if 2 * len(case.unreachable) < len(case.layout.nodes):
+        how = commands.argument("skip", *case.unreachable)
+        case.notes.append(format_message("silent/without", nodes=case.unreachable, how=how))
+    key = "silent/off" if case.offline == case.unreachable else "silent"
+    text = case.format_message(key, unheard=case.describe_unreachable(), nodes=case.offline)
     if case.keyless:
-        return "silent", text, case.accept()
+        return "silent", text, case.accept_key_command()
     if case.unanswered and case.on_node:
         return "silent", text, f"ssh {case.unanswered[0]} true"
     if case.unanswered:
-        return "silent", text, case.on(case.unanswered, "test.ping")
+        return "silent", text, case.node_command(case.unanswered, "test.ping")
     if case.without_code:
-        return "lacks-code", text, case.sync()
-    return "silent", text, case.on(case.are(Presence.REFUSES), "corosync.facts")
+        return "lacks-code", text, case.sync_command()
+    return "silent", text, case.node_command(case.list_nodes(Presence.REFUSES), "corosync.facts")
 
 
-def busy(case: Diagnosis) -> Answer:
-    run = at_work(case.observed, case.past)
+def busy(case: Diagnosis) -> RuleResult:
+    run = at_work(case.observed, case.past_runs)
     if not run:
         return None
-    here = any(row["jid"] == run["txn"] for row in case.past)
+    here = any(row["jid"] == run["txn"] for row in case.past_runs)
     follow = f"salt-run corosync.journal {run['txn']}" if here else "salt-run corosync.journal"
-    since = case.since(run.get("since") or run.get("begun_at"))
-    return "busy", case.says("busy", run=run["txn"], since=since), follow
+    since = case.format_since(run.get("since") or run.get("begun_at"))
+    return "busy", case.format_message("busy", run=run["txn"], since=since), follow
 
 
 def at_work(observed: Cluster, past: Collection[dict]) -> dict[str, Any] | None:
@@ -210,9 +210,9 @@ def at_work(observed: Cluster, past: Collection[dict]) -> dict[str, Any] | None:
     return held[0] if held else None
 
 
-def fresh(case: Diagnosis) -> Answer:
+def fresh(case: Diagnosis) -> RuleResult:
     """A node was reinstalled: nothing that could be started is on it."""
-    fresh = case.are(Presence.FRESH)
+    fresh = case.list_nodes(Presence.FRESH)
     if not fresh:
         return None
     join = commands.command("rebuild", fresh[0])
@@ -220,133 +220,143 @@ def fresh(case: Diagnosis) -> Answer:
     if fresh == case.members:
         address = next(iter(case.layout.links.values())).addresses[fresh[0]]
         create = f"cmd.run 'pvecm create {case.name} --link0 {address}'"
-        return "fresh", case.says("fresh/all", **about), case.on(fresh[:1], create)
+        return "fresh", case.format_message("fresh/all", **about), case.node_command(fresh[:1], create)
     if case.on_node:
-        return "fresh", case.says("fresh/here", **about), join
-    if not case.quorate and (case.dead or case.silent or case.stopped_on or case.hung):
-        case.also += [format_message("fresh/later", node=fresh[0]), f"  {join}"]
+        return "fresh", case.format_message("fresh/here", **about), join
+    if not case.quorate and (case.down_networks or case.unreachable or case.stopped_on or case.hung):
+        case.notes += [format_message("fresh/later", node=fresh[0]), f"  {join}"]
         return None
-    case.also += case.besides()
-    return "fresh", case.says("fresh", **about), join
+    case.notes += case.list_side_notes()
+    return "fresh", case.format_message("fresh", **about), join
 
 
-def rejoining(case: Diagnosis) -> Answer:
+def rejoining(case: Diagnosis) -> RuleResult:
     """Nodes come back once their Corosync starts with the file of those that have quorum."""
     stopped_on = [name for name in case.rejoining if name in case.stopped_on]
     if stopped_on:
-        text = case.says("start", stopped=format_message("stopped", nodes=stopped_on))
-        return "stopped", text, case.on(stopped_on, commands.REJOIN)
+        text = case.format_message("start", stopped=format_message("stopped", nodes=stopped_on))
+        return "stopped", text, case.node_command(stopped_on, commands.REJOIN)
     if not case.rejoining:
         return None
-    text = case.says("behind", lost=case.rejoining, have=case.with_quorum)
-    return "cut-off", text, case.on(case.rejoining, commands.REJOIN)
+    text = case.format_message("behind", lost=case.rejoining, have=case.with_quorum)
+    return "cut-off", text, case.node_command(case.rejoining, commands.REJOIN)
 
 
-def hangs(case: Diagnosis) -> Answer:
+def hangs(case: Diagnosis) -> RuleResult:
     """A daemon cannot be asked, and that is all that is wrong."""
-    if not case.hung or not case.quorate or case.dead or case.silent:
+    if not case.hung or not case.quorate or case.down_networks or case.unreachable:
         return None
-    how, command = outage.restart_hung(case)
-    return "stopped", f"{case.says('hung', hangs=format_message('hangs', nodes=case.hung))} {how}", command
+    how, command = outage.advise_restart(case)
+    return (
+        "stopped",
+        f"{case.format_message('hung', hangs=format_message('hangs', nodes=case.hung))} {how}",
+        command,
+    )
 
 
-def identity(case: Diagnosis) -> Answer:
+def identity(case: Diagnosis) -> RuleResult:
     """A node is another one than the pillar says: what is said of it would be of another node."""
     items = [item for item in errors(case.findings) if item["code"] in IDENTITY]
     other = min(items, key=lambda item: IDENTITY.index(item["code"]), default=None)
-    if not (other and case.quorate) or set(case.lost()) - {other["data"].get("node")}:
+    if not (other and case.quorate) or set(case.list_inquorate()) - {other["data"].get("node")}:
         return None  # the quorum comes first
-    return "wrong", case.says("wrong", why=other["text"]), case.act_on([other])
+    return "wrong", case.format_message("wrong", why=other["text"]), case.pick_command([other])
 
 
-def read_only(case: Diagnosis) -> Answer:
+def read_only(case: Diagnosis) -> RuleResult:
     """Quorum, and no writable /etc/pve."""
     bad = [name for name in case.members if name in case.nodes and not case.nodes[name].writable]
     hung = [name for name in bad if pve.hangs(case.nodes[name].pmxcfs)]
     off = [name for name in bad if name not in hung and not case.nodes[name].mounted]
     if hung:
-        text = case.says("read-only/hangs", nodes=hung)
-        return READ_ONLY, text, case.on(hung, "pve_node.units pve-cluster")
+        text = case.format_message("read-only/hangs", nodes=hung)
+        return READ_ONLY, text, case.node_command(hung, "pve_node.units pve-cluster")
     if off:  # its start would start corosync, too, with whatever file is there
-        text = case.says("read-only/off", nodes=off)
-        return READ_ONLY, text, case.on(off, "service.start pve-cluster")
+        text = case.format_message("read-only/off", nodes=off)
+        return READ_ONLY, text, case.node_command(off, "service.start pve-cluster")
     if bad:
-        return READ_ONLY, case.says("read-only", nodes=bad), case.on(bad, "pve_node.units pve-cluster")
+        return (
+            READ_ONLY,
+            case.format_message("read-only", nodes=bad),
+            case.node_command(bad, "pve_node.units pve-cluster"),
+        )
     return None
 
 
-def unapplied_edit(case: Diagnosis) -> Answer:
+def unapplied_edit(case: Diagnosis) -> RuleResult:
     """The pillar adds, removes or moves a link, and nothing else is wrong."""
     edit = case.edit
-    if not edit or case.silent or set(case.dead) & set(case.networks(edit.layout)):
+    if not edit or case.unreachable or set(case.down_networks) & set(case.list_networks(edit.layout)):
         return None
     if any(item["code"] not in EDIT_CAUSES for item in alarms(case.findings)):
         return None
     named = "" if edit.layout == case.wanted else edit.layout
     about = {"changes": edit.describe(), "layout": edit.layout, "network": case.layout.primary}
     if edit.moves_names:
-        return "pillar-changed", case.says("edit/names", **about), case.to_layout(edit.layout)
-    text = case.says("edit/layout" if named else "edit", **about)
+        return "pillar-changed", case.format_message("edit/names", **about), case.layout_command(edit.layout)
+    text = case.format_message("edit/layout" if named else "edit", **about)
     if case.on_node:
         return "pillar-changed", text, case.on_node.command(commands.call("apply", named))
     return "pillar-changed", text, commands.command("apply", named, case.skip)
 
 
-def dead_link(case: Diagnosis) -> Answer:
+def dead_link(case: Diagnosis) -> RuleResult:
     """A link is down, and others connect the nodes."""
-    if not case.dead:
+    if not case.down_networks:
         return None
-    single = any(len(links) < 2 for links in case.view.connected.values())
-    about = {"risk": format_message("dead-link/risk") if single else "", "networks": list(case.dead)}
-    about |= {"place": case.place(), "cause": "; ".join(case.down())}
+    single = any(len(links) < 2 for links in case.topology.connected.values())
+    about = {"risk": format_message("dead-link/risk") if single else "", "networks": list(case.down_networks)}
+    about |= {"place": case.describe_active_layout(), "cause": "; ".join(case.describe_down_networks())}
     if case.unanswered:
-        case.also += [format_message("besides", what=case.unheard())]
-    down = [*case.dead, *reach.find_unreachable(case.view.cluster)]
-    busy = [network for network in down if choice.has_traffic_on(case, [network])]
-    way = choice.choose_move(case, down) if busy else Failover()
+        case.notes += [format_message("besides", what=case.describe_unreachable())]
+    down = [*case.down_networks, *reach.find_unreachable(case.topology.cluster)]
+    busy = [network for network in down if failover_choice.has_traffic_on(case, [network])]
+    way = failover_choice.choose_move(case, down) if busy else Failover()
     if way.layout:
-        case.also.append(format_message("dead-link/repair", **about))
-        text = case.says("dead-link/move", **about, network=joined(busy))
+        case.notes.append(format_message("dead-link/repair", **about))
+        text = case.format_message("dead-link/move", **about, network=join_names(busy))
         return "dead-link", text, _format_move(case, way)
-    case.also += outage.other_repairs(outage.obstacles_by_layout(case, way))
-    text = case.says("dead-link", **about)
-    if case.other:
-        return "dead-link", format_message("dead-link/home", sentence=text), case.to_layout(case.wanted)
+    case.notes += outage.describe_other_repairs(outage.group_obstacles(case, way))
+    text = case.format_message("dead-link", **about)
+    if case.active_layout:
+        return "dead-link", format_message("dead-link/home", sentence=text), case.layout_command(case.wanted)
     return "dead-link", text, ""
 
 
-def unreachable_network(case: Diagnosis) -> Answer:
+def unreachable_network(case: Diagnosis) -> RuleResult:
     """A network is down that is in use and has no link."""
-    down = reach.find_unreachable(case.view.cluster)
-    usage = find_usage(case.view.cluster) if down else {}
+    down = reach.find_unreachable(case.topology.cluster)
+    usage = find_usage(case.topology.cluster) if down else {}
     causes = {}
     for name, pairs in down.items():
         if users := network_users.list_users(usage[name]):
             causes[name] = format_message(
-                "unreachable-network/cause", down=case.between(name, pairs), users=users
+                "unreachable-network/cause", down=case._describe_down_network(name, pairs), users=users
             )
         elif name in case.layout.avoids:
-            causes[name] = case.between(name, pairs)
+            causes[name] = case._describe_down_network(name, pairs)
     if not causes:
         return None
-    about = {"place": case.place(), "causes": [*causes.values()], "networks": [*causes]}
-    text = case.says("unreachable-network", **about)
-    way = choice.choose_move(case, down) if choice.has_traffic_on(case, down) else Failover()
+    about = {"place": case.describe_active_layout(), "causes": [*causes.values()], "networks": [*causes]}
+    text = case.format_message("unreachable-network", **about)
+    way = (
+        failover_choice.choose_move(case, down) if failover_choice.has_traffic_on(case, down) else Failover()
+    )
     if way.layout:
         return "dead-link", format_message("dead-link/until-then", sentence=text), _format_move(case, way)
     if case.layout.avoids:
-        return "dead-link", format_message("dead-link/home", sentence=text), case.to_layout(case.wanted)
+        return "dead-link", format_message("dead-link/home", sentence=text), case.layout_command(case.wanted)
     return "dead-link", text, ""
 
 
 def _format_move(case: Diagnosis, way: Failover) -> str:
     """Return the command that moves names, migration and replication. On a node, highstate does that part."""
-    if case.on_node and way.layout == case.other:
-        return case.on(case.members, "state.apply corosync.names")
-    return case.to_layout(way.layout, skip=way.skip)
+    if case.on_node and way.layout == case.active_layout:
+        return case.node_command(case.members, "state.apply corosync.names")
+    return case.layout_command(way.layout, skip=way.skip)
 
 
-def qdevice(case: Diagnosis) -> Answer:
+def qdevice(case: Diagnosis) -> RuleResult:
     """All nodes vote, and votes are missing: the quorum device gives none."""
     poor = [
         name
@@ -354,138 +364,152 @@ def qdevice(case: Diagnosis) -> Answer:
         if len(node.members) == len(case.layout.nodes)
         and (node.quorum.get("total") or 0) < (node.quorum.get("expected") or 0)
     ]
-    if not poor or case.silent or not case.finding("qdevice"):
+    if not poor or case.unreachable or not case.get_finding("qdevice"):
         return None
     idle = [name for name in poor if case.nodes[name].quorum.get("qdevice_votes", 0) is None]
     if idle:
-        text = case.says("arbiter/idle", votes=case.votes(), nodes=idle)
-        return "qdevice", text, case.on(idle, "service.start corosync-qdevice")
-    host = case.view.cluster.view.device.get("net.host")
-    text = case.says("arbiter", votes=case.votes(), host=f" {host}" if host else "")
+        text = case.format_message("arbiter/idle", votes=case.describe_votes(), nodes=idle)
+        return "qdevice", text, case.node_command(idle, "service.start corosync-qdevice")
+    host = case.topology.cluster.view.device.get("net.host")
+    text = case.format_message("arbiter", votes=case.describe_votes(), host=f" {host}" if host else "")
     minion = (case.layout.device or {}).get("minion")
     if case.on_node or not minion:
-        return "qdevice", text, case.on(poor[:1], "cmd.run 'corosync-qdevice-tool -s'")
+        return "qdevice", text, case.node_command(poor[:1], "cmd.run 'corosync-qdevice-tool -s'")
     return "qdevice", text, commands.salt([minion], "service.status corosync-qnetd")
 
 
-def ha_released(case: Diagnosis) -> Answer:
+def ha_released(case: Diagnosis) -> RuleResult:
     """HA was released and is not in service again."""
     off = [name for name, node in case.nodes.items() if node.disarmed]
-    last = case.past[0] if case.past else {}
+    last = case.past_runs[0] if case.past_runs else {}
     if off:
-        return "ha-released", case.says("ha"), case.on(off[:1], "ha_manager.arm")
+        return "ha-released", case.format_message("ha"), case.node_command(off[:1], "ha_manager.arm")
     if "ha-not-in-service" not in (last.get("codes") or ()):
         return None
-    look = case.on(list(case.nodes)[:1], "ha_manager.status")
-    return "ha-released", case.says("ha/run", run=last["jid"]), look
+    look = case.node_command(list(case.nodes)[:1], "ha_manager.status")
+    return "ha-released", case.format_message("ha/run", run=last["jid"]), look
 
 
-def failed_run(case: Diagnosis) -> Answer:
+def failed_run(case: Diagnosis) -> RuleResult:
     """The last run did not end well: what it has left open is open also where the links are right."""
-    last = journal.left_open(case.past, case.now)
+    last = journal.find_unfinished_run(case.past_runs, case.now)
     if not last:
         return None
     layout = last["layout"]
     does = last.get("does") or "apply"
     what = format_message(f"ended/{does}", layout=layout, node=last.get("node"))
     how = format_message(f"ended/{last['result'].replace(' ', '-')}")
-    ended = format_message("ended", what=what, when=case.clock(last["begun_at"]), how=how)
+    ended = format_message("ended", what=what, when=case.format_time(last["begun_at"]), how=how)
     about = {"ended": ended, "show": f"salt-run corosync.journal {last['jid']}"}
     if does == "apply":
-        command = case.to_layout(layout) if case.layouts.has(layout) else ""
+        command = case.layout_command(layout) if case.layouts.has(layout) else ""
         # one that left the cluster where it is wanted need not be gone on with
-        later = not command or (case.wanted in case.in_force and layout not in case.in_force)
+        later = not command or (case.wanted in case.active_layouts and layout not in case.active_layouts)
     else:
         subject = {"restart": layout, "device": ""}.get(does, last.get("node") or "")
         command = commands.command(does, subject)
-        later = does == "reboot" and bool(case.silent or case.dead)  # what keeps it from going on comes first
+        later = does == "reboot" and bool(
+            case.unreachable or case.down_networks
+        )  # what keeps it from going on comes first
     typed = last.get("command") or command  # journals of early releases do not have it
     if later:
-        case.also.append(format_message("run/past", **about))
+        case.notes.append(format_message("run/past", **about))
         if command and last["result"] == "interrupted":
-            case.also += [format_message("run/again"), f"  {typed}"]
+            case.notes += [format_message("run/again"), f"  {typed}"]
         return None
     if does == "apply" and layout != case.wanted:
         way = case.search_to(case.wanted)
         if way.complete:
-            home = case.to_layout(case.wanted, skip=way.skip)
-            case.also += [format_message("run/home", layout=case.wanted), f"  {home}"]
-    case.also += [format_message("run/show", **about), *case.besides()]
+            home = case.layout_command(case.wanted, skip=way.skip)
+            case.notes += [format_message("run/home", layout=case.wanted), f"  {home}"]
+    case.notes += [format_message("run/show", **about), *case.list_side_notes()]
     if command in case.failovers:
         case.failovers[typed] = case.failovers[command]
-    return "last-run", case.says("run", **about), typed
+    return "last-run", case.format_message("run", **about), typed
 
 
-def next_start(case: Diagnosis) -> Answer:
+def next_start(case: Diagnosis) -> RuleResult:
     """All is well until corosync is started again."""
-    item = case.finding("next-start")
+    item = case.get_finding("next-start")
     if not item:
         return None
     key = "next" if item["data"].get("key") != "" else "next/reboot"
-    text = case.says(key, nodes=item["data"]["nodes"], why=item["data"]["why"])
+    text = case.format_message(key, nodes=item["data"]["nodes"], why=item["data"]["why"])
     refusing = errors(case.findings)
     if refusing or "key" in item["data"]:  # the run that corrects the files leaves that key as it is
-        return "next-start", text, case.act_on(case.in_detail(refusing or [item]))
-    return "next-start", text, case.apply()
+        return "next-start", text, case.pick_command(case.expand_parse_errors(refusing or [item]))
+    return "next-start", text, case.apply_command()
 
 
-def wrong(case: Diagnosis) -> Answer:
+def wrong(case: Diagnosis) -> RuleResult:
     """Anything else that refuses work, or must not stay like that."""
     if bad := alarms(case.findings):
-        bad = case.in_detail(bad)
-        return "wrong", case.says("wrong", why=first_of(bad)), case.act_on(bad)
+        bad = case.expand_parse_errors(bad)
+        return "wrong", case.format_message("wrong", why=summarize_findings(bad)), case.pick_command(bad)
     return None
 
 
-def unchecked(case: Diagnosis) -> Answer:
+def unchecked(case: Diagnosis) -> RuleResult:
     """The exit checklist of the active layout fails, as ``corosync.verify`` would say a second later."""
-    if not case.in_force:
+    if not case.active_layouts:
         return None
-    layout = planner.aimed(case.view.cluster).layout
+    layout = planner.aimed(case.topology.cluster).layout
     cluster = case.observed.toward(layout, case.skip)
     items = checklist.accept_dead_backups(cluster, checklist.checklist(cluster))[0]
     bad = {row["item"]: row["seen"] for row in items if not row["ok"]}
     if not bad:
         return None
     if [*bad] == [checklist.OPTIONS]:
-        case.also.append(format_message("changed/what", what=bad[checklist.OPTIONS]))
-        return "pillar-changed", case.says("changed"), case.apply()
-    text = case.says("open", why="; ".join(f"{item}: {seen}" for item, seen in bad.items()))
+        case.notes.append(format_message("changed/what", what=bad[checklist.OPTIONS]))
+        return "pillar-changed", case.format_message("changed"), case.apply_command()
+    text = case.format_message("open", why="; ".join(f"{item}: {seen}" for item, seen in bad.items()))
     if by_hand := repairs.find_manual_repairs(cluster, items):
-        return "wrong", case.says("wrong", why=first_of(by_hand)), case.act_on(by_hand)
-    return "wrong", text, case.to_layout(case.layout.name)
+        return (
+            "wrong",
+            case.format_message("wrong", why=summarize_findings(by_hand)),
+            case.pick_command(by_hand),
+        )
+    return "wrong", text, case.layout_command(case.layout.name)
 
 
-def away(case: Diagnosis) -> Answer:
+def away(case: Diagnosis) -> RuleResult:
     """Not on the wanted layout, and the way back."""
-    if case.wanted in case.in_force:
+    if case.wanted in case.active_layouts:
         return None
-    networks = case.networks(case.wanted)
-    unseen = [network for network in networks if network not in case.up()]
-    if case.on_purpose and case.other:
+    networks = case.list_networks(case.wanted)
+    unseen = [network for network in networks if network not in case.list_up_networks()]
+    if case.planned_text and case.active_layout:
         key = "on-purpose/unseen" if unseen else "on-purpose"
-        text = case.says(key, layout=case.other, planned=case.on_purpose, networks=networks)
+        text = case.format_message(
+            key, layout=case.active_layout, planned=case.planned_text, networks=networks
+        )
         return "away", text, ""
-    place = case.place() or format_message("place/none")
-    if refusing := outage.obstacles(case, case.search_to(case.wanted)):
-        text = case.says("away/refused", place=place, layout=case.wanted, why=first_of(refusing))
-        return "away", text, case.act_on(refusing)
-    text = case.says(
+    place = case.describe_active_layout() or format_message("place/none")
+    if refusing := outage.list_obstacles(case, case.search_to(case.wanted)):
+        text = case.format_message(
+            "away/refused", place=place, layout=case.wanted, why=summarize_findings(refusing)
+        )
+        return "away", text, case.pick_command(refusing)
+    text = case.format_message(
         "away/unseen" if unseen else "away",
         place=place,
         layout=case.wanted,
         networks=unseen or networks,
-        time=case.up_for(networks),
+        time=case.describe_uptime(networks),
         probe=commands.command("probe", case.wanted),
     )
-    return "away", text, case.to_layout(case.wanted)
+    return "away", text, case.layout_command(case.wanted)
 
 
-def healthy(case: Diagnosis) -> Answer:
-    about = {"layout": case.wanted, "count": len(case.nodes), "networks": case.up()}
+def healthy(case: Diagnosis) -> RuleResult:
+    about = {"layout": case.wanted, "count": len(case.nodes), "networks": case.list_up_networks()}
     if len(case.members) == 1 and case.skip:
-        return "healthy", case.says("healthy/alone", **about, node=case.members[0], skipped=case.skip), ""
-    return "healthy", case.says("healthy", **about), ""
+        return (
+            "healthy",
+            case.format_message("healthy/alone", **about, node=case.members[0], skipped=case.skip),
+            "",
+        )
+    return "healthy", case.format_message("healthy", **about), ""
 
 
 #: the worst first: the first one that finds something makes the verdict.
@@ -494,14 +518,14 @@ LOOKS = (
     unreachable,
     other_code,
     busy,
-    outage.two_clusters,
-    outage.split_brain,
+    outage.diagnose_mixed_clusters,
+    outage.diagnose_split_brain,
     fresh,
     identity,
     rejoining,
     hangs,
-    outage.no_quorum,
-    outage.cut_off,
+    outage.diagnose_lost_quorum,
+    outage.diagnose_partial_quorum,
     read_only,
     ha_released,
     qdevice,
@@ -513,7 +537,7 @@ LOOKS = (
     next_start,
     wrong,
     unchecked,
-    next_outage.no_failover,
+    next_outage.diagnose_blocked_failover,
     away,
     healthy,
 )

@@ -7,13 +7,18 @@ import shlex
 from collections.abc import Collection
 from typing import Any
 
-from pve_corosync import api, commands
+from pve_corosync import commands
+from pve_corosync.api import exit_codes
+from pve_corosync.cluster import pinned_layout
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.node import LACKS_CODE, UNDER_WAY
-from pve_corosync.diagnosis import pinned_layout, situation, status
+from pve_corosync.cluster.responses import decode_cluster, extract_error, shorten_error
+from pve_corosync.diagnosis import status
 from pve_corosync.findings import advice, reason
-from pve_corosync.messages import verb
-from pve_corosync.render.fleet import in_words
+from pve_corosync.messages import pluralize
+from pve_corosync.pillar import schema
+from pve_corosync.pillar.digest import compute_digest
+from pve_corosync.render.fleet import label_kind
 from pve_corosync.watch import summary
 
 #: kinds of ``diagnosis.verdict``, the worst first; the star stands for one that is not here.
@@ -48,7 +53,7 @@ def sort(owners: dict, answers: dict) -> tuple[dict, list]:
             moved.append(minion)
         elif isinstance(pillar, dict):
             row["pillar"] = row["pillar"] or pillar
-            if situation.digest(row["pillar"]) != situation.digest(pillar):
+            if compute_digest(row["pillar"]) != compute_digest(pillar):
                 row["unlike"] += [minion]
     return clusters, moved
 
@@ -59,18 +64,18 @@ def judge(
     """Return one cluster's row.
 
     :param group: of :func:`sort`. :param accepted: minions with an accepted key.
-    :param past: as in ``diagnosis.status.judge``. :param kept: what ``watch.store.known`` returned.
+    :param past: as in ``diagnosis.status.judge``. :param kept: what ``watch.store.read_watch_data`` returned.
     :returns: what ``render.fleet.Cluster`` reads, and the codes of recommendations as ``advice``.
     """
     minions = shlex.quote(",".join(group["minions"]))
     if group["pillar"] is None:
         return _blank(name, group) | _without_pillar(name, group, minions)
-    nodes = api.members(group["pillar"])
-    cluster, findings = situation.observe(nodes, group["answers"], accepted)
+    nodes = schema.map_minions(group["pillar"])
+    cluster, findings = decode_cluster(nodes, group["answers"], accepted)
     with commands.for_cluster(name):
         report = status.judge(name, group["pillar"], cluster, findings, past=past)
         if kept:
-            report = summary.with_watch(report, group["pillar"], kept, cluster)
+            report = summary.add_watch_status(report, group["pillar"], kept, cluster)
     verdict = report["verdict"]
     state = report["state"]
     in_force = report["in_force"]
@@ -102,7 +107,7 @@ def judge(
 def _away_since(pillar: dict, cluster: Cluster, layout: str, past: Collection[dict]) -> float | None:
     """Return when a cluster went to a layout, as its nodes noted it, or else this master."""
     loaded = status.load(pillar)[0]
-    if loaded and (noted := pinned_layout.away(loaded, cluster)):
+    if loaded and (noted := pinned_layout.find_pin(loaded, cluster)):
         return noted.since
     return next((run.get("ended_at") for run in past if run["layout"] == layout), None)
 
@@ -146,7 +151,7 @@ def _blank(name: str, group: dict) -> dict[str, Any]:
 
 def _without_pillar(name: str, group: dict, minions: str) -> dict[str, Any]:
     """Return the verdict on a cluster no node of which reports its pillar."""
-    errors = [situation.answer_error(event) for event in group["answers"].values()]
+    errors = [extract_error(event) for event in group["answers"].values()]
     if not errors:
         kind = "unreachable"
         call = "test.ping"
@@ -162,7 +167,7 @@ def _without_pillar(name: str, group: dict, minions: str) -> dict[str, Any]:
     else:
         kind = "no-pillar"
         call = "saltutil.refresh_pillar"
-        why = [situation.last_line(error) for error in errors if error]
+        why = [shorten_error(error) for error in errors if error]
         text = f"nothing is known by its nodes: {[*why, 'they have no pillar `corosync` yet'][0]}"
     return {"kind": kind, "ok": False, "text": f"{name}: {text}.", "command": f"salt -L {minions} {call}"}
 
@@ -190,7 +195,7 @@ def report(rows: list[dict], before: dict, now: float) -> dict:
     well = all(row["ok"] for row in rows)
     needed = [row["cluster"] for row in rows if way(row) is not None]
     kinds = collections.Counter(row["kind"] for row in rows)
-    counts = ", ".join(f"{count} {in_words(kind)}" for kind, count in kinds.items())
+    counts = ", ".join(f"{count} {label_kind(kind)}" for kind, count in kinds.items())
     return {
         "clusters": rows,
         "findings": [
@@ -202,9 +207,9 @@ def report(rows: list[dict], before: dict, now: float) -> dict:
         "advised": [row["cluster"] for row in rows if row["advice"]],
         "command": "salt-run corosync.many needed" if len(needed) > 1 else "",
         "unanswered": [row["cluster"] for row in rows if not row["answers"]],
-        "summary": f"{len(rows)} {verb(len(rows), 'cluster', 'clusters')}: {counts}",
+        "summary": f"{len(rows)} {pluralize(len(rows), 'cluster', 'clusters')}: {counts}",
         "result": "ok" if well else "errors",
-        "retcode": api.OK if well else api.FAILED,
+        "retcode": exit_codes.OK if well else exit_codes.FAILED,
     }
 
 

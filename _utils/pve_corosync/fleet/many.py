@@ -18,9 +18,11 @@ import time
 from collections.abc import Callable, Iterable
 from typing import IO, Any
 
-from pve_corosync import api, render
+from pve_corosync import render
+from pve_corosync.api import exit_codes
+from pve_corosync.api.errors import RunError, bad_argument
 from pve_corosync.fleet import fleet
-from pve_corosync.messages import joined, verb
+from pve_corosync.messages import join_names, pluralize
 
 #: asks for all clusters that the fleet shows to need it.
 NEEDED = "needed"
@@ -63,8 +65,8 @@ def chosen(
 
     :param clusters: names, or :data:`NEEDED` alone. :param given: the same for every cluster.
     :param orchestration: :data:`UNNAMED` leaves clusters alone that need no failover.
-    :param rows: gives those of ``fleet.fleet``, asked only where it matters which cluster needs one.
-    :raises api.RunError: no name, or needed of what is no failover.
+    :param rows: gives those of ``fleet.format_fleet``, asked only where it matters which cluster needs one.
+    :raises RunError: no name, or needed of what is no failover.
     """
     if clusters == [NEEDED] and orchestration == "failover":
         return {row["cluster"]: way | given for row in rows() if (way := fleet.way(row)) is not None}
@@ -76,7 +78,7 @@ def chosen(
         return {name: given | {"cluster": name} for name in clusters}
     why = f": orch.{orchestration} is never needed by itself" if clusters else ": no name is in it"
     remedy = "name the clusters; salt-run corosync.fleet lists them, and shows where they are"
-    raise api.RunError(api.bad_argument("cluster", ",".join(clusters), why, remedy))
+    raise RunError(bad_argument("cluster", ",".join(clusters), why, remedy))
 
 
 def left_alone(clusters: list[str], pillars: dict[str, dict], rows: Callable[[], list[dict]]) -> list[dict]:
@@ -211,8 +213,10 @@ def report(
     if well:
         summary += f"; left alone: {', '.join(well)}"
     if ill:
-        summary += f"; {joined(ill)} {verb(ill, 'needs', 'need')} something else: salt-run corosync.fleet"
-    clusters = verb(len(rows), "cluster", "clusters")
+        summary += (
+            f"; {join_names(ill)} {pluralize(ill, 'needs', 'need')} something else: salt-run corosync.fleet"
+        )
+    clusters = pluralize(len(rows), "cluster", "clusters")
     result = "test" if test and done else "done"
     return {
         "orchestration": orchestration,
@@ -223,5 +227,5 @@ def report(
         ],
         "summary": f"orch.{orchestration} for {len(rows)} {clusters}: {summary}",
         "result": "failed" if bad or ill else result,
-        "retcode": api.FAILED if bad or ill else api.OK,
+        "retcode": exit_codes.FAILED if bad or ill else exit_codes.OK,
     }

@@ -12,9 +12,8 @@ from typing import Any
 
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.node import Node
-from pve_corosync.diagnosis import situation
 from pve_corosync.pillar.derived_layouts import Layouts
-from pve_corosync.pillar.layout import Layout
+from pve_corosync.pillar.layout import Layout, choose_reference_layout
 
 #: metric, labels, value; None is left out.
 Sample = tuple[str, dict[str, str], Any]
@@ -64,14 +63,14 @@ def text(
     """
     node = Node("", facts)
     in_force = Cluster({"": node}).in_force(layouts)
-    goal = layouts[situation.reference_layout(in_force, wanted or "")] if in_force else Layout()
+    goal = layouts[choose_reference_layout(in_force, wanted or "")] if in_force else Layout()
     samples = [*_of_daemon(node), *_of_links(node, goal), ("written_time_seconds", {}, now)]
     names = sorted({*layouts, *in_force})  # a derived layout has a sample only while it is active
     samples += [("layout_in_force", {"layout": name}, name in in_force) for name in names]
     if wanted:
         samples.append(("layout_wanted", {"layout": wanted}, 1))
     note = node.reached
-    if note and note.planned(now) and note.layout != wanted and note.layout in in_force:
+    if note and note.is_planned(now) and note.layout != wanted and note.layout in in_force:
         samples.append(
             ("planned_until_time_seconds", {"layout": note.layout, "why": note.why or ""}, note.until)
         )

@@ -6,9 +6,10 @@ import logging
 import os
 import time
 
-from pve_corosync import api
 from pve_corosync.adapters import cluster_store, lookup, master
+from pve_corosync.api.settings import parse_settings
 from pve_corosync.fleet import fleet as fleet_status
+from pve_corosync.pillar import schema
 from pve_corosync.watch import store
 
 log = logging.getLogger(__name__)
@@ -17,8 +18,8 @@ log = logging.getLogger(__name__)
 RUNS_PER_CLUSTER = 3
 
 
-def fleet(salt_master: master.Master) -> dict:
-    settings = api.settings(salt_master.opts.get("pve_corosync"))
+def build_overview(salt_master: master.Master) -> dict:
+    settings = parse_settings(salt_master.opts.get("pve_corosync"))
     owners = lookup.fleet(salt_master, settings["minions"])
     answers = salt_master.facts(owners, "corosync.fleet_facts", settings["gather_timeout"])
     clusters, moved = fleet_status.sort(owners, answers)
@@ -34,9 +35,9 @@ def fleet(salt_master: master.Master) -> dict:
 def _build_row(salt_master: master.Master, name: str, group: dict, accepted: set[str]) -> dict:
     try:
         folder = os.path.join(salt_master.state_dir(), lookup.folder_name(name))
-        past_runs = cluster_store.past_runs(folder, RUNS_PER_CLUSTER)
-        minions = api.members(group["pillar"]) if group["pillar"] else {}
-        watch_status = store.known(salt_master, name, minions)
+        past_runs = cluster_store.read_past_runs(folder, RUNS_PER_CLUSTER)
+        minions = schema.map_minions(group["pillar"]) if group["pillar"] else {}
+        watch_status = store.read_watch_data(salt_master, name, minions)
         return fleet_status.judge(name, group, accepted, past_runs, watch_status)
     except Exception as exc:
         log.exception("cluster %s", name)  # an error in one cluster must not hide the others

@@ -14,14 +14,16 @@ from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
-from pve_corosync import api
 from pve_corosync.adapters import base
+from pve_corosync.api.settings import parse_settings
 from pve_corosync.cluster.cluster import Cluster
-from pve_corosync.diagnosis import outcomes, situation
+from pve_corosync.cluster.responses import decode_cluster
+from pve_corosync.cluster.run_locks import drop_dead_locks
 from pve_corosync.findings import found
 from pve_corosync.masterless import node_run, on_node
 from pve_corosync.node import children, etc_pve_client, peers, runs, syslog, systemd_timer
 from pve_corosync.plan.plan import Step
+from pve_corosync.verification import outcomes
 
 log = logging.getLogger(__name__)
 
@@ -55,7 +57,7 @@ class Sight:
         :param own: this node's facts, if they are known already.
         """
         self._known = own
-        return base.settled(self._look)
+        return base.gather_until_settled(self._look)
 
     def _look(self) -> tuple[Cluster, list]:
         own = self._known or self.own_facts()
@@ -63,7 +65,7 @@ class Sight:
         minions = {name: self.request.minions[name] for name in self.request.nodes}
         answers = {minions[name]: {"return": facts} for name, facts in self.peers.facts(own).items()}
         answers[minions[self.request.own]] = {"return": own}
-        observed, findings = situation.observe(minions, answers)
+        observed, findings = decode_cluster(minions, answers)
         self.request = self.request.fitted(observed)  # who has not joined is not asked again
         unreachable = [
             found("peer-unreachable", node=name, words={"why": text})
@@ -81,7 +83,7 @@ class LocalBackend(base.BaseBackend):
     :param over: names of runs that are known to be dead; their locks on nodes are no obstacle.
     """
 
-    settings = api.settings(None)
+    settings = parse_settings(None)
 
     def __init__(
         self,
@@ -99,35 +101,35 @@ class LocalBackend(base.BaseBackend):
         super().__init__(progress)
         self.jid = jid
         self.wait = wait
-        self.over = frozenset(over)
+        self.finished_runs = frozenset(over)
         self.sight = Sight(request, functions["corosync.facts"])
         self.lock: etc_pve_client.Lock | None = None
 
     def gather(self) -> tuple[Cluster, list]:
         """Return what this node can see of all, without the locks of dead runs, and findings."""
         cluster, findings = self.sight.gather()
-        cluster, _held, dead = situation.dead_runs(cluster, self.over)
+        cluster, _held, dead = drop_dead_locks(cluster, self.finished_runs)
         return cluster, findings + dead
 
-    def came_from(self) -> list[str]:
+    def read_origin_layouts(self) -> list[str]:
         """A node keeps no journal of runs, so where the last one came from is not known."""
         return []
 
-    def say(self, text: str) -> None:
-        super().say(text)
+    def report_progress(self, text: str) -> None:
+        super().report_progress(text)
         log.debug("%s", text)
 
-    def note(self, event: str, tag: str | int = "run", **data: Any) -> None:
+    def write_journal(self, event: str, tag: str | int = "run", **data: Any) -> None:
         """Put one line into the minion's log: a node keeps the outcomes of its steps, and no journal."""
         log.info("run %s (%s): %s %s", self.jid, tag, event, data)
 
-    def idle(self) -> tuple[Cluster, list]:
+    def gather_when_idle(self) -> tuple[Cluster, list]:
         """Gather until no node is busy with a run of the master, or the time to wait is over."""
         end = time.monotonic() + min(self.wait, IDLE_S)
         while True:
             cluster, findings = self.gather()
             busy = {node.busy["txn"] for node in cluster.answered.values() if node.busy}
-            if time.monotonic() >= end or not busy - self.over:
+            if time.monotonic() >= end or not busy - self.finished_runs:
                 return cluster, findings
             time.sleep(1.0)
 
@@ -140,9 +142,9 @@ class LocalBackend(base.BaseBackend):
         holder = {"node": self.request.own, "run": self.jid, "what": f"layout {layout}"}
         try:
             with (
-                base.hangup_ignored(),
+                base.ignore_hangup(),
                 runs.locked("alone", self.wait),
-                etc_pve_client.Lock(holder, self.wait, self.say) as self.lock,
+                etc_pve_client.Lock(holder, self.wait, self.report_progress) as self.lock,
             ):
                 yield
         except runs.Busy:
@@ -153,7 +155,7 @@ class LocalBackend(base.BaseBackend):
         finally:
             self.lock = None
 
-    def lost(self) -> bool:
+    def has_lost_lock(self) -> bool:
         """Tell whether the lock of the cluster is not this node's any more."""
         return bool(self.lock and self.lock.lost())
 
@@ -162,17 +164,17 @@ class LocalBackend(base.BaseBackend):
         begun = time.time()
         result = children.run(["systemctl", "start", "corosync.service"], timeout=START_TIMEOUT)
         if result.rc:
-            return f"systemctl start corosync: {result.complaint}{syslog.why(begun)}"
+            return f"systemctl start corosync: {result.complaint}{syslog.describe_start_failure(begun)}"
         systemd_timer.start_qdevice()
         return ""
 
-    def ask(
+    def call_nodes(
         self,
         nodes: Collection[str],
         function: str,
         kwarg: dict,
         wait: float,
-        heard: Callable[[str, dict], None] | None = None,
+        on_response: Callable[[str, dict], None] | None = None,
         grace: float | None = None,
     ) -> dict[str, dict]:
         """Call a function here, have the other nodes' part of it read, and return ``{minion: return
@@ -180,7 +182,9 @@ class LocalBackend(base.BaseBackend):
         own = self.request.own
         answers = {}
         if function == "pve_probe.links":
-            return self._test_links(nodes, kwarg | {"seconds": PROBE_S}, heard or (lambda name, answer: None))
+            return self._test_links(
+                nodes, kwarg | {"seconds": PROBE_S}, on_response or (lambda name, answer: None)
+            )
         if own in nodes:
             answers[own] = self._here(function, kwarg)
         if others := [name for name in nodes if name != own]:
@@ -191,9 +195,9 @@ class LocalBackend(base.BaseBackend):
             else:  # corosync.finish: a peer holds nothing of a run from here
                 of_peers = dict.fromkeys(others, True)
             answers |= {name: _good(value) for name, value in of_peers.items()}
-        if heard:
+        if on_response:
             for name, answer in answers.items():
-                heard(name, answer)
+                on_response(name, answer)
         return {self.request.minions[name]: answer for name, answer in answers.items()}
 
     def _test_links(
@@ -218,7 +222,7 @@ class LocalBackend(base.BaseBackend):
 
     def _here(self, function: str, kwarg: dict) -> dict:
         if function == "corosync.stage":
-            kwarg = {**kwarg, "ttl": STAGE_TTL, "takes_over": sorted(self.over)}
+            kwarg = {**kwarg, "ttl": STAGE_TTL, "takes_over": sorted(self.finished_runs)}
         error = f"the execution module {function.partition('.')[0]} is not there"
         try:
             if function in self.functions:

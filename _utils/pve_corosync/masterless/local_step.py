@@ -14,9 +14,9 @@ from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.node import Node
 from pve_corosync.cluster.topology import Topology
 from pve_corosync.conf.links import signatures
-from pve_corosync.diagnosis.case import Diagnosis
-from pve_corosync.diagnosis.choice import list_candidates
-from pve_corosync.diagnosis.rejoin import local_files
+from pve_corosync.diagnosis.diagnosis import Diagnosis
+from pve_corosync.diagnosis.failover_choice import list_candidates
+from pve_corosync.diagnosis.rejoin import list_local_files
 from pve_corosync.findings import Finding, errors, found
 from pve_corosync.masterless.on_node import NodeRequest
 from pve_corosync.messages import format_message
@@ -25,7 +25,7 @@ from pve_corosync.plan import planner, steps
 from pve_corosync.plan.plan import Plan, Step, Wait
 
 #: findings that an operator expects when a node is told to proceed without its peers.
-EXPECTED = ("node-skipped", "skip-no-quorum", "quorum-not-expected")
+EXPECTED_CODES = ("node-skipped", "skip-no-quorum", "quorum-not-expected")
 
 
 @dataclass(frozen=True)
@@ -36,10 +36,10 @@ class LocalStep:
     findings: list[Finding]
     summary: str
     diffs: dict[str, str]
-    cut: list[str]  #: the nodes that must run their own step
+    cut_off: list[str]  #: the nodes that must run their own step
 
 
-def local_share(request: NodeRequest, observed: Cluster) -> LocalStep:
+def plan_local_step(request: NodeRequest, observed: Cluster) -> LocalStep:
     """Return this node's local step of a degraded change; it only adds links.
 
     Disconnected nodes must arrive at identical files independently. So the step is planned only from this
@@ -56,12 +56,12 @@ def local_share(request: NodeRequest, observed: Cluster) -> LocalStep:
         force=[*request.force, "skip-no-quorum", "pve-not-mounted", "pve-hung"],
         fast=request.loaded.get("fast_ping"),
     )
-    findings = [item for item in plan.findings if item["code"] not in (*EXPECTED, "nothing-to-add")]
+    findings = [item for item in plan.findings if item["code"] not in (*EXPECTED_CODES, "nothing-to-add")]
     local_view = Cluster({name: local_node.with_facts(cluster_file=None)})
     if errors(findings, request.force):
         return _build_local_step("own-part", None, findings, list(request.peers), local_view)
     step = plan.steps[0] if plan.steps else None
-    files = local_files(nodes)
+    files = list_local_files(nodes)
     highest_version = max((file.version for file in files), default=0)
     if highest_version > plan.from_version:
         newest = [file for file in files if file.version == highest_version]
@@ -97,14 +97,14 @@ def _build_local_step(
     return LocalStep(step, findings, summary, planner.diffs(step.conf if step else "", observed), cut_off)
 
 
-def quorate_share(request: NodeRequest, observed: Cluster, plan: Plan) -> LocalStep | None:
+def plan_quorate_step(request: NodeRequest, observed: Cluster, plan: Plan) -> LocalStep | None:
     """Return the step of a degraded change for a quorate partition that other nodes are cut off from.
 
     The first step of the cluster-wide plan only adds links. The quorate nodes apply it through the cluster
     file, and the cut-off nodes adopt the same file in their local step.
 
     :param plan: the plan for all nodes.
-    :returns: as for :func:`local_share`; None if the plan has no such step.
+    :returns: as for :func:`plan_local_step`; None if the plan has no such step.
     """
     step = plan.first
     if not step:
@@ -169,12 +169,12 @@ def _build_adoption_step(
     return Step("local", version, text, summary, links=names, add=added, cost=format_message("no-more-loss"))
 
 
-def turn_of_others(request: NodeRequest, observed: Cluster) -> dict | None:
+def diagnose_pending_nodes(request: NodeRequest, observed: Cluster) -> dict | None:
     """Return the verdict for a cluster without quorum if this node has done its step and others have not.
 
     The step is done if the local file has a link of a layout that the cluster file, now read-only, lacks.
     """
-    local_node = request.here(observed)
+    local_node = request.get_local_node(observed)
     name = request.own
     files = [copies.Text(local_node.text(kind) or "") for kind in copies.FILES]
     if local_node.quorate or not local_node.runs or not all(file.text for file in files):
@@ -188,9 +188,11 @@ def turn_of_others(request: NodeRequest, observed: Cluster) -> dict | None:
     for layout in _list_failovers(request, observed):
         if added & {link.network for link in layout.links.values()}:
             candidate = request.with_layout(layout.name).fitted(observed)
-            local_step = local_share(candidate, observed)
+            local_step = plan_local_step(candidate, observed)
             if not local_step.step and not errors(local_step.findings, request.force):
-                return candidate.turn_of(candidate.left(observed, local_step.cut), observed)
+                return candidate.build_waiting_verdict(
+                    candidate.list_pending_nodes(observed, local_step.cut_off), observed
+                )
     return None
 
 

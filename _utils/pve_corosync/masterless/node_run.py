@@ -13,27 +13,29 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any
 
-from pve_corosync import api, commands
-from pve_corosync.cluster import certificates
+from pve_corosync import commands
+from pve_corosync.api.errors import RunError
+from pve_corosync.cluster import certificates, pinned_layout
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.node import Node
 from pve_corosync.cluster.topology import Topology
-from pve_corosync.diagnosis import checklist, pinned_layout, rejoin, verdict
-from pve_corosync.diagnosis.phases import wanted_primary
+from pve_corosync.diagnosis import rejoin, verdict
 from pve_corosync.findings import Finding, errors, found
 from pve_corosync.masterless import start
-from pve_corosync.masterless.local_step import LocalStep, local_share, quorate_share
+from pve_corosync.masterless.local_step import LocalStep, plan_local_step, plan_quorate_step
 from pve_corosync.masterless.on_node import NodeRequest
 from pve_corosync.messages import format_message
 from pve_corosync.plan import planner
+from pve_corosync.plan.phases import wanted_primary
 from pve_corosync.plan.plan import Plan, Step
-from pve_corosync.results import GOOD, Result
+from pve_corosync.results import SUCCESSFUL, Result
 from pve_corosync.rules.nodes import not_member
 from pve_corosync.run.backend import NodeBackend
-from pve_corosync.run.layout_run import NOTHING, LayoutRun, not_reached
+from pve_corosync.run.layout_run import NOT_GATHERED, LayoutRun, make_not_reached_finding
 from pve_corosync.run.merge import Merge
 from pve_corosync.run.request import without_files
 from pve_corosync.run.run import texts_by_node
+from pve_corosync.verification import checklist
 
 #: how long a started daemon may take until it can be asked.
 START_S = 20.0
@@ -41,7 +43,7 @@ START_S = 20.0
 ROUNDS = 3
 
 
-class LockHeld(api.RunError):
+class LockHeld(RunError):
     """Another run works on the links; the finding says which."""
 
 
@@ -51,17 +53,18 @@ class NodeRun(LayoutRun):
     :param degraded: without quorum, or where nodes are cut off: do this node's share of the degraded path.
     :param test: only tell what would be done.
     :param patience: seconds to wait for the others after this node's share.
-    :param hold: take the layout that highstate holds. :param home: see :meth:`NodeRequest.held`.
+    :param hold: take the layout that highstate holds. :param home: see
+    :meth:`NodeRequest.with_enforced_layout`.
     :param rejoin: change no other node, also if this one has quorum.
     """
 
     request: NodeRequest
-    ports: NodeBackend
+    backend: NodeBackend
 
     def __init__(
         self,
         request: NodeRequest,
-        ports: NodeBackend,
+        backend: NodeBackend,
         degraded: bool = False,
         test: bool = False,
         patience: float = 0.0,
@@ -69,7 +72,7 @@ class NodeRun(LayoutRun):
         home: bool = False,
         rejoin: bool = False,
     ):
-        super().__init__(request, ports)
+        super().__init__(request, backend)
         self.own = request.own
         self.console = request.console
         self.by = f"corosync.apply on {self.own}"
@@ -82,7 +85,7 @@ class NodeRun(LayoutRun):
         self.wanted: str | None = None  #: the layout that the configuration asks for; default the pillar's
         self.report.update({"node": self.own, "steps": [], "diffs": {}, "path": "none"})
         #: no layout is asked for: a node without quorum comes back to those that have it, and that is all.
-        self.only_rejoins = not (request.named or hold or degraded)
+        self.only_rejoins = not (request.named_layout or hold or degraded)
         #: the verdict, if the work itself knows the next step: {} if a finding names it.
         self.verdict: dict | None = None
         #: whether it is with those that have quorum, and did nothing else.
@@ -91,25 +94,25 @@ class NodeRun(LayoutRun):
     @property
     def here(self) -> Node:
         """This node as it was seen last."""
-        return self.request.here(self.observed)
+        return self.request.get_local_node(self.observed)
 
     def lacks_file(self) -> bool:
         """Tell whether this node runs, and only the file of those with quorum keeps it from them."""
         cluster = self.observed.toward(self.request.layout, self.request.skip)
-        return self.here.runs and self.own in rejoin.able(cluster, Topology(cluster))
+        return self.here.runs and self.own in rejoin.list_rejoinable(cluster, Topology(cluster))
 
     def look_and_hold(self) -> list[Finding]:
         """Gather the facts, and take the layout that is to be held by them, as long as nothing was changed;
         return the findings."""
-        findings = self.look()
+        findings = self.refresh_facts()
         self.take_layout()
         return findings
 
     def take_layout(self) -> None:
         """Take the layout that highstate holds, by what was seen last, if that is asked for."""
         if self.hold and not self.touched:
-            self.request, away = self.request.held(self.observed, self.home)
-            self.wanted = None if away else self.request.named
+            self.request, away = self.request.with_enforced_layout(self.observed, self.home)
+            self.wanted = None if away else self.request.named_layout
             self.report.away = away
             self.report.layout = self.request.layout.name
 
@@ -125,7 +128,7 @@ class NodeRun(LayoutRun):
         return refused
 
 
-def apply(request: NodeRequest, ports: NodeBackend, **how: Any) -> dict:
+def apply(request: NodeRequest, backend: NodeBackend, **how: Any) -> dict:
     """Take this node's cluster to a layout as far as one node can, and return the report.
 
     The verdict on the cluster names what a node is to do; after this node has done it, or could not, that
@@ -133,7 +136,7 @@ def apply(request: NodeRequest, ports: NodeBackend, **how: Any) -> dict:
 
     :param how: see :class:`NodeRun`.
     """
-    run = NodeRun(request, ports, **how)
+    run = NodeRun(request, backend, **how)
     with run.recorded():
         findings = run.look_and_hold()
         if run.rejoin and run.here.quorate:
@@ -144,9 +147,9 @@ def apply(request: NodeRequest, ports: NodeBackend, **how: Any) -> dict:
             result = _start_corosync(run, findings)
         if run.acts and result == "already":
             result = "reached"
-        if run.before is not NOTHING:
+        if run.before is not NOT_GATHERED:
             run.report.diffs = changed(run.before, run.observed)
-        if result not in GOOD:
+        if result not in SUCCESSFUL:
             run.report_state(run.observed)
         if result in ("already", "reached") and not run.test and not run.joined:
             _note_reached(run)
@@ -164,7 +167,7 @@ def _to_layout(run: NodeRun, findings: list[Finding], started: bool = False) -> 
     if run.here.quorate:
         return _through_cluster(run, findings)
     if run.degraded:
-        share = local_share(run.request, run.observed)
+        share = plan_local_step(run.request, run.observed)
         if run.refuses([*findings, *share.findings]):
             return "refused"
         return _would_share(run, share) if run.test else _after_share(run, share, _do_share(run, share))
@@ -178,8 +181,8 @@ def _note_reached(run: NodeRun) -> None:
     """Note the layout here, if this node does not know of it yet: another one may have taken it there."""
     name = run.request.layout.name
     loaded = run.request.loaded
-    before = pinned_layout.newest(loaded, run.observed)
-    fresh = pinned_layout.note(loaded, name, run.here.version, run.by, run.jid, before, run.wanted)
+    before = pinned_layout.find_newest_record(loaded, run.observed)
+    fresh = pinned_layout.build_record(loaded, name, run.here.version, run.by, run.jid, before, run.wanted)
     known = run.here.reached.to_dict() if run.here.reached else {}
     if any(known.get(key) != fresh[key] for key in ("cluster", "layout", "wanted", "version")):
         run.give_back([run.own], reached=fresh)
@@ -201,9 +204,9 @@ def _through_cluster(run: NodeRun, findings: list[Finding]) -> Result:
     if not plan.steps and not errors(plan.findings, request.force) and true:
         return run.ends("already", format_message("alone-already", version=plan.from_version), *plan.findings)
     try:
-        with run.ports.locked(run.request.layout.name):
+        with run.backend.locked(run.request.layout.name):
             # nobody else changes anything now
-            run.observed, findings = run.ports.idle()
+            run.observed, findings = run.backend.gather_when_idle()
             run.take_layout()
             share = _share_of_quorate(run, run.request.plan(run.observed, findings))
             if not share:
@@ -237,7 +240,7 @@ def _attempt(run: NodeRun, findings: list[Finding]) -> Result:
     failed = _carry_out(run, plan, run.request.nodes, parts)
     older: list[str] = []
     if not failed:
-        for names in run.with_older_file(plan.steps[-1]):
+        for names in run.find_outdated_nodes(plan.steps[-1]):
             older += names
     run.report_quorum_loss()
     result = "failed" if failed else _prove(run)
@@ -266,7 +269,7 @@ def _carry_out(run: NodeRun, plan: Plan, nodes: Sequence[str], parts: Merge) -> 
             return failed
         if failed := run.stage_plan(plan, nodes):
             return failed
-        return run.carry_out_steps(plan, earlier)
+        return run.execute_steps(plan, earlier)
     finally:
         run.give_back(nodes)
 
@@ -283,7 +286,7 @@ def _would_change(run: NodeRun, plan: Plan) -> Result:
     if checklist.passed(items):
         return "already"
     run.report.checklist = items
-    return run.ends("failed", format_message("alone-open"), *accepted, not_reached(items))
+    return run.ends("failed", format_message("alone-open"), *accepted, make_not_reached_finding(items))
 
 
 def _prove(run: NodeRun, already: bool = False) -> Result:
@@ -317,7 +320,7 @@ def _explain(run: NodeRun, failed: list[Finding]) -> None:
         run.look_and_hold()
     run.add_findings(*failed, first=True)
     again = run.request.command_again("apply")
-    on_master = run.request.on_master()
+    on_master = run.request.format_master_command()
     go_on = format_message("next-go-on", command=again)
     there = format_message("next-on-master", command=on_master)
     run.report.next = [go_on, there]
@@ -327,7 +330,7 @@ def _explain(run: NodeRun, failed: list[Finding]) -> None:
 
 
 def _share_of_quorate(run: NodeRun, plan: Plan) -> LocalStep | None:
-    return quorate_share(run.request, run.observed, plan) if run.degraded else None
+    return plan_quorate_step(run.request, run.observed, plan) if run.degraded else None
 
 
 def _would_share(run: NodeRun, share: LocalStep) -> Result:
@@ -336,7 +339,9 @@ def _would_share(run: NodeRun, share: LocalStep) -> Result:
     if share.step:
         run.report.steps = without_files([share.step])
         return run.ends("test", share.summary)
-    run.verdict = run.request.turn_of(run.request.left(run.observed, share.cut), run.observed)
+    run.verdict = run.request.build_waiting_verdict(
+        run.request.list_pending_nodes(run.observed, share.cut_off), run.observed
+    )
     run.report.steps = []
     return run.ends("waiting", share.summary)
 
@@ -348,7 +353,7 @@ def _do_share(run: NodeRun, share: LocalStep) -> list[Finding]:
     # a name of its own, as the node keeps the outcomes of a run by name and number
     run.txn = f"{run.jid}-part{run.acts}"
     run.touched = True
-    run.before = run.observed if run.before is NOTHING else run.before
+    run.before = run.observed if run.before is NOT_GATHERED else run.before
     run.report.steps = without_files([share.step])
     return _carry_out(run, _only(run, share.step), share.step.nodes, Merge(run, share.findings))
 
@@ -366,13 +371,13 @@ def _after_share(run: NodeRun, share: LocalStep, failed: list[Finding]) -> Resul
 
     findings, in_the_way = run.until(0 if missing else run.patience, look, lambda seen: not seen[1])
     if not missing and "alone-needs-all" not in [item["code"] for item in in_the_way]:
-        run.ports.say(format_message("joined", nodes=share.cut))
+        run.backend.report_progress(format_message("joined", nodes=share.cut_off))
         return _through_cluster(run, findings)
     request = run.request
-    left = request.left(run.observed, share.cut)
-    run.verdict = request.turn_of(left, run.observed)
+    left = request.list_pending_nodes(run.observed, share.cut_off)
+    run.verdict = request.build_waiting_verdict(left, run.observed)
     words = {"summary": share.summary, "seconds": run.patience, "missing": missing}
-    words |= {"cut": left or share.cut}
+    words |= {"cut": left or share.cut_off}
     remedy = run.verdict["command"] if run.verdict else ""
     if run.verdict and run.verdict["on"]:
         remedy = format_message("type-on", nodes=words["cut"], command=remedy)
@@ -392,8 +397,10 @@ def _start_corosync(run: NodeRun, findings: list[Finding]) -> Result:
     if run.here.fresh:
         return run.ends("refused", format_message("alone-no-cluster"), not_member(run.own))
     if not run.here.runs and not rejoin.is_stopped(run.here):
-        return run.ends("refused", format_message("alone-unreadable"), *findings, start.unreadable(run.here))
-    step, why = start.safe_start(run.request, run.observed)
+        return run.ends(
+            "refused", format_message("alone-unreadable"), *findings, start.report_unreadable(run.here)
+        )
+    step, why = start.plan_safe_start(run.request, run.observed)
     if step and run.test:
         return _would_start(run, findings, step)
     failed: list[Finding] = []
@@ -403,7 +410,7 @@ def _start_corosync(run: NodeRun, findings: list[Finding]) -> Result:
         findings = run.look_and_hold()
     if why or not step:
         run.verdict = {}
-        item, run.report.next = start.advice(run.request, run.observed, why, run.only_rejoins)
+        item, run.report.next = start.explain_unsafe_start(run.request, run.observed, why, run.only_rejoins)
         return run.ends("refused", format_message("alone-stopped"), *findings, item)
     if failed:
         result = run.ends("failed", step.text, *failed)
@@ -433,7 +440,7 @@ def _start_with_file(run: NodeRun, step: Step) -> tuple[Step, list[Finding], lis
     own = [run.own]
     ran = run.here.runs
     for turn in range(ROUNDS):
-        begun = run.ports.passed()
+        begun = run.backend.elapsed()
         run.txn = f"{run.jid}-start{turn}"
         run.touched = True
         try:
@@ -454,7 +461,7 @@ def _start_with_file(run: NodeRun, step: Step) -> tuple[Step, list[Finding], lis
         run.look_and_hold()
         if run.here.runs:
             return step, [], []  # someone else has started it
-        again, why = start.safe_start(run.request, run.observed)
+        again, why = start.plan_safe_start(run.request, run.observed)
         if again is None:
             return step, [], why
         if again.conf == step.conf:
@@ -464,8 +471,8 @@ def _start_with_file(run: NodeRun, step: Step) -> tuple[Step, list[Finding], lis
 
 
 def _start_daemon(run: NodeRun, step: Step) -> list[Finding]:
-    begun = run.ports.passed()
-    error = run.ports.start()
+    begun = run.backend.elapsed()
+    error = run.backend.start()
     missing = [error] if error else run.wait_for(version=step.version, deadline=START_S)
     if missing:
         failed = [found("step-failed", "start", node=run.own, words={"text": step.text, "missing": missing})]
@@ -478,7 +485,7 @@ def _start_daemon(run: NodeRun, step: Step) -> list[Finding]:
 
 def _would_start(run: NodeRun, findings: list[Finding], step: Step) -> Result:
     """Report a start that would be done, and what would follow it."""
-    then = None if run.only_rejoins else start.expected(run.request, run.observed, step)
+    then = None if run.only_rejoins else start.predict_cluster(run.request, run.observed, step)
     later: list[Step] = []
     if then:
         plan = run.request.plan(then, findings)
@@ -504,7 +511,7 @@ def _only(run: NodeRun, step: Step) -> Plan:
 
 def no_quorum(request: NodeRequest, observed: Cluster) -> Finding:
     """Return the finding on a node without quorum where nothing may be touched."""
-    votes = request.here(observed).quorum
+    votes = request.get_local_node(observed).quorum
     command = verdict.of_request(request, observed, on_node=request.console)["command"]
     command = command or request.console.command("corosync.status")
     words = {"total": votes.get("total"), "expected": votes.get("expected")}

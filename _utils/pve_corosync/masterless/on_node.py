@@ -7,11 +7,11 @@ from collections.abc import Iterable
 from dataclasses import replace
 from typing import Any, TypeVar
 
-from pve_corosync import api
+from pve_corosync.api.errors import RunError
+from pve_corosync.cluster import pinned_layout
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.node import Node
 from pve_corosync.commands import Console, call
-from pve_corosync.diagnosis import pinned_layout
 from pve_corosync.findings import Finding, found, ordered
 from pve_corosync.messages import format_message
 from pve_corosync.pillar import schema
@@ -27,7 +27,7 @@ class NodeRequest(request_of_master.Request):
     :param minion: this minion's id. :param host: this node's name in corosync, or its host name.
     :param over_ssh: the report is read on a master that uses salt-ssh.
     :raises schema.LayoutError: bad pillar, or unknown layout.
-    :raises api.RunError: no pillar, or one without this node.
+    :raises RunError: no pillar, or one without this node.
     """
 
     #: the name of this node.
@@ -45,14 +45,14 @@ class NodeRequest(request_of_master.Request):
     ):
         if pillar is None:
             details = {"host": host, "minion": minion}
-            raise api.RunError(found("pillar-none", "ssh" if over_ssh else "alone", words=details))
+            raise RunError(found("pillar-none", "ssh" if over_ssh else "alone", words=details))
         super().__init__(pillar, layout, skip=skip, force=force)
-        self.named = layout
+        self.named_layout = layout
         nodes = self.layout.nodes
         by_minion = [name for name, row in nodes.items() if row.minion == minion]
         if host not in nodes and not by_minion:
             details = {"nodes": sorted(nodes)}
-            raise api.RunError(found("alone-stranger", host=host, minion=minion, words=details))
+            raise RunError(found("alone-stranger", host=host, minion=minion, words=details))
         self.own = host if host in nodes else by_minion[0]
         #: pillar problems that do not block work on this node.
         self.findings = self._adopt_minion_id(str(minion))
@@ -79,7 +79,9 @@ class NodeRequest(request_of_master.Request):
         """``{node: minion id}`` of the other nodes that are not skipped."""
         return {name: self.minions[name] for name in self.nodes if name != self.own}
 
-    def held(self: RequestT, observed: Cluster, home: bool = False) -> tuple[RequestT, dict | None]:
+    def with_enforced_layout(
+        self: RequestT, observed: Cluster, home: bool = False
+    ) -> tuple[RequestT, dict | None]:
         """Return the request for the layout that highstate enforces: the pinned or the configured one.
 
         :param home: the state fails back automatically, as does a state that names a layout. Every highstate
@@ -87,16 +89,16 @@ class NodeRequest(request_of_master.Request):
         :returns: the request, and the layout record with the failback command (None for the configured
             layout).
         """
-        pinned = pinned_layout.away(self.loaded, observed)
-        if pinned and (home or self.named) and not pinned.planned(time.time()):
+        pinned = pinned_layout.find_pin(self.loaded, observed)
+        if pinned and (home or self.named_layout) and not pinned.is_planned(time.time()):
             pinned = None
-        request = self._but(layout=schema.resolve(self.loaded, None if pinned else self.named))
+        request = self._but(layout=schema.resolve(self.loaded, None if pinned else self.named_layout))
         if not pinned:
             return request, None
-        record = pinned.to_dict() | {"command": request.on_master()}
+        record = pinned.to_dict() | {"command": request.format_master_command()}
         return request._but(layout=schema.resolve(self.loaded, pinned.layout)), record
 
-    def here(self, observed: Cluster) -> Node:
+    def get_local_node(self, observed: Cluster) -> Node:
         """Return this node as observed."""
         return observed.answered[self.own]
 
@@ -107,7 +109,7 @@ class NodeRequest(request_of_master.Request):
     def _format_call(self, function: str) -> str:
         return call(function, self.layout.name, self.skip, self.force)
 
-    def left(self, observed: Cluster, cut_off: list[str]) -> list[str]:
+    def list_pending_nodes(self, observed: Cluster, cut_off: list[str]) -> list[str]:
         """Return the nodes of ``cut_off`` whose step is pending: they do not run this node's file yet."""
 
         def file_and_version(name: str) -> tuple:
@@ -116,19 +118,21 @@ class NodeRequest(request_of_master.Request):
 
         return [name for name in cut_off if file_and_version(name) != file_and_version(self.own)]
 
-    def turn_of(self, pending: list[str], observed: Cluster) -> dict | None:
+    def build_waiting_verdict(self, pending: list[str], observed: Cluster) -> dict | None:
         """Return the verdict that this node has done its step and the nodes in ``pending`` must do theirs."""
         if not pending:
             return None
         finished = [name for name in self.nodes if name not in pending]
         text = format_message(
-            "turn-of/whole" if self.here(observed).quorate else "turn-of", done=finished, left=pending
+            "turn-of/whole" if self.get_local_node(observed).quorate else "turn-of",
+            done=finished,
+            left=pending,
         )
         command = self.console.command(f"{self._format_call('apply')} degraded=True", pending)
         verdict = {"kind": "waiting", "ok": False, "text": text, "command": command, "also": []}
-        return verdict | {"on": self.console.place(pending)}
+        return verdict | {"on": self.console.list_consoles(pending)}
 
-    def on_master(self) -> str:
+    def format_master_command(self) -> str:
         """Return the command line for the master."""
         return super().whole_job()
 
@@ -152,7 +156,7 @@ class NodeRequest(request_of_master.Request):
             step_names = [
                 format_message("step-named", number=step.number, text=step.text) for step in remote_steps
             ]
-            details = {"which": step_names, "command": self.on_master()}
+            details = {"which": step_names, "command": self.format_master_command()}
             numbers = [step.number for step in remote_steps]
             finding = found("alone-needs-all", steps=numbers, words=details)
             plan.findings = ordered([*plan.findings, finding])

@@ -22,12 +22,12 @@ from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.node import Node
 from pve_corosync.cluster.topology import Topology
 from pve_corosync.conf.links import is_goal
-from pve_corosync.diagnosis import checklist
 from pve_corosync.findings import errors
-from pve_corosync.masterless.local_step import EXPECTED
+from pve_corosync.masterless.local_step import EXPECTED_CODES
 from pve_corosync.messages import format_message
 from pve_corosync.pillar.layout import Layout
 from pve_corosync.rules import every
+from pve_corosync.verification import checklist
 
 #: ``config.reload_status`` of a daemon that has its file: no reload yet, or a good one.
 RELOADED = (None, 1)
@@ -71,7 +71,7 @@ def proof(facts: dict, layout: Layout, own: str, noted: object = None) -> list[s
     cluster = Cluster({own: node}).toward(layout, others)
     wrong = errors(every.check(cluster))
     items = checklist.checklist(cluster, checklist.LINK_ITEMS)
-    reasons = [item["text"] for item in wrong if item["code"] not in EXPECTED]
+    reasons = [item["text"] for item in wrong if item["code"] not in EXPECTED_CODES]
     return reasons + [
         format_message("item-is", item=item["item"], seen=item["seen"]) for item in items if not item["ok"]
     ]

@@ -12,15 +12,17 @@ from pve_corosync.messages import format_message
 from pve_corosync.plan.plan import Step
 
 
-def unreadable(node: Node) -> Finding:
+def report_unreadable(node: Node) -> Finding:
     """Return the finding for a daemon that may be running but cannot be queried."""
     return found("runtime-unreadable", "alone", node=node.name, state=node.state)
 
 
-def safe_start(request: NodeRequest, observed: Cluster) -> tuple[Step | None, list[str]]:
+def plan_safe_start(request: NodeRequest, observed: Cluster) -> tuple[Step | None, list[str]]:
     """Return ``(the step that starts this node's Corosync, [])``, or ``(None, why it is not safe)``: see
-    :func:`.diagnosis.rejoin.file_to_start`."""
-    file, reasons = rejoin.file_to_start(observed, request.own, request.layout.cluster_name, request.peers)
+    :func:`.diagnosis.rejoin.choose_start_file`."""
+    file, reasons = rejoin.choose_start_file(
+        observed, request.own, request.layout.cluster_name, request.peers
+    )
     if file is None:
         return None, reasons
     others = [node for name, node in observed.answered.items() if name != request.own]
@@ -38,7 +40,7 @@ def safe_start(request: NodeRequest, observed: Cluster) -> tuple[Step | None, li
     ), []
 
 
-def expected(request: NodeRequest, observed: Cluster, step: Step) -> Cluster | None:
+def predict_cluster(request: NodeRequest, observed: Cluster, step: Step) -> Cluster | None:
     """Return the expected cluster once this node's daemon runs; None if it would have no quorum."""
     doc = conf.parse(step.conf)
     local_name = request.own
@@ -72,7 +74,7 @@ def expected(request: NodeRequest, observed: Cluster, step: Step) -> Cluster | N
     )
 
 
-def advice(
+def explain_unsafe_start(
     request: NodeRequest, observed: Cluster, reasons: list[str], rejoin_only: bool
 ) -> tuple[Finding, list[str]]:
     """Return the finding for an unsafe start, and the commands to try next.

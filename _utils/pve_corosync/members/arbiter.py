@@ -5,9 +5,9 @@ from __future__ import annotations
 from typing import Any
 
 from pve_corosync.cluster import answers
-from pve_corosync.diagnosis import situation
+from pve_corosync.cluster.responses import extract_error, shorten_error
 from pve_corosync.findings import Finding, found
-from pve_corosync.members.device_state import arbiter_of
+from pve_corosync.members.device_state import get_arbiter_address
 from pve_corosync.members.procedure import WAIT, Procedure, Stopped
 from pve_corosync.messages import format_message
 from pve_corosync.texts import split_lines
@@ -34,12 +34,12 @@ class Arbiter:
         self.host = wanted["host"]
 
     def _call(self, function: str, kwarg: dict, wait: float = WAIT) -> Any:
-        event = self.run.ports.elsewhere(self.minion, function, kwarg, wait)
+        event = self.run.backend.call_outside_minion(self.minion, function, kwarg, wait)
         if event is None:
             raise Stopped(format_message("arbiter-silent", minion=self.minion))
         value, problem = answers.checked(event.get("return"))
         if problem or not event.get("success", True) or event.get("retcode"):
-            error = situation.last_line(problem or situation.answer_error(event) or str(value))
+            error = shorten_error(problem or extract_error(event) or str(value))
             raise Stopped(format_message("arbiter-failed", minion=self.minion, what=function, error=error))
         return value
 
@@ -50,19 +50,19 @@ class Arbiter:
             error = (
                 result["stderr"] or result["stdout"] or format_message("exit-code", code=result["retcode"])
             )
-            error = situation.last_line(error)
+            error = shorten_error(error)
             raise Stopped(format_message("arbiter-failed", minion=self.minion, what=argv[0], error=error))
         return result["stdout"]
 
-    def installed(self) -> bool:
+    def is_installed(self) -> bool:
         return bool(self._call("cmd.has_exec", {"cmd": "corosync-qnetd-certutil"}))
 
     def install(self) -> None:
         """Install the package, which creates the certificate authority and starts the daemon."""
         run = self.run
         text = format_message("install/on", package=QNETD, node=self.minion)
-        begun = run.ports.passed()
-        run.ports.say(text)
+        begun = run.backend.elapsed()
+        run.backend.report_progress(text)
         self._call("pkg.install", {"pkgs": [QNETD], "refresh": True}, INSTALL_WAIT)
         run.note_act(run.add_row(text, [self.minion], {}, begun))
 
@@ -80,12 +80,14 @@ class Arbiter:
             findings.append(found("device-arbiter", nodes=unreachable, words=params))
         clients = self._run_program("corosync-qnetd-tool", "-l", "-c", cluster)
         active_services = [row for row in services.values() if row["active"]]
-        if "Client address:" in clients and not any(arbiter_of(row) == self.host for row in active_services):
+        if "Client address:" in clients and not any(
+            get_arbiter_address(row) == self.host for row in active_services
+        ):
             params = {"host": self.host, "cluster": cluster}
             findings.append(found("device-arbiter", "namesake", nodes=[], words=params))
         return findings
 
-    def authority(self) -> str:
+    def read_ca_certificate(self) -> str:
         """Return the arbiter's CA certificate, as PEM."""
         text = self._run_program("certutil", "-L", "-d", f"sql:{STORE}", "-n", "QNet CA", "-a")
         return "\n".join(line.strip() for line in split_lines(text.strip()))

@@ -11,7 +11,7 @@ from pve_corosync.members.ready_check import Check
 from pve_corosync.messages import format_message
 
 #: the schema of a node's Ceph survey; without Ceph it has only ``configured``.
-SURVEY = {
+SURVEY_SCHEMA = {
     "configured!": answers.flag,
     "osds noout up refusals unanswered lagging": [answers.text],
     "steady_s": answers.number,

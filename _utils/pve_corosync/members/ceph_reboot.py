@@ -9,11 +9,11 @@ from collections.abc import Sequence
 from typing import Any
 
 from pve_corosync.cluster.answers import checked
-from pve_corosync.diagnosis import phases
 from pve_corosync.findings import errors
-from pve_corosync.members.ceph import SURVEY, check_ceph
+from pve_corosync.members.ceph import SURVEY_SCHEMA, check_ceph
 from pve_corosync.members.procedure import Procedure, Stopped
 from pve_corosync.messages import format_message
+from pve_corosync.plan import phases
 from pve_corosync.run.backend import MasterBackend
 from pve_corosync.run.request import Request
 
@@ -27,7 +27,7 @@ NO_CEPH = {"configured": False}
 
 
 def mark_unchecked(
-    request: Request, ports: MasterBackend, nodes: Sequence[str], returned: dict[str, Any]
+    request: Request, backend: MasterBackend, nodes: Sequence[str], returned: dict[str, Any]
 ) -> dict[str, Any]:
     """Return answers to ``corosync.ready_facts``, with Ceph as not known on each node of an earlier release
     if another node has Ceph.
@@ -38,7 +38,7 @@ def mark_unchecked(
     if not outdated:
         return returned
     others = [name for name in nodes if name not in returned]
-    answers = ports.ask(others, "corosync.ready_facts", {}, SURVEY_S) if others else {}
+    answers = backend.call_nodes(others, "corosync.ready_facts", {}, SURVEY_S) if others else {}
     rows = returned | phases.values(request.minions, others, answers)[0]
     if not any(map(_has_ceph, rows.values())):
         return returned
@@ -57,20 +57,20 @@ def _has_ceph(facts: Any) -> bool:
 
 def wait_until_stoppable(run: Procedure, node: str, patience: float) -> None:
     """Wait until Ceph has recovered from the last reboot. The check that follows refuses if it has not."""
-    started = run.ports.passed()
+    started = run.backend.elapsed()
     announced = ""
     while True:
         check = check_ceph(node, *_fetch_survey(run, node))
         if check is None or check.finding is None:
             return
         limit = patience if errors([check.finding], run.request.force) else min(patience, FORCED_S)
-        if run.ports.passed() - started > limit:
+        if run.backend.elapsed() - started > limit:
             return
         if check.text != announced:
             announced = check.text
-            run.ports.say(format_message("reboot/ceph-wait", node=node, why=announced))
-        run.give_way()
-        run.ports.sleep(PAUSE_S)
+            run.backend.report_progress(format_message("reboot/ceph-wait", node=node, why=announced))
+        run.stop_if_preempted()
+        run.backend.sleep(PAUSE_S)
 
 
 def set_noout(run: Procedure, node: str) -> list[str]:
@@ -83,29 +83,31 @@ def set_noout(run: Procedure, node: str) -> list[str]:
         text = format_message("reboot/ceph-unknown", node=node, error=error)
         if "reboot-unread" not in run.request.force:
             raise Stopped(text)
-        run.ports.say(text)
+        run.backend.report_progress(text)
         return []
     if not survey["configured"]:
         return []
     if osds := [name for name in survey["osds"] if name not in survey["noout"]]:
-        run.on(node, format_message("reboot/ceph-noout", osds=osds), "corosync.ceph_noout", {"osds": osds})
+        run.run_on_node(
+            node, format_message("reboot/ceph-noout", osds=osds), "corosync.ceph_noout", {"osds": osds}
+        )
     return survey["up"]
 
 
-def wait_until_back(run: Procedure, node: str, daemons: Sequence[str], patience: float) -> None:
+def wait_for_daemons(run: Procedure, node: str, daemons: Sequence[str], patience: float) -> None:
     """Wait until the daemons that were up before the reboot are up again."""
 
     def describe_missing() -> str:
         survey, error = _fetch_survey(run, node)
         missing = error or ", ".join(name for name in daemons if name not in (survey or {}).get("up", ()))
         if missing:
-            run.ports.sleep(PAUSE_S)
+            run.backend.sleep(PAUSE_S)
         return missing
 
     if not daemons:
         return
     text = format_message("reboot/ceph-back", node=node, daemons=daemons)
-    run.ports.say(format_message("reboot/ceph-wait", node=node, why=text))
+    run.backend.report_progress(format_message("reboot/ceph-wait", node=node, why=text))
     if missing := run.wait_for(node, text, patience, describe_missing):
         raise Stopped(format_message("reboot/ceph-down", node=node, missing=missing))
 
@@ -115,7 +117,7 @@ def unset_noout(run: Procedure, nodes: Sequence[str]) -> None:
     facts = run.ask(nodes, "corosync.ready_facts", {"brief": True}, SURVEY_S)[0] if nodes else {}
     for node, row in facts.items():
         if osds := row.get("noout"):
-            run.on(node, format_message("reboot/ceph-unset", osds=osds), "corosync.ceph_noout")
+            run.run_on_node(node, format_message("reboot/ceph-unset", osds=osds), "corosync.ceph_noout")
 
 
 def _fetch_survey(run: Procedure, node: str) -> tuple[dict[str, Any] | None, str]:
@@ -126,4 +128,4 @@ def _fetch_survey(run: Procedure, node: str) -> tuple[dict[str, Any] | None, str
     survey = responses[node].get("ceph", NO_CEPH)
     if survey is None:
         return None, responses[node]["problems"]["ceph"]
-    return checked(survey, SURVEY)
+    return checked(survey, SURVEY_SCHEMA)

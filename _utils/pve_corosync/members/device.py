@@ -15,23 +15,24 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any
 
+from pve_corosync.cluster import state_rows
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.topology import Topology
-from pve_corosync.diagnosis import situation
 from pve_corosync.findings import errors, found, refusal
 from pve_corosync.members.arbiter import INSTALL_WAIT, QNETD, Arbiter
 from pve_corosync.members.device_state import (
     SECTION,
+    build_settings,
+    check_all_healthy,
     check_device,
-    check_whole,
-    section,
-    votes_of_device,
-    without_certificate,
-    without_service,
+    find_stale_services,
+    find_uncertified,
+    get_device_votes,
 )
 from pve_corosync.members.procedure import Procedure, Stopped, procedure
 from pve_corosync.messages import format_message
 from pve_corosync.plan.plan import Step
+from pve_corosync.plan.writer import choose_writer
 from pve_corosync.results import Result
 from pve_corosync.rules.nodes import busy
 
@@ -51,17 +52,17 @@ def device(run: Procedure, test: bool = False) -> Result:
     if wanted is None:
         run.refused([found("device-none")])
         return "refused"
-    cluster = run.without_dead_runs(test)
+    cluster = run.take_over_dead_runs(test)
     active_layouts = cluster.in_force(request.layouts())
     view = Topology(cluster.toward(request.layout, request.skip))
-    problems = [*busy(cluster), *check_whole(view, active_layouts)]
+    problems = [*busy(cluster), *check_all_healthy(view, active_layouts)]
     if wanted:
         problems += check_device(view, request.layout, wanted)
     if run.refused(problems):
         return "refused"
     request = run.request = request.for_layout_in_force(active_layouts)
     run.report.update(request.head())
-    services = run.values(request.nodes, "corosync.device")
+    services = run.query_nodes(request.nodes, "corosync.device")
     if wanted:
         return _set_up(run, wanted, cluster, services, test)
     return _remove(run, cluster, services, test)
@@ -72,12 +73,12 @@ def _set_up(run: Procedure, wanted: dict, cluster: Cluster, services: dict[str, 
     request = run.request
     cluster_name = request.layout.cluster_name
     arbiter = Arbiter(run, wanted)
-    installed = arbiter.installed()
+    installed = arbiter.is_installed()
     if installed and run.refused(arbiter.check(cluster_name, services)):
         return "refused"
-    steps = _plan_steps(run, cluster, section(request.layout, wanted))
-    uncertified = without_certificate(services, arbiter.authority() if installed else "", cluster_name)
-    idle = list(services) if steps else without_service(services, request.layout, wanted)
+    steps = _plan_steps(run, cluster, build_settings(request.layout, wanted))
+    uncertified = find_uncertified(services, arbiter.read_ca_certificate() if installed else "", cluster_name)
+    idle = list(services) if steps else find_stale_services(services, request.layout, wanted)
     actions = {
         format_message("install/on", package=QNETD, node=wanted["minion"]): not installed,
         format_message("device-certificates", nodes=uncertified): uncertified,
@@ -91,14 +92,14 @@ def _set_up(run: Procedure, wanted: dict, cluster: Cluster, services: dict[str, 
         if run.refused(arbiter.check(cluster_name, services)):
             return "refused"
     _issue_certificates(run, arbiter, services)
-    run.carry_out_steps(steps, request.nodes, situation.choose_writer(request.nodes, cluster))
-    run.on_all(
+    run.execute_steps(steps, request.nodes, choose_writer(request.nodes, cluster))
+    run.run_on_nodes(
         sorted({*idle, *uncertified}),
         format_message("device-start", service=QDEVICE),
         "corosync.device_start",
     )
     after = _wait_for_votes(run, lambda votes: all(votes.values()))
-    no_vote = [node for node, number in votes_of_device(after).items() if not number]
+    no_vote = [node for node, number in get_device_votes(after).items() if not number]
     if no_vote:
         raise Stopped(
             format_message("device-no-vote/after", host=wanted["host"], nodes=no_vote, seconds=VOTE_S)
@@ -111,7 +112,7 @@ def _remove(run: Procedure, cluster: Cluster, services: dict[str, dict], test: b
     """Remove the device, and its leftovers on the nodes."""
     steps = _plan_steps(run, cluster, {SECTION: None})
     running = [node for node, row in services.items() if row["active"] or row["enabled"]]
-    registered = [node for node, number in votes_of_device(cluster).items() if number is not None]
+    registered = [node for node, number in get_device_votes(cluster).items() if number is not None]
     with_leftovers = sorted(
         {*running, *registered, *(node for node, row in services.items() if row["store"])}
     )
@@ -123,20 +124,20 @@ def _remove(run: Procedure, cluster: Cluster, services: dict[str, dict], test: b
     state = format_message("device-gone", cluster=run.request.layout.cluster_name)
     if test:
         return _report_dry_run(run, actions, state)
-    run.on_all(running, format_message("device-stop", service=QDEVICE), "corosync.device_stop")
-    run.carry_out_steps(steps, run.request.nodes, situation.choose_writer(run.request.nodes, cluster))
-    run.on_all(with_leftovers, format_message("device-forget"), "corosync.device_forget")
+    run.run_on_nodes(running, format_message("device-stop", service=QDEVICE), "corosync.device_stop")
+    run.execute_steps(steps, run.request.nodes, choose_writer(run.request.nodes, cluster))
+    run.run_on_nodes(with_leftovers, format_message("device-forget"), "corosync.device_forget")
     after = _wait_for_votes(run, lambda votes: not any(number is not None for number in votes.values()))
     return _finish(run, after, state, any(actions.values()))
 
 
-def equip(run: Procedure, node: str, wanted: dict) -> None:
+def set_up_on_node(run: Procedure, node: str, wanted: dict) -> None:
     """Set up the cluster's quorum device on a node that has joined."""
-    services = run.values([node], "corosync.device")
+    services = run.query_nodes([node], "corosync.device")
     certified = _issue_certificates(run, Arbiter(run, wanted), services)
-    if certified or without_service(services, run.request.layout, wanted):
-        run.on_all([node], format_message("device-start", service=QDEVICE), "corosync.device_start")
-    if not votes_of_device(_wait_for_votes(run, lambda votes: votes.get(node))).get(node):
+    if certified or find_stale_services(services, run.request.layout, wanted):
+        run.run_on_nodes([node], format_message("device-start", service=QDEVICE), "corosync.device_start")
+    if not get_device_votes(_wait_for_votes(run, lambda votes: votes.get(node))).get(node):
         raise Stopped(format_message("device-no-vote", host=wanted["host"], nodes=[node]))
 
 
@@ -162,27 +163,29 @@ def _issue_certificates(run: Procedure, arbiter: Arbiter, services: dict[str, di
     cluster = run.request.layout.cluster_name
     lacking = [name for name, row in services.items() if not row["installed"]]
     kwargs: dict[str, Any] = {"pkgs": [QDEVICE], "refresh": True}
-    run.on_all(lacking, format_message("install", package=QDEVICE), "pkg.install", kwargs, INSTALL_WAIT)
-    authority = arbiter.authority()
-    uncertified = without_certificate(services, authority, cluster)
+    run.run_on_nodes(lacking, format_message("install", package=QDEVICE), "pkg.install", kwargs, INSTALL_WAIT)
+    authority = arbiter.read_ca_certificate()
+    uncertified = find_uncertified(services, authority, cluster)
     for name in uncertified:
         kwargs = {"authority": authority, "cluster": cluster}
-        response = run.on(
+        response = run.run_on_node(
             name, format_message("device-request", node=name), "corosync.device_request", kwargs
         )
         kwargs = {"certificate": arbiter.sign(response["request"], cluster, name), "cluster": cluster}
-        run.on(name, format_message("device-certificate", node=name), "corosync.device_certificate", kwargs)
+        run.run_on_node(
+            name, format_message("device-certificate", node=name), "corosync.device_certificate", kwargs
+        )
     return uncertified
 
 
 def _wait_for_votes(run: Procedure, condition: Callable[[dict], Any]) -> Cluster:
     """Poll until the device's votes satisfy ``condition``, and return the last observed cluster."""
-    return run.until(VOTE_S, run.cluster_now, lambda cluster: condition(votes_of_device(cluster)))
+    return run.until(VOTE_S, run.observe_cluster, lambda cluster: condition(get_device_votes(cluster)))
 
 
 def _finish(run: Procedure, cluster: Cluster, text: str, changed: bool) -> Result:
     """Return the result of the run, or raise :class:`Stopped` if a node has no quorum."""
-    run.report.state = situation.state_now(cluster)
+    run.report.state = state_rows.list_node_states(cluster)
     nodes = cluster.answered
     lost = [name for name, node in nodes.items() if not node.quorate]
     if lost:

@@ -12,7 +12,7 @@ from pve_corosync import addresses
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.topology import Topology
 from pve_corosync.findings import Finding, found
-from pve_corosync.members.entry import read_only
+from pve_corosync.members.entry import find_read_only
 from pve_corosync.messages import format_message
 from pve_corosync.pillar.layout import Layout
 from pve_corosync.rules import start
@@ -22,7 +22,7 @@ SECTION = "quorum.device"
 NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9._-]{0,63}")
 
 
-def section(layout: Layout, wanted: dict) -> dict[str, str | None]:
+def build_settings(layout: Layout, wanted: dict) -> dict[str, str | None]:
     """Return a device's corosync.conf settings, in the form of ``conf.links.settings``."""
     prefer = wanted["prefer"]
     return {
@@ -35,13 +35,13 @@ def section(layout: Layout, wanted: dict) -> dict[str, str | None]:
     }
 
 
-def without_certificate(services: dict[str, dict], authority: str, cluster: str) -> list[str]:
+def find_uncertified(services: dict[str, dict], authority: str, cluster: str) -> list[str]:
     """Return the nodes that lack a certificate of this authority for this cluster."""
     expected = (authority, cluster)
     return [name for name, row in services.items() if (row["authority"], row["cluster"]) != expected]
 
 
-def without_service(services: dict[str, dict], layout: Layout, wanted: dict) -> list[str]:
+def find_stale_services(services: dict[str, dict], layout: Layout, wanted: dict) -> list[str]:
     """Return the nodes whose service is stopped or disabled, or runs with other settings than wanted."""
     prefer = wanted["prefer"]
     tie_breaker = str(layout.nodes[prefer].nodeid) if prefer else "lowest"
@@ -49,23 +49,23 @@ def without_service(services: dict[str, dict], layout: Layout, wanted: dict) -> 
         name
         for name, row in services.items()
         if not (row["active"] and row["enabled"])
-        or (arbiter_of(row), row["tie_breaker"]) != (wanted["host"], tie_breaker)
+        or (get_arbiter_address(row), row["tie_breaker"]) != (wanted["host"], tie_breaker)
     ]
 
 
-def arbiter_of(service: dict) -> str:
+def get_arbiter_address(service: dict) -> str:
     return addresses.canonical(service["arbiter"])
 
 
-def votes_of_device(cluster: Cluster) -> dict[str, int | None]:
+def get_device_votes(cluster: Cluster) -> dict[str, int | None]:
     """Return the votes that the device gives each node; None if no device is registered."""
     return {name: node.quorum.get("qdevice_votes") for name, node in cluster.answered.items()}
 
 
-def check_whole(view: Topology, active_layouts: list[str]) -> list[Finding]:
+def check_all_healthy(view: Topology, active_layouts: list[str]) -> list[Finding]:
     """Return why a device cannot be set up, changed or removed now; that needs all nodes healthy."""
     absent = [name for name in sorted(view.layout.nodes) if name not in view.members]
-    lost = read_only(view.members)
+    lost = find_read_only(view.members)
     reasons = []
     if absent:
         reasons.append(format_message("device-away", nodes=absent))
@@ -87,13 +87,13 @@ def check_device(view: Topology, layout: Layout, wanted: dict) -> list[Finding]:
     uneven = [f"{node} {votes}" for node, votes in view.votes.items() if votes != 1]
     if uneven:
         findings.append(found("device-refused", "votes", words={"uneven": uneven}))
-    for reason in _find_start_blockers(view.cluster, section(layout, wanted)):
-        findings.append(found("device-refused", "start", key=reason.key, words={"why": reason.why}))
+    for reason in _find_start_blockers(view.cluster, build_settings(layout, wanted)):
+        findings.append(found("device-refused", "start", key=reason.key, words={"why": reason.text}))
     if not NAME.fullmatch(name):
         findings.append(found("device-refused", "name", words={"cluster": name}))
     if not wanted["minion"]:
         findings.append(found("device-refused", "minion"))
-    if shared := over_links(view, layout, wanted["host"]):
+    if shared := find_shared_network(view, layout, wanted["host"]):
         findings.append(found("device-network", network=shared, words={"host": wanted["host"]}))
     return findings
 
@@ -103,16 +103,16 @@ def _find_start_blockers(cluster: Cluster, settings: dict[str, str | None]) -> l
     if not cluster.base:
         return []
     document = cluster.document()
-    existing = start.of_file(document.text)
+    existing = start.check_file(document.text)
     for path, value in settings.items():
         if value is None:
             document.remove(path)
         else:
             document.set(path, value)
-    return [reason for reason in start.of_file(document.text) if reason not in existing]
+    return [reason for reason in start.check_file(document.text) if reason not in existing]
 
 
-def over_links(view: Topology, layout: Layout, host: str) -> str:
+def find_shared_network(view: Topology, layout: Layout, host: str) -> str:
     """Return the network whose failure would cut both all links and the route to the arbiter, or ""."""
     networks = {link.network for link in layout.links.values()}
     if len(networks) != 1:

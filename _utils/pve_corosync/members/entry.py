@@ -18,20 +18,20 @@ from pve_corosync.pillar.layout import Layout
 from pve_corosync.plan.plan import Step, Wait
 
 
-def running_others(cluster: Cluster, node: str) -> dict[str, Node]:
+def get_running_peers(cluster: Cluster, node: str) -> dict[str, Node]:
     return {name: peer for name, peer in cluster.answered.items() if name != node and peer.runs}
 
 
-def read_only(others: dict[str, Node]) -> list[str]:
+def find_read_only(others: dict[str, Node]) -> list[str]:
     """Return the nodes that have no quorum, or cannot write to /etc/pve."""
     return [name for name, peer in others.items() if not (peer.quorate and peer.writable)]
 
 
-def digests_of(others: dict[str, Node], kind: str) -> set[str | None]:
+def collect_digests(others: dict[str, Node], kind: str) -> set[str | None]:
     return {peer.copies[kind].sha256 for peer in others.values()} - {None}
 
 
-def entries_of(others: dict[str, Node], node: str, *kinds: str) -> list[dict]:
+def find_entries(others: dict[str, Node], node: str, *kinds: str) -> list[dict]:
     """Return the node's entry from each file that lists it."""
     rows = []
     for kind in kinds:
@@ -40,7 +40,7 @@ def entries_of(others: dict[str, Node], node: str, *kinds: str) -> list[dict]:
     return [row for row in rows if row["name"] == node]
 
 
-def with_device(others: dict[str, Node]) -> list[str]:
+def find_device_users(others: dict[str, Node]) -> list[str]:
     """Return the nodes that run with a quorum device, or have one in their file."""
     return sorted(
         name
@@ -49,11 +49,13 @@ def with_device(others: dict[str, Node]) -> list[str]:
     )
 
 
-def not_level(code: str, others: dict[str, Node], node: str, fresh: Collection[str] = ()) -> list[Finding]:
+def check_same_config(
+    code: str, others: dict[str, Node], node: str, fresh: Collection[str] = ()
+) -> list[Finding]:
     """Return a finding if the running nodes' configurations differ, ignoring versions and joining nodes.
 
-    Between the two steps of :func:`removal` only the cluster file lists the node. That difference is ignored,
-    because another rebuild can resume from it.
+    Between the two steps of :func:`plan_removal` only the cluster file lists the node. That difference is
+    ignored, because another rebuild can resume from it.
     """
     excluded = (node, *fresh)
     configs = set()
@@ -92,7 +94,7 @@ def _parse_without(text: str, excluded: Iterable[str]) -> conf.Document:
     return doc
 
 
-def fixed_votes(cluster: Cluster) -> bool:
+def has_fixed_votes(cluster: Cluster) -> bool:
     """Return whether the cluster's file sets ``expected_votes``, which does not follow the nodelist."""
     return "expected_votes" in cluster.view.quorum
 
@@ -103,18 +105,18 @@ def links_without(links: dict[int, dict[str, str]], *excluded: str) -> dict[int,
     return {number: row for number, row in rows.items() if row}
 
 
-def listed(cluster: Cluster, node: str) -> bool:
+def is_listed(cluster: Cluster, node: str) -> bool:
     """Return whether a file of any other running node still lists the node."""
-    return bool(entries_of(running_others(cluster, node), node, *copies.FILES))
+    return bool(find_entries(get_running_peers(cluster, node), node, *copies.FILES))
 
 
-def votes_of(cluster: Cluster, node: str) -> int:
+def get_votes(cluster: Cluster, node: str) -> int:
     """Return the node's votes in the other nodes' files; 1, PVE's default, if none lists it."""
-    rows = entries_of(running_others(cluster, node), node, "cluster_file", "local")
+    rows = find_entries(get_running_peers(cluster, node), node, "cluster_file", "local")
     return rows[0]["votes"] if rows else 1
 
 
-def removal(
+def plan_removal(
     layout: Layout, node: str, cluster: Cluster, only_publish: bool = False, fresh: Collection[str] = ()
 ) -> list[Step]:
     """Return the steps ``local`` and ``publish`` that remove a node whose missing vote prevents quorum.
@@ -127,7 +129,7 @@ def removal(
     :param fresh: other empty nodes, whose votes would be missing too.
     """
     others = [name for name in layout.nodes if name not in (node, *fresh)]
-    files = (peer.text("local") for peer in running_others(cluster, node).values())
+    files = (peer.text("local") for peer in get_running_peers(cluster, node).values())
     text = next(filter(None, files))
     if only_publish:
         doc = conf.parse(text)
@@ -138,7 +140,7 @@ def removal(
         "local",
         doc.version,
         doc.text,
-        format_message("take-out/nodelist" if listed(cluster, node) else "take-out/votes", node=node),
+        format_message("take-out/nodelist" if is_listed(cluster, node) else "take-out/votes", node=node),
         nodes=others,
         deadline_s=30,
         links=dict.fromkeys(doc.links(), ""),

@@ -11,11 +11,11 @@ from collections.abc import Iterable, Iterator
 
 from pve_corosync import commands
 from pve_corosync.cluster.ha_evacuation import MAX_FAILURES, STALL_S, Evacuation, is_in_maintenance
-from pve_corosync.cluster.loss import without
-from pve_corosync.diagnosis import situation
+from pve_corosync.cluster.loss import predict_loss
 from pve_corosync.findings import found
-from pve_corosync.members.procedure import Procedure, Stopped, stop_at
+from pve_corosync.members.procedure import Procedure, Stopped, stop_on_findings
 from pve_corosync.messages import format_message
+from pve_corosync.plan.writer import choose_writer
 from pve_corosync.run.ha_guard import HaGuard
 
 #: seconds for HA to move all guests of a node, live and with their disks.
@@ -26,7 +26,7 @@ END_S = 180
 ERROR_S = 30
 
 
-def by_hand(node: str, member: str, disarms: bool, force: Iterable[str]) -> list[str]:
+def list_manual_commands(node: str, member: str, disarms: bool, force: Iterable[str]) -> list[str]:
     """Return the commands that perform this sequence manually.
 
     :param member: the minion of another node. :param disarms: the others would lose quorum, with HA armed.
@@ -40,20 +40,20 @@ def by_hand(node: str, member: str, disarms: bool, force: Iterable[str]) -> list
     return [*lines, f"salt {member} ha_manager.maintenance {node} enable=False"]
 
 
-def empty(run: Procedure, node: str) -> None:
+def evacuate(run: Procedure, node: str) -> None:
     """Put a node into maintenance mode, and wait until HA has moved its guests away.
 
     :raises Stopped: a guest remains on the node.
     """
     _set_maintenance(run, node, enable=True)
-    evacuation = Evacuation(run.ports.passed())
+    evacuation = Evacuation(run.backend.elapsed())
     announced: set[str] = set()
 
     def describe_pending() -> str:
         responses, failures = run.ask([node], "ha_manager.at_reboot")
         if failures:
             return failures[node]
-        evacuation.observe(responses[node], run.ports.passed())
+        evacuation.observe(responses[node], run.backend.elapsed())
         pending = _describe_remaining(responses[node])
         if evacuation.failing:
             raise Stopped(_explain_failure(run, node, evacuation), _format_end_command(run, node))
@@ -62,7 +62,7 @@ def empty(run: Procedure, node: str) -> None:
             raise Stopped(text, _format_end_command(run, node))
         if pending and pending not in announced:
             announced.add(pending)
-            run.ports.say(format_message("reboot/until-empty", node=node, services=pending))
+            run.backend.report_progress(format_message("reboot/until-empty", node=node, services=pending))
         return pending
 
     if remaining := run.wait_for(node, format_message("reboot/empty", node=node), MOVE_S, describe_pending):
@@ -78,7 +78,7 @@ def _describe_remaining(report: dict) -> str:
 
 def _explain_failure(run: Procedure, node: str, evacuation: Evacuation) -> str:
     service = evacuation.failing[0]
-    kwargs = {"service": service, "seconds": min(run.ports.passed() - evacuation.begun, MOVE_S)}
+    kwargs = {"service": service, "seconds": min(run.backend.elapsed() - evacuation.started_at, MOVE_S)}
     error = run.ask([node], "ha_manager.migration_error", kwargs, ERROR_S)[0].get(node, {}).get("cause")
     key = "reboot/migration-failed" if error else "reboot/migration-failed/no-task"
     return format_message(key, node=node, service=service, count=MAX_FAILURES, error=error)
@@ -89,23 +89,23 @@ def _format_end_command(run: Procedure, node: str) -> str:
     return f"salt {run.request.minions[node]} ha_manager.maintenance {node} enable=False"
 
 
-def release(run: Procedure, node: str, outage: float, guard: HaGuard) -> None:
+def disarm_if_needed(run: Procedure, node: str, outage: float, guard: HaGuard) -> None:
     """Disarm HA if the others lose quorum without the node; each node records that HA must be rearmed.
 
     :param outage: seconds that the node may be offline. :raises Stopped: HA stays armed.
     """
-    cluster = run.cluster_in_force()
-    loss = without(cluster, cluster.node(node))
+    cluster = run.observe_active_layout()
+    loss = predict_loss(cluster, cluster.node(node))
     if loss is not None and not loss.losers:
         return
-    stop_at(guard.before(outage, cluster))
+    stop_on_findings(guard.before(outage, cluster))
 
 
 def put_in_service(run: Procedure, node: str, guard: HaGuard, maintenance: bool) -> None:
     """Arm HA if a run disarmed it, and end the maintenance mode so that the guests move back."""
     if findings := guard.after():
         run.add_findings(*findings)
-        stop_at(findings)
+        stop_on_findings(findings)
     if maintenance:
         _set_maintenance(run, node, enable=False)
         _wait_until_online(run, node)
@@ -123,20 +123,20 @@ def _wait_until_online(run: Procedure, node: str) -> None:
             return format_message("reboot/not-online", node=node)
         return ""
 
-    run.ports.say(format_message("reboot/until-online", node=node))
+    run.backend.report_progress(format_message("reboot/until-online", node=node))
     if pending := run.wait_for(node, format_message("reboot/online", node=node), END_S, describe_pending):
         raise Stopped(pending)
 
 
 def _set_maintenance(run: Procedure, node: str, enable: bool) -> None:
     others = [name for name in run.request.nodes if name != node]
-    member = situation.choose_writer(others, run.cluster_now())
+    member = choose_writer(others, run.observe_cluster())
     text = format_message("reboot/clear" if enable else "reboot/back", node=node)
-    run.on(member, text, "ha_manager.maintenance", {"node": node, "enable": enable, "timeout": 0})
+    run.run_on_node(member, text, "ha_manager.maintenance", {"node": node, "enable": enable, "timeout": 0})
 
 
 @contextlib.contextmanager
-def naming_maintenance(run: Procedure, node: str) -> Iterator[None]:
+def warn_if_left_in_maintenance(run: Procedure, node: str) -> Iterator[None]:
     """Warn of a remaining maintenance mode and displaced guests after a block, even if it stops."""
     try:
         yield
@@ -155,7 +155,7 @@ def _warn_of_maintenance(run: Procedure, node: str) -> None:
         run.add_findings(found("reboot-stays", node=node, service=service, place=place))
 
 
-def arm_command(run: Procedure) -> str:
+def format_arm_command(run: Procedure) -> str:
     """Return the command that arms HA; "" if HA is not disarmed."""
-    disarmed = [name for name, node in run.cluster_now().answered.items() if node.disarmed]
+    disarmed = [name for name, node in run.observe_cluster().answered.items() if node.disarmed]
     return f"salt {run.request.minions[disarmed[0]]} ha_manager.arm" if disarmed else ""

@@ -8,26 +8,26 @@ from dataclasses import dataclass
 from pve_corosync import addresses as ip
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.node import Node
-from pve_corosync.diagnosis import situation
 from pve_corosync.findings import Finding, errors, found
 from pve_corosync.members.entry import (
-    digests_of,
-    entries_of,
-    fixed_votes,
+    check_same_config,
+    collect_digests,
+    find_device_users,
+    find_entries,
+    find_read_only,
+    get_running_peers,
+    get_votes,
+    has_fixed_votes,
+    is_listed,
     links_without,
-    listed,
-    not_level,
-    read_only,
-    removal,
-    running_others,
-    votes_of,
-    with_device,
+    plan_removal,
 )
 from pve_corosync.pillar.layout import Layout
 from pve_corosync.plan.plan import Step
+from pve_corosync.plan.writer import choose_writer
 
 #: resets a node whose data is not needed, so that it can join; pvecm add retires config.db likewise.
-CLEAN = (
+RESET_COMMAND = (
     "systemctl stop corosync pve-cluster && rm -f /etc/corosync/corosync.conf /etc/corosync/authkey"
     " && mkdir -p /root/config.db.old && mv /var/lib/pve-cluster/config.db* /root/config.db.old/"
     " && systemctl start pve-cluster"
@@ -44,11 +44,11 @@ class Join:
     host: str  #: that member's address
     key: str | None  #: digest of the cluster's authkey
     links: dict[int, str]  #: ``{link: address}`` of the node
-    old_entry: str  #: the action on the old entry, see :func:`old_entry`
+    old_entry: str  #: the action on the old entry, see :func:`choose_entry_action`
     removal: list[Step]  #: steps that remove the old entry, if pvecm cannot
     identity: dict[str, int]  #: id and votes, if no old entry keeps them
 
-    def fits(self, layout: Layout) -> bool:
+    def matches_layout(self, layout: Layout) -> bool:
         """Return whether a layout gives the node these links."""
         return {number: link.addresses[self.node] for number, link in layout.links.items()} == self.links
 
@@ -58,16 +58,16 @@ def plan_join(layout: Layout, node: str, others: list[str], fresh: list[str], cl
 
     :param others: the members. :param fresh: as for :func:`check_join`.
     """
-    links = links_of(layout, node, cluster)[0]
-    member = situation.choose_writer(others, cluster)
+    links = resolve_links(layout, node, cluster)[0]
+    member = choose_writer(others, cluster)
     host = next(row[member] for row in layout.networks.values() if row.get(node) == links[min(links)])
-    entry = old_entry(layout, node, cluster, links)
+    entry = choose_entry_action(layout, node, cluster, links)
     steps = []
-    if entry in ("local", "publish") or (not entry and fixed_votes(cluster)):
-        steps = removal(layout, node, cluster, entry == "publish", fresh)
+    if entry in ("local", "publish") or (not entry and has_fixed_votes(cluster)):
+        steps = plan_removal(layout, node, cluster, entry == "publish", fresh)
     identity = {}
     if entry != "keep":
-        identity = {"nodeid": layout.nodes[node].nodeid, "votes": votes_of(cluster, node)}
+        identity = {"nodeid": layout.nodes[node].nodeid, "votes": get_votes(cluster, node)}
     return Join(node, others, member, host, cluster.node(member).key, links, entry, steps, identity)
 
 
@@ -95,11 +95,11 @@ def check_join(
         params = {"error": joinable}
         variant = "error" if joinable else ""
         findings.append(found("rebuild-silent", variant, command=command, node=node, words=params))
-    elif joinable["reasons"] and not half_joined(node, cluster, joinable):
-        params = {"reasons": joinable["reasons"], "clean": CLEAN}
+    elif joinable["reasons"] and not is_half_joined(node, cluster, joinable):
+        params = {"reasons": joinable["reasons"], "clean": RESET_COMMAND}
         findings.append(found("rebuild-not-empty", node=node, words=params))
-    others = running_others(cluster, node)
-    quorate = others and not read_only(others)
+    others = get_running_peers(cluster, node)
+    quorate = others and not find_read_only(others)
     for name in nodes:
         if name == node or name in fresh or (name in skip and name not in answered and quorate):
             continue
@@ -108,7 +108,7 @@ def check_join(
             findings.append(found("rebuild-silent", "facts", command=command, node=name))
         elif not answered[name].runs:
             findings.append(found("rebuild-not-level", "stopped", node=name))
-    findings += not_level("rebuild-not-level", others, node, fresh)
+    findings += check_same_config("rebuild-not-level", others, node, fresh)
     nodeid = nodes[node].nodeid
     holders = set()
     for peer in others.values():
@@ -117,40 +117,40 @@ def check_join(
         findings.append(found("rebuild-nodeid", node=other, value=nodeid, words={"joining": node}))
     findings += _check_device(layout, node, cluster, others)
     if others and not errors(findings):
-        findings += links_of(layout, node, cluster)[1]
+        findings += resolve_links(layout, node, cluster)[1]
     return findings
 
 
 def _check_device(layout: Layout, node: str, cluster: Cluster, others: dict[str, Node]) -> list[Finding]:
     """Check a join with a quorum device: a new node must wait, a returning one uses the device again."""
-    current = with_device(others)
-    if current and not listed(cluster, node):
+    current = find_device_users(others)
+    if current and not is_listed(cluster, node):
         return [found("add-qdevice", nodes=current)]
     if current and not (layout.device or {}).get("minion"):
         return [found("rebuild-qdevice", nodes=current)]
     return []
 
 
-def half_joined(node: str, cluster: Cluster, joinable: dict) -> bool:
+def is_half_joined(node: str, cluster: Cluster, joinable: dict) -> bool:
     """Return whether an earlier join was interrupted: the node has the cluster's key and is listed."""
     joining = cluster.node(node)
-    others = running_others(cluster, node)
+    others = get_running_peers(cluster, node)
     key = joining.key
     file = joining.copies["local"]
     return bool(
         joinable.get("half")
         and key
         and {peer.key for peer in others.values()} == {key}
-        and listed(cluster, node)
+        and is_listed(cluster, node)
         # never start a daemon with an older file
-        and (file.raw is None or {file.sha256} == digests_of(others, "cluster_file"))
+        and (file.raw is None or {file.sha256} == collect_digests(others, "cluster_file"))
     )
 
 
-def links_of(layout: Layout, node: str, cluster: Cluster) -> tuple[dict[int, str], list[Finding]]:
+def resolve_links(layout: Layout, node: str, cluster: Cluster) -> tuple[dict[int, str], list[Finding]]:
     """Return ``({link: address of the node}, findings)`` for the links that the other nodes run."""
     running: dict[int, dict[str, str]] = {}
-    for peer in running_others(cluster, node).values():
+    for peer in get_running_peers(cluster, node).values():
         for number, row in links_without(peer.running, node).items():
             running.setdefault(number, {}).update(row)
     networks = {name: row for name, row in layout.networks.items() if node in row}
@@ -170,7 +170,7 @@ def links_of(layout: Layout, node: str, cluster: Cluster) -> tuple[dict[int, str
     return addresses, findings
 
 
-def old_entry(layout: Layout, node: str, cluster: Cluster, links: dict[int, str]) -> str:
+def choose_entry_action(layout: Layout, node: str, cluster: Cluster, links: dict[int, str]) -> str:
     """Return the action to take on the node's old entry.
 
     ``""``: there is no entry. ``keep``: ``pvecm add`` overwrites it and keeps id and votes, since it always
@@ -181,21 +181,21 @@ def old_entry(layout: Layout, node: str, cluster: Cluster, links: dict[int, str]
 
     :param links: ``{link: address}`` of the node.
     """
-    if not listed(cluster, node):
+    if not is_listed(cluster, node):
         return ""
-    others = running_others(cluster, node)
-    local = digests_of(others, "local")
-    if read_only(others) or len(local) > 1:
+    others = get_running_peers(cluster, node)
+    local = collect_digests(others, "local")
+    if find_read_only(others) or len(local) > 1:
         return "local"
-    if local != digests_of(others, "cluster_file"):
-        return "local" if entries_of(others, node, "local") else "publish"
-    row = entries_of(others, node, "cluster_file")[0]
+    if local != collect_digests(others, "cluster_file"):
+        return "local" if find_entries(others, node, "local") else "publish"
+    row = find_entries(others, node, "cluster_file")[0]
     current = {int(number): ip.canonical(address) for number, address in row["addresses"].items()}
     wanted = {number: ip.canonical(address) for number, address in links.items()}
     return "keep" if (row["nodeid"], current) == (layout.nodes[node].nodeid, wanted) else "delnode"
 
 
-def guests_changed(before: dict[str, str], after: dict[str, str], node: str) -> list[Finding]:
+def check_guests_unchanged(before: dict[str, str], after: dict[str, str], node: str) -> list[Finding]:
     """Return a finding if a guest's configuration was changed, added or removed; moves are allowed.
 
     :param before, after: ``{path below /etc/pve/nodes: sha256}``.

@@ -6,7 +6,7 @@ from pve_corosync.findings import Finding, found
 from pve_corosync.members.procedure import Procedure, Stopped
 
 
-def old_keys(run: Procedure, node: str, member: str, joined: bool) -> list[Finding]:
+def find_old_keys(run: Procedure, node: str, member: str, joined: bool) -> list[Finding]:
     """Return a warning for each old key.
 
     No key is removed automatically: keys are matched by name, and another machine may have the same name.
@@ -17,9 +17,9 @@ def old_keys(run: Procedure, node: str, member: str, joined: bool) -> list[Findi
     findings = []
     addresses = [row[node] for row in request.layout.networks.values() if node in row]
     try:
-        current = run.value(node, "pvecm.identity") if joined else {"keys": [], "host_keys": []}
+        current = run.query_node(node, "pvecm.identity") if joined else {"keys": [], "host_keys": []}
         kwargs = {"names": [node, *addresses], "keys": current["keys"], "host_keys": current["host_keys"]}
-        known = run.value(member, "pvecm.old_keys", kwargs)
+        known = run.query_node(member, "pvecm.old_keys", kwargs)
     except Stopped as exc:
         return [found("rebuild-old-key", "unknown", node=node, words={"error": str(exc)})]
     for kind in ("authorized_keys", "known_hosts"):

@@ -8,15 +8,17 @@ from typing import Any
 
 from pve_corosync import commands
 from pve_corosync.cluster.cluster import Cluster
-from pve_corosync.diagnosis import checklist, journal, situation
+from pve_corosync.cluster.run_locks import drop_dead_locks
 from pve_corosync.findings import Finding, found
+from pve_corosync.history import journal
 from pve_corosync.messages import format_message
 from pve_corosync.plan.plan import Step
 from pve_corosync.results import Result
 from pve_corosync.run.backend import MasterBackend
-from pve_corosync.run.checks import with_exit_facts
+from pve_corosync.run.checks import add_exit_facts
 from pve_corosync.run.request import Request
 from pve_corosync.run.run import Run, texts_by_node
+from pve_corosync.verification import checklist
 
 #: seconds for a call that takes no longer than a service restart.
 WAIT = 100
@@ -39,133 +41,139 @@ class Procedure(Run):
     :param does: the runner function. :param node: the nodes that the operator named, separated by commas.
     """
 
-    ports: MasterBackend
+    backend: MasterBackend
 
-    def __init__(self, does: str, request: Request, ports: MasterBackend, node: str = ""):
+    def __init__(self, does: str, request: Request, backend: MasterBackend, node: str = ""):
         self.does = does
         self.node = node
-        super().__init__(request, ports, node=node or None)
+        super().__init__(request, backend, node=node or None)
 
-    def stopped(self, error: Stopped) -> Result:
+    def report_stop(self, error: Stopped) -> Result:
         """Return the result of a procedure that stopped halfway."""
         params = {"error": error, "again": commands.command(self.does, self.node)}
         finding = found(f"{self.does}-failed", command=error.command, node=self.node, words=params)
         return self.ends("failed", format_message("stopped-after", count=self.acts), finding)
 
-    def cluster_now(self) -> Cluster:
+    def observe_cluster(self) -> Cluster:
         """Return the cluster with full facts: procedures need the configuration of the next boot."""
-        return self.ports.see()[0]
+        return self.backend.gather_unlocked()[0]
 
-    def cluster_in_force(self) -> Cluster:
+    def observe_active_layout(self) -> Cluster:
         """Return the observed cluster, and switch the request to the active layout and the joined nodes."""
-        cluster = self.cluster_now()
+        cluster = self.observe_cluster()
         request = self.request.for_layout_in_force(cluster.in_force(self.request.layouts()))
         self.request = request.fitted(cluster)
         return cluster
 
-    def without_dead_runs(self, test: bool) -> Cluster:
+    def take_over_dead_runs(self, test: bool) -> Cluster:
         """Return the observed cluster, after taking over the locks that killed runs left on the nodes.
 
         :param test: do not take them over; the real run does that.
         :raises Stopped: a node did not release its lock.
         """
-        observed, findings = self.ports.see()  # it already omits dead runs if nobody holds the lock
-        cluster, held, dead = situation.dead_runs(observed, self.ports.over)
+        observed, findings = (
+            self.backend.gather_unlocked()
+        )  # it already omits dead runs if nobody holds the lock
+        cluster, held, dead = drop_dead_locks(observed, self.backend.finished_runs)
         self.add_findings(*dead, *(item for item in findings if item["code"] == "run-dead"))
         if not held or test:
             return cluster
-        stop_at(self.take_over(held))
-        return self.cluster_now()
+        stop_on_findings(self.take_over(held))
+        return self.observe_cluster()
 
     def note_act(self, row: dict) -> None:
-        self.ports.note(row["text"], tag=self.does, **row)
+        self.backend.write_journal(row["text"], tag=self.does, **row)
 
-    def values(self, nodes: Sequence[str], function: str, kwarg: dict | None = None) -> dict:
+    def query_nodes(self, nodes: Sequence[str], function: str, kwarg: dict | None = None) -> dict:
         """Call a function on nodes at once, and return ``{node: value}``."""
         return _require_success(self.ask(nodes, function, kwarg, WAIT))
 
-    def value(self, node: str, function: str, kwarg: dict | None = None) -> Any:
+    def query_node(self, node: str, function: str, kwarg: dict | None = None) -> Any:
         """Call a function on one node, and return its result."""
-        return self.values([node], function, kwarg)[node]
+        return self.query_nodes([node], function, kwarg)[node]
 
-    def on_all(self, nodes: Sequence[str], text: str, function: str, *args: Any) -> None:
-        """Like :meth:`on`, for several nodes at once; do nothing if there are none."""
+    def run_on_nodes(self, nodes: Sequence[str], text: str, function: str, *args: Any) -> None:
+        """Like :meth:`run_on_node`, for several nodes at once; do nothing if there are none."""
         if nodes:
             _require_success(self.do(text, nodes, function, *args))
 
-    def on(self, node: str, text: str, function: str, kwarg: dict | None = None, wait: float = WAIT) -> Any:
-        """Like :meth:`value`, and add a row to the report."""
-        self.give_way(text)
+    def run_on_node(
+        self, node: str, text: str, function: str, kwarg: dict | None = None, wait: float = WAIT
+    ) -> Any:
+        """Like :meth:`query_node`, and add a row to the report."""
+        self.stop_if_preempted(text)
         return _require_success(self.do(text, [node], function, kwarg, wait, progress=text))[node]
 
     def wait_for(self, node: str, text: str, seconds: float, missing: Callable[[], str]) -> str:
         """Wait until ``missing`` returns "", as one row of the report; return what is still missing."""
 
         def poll() -> str:
-            self.give_way()
+            self.stop_if_preempted()
             return missing()
 
-        started = self.ports.passed()
+        started = self.backend.elapsed()
         pending = self.until(seconds, poll, lambda pending: not pending)
         self.note_act(self.add_row(text, [node], {node: pending} if pending else {}, started))
         return pending
 
-    def give_way(self, text: str = "") -> None:
+    def stop_if_preempted(self, text: str = "") -> None:
         """Stop if an operator's command is waiting for the lock: a network may have failed meanwhile.
 
         :param text: the action that is then not started.
         """
-        if self.ports.gives_way():
+        if self.backend.is_preempted():
             raise Stopped(format_message("gives-way/before" if text else "gives-way", text=text))
 
-    def exit_checklist(self) -> tuple[Cluster, list[checklist.Item], list[Finding]]:
+    def run_exit_checklist(self) -> tuple[Cluster, list[checklist.Item], list[Finding]]:
         """Return the cluster, the exit checklist and the warnings for the active layout.
 
         The checks that need SSH run only if the link checks pass.
         """
-        cluster = self.cluster_in_force()
+        cluster = self.observe_active_layout()
         items, accepted = self.request.checklist(cluster)
         if not checklist.passed(items):
             return cluster, items, accepted
-        cluster = with_exit_facts(self.request, self.ports, cluster)
+        cluster = add_exit_facts(self.request, self.backend, cluster)
         return cluster, *self.request.checklist(cluster, full=True)
 
-    def carry_out_steps(self, steps: list[Step], nodes: list[str], writer: str) -> None:
+    def execute_steps(self, steps: list[Step], nodes: list[str], writer: str) -> None:
         """Stage steps of a plan on nodes, and carry them out; ``writer`` writes the cluster file."""
         if not steps:
             return
         try:
-            stop_at(self.stage(steps, nodes)[1])
+            stop_on_findings(self.stage(steps, nodes)[1])
             for step in steps:
-                started = self.ports.passed()
-                self.ports.say(format_message("step-of-procedure", act=step.act, text=step.text))
+                started = self.backend.elapsed()
+                self.backend.report_progress(
+                    format_message("step-of-procedure", act=step.act, text=step.text)
+                )
                 failed = self.step(step, writer, "", nodes)[1]
                 self.add_row(step.text, nodes, texts_by_node(failed), started)
-                stop_at(failed)
+                stop_on_findings(failed)
         finally:
             self.give_back(nodes)
 
 
-def procedure(tells_released: bool = False) -> Callable[..., Callable[..., dict]]:
+def procedure(reports_disarmed_ha: bool = False) -> Callable[..., Callable[..., dict]]:
     """Return a decorator that turns a function into a recorded command.
 
     The function takes the :class:`Procedure` and the named nodes, and returns the result. With ``test`` it
     only reports what it would do.
 
-    :param tells_released: on failure, report HA that a dead run left disarmed; see :class:`Run`.
+    :param reports_disarmed_ha: on failure, report HA that a dead run left disarmed; see :class:`Run`.
     """
 
     def decorate(function: Callable[..., Result]) -> Callable[..., dict]:
         @functools.wraps(function)
-        def run_procedure(request: Request, ports: MasterBackend, *nodes: str, **options: Any) -> dict:
-            run = Procedure(function.__name__, request, ports, ",".join(nodes))
-            run.tells_released = tells_released
-            journal_fields = {run.does: run.node} if nodes else {"phase": journal.DEVICE}
+        def run_procedure(request: Request, backend: MasterBackend, *nodes: str, **options: Any) -> dict:
+            run = Procedure(function.__name__, request, backend, ",".join(nodes))
+            run.tells_released = reports_disarmed_ha
+            journal_fields = {run.does: run.node} if nodes else {"phase": journal.DEVICE_PHASE}
             with run.recorded(**journal_fields):
                 try:
                     run.result = function(run, *nodes, **options)
                 except Stopped as exc:
-                    run.result = run.stopped(exc)
+                    run.result = run.report_stop(exc)
             return run.report.to_dict()
 
         return run_procedure
@@ -173,7 +181,7 @@ def procedure(tells_released: bool = False) -> Callable[..., Callable[..., dict]
     return decorate
 
 
-def stop_at(findings: Sequence[Finding]) -> None:
+def stop_on_findings(findings: Sequence[Finding]) -> None:
     if findings:
         raise Stopped("; ".join(item["text"] for item in findings))
 

@@ -11,30 +11,31 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, fields
 from typing import Any, TypeVar
 
-from pve_corosync import api, commands
+from pve_corosync import commands
+from pve_corosync.api import exit_codes
 from pve_corosync.cluster import answers, reach
 from pve_corosync.cluster.cluster import Cluster
-from pve_corosync.cluster.loss import Loss, without
+from pve_corosync.cluster.loss import Loss, predict_loss
 from pve_corosync.cluster.node import LACKS_CODE
 from pve_corosync.cluster.topology import Topology
 from pve_corosync.cluster.usage import find_usage
 from pve_corosync.diagnosis.network_users import list_users
 from pve_corosync.findings import Finding, errors, found, ordered
-from pve_corosync.members.ceph import SURVEY, check_ceph
+from pve_corosync.members.ceph import SURVEY_SCHEMA, check_ceph
 from pve_corosync.members.ready_check import Check, NodeChecks
-from pve_corosync.members.ready_guests import GUESTS, HA_ON_NODE, Guest, GuestChecks, HaOnNode
-from pve_corosync.members.replicas import JOBS, Job, ReplicaChecks
+from pve_corosync.members.ready_guests import GUESTS_SCHEMA, HA_SCHEMA, Guest, GuestChecks, HaOnNode
+from pve_corosync.members.replicas import JOBS_SCHEMA, Job, ReplicaChecks
 from pve_corosync.messages import format_message
 from pve_corosync.rules import start
 from pve_corosync.rules.copies import in_file
 
 #: the schema of ``corosync.ready_facts``; a field that could not be read is None.
-FACTS = {
+FACTS_SCHEMA = {
     "boot!": answers.text,
-    "guests": GUESTS,
-    "jobs": JOBS,
-    "ceph": SURVEY,
-    "ha": HA_ON_NODE,
+    "guests": GUESTS_SCHEMA,
+    "jobs": JOBS_SCHEMA,
+    "ceph": SURVEY_SCHEMA,
+    "ha": HA_SCHEMA,
     "tasks packages": [answers.text],
     "incoming": answers.flag,
     "problems!": {answers.text: answers.text},
@@ -60,8 +61,8 @@ class RebootFacts:
     incoming: bool | None = None  #: a guest is migrating to it
 
     @classmethod
-    def read(cls, row: dict[str, Any]) -> RebootFacts:
-        """Build the facts from a result of ``corosync.ready_facts`` that has passed :data:`FACTS`."""
+    def from_dict(cls, row: dict[str, Any]) -> RebootFacts:
+        """Build the facts from a result of ``corosync.ready_facts`` that has passed :data:`FACTS_SCHEMA`."""
         guests = row.get("guests")
         jobs = row.get("jobs")
         if guests is not None:
@@ -96,9 +97,9 @@ class RebootReadiness:
     checks: tuple[Check, ...]
     running: int = 0  #: guests
     boot: str = ""
-    by_hand: tuple[str, ...] = ()  #: the commands that HA needs around a reboot, in order
+    manual_steps: tuple[str, ...] = ()  #: the commands that HA needs around a reboot, in order
 
-    def against(self, force: Collection[str] = ()) -> list[Finding]:
+    def find_blockers(self, force: Collection[str] = ()) -> list[Finding]:
         return errors([check.finding for check in self.checks if check.finding], force)
 
     def to_dict(self, force: Collection[str] = ()) -> dict[str, Any]:
@@ -108,13 +109,13 @@ class RebootReadiness:
             ok = not (finding and errors([finding], force))
             remedy = finding["remedy"] if finding and not ok else ""
             rows.append({"what": check.subject, "ok": ok, "text": check.text, "remedy": remedy})
-        row = {"ready": not self.against(force), "running": self.running, "checks": rows}
-        if self.by_hand:
-            row["by_hand"] = list(self.by_hand)
+        row = {"ready": not self.find_blockers(force), "running": self.running, "checks": rows}
+        if self.manual_steps:
+            row["by_hand"] = list(self.manual_steps)
         return row | {"details": commands.command("ready", self.node)}
 
 
-def judge(
+def assess_readiness(
     cluster: Cluster,
     name: str,
     facts: RebootFacts | None,
@@ -146,7 +147,7 @@ def judge(
     return _RebootChecks(cluster, node, facts.problems, facts, guest_checks).run_checks(runs)
 
 
-def report(
+def build_report(
     by_node: Mapping[str, RebootReadiness], force: Collection[str] = (), last: str = ""
 ) -> dict[str, Any]:
     """Return the readiness report: which nodes may be rebooted, in which order, and what blocks the rest.
@@ -156,8 +157,8 @@ def report(
     ready_nodes = []
     findings = []
     for readiness in by_node.values():
-        findings += readiness.against(force)
-        if not readiness.against(force):
+        findings += readiness.find_blockers(force)
+        if not readiness.find_blockers(force):
             ready_nodes.append(readiness)
     first = [
         readiness.node for readiness in sorted(ready_nodes, key=lambda row: (row.node == last, row.running))
@@ -173,7 +174,7 @@ def report(
         "summary": format_message(key, first=first, later=later),
         "findings": ordered(findings),
         "result": "not yet" if later else "ready",
-        "retcode": api.FAILED if later else api.OK,
+        "retcode": exit_codes.FAILED if later else exit_codes.OK,
     }
 
 
@@ -185,7 +186,7 @@ class _RebootChecks(NodeChecks):
     guest_checks: GuestChecks
 
     def run_checks(self, runs: Sequence[str]) -> RebootReadiness:
-        loss = without(self.cluster, self.node)
+        loss = predict_loss(self.cluster, self.node)
         guests = self.guest_checks
         checks = [
             *self._check_quorum(loss),
@@ -213,18 +214,18 @@ class _RebootChecks(NodeChecks):
         subject = "quorum"
         skip = self.cluster.skip
         if loss is None:
-            yield self._unread(subject, subject)
+            yield self._fail_unread(subject, subject)
             return
         unreachable = [name for name in loss.others if name not in self.cluster.answered and name not in skip]
         if unreachable:
             target = ",".join(map(self.cluster.layout.minion, unreachable))
-            yield self._found(subject, "reboot-unread", "member", {"target": target}, members=unreachable)
+            yield self._fail(subject, "reboot-unread", "member", {"target": target}, members=unreachable)
         offline = [name for name in self.cluster.silent if name not in (self.node.name, *loss.others)]
         data: dict[str, Any] = {"nodes": [*loss.losers], "votes": loss.votes, "needed": loss.needed}
         if not any(node.quorate for node in self.cluster.answered.values()):
-            yield self._found(subject, "reboot-quorum", "none", **data, away=offline)
+            yield self._fail(subject, "reboot-quorum", "none", **data, away=offline)
         elif loss.losers:
-            yield self._found(
+            yield self._fail(
                 subject, "reboot-quorum", self._classify_quorum_loss(offline), **data, away=offline
             )
         elif loss.others:
@@ -247,10 +248,10 @@ class _RebootChecks(NodeChecks):
     def _check_next_start(self) -> Iterator[Check]:
         """Check that the node will be a full member again after the reboot."""
         subject = "next start"
-        reasons = start.not_back(self.cluster).get(self.node.name, ())
+        reasons = start.find_rejoin_problems(self.cluster).get(self.node.name, ())
         params = {"layout": self.cluster.layout.name, "in_file": in_file(self.cluster)}
         for reason in reasons:
-            data: dict[str, Any] = {"node": self.node.name, "why": reason.why}
+            data: dict[str, Any] = {"node": self.node.name, "why": reason.text}
             if not reason.known:
                 finding = found("reboot-unread", "start", remedy=reason.remedy, **data)
             elif reason.key:
@@ -292,15 +293,15 @@ class _RebootChecks(NodeChecks):
         if self.node.busy:
             runs = [*runs, self.node.busy["txn"]]
         if runs:
-            return self._found(subject, "reboot-busy", runs=list(dict.fromkeys(runs)))
+            return self._fail(subject, "reboot-busy", runs=list(dict.fromkeys(runs)))
         if tasks is None or self.facts.packages is None:
-            return self._unread(subject, "tasks" if tasks is None else "packages")
+            return self._fail_unread(subject, "tasks" if tasks is None else "packages")
         if self.facts.packages:
-            return self._found(subject, "reboot-busy", "packages", programs=self.facts.packages)
+            return self._fail(subject, "reboot-busy", "packages", programs=self.facts.packages)
         if tasks := [task for task in tasks if not any(f":{name}:" in task for name in CONSOLES)]:
-            return self._found(subject, "reboot-busy", "tasks", tasks=tasks)
+            return self._fail(subject, "reboot-busy", "tasks", tasks=tasks)
         if self.facts.incoming:
-            return self._found(subject, "reboot-busy", "incoming")
+            return self._fail(subject, "reboot-busy", "incoming")
         if moving := self.guest_checks.list_moving():
-            return self._found(subject, "reboot-busy", "moving", services=moving)
+            return self._fail(subject, "reboot-busy", "moving", services=moving)
         return Check(subject, format_message("ready-work"))

@@ -32,14 +32,14 @@ class NodeChecks:
     def minion(self) -> str:
         return self.cluster.layout.nodes[self.node.name].minion
 
-    def _found(
+    def _fail(
         self, subject: str, code: str, variant: str = "", params: dict | None = None, **data: Any
     ) -> Check:
         params = {"minion": self.minion} | (params or {})
         finding = found(code, variant, words=params, node=self.node.name, **data)
         return Check(subject, finding["text"], finding)
 
-    def _unread(self, subject: str, part: str) -> Check:
+    def _fail_unread(self, subject: str, part: str) -> Check:
         """Return a failed check for facts that could not be read."""
         error = self.problems.get(part, "not reported")
-        return self._found(subject, "reboot-unread", part=subject, error=error)
+        return self._fail(subject, "reboot-unread", part=subject, error=error)

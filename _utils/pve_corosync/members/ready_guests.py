@@ -14,14 +14,14 @@ from pve_corosync.members.ready_check import Check, NodeChecks
 from pve_corosync.messages import format_message
 
 #: the schemas of ``pve_guests.list`` and ``ha_manager.at_reboot``.
-GUESTS = {
+GUESTS_SCHEMA = {
     answers.text: {
         "kind!": answers.one_of("vm", "ct"),
         "name!": answers.text,
         "runs! onboot!": answers.flag,
     }
 }
-HA_ON_NODE = {
+HA_SCHEMA = {
     "policy! disarmed": answers.text,
     "maintenance!": answers.flag,
     "services! unsettled": {answers.text: answers.text},
@@ -86,7 +86,7 @@ class GuestChecks(NodeChecks):
             return ()
         member = self.cluster.layout.minion(others[0])
         force = sorted(codes & {"reboot-quorum"})
-        return tuple(ha_reboot.by_hand(self.node.name, member, fence, force))
+        return tuple(ha_reboot.list_manual_commands(self.node.name, member, fence, force))
 
     def check_fencing(self, loss: Loss | None) -> Check:
         """Check that HA resets no other node for a lost quorum."""
@@ -96,11 +96,11 @@ class GuestChecks(NodeChecks):
         if fenced and self.maintenance:
             return Check("HA", format_message("ready-ha-disarmed", node=self.node.name))
         if fenced:
-            return self._found("HA", "reboot-fence", nodes=fenced)
+            return self._fail("HA", "reboot-fence", nodes=fenced)
         if loss and (
             unread := [name for name in loss.losers if self.cluster.node(name).ha.get("armed") is None]
         ):
-            return self._found("HA", "reboot-unread", "watchdog", members=unread)
+            return self._fail("HA", "reboot-unread", "watchdog", members=unread)
         return Check("HA", format_message("ready-ha-armed" if armed else "ready-ha-idle", nodes=armed))
 
     def list_running(self) -> list[Guest]:
@@ -113,18 +113,18 @@ class GuestChecks(NodeChecks):
         unmanaged = [guest for guest in running if guest not in managed]
         ha = self.ha
         if self.guests is None:
-            yield self._unread("guests", "guests")
+            yield self._fail_unread("guests", "guests")
         elif not running:
             key = "ready-guests-maintenance" if ha and ha.maintenance else "ready-guests-none"
             yield Check("guests", format_message(key, node=self.node.name))
         if not ha and self.node.ha.get("configured") is not False:
-            yield self._unread("guests of HA", "ha")
+            yield self._fail_unread("guests of HA", "ha")
         names = _format_guests(managed)
         disarmed = ha.disarmed if ha else (self.node.disarmed or {}).get("mode")
         if ha and not names and (self.guests is None or disarmed == IGNORE):
             names = list(ha.services)
         if names and disarmed:  # it neither moves its guests nor stops them
-            yield self._found("guests", "reboot-ha", disarmed, guests=names)
+            yield self._fail("guests", "reboot-ha", disarmed, guests=names)
         elif names and ha:
             yield self._check_ha_guests(ha, names)
         if unmanaged:
@@ -132,7 +132,7 @@ class GuestChecks(NodeChecks):
             names = _format_guests(unmanaged)
             variant = "off" if not_onboot else ""
             params = {"moves": "; ".join(self._list_migration_commands(unmanaged))}
-            yield self._found("guests", "reboot-guests", variant, params, guests=names, off=not_onboot)
+            yield self._fail("guests", "reboot-guests", variant, params, guests=names, off=not_onboot)
 
     def _list_running_under_ha(self) -> list[Guest]:
         managed = set(self.node.ha.get("resources") or ())
@@ -143,14 +143,14 @@ class GuestChecks(NodeChecks):
     def _check_ha_guests(self, ha: HaOnNode, names: list[str]) -> Check:
         """Check that armed HA moves its guests away instead of stopping them."""
         if not (self.maintenance or ha.maintenance or ha.policy == MIGRATE):
-            return self._found("guests", "reboot-guests", "ha", guests=names)
+            return self._fail("guests", "reboot-guests", "ha", guests=names)
         if ha.stuck:
-            return self._found("guests", "reboot-ha", "stuck", guests=list(ha.stuck))
+            return self._fail("guests", "reboot-ha", "stuck", guests=list(ha.stuck))
         if ha.obstacles:
             obstacles = sorted({name for names in ha.obstacles.values() for name in names})
-            return self._found("guests", "reboot-unmovable", guests=list(ha.obstacles), obstacles=obstacles)
+            return self._fail("guests", "reboot-unmovable", guests=list(ha.obstacles), obstacles=obstacles)
         if ha.barred and not self.maintenance:  # a run with maintenance sees whether the node empties
-            return self._found("guests", "reboot-unmovable", "rules", guests=list(ha.barred))
+            return self._fail("guests", "reboot-unmovable", "rules", guests=list(ha.barred))
         key = "ready-guests-migrate/unchecked" if ha.unchecked else "ready-guests-migrate"
         return Check("guests", format_message(key, guests=names, unchecked=ha.unchecked or ()))
 

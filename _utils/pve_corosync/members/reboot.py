@@ -9,21 +9,23 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from pve_corosync import api
+from pve_corosync.api.errors import RunError, bad_argument
 from pve_corosync.cluster.answers import checked
 from pve_corosync.cluster.cluster import Cluster
-from pve_corosync.cluster.loss import without
-from pve_corosync.diagnosis import checklist, phases, verdict
+from pve_corosync.cluster.loss import predict_loss
+from pve_corosync.diagnosis import verdict
 from pve_corosync.findings import Finding, check_force, found
 from pve_corosync.members import ceph_reboot, ha_reboot, ready
 from pve_corosync.members.procedure import Procedure, Stopped, procedure
 from pve_corosync.members.ready import RebootFacts, RebootReadiness
 from pve_corosync.messages import format_message
+from pve_corosync.plan import phases
 from pve_corosync.results import Result
 from pve_corosync.run.backend import MasterBackend
 from pve_corosync.run.ha_guard import HaGuard
 from pve_corosync.run.ping import ping_networks
 from pve_corosync.run.request import Request, armed
+from pve_corosync.verification import checklist
 
 #: seconds for a node to report its reboot facts: up to four PVE programs at once, and ``pvesr status`` alone
 #: took 12 s on a busy node.
@@ -72,72 +74,76 @@ class PriorState:
         return places is not None and (places == ANYWHERE or set(row.get("where") or ()) <= set(places))
 
 
-def chosen(request: Request, nodes: Sequence[str] | None) -> list[str]:
+def select_nodes(request: Request, nodes: Sequence[str] | None) -> list[str]:
     """Return the selected nodes; None selects all.
 
-    :raises api.RunError: the list is empty; a node is unknown, or skipped; a code cannot be forced.
+    :raises RunError: the list is empty; a node is unknown, or skipped; a code cannot be forced.
     """
     nodes = request.nodes if nodes is None else nodes
     allowed = format_message("nodes-allowed", nodes=request.nodes)
-    problems = [api.bad_argument("node", name, allowed) for name in nodes if name not in request.nodes]
+    problems = [bad_argument("node", name, allowed) for name in nodes if name not in request.nodes]
     if not nodes:
-        problems.append(api.bad_argument("nodes", "", allowed))
+        problems.append(bad_argument("nodes", "", allowed))
     if problems := problems + check_force(request.force):
-        raise api.RunError(problems)
+        raise RunError(problems)
     return list(nodes)
 
 
-def ask(
-    request: Request, ports: MasterBackend, observed: Cluster, nodes: Sequence[str] | None
+def report_readiness(
+    request: Request, backend: MasterBackend, observed: Cluster, nodes: Sequence[str] | None
 ) -> dict[str, Any]:
-    """Return the readiness report from :func:`may_reboot`; ``nodes`` as for :func:`chosen`."""
-    nodes = chosen(request, nodes)
+    """Return the readiness report from :func:`gather_readiness`; ``nodes`` as for :func:`select_nodes`."""
+    nodes = select_nodes(request, nodes)
     request = request.for_layout_in_force(observed.in_force(request.layouts()))
-    answers = may_reboot(request, ports, observed, nodes)
+    answers = gather_readiness(request, backend, observed, nodes)
     boots = {name: answer.boot for name, answer in answers.items()}
-    last = next((name for name, boot in boots.items() if boot and boot == ports.boot), "")
-    return request.head() | ready.report(answers, request.force, last)
+    last = next((name for name, boot in boots.items() if boot and boot == backend.boot), "")
+    return request.head() | ready.build_report(answers, request.force, last)
 
 
-def may_reboot(
-    request: Request, ports: MasterBackend, observed: Cluster, nodes: Sequence[str], maintenance: bool = False
+def gather_readiness(
+    request: Request,
+    backend: MasterBackend,
+    observed: Cluster,
+    nodes: Sequence[str],
+    maintenance: bool = False,
 ) -> dict[str, RebootReadiness]:
     """Return the reboot readiness of each given node.
 
     :param observed: the observed cluster. :param maintenance: HA moves its guests away first.
     """
     request = request.for_layout_in_force(observed.in_force(request.layouts()))
-    cluster = ping_networks(ports, observed.toward(request.layout, skip=request.skip))
+    cluster = ping_networks(backend, observed.toward(request.layout, skip=request.skip))
     reachable = [name for name in nodes if name in cluster.answered]
-    answers = ports.ask(reachable, "corosync.ready_facts", {}, ASK_S) if reachable else {}
+    answers = backend.call_nodes(reachable, "corosync.ready_facts", {}, ASK_S) if reachable else {}
     returned, errors = phases.values(request.minions, reachable, answers)
     joined = [name for name, node in cluster.answered.items() if not node.fresh]
-    returned = ceph_reboot.mark_unchecked(request, ports, joined, returned)
+    returned = ceph_reboot.mark_unchecked(request, backend, joined, returned)
     facts_by_node: dict[str, RebootFacts] = {}
     for name, value in returned.items():
-        facts, errors[name] = checked(value, ready.FACTS)
+        facts, errors[name] = checked(value, ready.FACTS_SCHEMA)
         if facts:
-            facts_by_node[name] = RebootFacts.read(facts)
-    runs = ports.at_work()
-    disarms = _can_disarm(request, ports, cluster)
+            facts_by_node[name] = RebootFacts.from_dict(facts)
+    runs = backend.list_active_runs()
+    disarms = _can_disarm(request, backend, cluster)
     return {
-        name: ready.judge(
+        name: ready.assess_readiness(
             cluster, name, facts_by_node.get(name), runs, errors.get(name, ""), maintenance, disarms
         )
         for name in nodes
     }
 
 
-def _can_disarm(request: Request, ports: MasterBackend, cluster: Cluster) -> bool:
+def _can_disarm(request: Request, backend: MasterBackend, cluster: Cluster) -> bool:
     """Return whether HA is armed and every node's pve-ha-manager supports disarming it."""
     nodes = list(cluster.members)
     if not armed(cluster, nodes):
         return False
-    facts = phases.values(request.minions, nodes, ports.ask(nodes, "ha_manager.facts", {}, ASK_S))[0]
+    facts = phases.values(request.minions, nodes, backend.call_nodes(nodes, "ha_manager.facts", {}, ASK_S))[0]
     return all(name in facts and facts[name]["disarm_supported"] for name in nodes)
 
 
-@procedure(tells_released=True)
+@procedure(reports_disarmed_ha=True)
 def reboot(
     run: Procedure, *nodes: str, patience: float, maintenance: bool = False, test: bool = False
 ) -> Result:
@@ -146,16 +152,16 @@ def reboot(
     The journal records each node's prior state, so after an interruption the same command resumes
     at the node where it stopped.
 
-    :param nodes: from :func:`chosen`.
+    :param nodes: from :func:`select_nodes`.
     :param patience: seconds for one node, from the command to its answer afterwards.
     :param maintenance: HA moves its guests off each node first, and back afterwards; see ``ha_reboot``.
     """
     request = run.request
-    cluster = run.without_dead_runs(test)
+    cluster = run.take_over_dead_runs(test)
     if run.refused(_check_master_host(run, nodes)):
         return "refused"
     if test:
-        return _report_readiness(run, may_reboot(request, run.ports, cluster, nodes, maintenance))
+        return _report_readiness(run, gather_readiness(request, run.backend, cluster, nodes, maintenance))
     earlier = _find_rebooted_earlier(run, nodes, patience)
     maintenance = maintenance and any(node.ha.get("configured") for node in cluster.answered.values())
     guard = HaGuard(run)
@@ -166,16 +172,16 @@ def reboot(
     for number, node in enumerate(nodes):
         prior = earlier.get(node)
         if prior:
-            run.ports.say(format_message("reboot-earlier", node=node))
+            run.backend.report_progress(format_message("reboot-earlier", node=node))
         if prior and prior.finished:
             continue
         outage = OutageDetector(run, node)
-        with ha_reboot.naming_maintenance(run, node):
+        with ha_reboot.warn_if_left_in_maintenance(run, node):
             if not prior:
                 if number:
                     ceph_reboot.wait_until_stoppable(run, node, patience)
                 readiness = _prepare_node(run, node, maintenance)
-                if readiness.against(request.force):
+                if readiness.find_blockers(request.force):
                     return _report_readiness(run, {node: readiness}, rebooted=nodes[:number])
                 prior = _start_reboot(run, node, patience, guard if maintenance else None)
             still_failing = _wait_for_recovery(run, node, prior, patience, outage, guard)
@@ -184,11 +190,11 @@ def reboot(
 
 def _prepare_node(run: Procedure, node: str, maintenance: bool) -> RebootReadiness:
     """Return whether a node may be rebooted now; with ``maintenance``, after HA's guests have left it."""
-    readiness = may_reboot(run.request, run.ports, run.cluster_now(), [node], maintenance)[node]
-    if not maintenance or readiness.against(run.request.force):
+    readiness = gather_readiness(run.request, run.backend, run.observe_cluster(), [node], maintenance)[node]
+    if not maintenance or readiness.find_blockers(run.request.force):
         return readiness
-    ha_reboot.empty(run, node)  # this may take an hour, so check again
-    return may_reboot(run.request, run.ports, run.cluster_now(), [node], maintenance)[node]
+    ha_reboot.evacuate(run, node)  # this may take an hour, so check again
+    return gather_readiness(run.request, run.backend, run.observe_cluster(), [node], maintenance)[node]
 
 
 def _wait_for_recovery(
@@ -207,7 +213,7 @@ def _wait_for_recovery(
     def wait(key: str, seconds: float, items: Callable[[Procedure, str], list[checklist.Item]]) -> None:
         text = format_message(key, node=node)
         pending = run.wait_for(node, text, seconds, lambda: describe_new_failures(items(run, node)))
-        run.ports.say(
+        run.backend.report_progress(
             format_message("reboot/state" if pending else "reboot/state-good", text=text, left=pending)
         )
         if pending:
@@ -217,7 +223,7 @@ def _wait_for_recovery(
     wait("reboot/member", MEMBER_S, _check_links)
     ha_reboot.put_in_service(run, node, guard, prior.maintenance)
     wait("reboot/in-service", patience, _check_ha)
-    ceph_reboot.wait_until_back(run, node, prior.ceph, patience)
+    ceph_reboot.wait_for_daemons(run, node, prior.ceph, patience)
     ceph_reboot.unset_noout(run, [node])
     _repeat_failed_replication(run, node)
     wait("reboot/checks", VERIFY_S, _check_all)
@@ -226,7 +232,7 @@ def _wait_for_recovery(
 
 def _summarize(run: Procedure, nodes: Sequence[str], earlier: list[str], still_failing: list[str]) -> str:
     rebooted = [node for node in nodes if node not in earlier]
-    arm = ha_reboot.arm_command(run)
+    arm = ha_reboot.format_arm_command(run)
     if arm:
         still_failing = [item for item in still_failing if item != "HA"]
     if still_failing:
@@ -245,8 +251,8 @@ def _summarize(run: Procedure, nodes: Sequence[str], earlier: list[str], still_f
 
 def _check_master_host(run: Procedure, nodes: Sequence[str]) -> list[Finding]:
     """Return a finding for a node that is this master's own machine: its reboot would end the run."""
-    boots = run.ask(nodes, *BOOT_ID_CALL, POLL_S)[0] if run.ports.boot else {}
-    master_hosts = [node for node, row in boots.items() if row.get("boot") == run.ports.boot]
+    boots = run.ask(nodes, *BOOT_ID_CALL, POLL_S)[0] if run.backend.boot else {}
+    master_hosts = [node for node, row in boots.items() if row.get("boot") == run.backend.boot]
     return [found("reboot-master", node=node) for node in master_hosts]
 
 
@@ -258,7 +264,7 @@ def _find_rebooted_earlier(run: Procedure, nodes: Sequence[str], patience: float
     begun: dict[str, dict] = {}
     new_boots: dict[str, str] = {}
     finished: Sequence[str] = ()
-    for row in run.ports.left_open(run.does, run.node):
+    for row in run.backend.read_unfinished_attempts(run.does, run.node):
         if row["event"] == "reboot begins":
             begun[row["node"]] = row
             new_boots.pop(row["node"], None)
@@ -286,7 +292,7 @@ def _report_readiness(
     run: Procedure, answers: dict[str, RebootReadiness], rebooted: Sequence[str] = ()
 ) -> Result:
     """End the run with each node's readiness; ``rebooted`` are the nodes that are already back."""
-    report = ready.report(answers, run.request.force)
+    report = ready.build_report(answers, run.request.force)
     run.report.nodes = report["nodes"]
     run.mark_forced(report["findings"])
     summary = report["summary"]
@@ -300,22 +306,22 @@ def _start_reboot(run: Procedure, node: str, patience: float, guard: HaGuard | N
 
     :param guard: disarms HA first if needed; given if HA has moved the node's guests away.
     """
-    items = run.exit_checklist()[1]
+    items = run.run_exit_checklist()[1]
     failed_items = {row["item"]: row.get("where") or ANYWHERE for row in items if not row["ok"]}
     daemons = ceph_reboot.set_noout(run, node)
     prior = PriorState(
-        run.value(node, *BOOT_ID_CALL)["boot"], failed_items, maintenance=guard is not None, ceph=daemons
+        run.query_node(node, *BOOT_ID_CALL)["boot"], failed_items, maintenance=guard is not None, ceph=daemons
     )
     if guard:
-        ha_reboot.release(run, node, patience, guard)
+        ha_reboot.disarm_if_needed(run, node, patience, guard)
     details: dict[str, Any] = {
         "wrong": sorted(failed_items),
         "where": failed_items,
         "maintenance": prior.maintenance,
     }
-    run.ports.note("reboot begins", node=node, boot=prior.boot, ceph=daemons, **details)
-    run.on(node, format_message("reboot", node=node), "corosync.reboot_node", {"boot": prior.boot})
-    run.ports.say(format_message("reboot/wait", node=node, minutes=patience / 60))
+    run.backend.write_journal("reboot begins", node=node, boot=prior.boot, ceph=daemons, **details)
+    run.run_on_node(node, format_message("reboot", node=node), "corosync.reboot_node", {"boot": prior.boot})
+    run.backend.report_progress(format_message("reboot/wait", node=node, minutes=patience / 60))
     return prior
 
 
@@ -326,11 +332,11 @@ def _wait_for_boot(
 
     :raises Stopped: systemd refuses the reboot; the reboot never begins; the node does not come back.
     """
-    started = run.ports.passed()
+    started = run.backend.elapsed()
     went_down = False
     while True:
         answer = run.ask([node], *BOOT_ID_CALL, POLL_S)[0].get(node)
-        elapsed = run.ports.passed() - started
+        elapsed = run.backend.elapsed() - started
         if answer and answer["boot"] != prior.boot:
             break
         went_down = went_down or not answer
@@ -340,11 +346,11 @@ def _wait_for_boot(
             raise Stopped(format_message("reboot/not-begun", node=node, seconds=BEGINS_S))
         if elapsed > patience:
             raise Stopped(format_message("reboot/away", node=node, minutes=patience / 60))
-        run.give_way()
+        run.stop_if_preempted()
         if went_down:
             outage.check()
-        run.ports.sleep(PAUSE_S)
-    run.ports.note("rebooted", node=node, boot=answer["boot"])
+        run.backend.sleep(PAUSE_S)
+    run.backend.write_journal("rebooted", node=node, boot=answer["boot"])
     run.note_act(run.add_row(format_message("reboot/started", node=node), [node], {}, started))
 
 
@@ -354,8 +360,8 @@ class OutageDetector:
     def __init__(self, run: Procedure, node: str):
         self.run = run
         self.node = node
-        cluster = run.cluster_now()
-        loss = without(cluster.toward(run.request.layout), cluster.node(node))
+        cluster = run.observe_cluster()
+        loss = predict_loss(cluster.toward(run.request.layout), cluster.node(node))
         #: the others lose quorum through the reboot itself, which the operator has accepted
         self.accepted = bool(loss and loss.losers)
         self.known_command = self._find_failover(cluster)
@@ -364,16 +370,16 @@ class OutageDetector:
     def _find_failover(self, cluster: Cluster) -> str:
         """Return the failover command that status names to regain quorum; "" if there is none."""
         self.diagnosis = verdict.of_request(self.run.request, cluster)
-        self.last_check = self.run.ports.passed()
+        self.last_check = self.run.backend.elapsed()
         command = self.diagnosis["command"]
         return command if self.diagnosis["kind"] in NO_QUORUM and "corosync." in command else ""
 
     def check(self) -> None:
         """Raise :class:`Stopped` if a new outage has lasted for :data:`OUTAGE_S` seconds."""
-        now = self.run.ports.passed()
+        now = self.run.backend.elapsed()
         if now < self.last_check + OUTAGE_S / 3:
             return
-        cluster = self.run.cluster_now()
+        cluster = self.run.observe_cluster()
         command = self._find_failover(cluster)
         accepted = self.accepted and self.node not in cluster.answered
         if accepted or not command or command == self.known_command:
@@ -386,7 +392,7 @@ class OutageDetector:
 
 def _check_links(run: Procedure, node: str) -> list[checklist.Item]:
     """Return the checklist items for links, quorum and files, and for the node's membership."""
-    cluster = run.cluster_in_force()
+    cluster = run.observe_active_layout()
     return [_check_membership(cluster, node), *run.request.checklist(cluster)[0]]
 
 
@@ -409,15 +415,15 @@ def _check_ha(run: Procedure, node: str) -> list[checklist.Item]:
 
 
 def _check_all(run: Procedure, node: str) -> list[checklist.Item]:
-    cluster, items, _accepted = run.exit_checklist()
+    cluster, items, _accepted = run.run_exit_checklist()
     return [_check_membership(cluster, node), *items]
 
 
 def _repeat_failed_replication(run: Procedure, node: str) -> None:
     """Rerun replication jobs that failed during the reboot: PVE retries them only after minutes."""
     wait = run.settings["replication_timeout"]
-    for source, other in run.exit_checklist()[0].answered.items():
+    for source, other in run.run_exit_checklist()[0].answered.items():
         for job, row in (other.exit.get("jobs") or {}).items():
             if row["enabled"] and row["target"] == node and row["fail_count"] and row["state"] != "SYNCING":
                 text = format_message("reboot/replicate", job=job, node=node)
-                run.on(source, text, "pvesr.run", {"job": job, "timeout": wait}, wait + 15)
+                run.run_on_node(source, text, "pvesr.run", {"job": job, "timeout": wait}, wait + 15)

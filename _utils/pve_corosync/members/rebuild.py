@@ -6,16 +6,24 @@ from typing import Any
 
 from pve_corosync import commands
 from pve_corosync.cluster.cluster import Cluster
-from pve_corosync.diagnosis import checklist, phases, repairs
 from pve_corosync.findings import Finding, errors, found
 from pve_corosync.members import device
-from pve_corosync.members.entry import with_device
-from pve_corosync.members.join import Join, check_join, guests_changed, half_joined, old_entry, plan_join
-from pve_corosync.members.old_keys import old_keys
+from pve_corosync.members.entry import find_device_users
+from pve_corosync.members.join import (
+    Join,
+    check_guests_unchanged,
+    check_join,
+    choose_entry_action,
+    is_half_joined,
+    plan_join,
+)
+from pve_corosync.members.old_keys import find_old_keys
 from pve_corosync.members.procedure import WAIT, Procedure, Stopped, procedure
 from pve_corosync.messages import format_message
+from pve_corosync.plan import phases
 from pve_corosync.results import Result
 from pve_corosync.rules.nodes import busy, not_member
+from pve_corosync.verification import checklist, repairs
 
 #: seconds: pvecm add takes 10 to 12, waits for quorum itself, and generates a 4096-bit RSA key.
 JOIN_WAIT = 320
@@ -23,7 +31,7 @@ RESUME_WAIT = 150
 VERIFY_S = 60
 
 
-@procedure(tells_released=True)
+@procedure(reports_disarmed_ha=True)
 def rebuild(run: Procedure, node: str, test: bool = False) -> Result:
     """Join a node to its cluster, with the id and the votes of its old entry.
 
@@ -31,7 +39,7 @@ def rebuild(run: Procedure, node: str, test: bool = False) -> Result:
     over if only the key had arrived. For a node that is already a member, only the later steps run.
     """
     request = run.request
-    cluster = run.without_dead_runs(test)
+    cluster = run.take_over_dead_runs(test)
     joinable, fresh = _ask_joinable(run, node, cluster)
     request = run.request = request.skipping(fresh)  # they join later
     run.add_findings(*(not_member(name) | {"severity": "warning"} for name in fresh))
@@ -52,7 +60,7 @@ def rebuild(run: Procedure, node: str, test: bool = False) -> Result:
     join = plan_join(request.layout, node, others, fresh, cluster)
     layouts = request.layouts()
     derived = [name for name in cluster.in_force(layouts) if name not in layouts]
-    active_layouts = [name for name in derived or layouts if join.fits(layouts[name])]
+    active_layouts = [name for name in derived or layouts if join.matches_layout(layouts[name])]
     request = run.request = request.for_layout_in_force(active_layouts)
     run.report.update(request.head() | {"links": join.links})
     links = [f"{number}: {address}" for number, address in join.links.items()]
@@ -61,7 +69,7 @@ def rebuild(run: Procedure, node: str, test: bool = False) -> Result:
         entry = format_message(f"old-entry/{join.old_entry}" if join.old_entry else "old-entry")
         return run.ends("test", format_message("join/test", entry=entry, **params))
 
-    guests = run.value(join.member, "pvecm.guests")
+    guests = run.query_node(join.member, "pvecm.guests")
     _set_names(run, node, [node] if join.old_entry else [node, *others])  # no peer knows a new node yet
     resumed = joinable["reasons"] and _resume(run, join)
     if not resumed:
@@ -70,8 +78,8 @@ def rebuild(run: Procedure, node: str, test: bool = False) -> Result:
         _join(run, join, format_message("join", **params))
     result = _put_in_service(run, node, "rebuilt", new_keys=True)
 
-    run.add_findings(*old_keys(run, node, join.member, joined=True))
-    changed = guests_changed(guests, run.value(join.member, "pvecm.guests"), node)
+    run.add_findings(*find_old_keys(run, node, join.member, joined=True))
+    changed = check_guests_unchanged(guests, run.query_node(join.member, "pvecm.guests"), node)
     run.report.guests = len(guests)
     run.add_findings(*changed)
     return "failed" if changed else result
@@ -94,23 +102,25 @@ def _set_names(run: Procedure, node: str, names: list[str]) -> None:
     for name in names:
         key = "names-to" if name == node else "names-to/node"
         text = format_message(key, network=layout.primary, node=name)
-        run.on(name, text, "pve_node.names", {"addresses": phases.wanted_primary(layout)})
+        run.run_on_node(name, text, "pve_node.names", {"addresses": phases.wanted_primary(layout)})
 
 
 def _resume(run: Procedure, join: Join) -> bool:
     """Resume an interrupted join on the node; return whether it is a member now."""
     text = format_message("join/resume", node=join.node)
-    joined = run.on(join.node, text, "pvecm.resume", {"key": join.key}, RESUME_WAIT)["joined"]
+    joined = run.run_on_node(join.node, text, "pvecm.resume", {"key": join.key}, RESUME_WAIT)["joined"]
     if not joined:
-        run.ports.say(format_message("join/again"))
+        run.backend.report_progress(format_message("join/again"))
     return joined
 
 
 def _remove_old_entry(run: Procedure, join: Join) -> None:
     """Remove the node's old entry, unless the join overwrites it."""
     if join.old_entry == "delnode":
-        run.on(join.member, format_message("take-out", node=join.node), "pvecm.delnode", {"name": join.node})
-    run.carry_out_steps(join.removal, join.others, join.member)
+        run.run_on_node(
+            join.member, format_message("take-out", node=join.node), "pvecm.delnode", {"name": join.node}
+        )
+    run.execute_steps(join.removal, join.others, join.member)
 
 
 def _exchange_ssh_keys(run: Procedure, join: Join) -> None:
@@ -118,15 +128,15 @@ def _exchange_ssh_keys(run: Procedure, join: Join) -> None:
     node = join.node
     member = join.member
     host = join.host
-    node_keys = run.value(node, "pvecm.identity")
-    member_keys = run.value(member, "pvecm.identity")
-    run.on(
+    node_keys = run.query_node(node, "pvecm.identity")
+    member_keys = run.query_node(member, "pvecm.identity")
+    run.run_on_node(
         member,
         format_message("admit", member=member, node=node),
         "pvecm.admit",
         {"public": node_keys["public"]},
     )
-    run.on(
+    run.run_on_node(
         node,
         format_message("know", node=node, host=host),
         "pvecm.know",
@@ -138,12 +148,14 @@ def _join(run: Procedure, join: Join, text: str) -> None:
     links = {str(number): address for number, address in join.links.items()}
     kwargs = {"host": join.host, "links": links} | join.identity
     try:
-        joined = run.on(join.node, text, "pvecm.add", kwargs, JOIN_WAIT)
+        joined = run.run_on_node(join.node, text, "pvecm.add", kwargs, JOIN_WAIT)
     except Stopped:
         if not _has_joined(run, join):
             raise
     else:
-        run.ports.say(format_message("join/done", version=joined["version"], seconds=joined["seconds"]))
+        run.backend.report_progress(
+            format_message("join/done", version=joined["version"], seconds=joined["seconds"])
+        )
 
 
 def _has_joined(run: Procedure, join: Join) -> bool:
@@ -154,12 +166,13 @@ def _has_joined(run: Procedure, join: Join) -> bool:
     match its key (seen in the lab).
     """
     node = join.node
-    cluster = run.cluster_now()
+    cluster = run.observe_cluster()
     joinable = run.ask([node], "pvecm.joinable", {}, WAIT)[0].get(node)
     return (
         isinstance(joinable, dict)
-        and half_joined(node, cluster, joinable)
-        and old_entry(run.request.layout, node, cluster, join.links) == "keep"  # its id and addresses
+        and is_half_joined(node, cluster, joinable)
+        and choose_entry_action(run.request.layout, node, cluster, join.links)
+        == "keep"  # its id and addresses
         and _resume(run, join)
     )
 
@@ -173,14 +186,14 @@ def _put_in_service(run: Procedure, node: str, result: Result, new_keys: bool = 
     settings = run.settings
     address = phases.wanted_primary(request.layout)[node]
     text = format_message("members-have", address=address, node=node)
-    run.on(node, text, "pve_node.restart_pve_cluster", {"address": address})
+    run.run_on_node(node, text, "pve_node.restart_pve_cluster", {"address": address})
     text = format_message("certificates/node", node=node)
     wait = settings["certs_timeout"] + 5
-    new_keys = run.on(node, text, "pve_certs.update", {}, wait)["changed"] or new_keys
+    new_keys = run.run_on_node(node, text, "pve_certs.update", {}, wait)["changed"] or new_keys
     for name in request.nodes:
         kwargs = {"always": name == node and new_keys}
         text = format_message("reload-services/node", node=name)
-        run.on(name, text, "corosync.refresh_services", kwargs, settings["services_timeout"])
+        run.run_on_node(name, text, "corosync.refresh_services", kwargs, settings["services_timeout"])
     _use_quorum_device(run, node)
     return _verify(run, node, result)
 
@@ -188,10 +201,10 @@ def _put_in_service(run: Procedure, node: str, result: Result, new_keys: bool = 
 def _use_quorum_device(run: Procedure, node: str) -> None:
     """Set up the quorum device, if any, on the node. An unreachable arbiter does not undo the join."""
     wanted = run.request.loaded["device"]
-    if not (wanted and wanted["minion"] and with_device(run.cluster_now().answered)):
+    if not (wanted and wanted["minion"] and find_device_users(run.observe_cluster().answered)):
         return
     try:
-        device.equip(run, node, wanted)
+        device.set_up_on_node(run, node, wanted)
     except Stopped as exc:
         run.add_findings(found("rebuild-qdevice", "open", nodes=[node], words={"error": str(exc)}))
 
@@ -221,7 +234,7 @@ def _run_checklist(run: Procedure, rebuilt: str) -> tuple[Cluster, list[checklis
     Failed replication to the node is only a warning if all other checks pass: the replicas were lost with the
     old disk, and PVE's schedule resends them, which can take any length of time.
     """
-    cluster, items, accepted = run.exit_checklist()
+    cluster, items, accepted = run.run_exit_checklist()
     if checklist.passed(items):
         return cluster, items, accepted
     nodes = []

@@ -10,13 +10,20 @@ from __future__ import annotations
 from pve_corosync import commands
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.node import Node
-from pve_corosync.diagnosis import situation
 from pve_corosync.findings import Finding, errors, found
-from pve_corosync.members.entry import fixed_votes, listed, not_level, read_only, removal, with_device
-from pve_corosync.members.old_keys import old_keys
+from pve_corosync.members.entry import (
+    check_same_config,
+    find_device_users,
+    find_read_only,
+    has_fixed_votes,
+    is_listed,
+    plan_removal,
+)
+from pve_corosync.members.old_keys import find_old_keys
 from pve_corosync.members.procedure import WAIT, Procedure, Stopped, procedure
 from pve_corosync.messages import format_message
 from pve_corosync.pillar.layout import Layout
+from pve_corosync.plan.writer import choose_writer
 from pve_corosync.results import Result
 from pve_corosync.rules.every import yielding
 from pve_corosync.rules.nodes import busy
@@ -41,10 +48,10 @@ def remove(run: Procedure, node: str, test: bool = False) -> Result:
     """
     layout = run.request.layout
     force = run.request.force
-    begun = run.ports.passed()
-    cluster = run.without_dead_runs(test)
-    if errors(check_removal(layout, node, cluster), force) and run.ports.passed() > begun + FRESH_S:
-        cluster = run.cluster_now()  # the others had answered before the one that is off was given up
+    begun = run.backend.elapsed()
+    cluster = run.take_over_dead_runs(test)
+    if errors(check_removal(layout, node, cluster), force) and run.backend.elapsed() > begun + FRESH_S:
+        cluster = run.observe_cluster()  # the others had answered before the one that is off was given up
     others = [name for name in layout.nodes if name != node]
     if is_out(layout, node, cluster):  # an earlier removal was cut off, or someone typed pvecm delnode
         if test:
@@ -55,23 +62,23 @@ def remove(run: Procedure, node: str, test: bool = False) -> Result:
     member = ""
     no_quorum = any(item["code"] == "remove-no-quorum" for item in findings)
     if not errors(findings, force):
-        member = situation.choose_writer(others, cluster)
+        member = choose_writer(others, cluster)
         if no_quorum:
             findings += _only_cut_off(run, node, member)
-        jobs = run.value(member, "pvesr.list")
-        findings += in_use(node, run.value(member, "pvecm.guests"), jobs, no_quorum)
+        jobs = run.query_node(member, "pvesr.list")
+        findings += in_use(node, run.query_node(member, "pvecm.guests"), jobs, no_quorum)
     if run.refused([yielding(item, force) for item in findings]):
         return "refused"
-    by_files = no_quorum or fixed_votes(cluster)
+    by_files = no_quorum or has_fixed_votes(cluster)
     if test:
         key = "take-out/files" if by_files else "take-out/test"
         return run.ends("test", format_message(key, node=node, member=member))
 
     if by_files:
-        run.carry_out_steps(removal(layout, node, cluster), others, member)
+        run.execute_steps(plan_removal(layout, node, cluster), others, member)
     else:
-        run.on(member, format_message("take-out", node=node), "pvecm.delnode", {"name": node})
-    cluster = run.until(SPREAD_S, run.cluster_now, lambda seen: not still_with_it(others, node, seen))
+        run.run_on_node(member, format_message("take-out", node=node), "pvecm.delnode", {"name": node})
+    cluster = run.until(SPREAD_S, run.observe_cluster, lambda seen: not still_with_it(others, node, seen))
     return _name_what_is_left(run, node, others, member, cluster, "removed")
 
 
@@ -96,7 +103,7 @@ def _name_what_is_left(
     run.report_state(cluster)
     if late := still_with_it(others, node, cluster):
         raise Stopped(format_message("take-out/open", node=node, nodes=late))
-    run.add_findings(*old_keys(run, node, member, joined=False))
+    run.add_findings(*find_old_keys(run, node, member, joined=False))
     if node in run.request.layout.nodes:
         run.add_findings(found("remove-in-pillar", node=node))
     key = "take-out/no-member" if result == "already" else "take-out/done"
@@ -110,7 +117,7 @@ def is_out(layout: Layout, node: str, cluster: Cluster) -> bool:
     """Tell whether a node of the pillar is in no file and no daemon of the others."""
     others = cluster.toward(layout, skip=[node]).members.values()
     runs_with_it = any(node in one.nodelist for one in others)
-    return bool(node in layout.nodes and others and not listed(cluster, node) and not runs_with_it)
+    return bool(node in layout.nodes and others and not is_listed(cluster, node) and not runs_with_it)
 
 
 def still_with_it(others: list[str], node: str, cluster: Cluster) -> list[str]:
@@ -128,7 +135,7 @@ def still_with_it(others: list[str], node: str, cluster: Cluster) -> list[str]:
 def check_removal(layout: Layout, node: str, cluster: Cluster) -> list[Finding]:
     """Return what stands in the way of taking a node out, all at once."""
     names = [name for name in layout.nodes if name != node]
-    if node not in layout.nodes and not listed(cluster, node):
+    if node not in layout.nodes and not is_listed(cluster, node):
         return [found("remove-unknown", value=node, words={"allowed": sorted(layout.nodes)})]
     if not names:
         return [found("remove-not-level", "only", nodes=[], words={"node": node})]
@@ -138,12 +145,12 @@ def check_removal(layout: Layout, node: str, cluster: Cluster) -> list[Finding]:
     if stopped := [name for name in names if name not in others]:
         command = commands.command("status", skip=[node])
         findings.append(found("remove-not-level", "silent", command=command, nodes=stopped))
-    if lost := read_only(others):
+    if lost := find_read_only(others):
         ids = {layout.nodes[name].nodeid for name in others}
         together = all(ids <= one.members for one in others.values())
         findings.append(found("remove-no-quorum", nodes=lost, forceable=together, words={"node": node}))
-    findings += not_level("remove-not-level", others, node)
-    if have := with_device(others):
+    findings += check_same_config("remove-not-level", others, node)
+    if have := find_device_users(others):
         findings.append(found("remove-qdevice", nodes=have))
     return findings
 

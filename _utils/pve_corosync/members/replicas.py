@@ -17,7 +17,7 @@ from pve_corosync.messages import format_message
 from pve_corosync.texts import lasting
 
 #: as :func:`describe_jobs` returns them.
-JOBS = {
+JOBS_SCHEMA = {
     answers.text: {
         "target!": answers.text,
         "failed!": answers.flag,
@@ -47,7 +47,8 @@ class Job:
 
 
 def describe_jobs(status: Mapping[str, Mapping[str, Any]], now: float) -> dict[str, dict[str, Any]]:
-    """Return the enabled jobs in the form of :data:`JOBS`. It runs on the node: ``pvesr`` prints local times.
+    """Return the enabled jobs in the form of :data:`JOBS_SCHEMA`. It runs on the node: ``pvesr`` prints local
+    times.
 
     :param status: as ``pvesr.status`` returns it. :param now: seconds of the epoch.
     """
@@ -79,15 +80,15 @@ class ReplicaChecks(NodeChecks):
         """Check that every job has succeeded, and that none is overdue."""
         subject = "replication"
         if self.jobs is None:
-            return self._unread(subject, "jobs")
+            return self._fail_unread(subject, "jobs")
         if not self.jobs:
             return Check(subject, format_message("ready-replication-none"))
         if failed := [job.name for job in self.jobs if job.failed or job.age_s is None]:
-            return self._found(subject, "reboot-replication", jobs=failed)
+            return self._fail(subject, "reboot-replication", jobs=failed)
         late = [job for job in self.jobs if job.due not in (ON_SCHEDULE, DUE)]
         oldest = max(late or self.jobs, key=lambda job: job.age_s or 0)
         age = lasting(oldest.age_s or 0)
         if late:
             variant = "unknown" if oldest.due is None else "old"
-            return self._found(subject, "reboot-replication", variant, {"age": age}, jobs=[oldest.name])
+            return self._fail(subject, "reboot-replication", variant, {"age": age}, jobs=[oldest.name])
         return Check(subject, format_message("ready-replication", job=oldest.name, age=age))

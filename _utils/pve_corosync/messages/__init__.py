@@ -30,7 +30,7 @@ from pve_corosync import commands
 from pve_corosync.texts import clean
 
 #: the fields that hold a command for the master
-TYPED = ("salt-run", "add", "go-on")
+COMMAND_FIELDS = ("salt-run", "add", "go-on")
 #: the message files of this package
 CATALOGS = [importlib.import_module(f"{__name__}.{file.name}") for file in pkgutil.iter_modules(__path__)]
 _MESSAGE = re.compile(r"^(\S+) \|(?: (.+))?(?:\n    -> (.*))?$", re.MULTILINE)
@@ -40,17 +40,17 @@ for _catalog in CATALOGS:
     MESSAGES |= {key: (text, remedy) for key, text, remedy in _MESSAGE.findall(_catalog.TEXT)}
 
 
-def message(code: str, variant: str, values: dict[str, Any]) -> tuple[str, str]:
+def format_finding(code: str, variant: str, values: dict[str, Any]) -> tuple[str, str]:
     """Return the formatted text and remedy of a finding."""
     specific = MESSAGES[f"{code}/{variant}" if variant else code]
     general = MESSAGES.get(code, specific)
-    text, remedy = (_write(line or fallback, values) for line, fallback in zip(specific, general))
+    text, remedy = (_format_template(line or fallback, values) for line, fallback in zip(specific, general))
     return text, remedy
 
 
 def format_message(key: str, /, **values: Any) -> str:
     """Return the formatted text of a message."""
-    return _write(MESSAGES[key][0], values)
+    return _format_template(MESSAGES[key][0], values)
 
 
 class _MessageFormatter(string.Formatter):
@@ -58,9 +58,9 @@ class _MessageFormatter(string.Formatter):
 
     def format_field(self, value: Any, spec: str) -> str:
         if "|" in spec:
-            return verb(value, *spec.split("|"))
+            return pluralize(value, *spec.split("|"))
         if spec in ("and", "or"):
-            return joined(value, spec)
+            return join_names(value, spec)
         if isinstance(value, str) or not isinstance(value, Iterable):
             return format(value, spec)
         rows = [*value]
@@ -73,16 +73,16 @@ class _CommandFormatter(_MessageFormatter):
     """A formatter that quotes values for a command line."""
 
     def format_field(self, value: Any, spec: str) -> str:
-        return commands.typed(super().format_field(value, spec))
+        return commands.quote_name(super().format_field(value, spec))
 
 
-def _write(text: str, values: dict[str, Any]) -> str:
+def _format_template(text: str, values: dict[str, Any]) -> str:
     """Format a template and remove escape sequences, because the values can come from a node's files."""
     result = ""
     formatter = _MessageFormatter()
     for literal, name, spec, conversion in formatter.parse(text):
         result += literal
-        if name in TYPED:
+        if name in COMMAND_FIELDS:
             result += _format_command(name, spec or "", values)
         elif name is not None:
             value = formatter.get_field(name, (), values)[0]
@@ -95,15 +95,15 @@ def _format_command(field: str, text: str, values: dict[str, Any]) -> str:
     if field == "salt-run":
         return commands.salt_run(_CommandFormatter().vformat(text, (), values))
     text = _MessageFormatter().vformat(text, (), values)
-    return commands.go_on(text) if field == "go-on" else commands.argument(*text.split("=", 1))
+    return commands.format_resume(text) if field == "go-on" else commands.argument(*text.split("=", 1))
 
 
-def joined(names: Iterable[str], conjunction: str = "and") -> str:
+def join_names(names: Iterable[str], conjunction: str = "and") -> str:
     """Join names as in a sentence: ``pve1, pve2 and pve3``."""
     *first, last = [*names] or [""]
     return f"{', '.join(first)} {conjunction} {last}" if first else last
 
 
-def verb(subjects: Collection[str] | int, singular: str, plural: str) -> str:
+def pluralize(subjects: Collection[str] | int, singular: str, plural: str) -> str:
     """Return the singular or the plural, for a collection of names or a count."""
     return singular if (subjects if isinstance(subjects, int) else len(subjects)) == 1 else plural

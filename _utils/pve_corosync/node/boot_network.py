@@ -53,7 +53,7 @@ def report_addresses(ip_text: str, may_query: bool, timeout: float) -> dict[str,
     except Unreadable as error:
         return {"file": name, "addresses": None, "interfaces": None, "unread": str(error)}
     cards = boot_addresses.predict_cards(links, _read_link_files())
-    fates = boot_addresses.judge_addresses(config, links, cards)
+    fates = boot_addresses.predict_fates(config, links, cards)
     by_interface = boot_addresses.list_by_interface(fates, links)
     return {"file": name, "addresses": fates, "interfaces": by_interface, "unread": ""}
 

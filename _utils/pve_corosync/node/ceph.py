@@ -24,10 +24,10 @@ def survey() -> dict[str, Any]:
     def run_all(commands: dict[str, list[str]]) -> dict[str, children.Result]:
         return children.run_all({key: _build_command(args) for key, args in commands.items()}, TIMEOUT_S)
 
-    return ceph.survey(files.host(), run_all, time.time())
+    return ceph.survey_daemons(files.host(), run_all, time.time())
 
 
-def read_undo_note() -> list[str]:
+def read_undo_record() -> list[str]:
     """Return the OSDs from which ``noout`` still has to be removed."""
     try:
         note = stored.read(files.path(UNDO), {"noout!": [answers.text]})
@@ -38,13 +38,13 @@ def read_undo_note() -> list[str]:
 
 def set_noout(osds: Sequence[str]) -> None:
     """Set the flag. The note comes first: the run may be killed between the two."""
-    files.write_json(files.path(UNDO), {"noout": sorted({*read_undo_note(), *osds})})
+    files.write_json(files.path(UNDO), {"noout": sorted({*read_undo_record(), *osds})})
     children.output(_build_command(["osd", "set-group", "noout", *osds]), TIMEOUT_S)
 
 
 def unset_noout() -> None:
     """Remove the flag where a run has set it, and nowhere else."""
-    if osds := read_undo_note():
+    if osds := read_undo_record():
         children.output(_build_command(["osd", "unset-group", "noout", *osds]), TIMEOUT_S)
     files.remove(files.path(UNDO))
 

@@ -27,7 +27,7 @@ RESTORE_TIMEOUT_S = 30.0
 
 
 @dataclass(frozen=True)
-class Update:
+class CertificateUpdate:
     """A successful run of the tool; the files are ``{name in /etc/pve: text}``."""
 
     before: dict[str, str | None]
@@ -59,7 +59,7 @@ def is_damaged() -> bool:
     return text is not None and not is_loadable(text)
 
 
-def update(force: bool) -> Update:
+def update(force: bool) -> CertificateUpdate:
     """Run ``pvecm updatecerts`` while no other node does, with a backup of the certificate.
 
     :raises files.Failed: the tool failed, or left a file missing or damaged. The old certificate is back in
@@ -84,7 +84,7 @@ def update(force: bool) -> Update:
             if not old or not is_loadable(old):
                 raise
             raise files.Failed(f"{exc}; {_restore_certificate(old, backup)}") from exc
-    return Update(before, after, seconds, backup)
+    return CertificateUpdate(before, after, seconds, backup)
 
 
 def _check_files(texts: dict[str, str | None]) -> None:

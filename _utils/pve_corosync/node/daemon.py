@@ -11,7 +11,7 @@ import time
 from collections.abc import Callable
 from typing import Any
 
-from pve_corosync import api
+from pve_corosync.api.settings import FACTS_S
 from pve_corosync.cluster import facts as node_facts
 from pve_corosync.cluster import servers
 from pve_corosync.node import children, etc_pve, etc_pve_client, files
@@ -20,7 +20,7 @@ from pve_corosync.tools import corosync, system
 #: timeout for all queries together; a healthy node answers each in milliseconds. It must be well below the
 #: runner's timeout (``api``: gather_timeout), or a node on which one tool hangs counts as unreachable and
 #: cannot report which tool it is.
-TIMEOUT = api.FACTS_S
+TIMEOUT = FACTS_S
 CHECK_TIMEOUT = 20.0
 RELOAD_TIMEOUT = 30.0
 #: the pause between attempts at a deferred reload, and the minimum timeout of an attempt.
@@ -30,7 +30,7 @@ MIN_ATTEMPT_S = 0.5
 STDERR_DISABLED = re.compile(rb"to_stderr\s*:\s*no\b")
 
 
-def ask(*keys: str, timeout: float = TIMEOUT) -> dict[str, children.Result]:
+def query(*keys: str, timeout: float = TIMEOUT) -> dict[str, children.Result]:
     """Run the given queries in parallel. Daemon queries use the same commands as on a peer."""
     command_lines = dict(node_facts.COMMANDS)
     pmxcfs_commands = {
@@ -43,7 +43,7 @@ def ask(*keys: str, timeout: float = TIMEOUT) -> dict[str, children.Result]:
     return children.run_all(commands, timeout=timeout, data={"pve": json.dumps(request).encode()})
 
 
-def parsed(parse: Callable, result: children.Result) -> Any:
+def parse_output(parse: Callable, result: children.Result) -> Any:
     """Parse a tool's output; return None if it timed out, or the output is empty or invalid.
 
     A daemon that is starting or stopping gives partial output.
@@ -54,27 +54,27 @@ def parsed(parse: Callable, result: children.Result) -> Any:
         return None
 
 
-def runtime(results: dict[str, children.Result]) -> dict | None:
+def parse_runtime(results: dict[str, children.Result]) -> dict | None:
     """Return the daemon's runtime configuration from cmap; None if it is not running."""
-    cmap = parsed(corosync.cmap, results["cmap"])
+    cmap = parse_output(corosync.cmap, results["cmap"])
     return corosync.runtime(cmap) if cmap else None
 
 
-def links(results: dict[str, children.Result], running: dict | None) -> dict:
+def parse_links(results: dict[str, children.Result], running: dict | None) -> dict:
     """Return the status of the links to every peer, as the running daemon reports it."""
-    stats = parsed(corosync.cmap, results["stats"])
+    stats = parse_output(corosync.cmap, results["stats"])
     return corosync.link_stats(stats, running) if running and stats else {}
 
 
-def running_version() -> int | None:
+def read_running_version() -> int | None:
     """Return the daemon's config version, None if it is not running. Costs one short process."""
     result = children.run(["corosync-cmapctl", "totem.config_version"], timeout=TIMEOUT)
-    return (parsed(corosync.cmap, result) or {}).get("totem.config_version")
+    return (parse_output(corosync.cmap, result) or {}).get("totem.config_version")
 
 
-def unit() -> dict:
+def read_unit_state() -> dict:
     """Return the state of the corosync service: ``{"state", "result", "exit_status"}``."""
-    rows = system.blocks(ask("unit")["unit"].out)[0]
+    rows = system.blocks(query("unit")["unit"].out)[0]
     status = rows.get("ExecMainStatus", "")
     return {
         "state": rows.get("ActiveState") or "unknown",
@@ -83,18 +83,18 @@ def unit() -> dict:
     }
 
 
-def own_name(text: str | None) -> str:
+def find_own_name(text: str | None) -> str:
     """Return this node's name, from the running daemon or else from its entry in a configuration.
 
     :param text: the content of that configuration.
     """
-    results = ask("cmap", "addresses")
+    results = query("cmap", "addresses")
     known = node_facts.known_nodes(node_facts.described(text, "", []))
-    addresses = parsed(corosync.ip_addresses, results["addresses"])
-    return node_facts.own_name(runtime(results), known, addresses, files.host())
+    addresses = parse_output(corosync.ip_addresses, results["addresses"])
+    return node_facts.own_name(parse_runtime(results), known, addresses, files.host())
 
 
-def check(data: bytes, timeout: float = CHECK_TIMEOUT) -> dict:
+def check_config(data: bytes, timeout: float = CHECK_TIMEOUT) -> dict:
     """Validate a configuration with ``corosync -t``, in a private directory with this node's ``uidgid.d``.
 
     Return ``{"ok", "text", "rc", "warnings"}``, with the reason for a failure in ``text``.

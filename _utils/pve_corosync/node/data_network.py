@@ -12,37 +12,37 @@ from pve_corosync.tools import datacenter
 CONFIG = "datacenter.cfg"
 #: the record of replaced values. It is in /etc/pve, so every node has it and it is lost only together with
 #: datacenter.cfg.
-NOTE = "priv/pve-corosync-datacenter.json"
+RECORD = "priv/pve-corosync-datacenter.json"
 #: a damaged record is saved here, so that a failover can write a new one.
-DAMAGED_NOTE = f"{NOTE}.damaged"
+DAMAGED_RECORD = f"{RECORD}.damaged"
 _RECORD_SCHEMA = {answers.text: {"value! layout!": answers.text}}
 #: the lock that PVE's API holds to write datacenter.cfg (PVE/Cluster.pm cfs_lock_file).
 LOCK = "file-datacenter_cfg"
 WRITE_TIMEOUT = 30.0
 
 
-def follow(layout: str, home: str, left: Collection[str], test: bool) -> dict:
+def switch_networks(layout: str, home: str, left: Collection[str], test: bool) -> dict:
     """Update the file for a layout. See ``pve_node.data_network`` for the arguments and the result."""
-    texts = etc_pve_client.read([CONFIG, NOTE, DAMAGED_NOTE], cluster_file.READ_TIMEOUT)
+    texts = etc_pve_client.read([CONFIG, RECORD, DAMAGED_RECORD], cluster_file.READ_TIMEOUT)
     old = texts[CONFIG] or ""
-    record = texts[NOTE]
-    damaged = None if texts[DAMAGED_NOTE] is None else DAMAGED_NOTE
+    record = texts[RECORD]
+    damaged = None if texts[DAMAGED_RECORD] is None else DAMAGED_RECORD
     try:
         replaced = {} if record is None else stored.parse(record, _RECORD_SCHEMA)
     except stored.DamagedRecord:
         replaced = {}
-        damaged = NOTE
+        damaged = RECORD
     new, still_replaced = datacenter.follow(old, replaced, layout, home, left)
     # a damaged record does not block a failover, and stays in place if there is nothing to record
-    if not test and (damaged != NOTE or still_replaced):
-        if damaged == NOTE:
-            _write(DAMAGED_NOTE, texts[DAMAGED_NOTE], (texts[DAMAGED_NOTE] or "") + (record or ""))
+    if not test and (damaged != RECORD or still_replaced):
+        if damaged == RECORD:
+            _write(DAMAGED_RECORD, texts[DAMAGED_RECORD], (texts[DAMAGED_RECORD] or "") + (record or ""))
         # record the old values before the change, and drop them only after they are restored
-        record = _write(NOTE, record, _encode_record(replaced | still_replaced))
+        record = _write(RECORD, record, _encode_record(replaced | still_replaced))
         if new != old:
             files.back_up(CONFIG, old.encode("latin-1"))
             _write(CONFIG, texts[CONFIG], new)
-        _write(NOTE, record, _encode_record(still_replaced))
+        _write(RECORD, record, _encode_record(still_replaced))
     if damaged and layout == home:
         raise files.Failed(_describe_damage(damaged))
     return datacenter.changed(old, new)

@@ -2,7 +2,8 @@
 
 Part of the program :mod:`.node.etc_pve`: it does I/O, may hang, and uses only the standard library. Each call
 here is one message to all nodes. If pmxcfs does not know whether the other nodes applied a change, it is
-retried until the result is definite (:func:`confirmed`). That is safe because messages keep their order.
+retried until the result is definite (:func:`retry_until_confirmed`). That is safe because messages keep their
+order.
 """
 
 from __future__ import annotations
@@ -30,7 +31,7 @@ class Refused(Exception):
     """The operation was refused; the message gives the reason and the remedy."""
 
 
-def confirmed(base: str, change: Callable[[], _T], end: float) -> _T:
+def retry_until_confirmed(base: str, change: Callable[[], _T], end: float) -> _T:
     """Retry a change until pmxcfs confirms or refuses it, and return its result.
 
     :param base: the path of ``/etc/pve``. :param change: must detect the effect of an earlier attempt.

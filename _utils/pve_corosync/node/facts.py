@@ -33,13 +33,13 @@ AUTHKEY = "/etc/corosync/authkey"
 WATCHDOG = "/run/watchdog-mux.active"
 
 
-def facts(minion: str | None, timeout: float = daemon.TIMEOUT, quick: bool = False) -> dict[str, Any]:
+def gather_facts(minion: str | None, timeout: float = daemon.TIMEOUT, quick: bool = False) -> dict[str, Any]:
     """Return the facts that rules and plans need. See ``corosync.facts`` for the keys.
 
     :param minion: this node's minion id. :param timeout: seconds for all tools together.
     :param quick: do not wait for ifupdown2. A node without quorum never waits.
     """
-    results = daemon.ask("version", "unit", "cmap", "stats", "quorum", "pve", "addresses", timeout=timeout)
+    results = daemon.query("version", "unit", "cmap", "stats", "quorum", "pve", "addresses", timeout=timeout)
     rows = {name: _to_row(result) for name, result in results.items() if name != "pve"}
     rows |= _build_pve_rows(results["pve"], timeout)
     rows |= _read_file_rows()
@@ -57,12 +57,12 @@ def facts(minion: str | None, timeout: float = daemon.TIMEOUT, quick: bool = Fal
     report["servers"] = _describe_servers(node, rows, routes) if node.mounted else None
     report["refused"] = _find_refusal(node)
     report["disk"] = files.why_no_room(map(files.path, files.WRITTEN))
-    report["noout"] = ceph.read_undo_note()
+    report["noout"] = ceph.read_undo_record()
     report["damaged"] = _find_damaged()
     return report
 
 
-def watchdog_open() -> bool:
+def is_watchdog_open() -> bool:
     """Return whether HA holds this node's watchdog open, which resets it 60 s after quorum is lost.
 
     ``ha-manager status`` and the daemons' states show only the intended state.
@@ -70,7 +70,7 @@ def watchdog_open() -> bool:
     return os.path.isdir(files.path(WATCHDOG))
 
 
-def local_conf() -> str:
+def read_local_conf() -> str:
     """Return the text of the local file, "" if there is none."""
     return _read_file_row(files.LOCAL_CONF).text
 
@@ -88,7 +88,7 @@ def _locate_records() -> dict[str, str]:
     return {
         "busy": runs.RUN_FILE,
         "undo": runs.UNDO,
-        "back": systemd_timer.BACK.place(),
+        "back": systemd_timer.ROLLBACK.locate_record(),
         "reached": runs.REACHED,
     }
 
@@ -135,7 +135,7 @@ def _read_file_rows() -> dict[str, node_facts.Row]:
     return {
         "time": node_facts.Row(0, repr(time.time())),
         "host": node_facts.Row(0, files.host()),
-        "watchdog": node_facts.Row(0 if watchdog_open() else 1),
+        "watchdog": node_facts.Row(0 if is_watchdog_open() else 1),
         **{row: _read_file_row(name) for row, name in names.items()},
         **_read_key_rows(),
     }
@@ -206,5 +206,5 @@ def _find_refusal(node: Node) -> str | None:
     if node.text("local") is None or node.runs and node.runs_its_file():
         return None
     # read the file again, because the text in the facts has the key removed
-    result = daemon.check(local_conf().encode("latin-1"), timeout=1.0)
+    result = daemon.check_config(read_local_conf().encode("latin-1"), timeout=1.0)
     return None if result["rc"] is None else result["text"]

@@ -13,7 +13,7 @@ from typing import Any
 from pve_corosync.cluster import answers
 from pve_corosync.node import files, stored
 
-PLACE = f"{files.STATE_DIR}/pillar.json"
+PATH = f"{files.STATE_DIR}/pillar.json"
 FORMAT = 1
 _SCHEMA = {
     "format!": answers.one_of(FORMAT),
@@ -23,13 +23,13 @@ _SCHEMA = {
 }
 
 
-def kept() -> dict[str, Any]:
+def load() -> dict[str, Any]:
     """Return ``{"pillar", "since", "digest"}``; empty if there is no readable copy."""
-    return stored.read(files.path(PLACE), _SCHEMA) or {}
+    return stored.read(files.path(PATH), _SCHEMA) or {}
 
 
-def keep(pillar: dict, digest: str) -> None:
+def save(pillar: dict, digest: str) -> None:
     """Store a pillar, with the ``digest`` that detects a later change."""
     files.write_json(
-        files.path(PLACE), {"format": FORMAT, "since": time.time(), "digest": digest, "pillar": pillar}
+        files.path(PATH), {"format": FORMAT, "since": time.time(), "digest": digest, "pillar": pillar}
     )

@@ -23,7 +23,7 @@ TASK_TIMEOUT = 10.0
 LOG_LINES = 5000
 
 
-def ask_preconditions(services: Services, node: str) -> dict[str, Any]:
+def query_preconditions(services: Services, node: str) -> dict[str, Any]:
     """Return what may keep HA's guests on this node: ``{"obstacles", "barred", "unchecked"}``.
 
     ``obstacles`` has ``{"vm:100": ["hostpci0"]}``. HA's rules may leave the ``barred`` ones no other node.

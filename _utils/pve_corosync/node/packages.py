@@ -17,7 +17,7 @@ INHIBITORS = "/run/systemd/inhibit"
 FLOCK = "hhqqi4x"
 
 
-def at_work() -> list[str]:
+def list_installers() -> list[str]:
     """Describe the processes that are installing packages or blocking a shutdown."""
     programs = _list_inhibitors()
     for path in LOCKS:

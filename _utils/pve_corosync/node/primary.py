@@ -10,7 +10,7 @@ from typing import Any
 from pve_corosync import addresses as ip
 from pve_corosync import conf
 from pve_corosync.node import children, cluster_file, etc_pve_client, files, services
-from pve_corosync.node.wait import until
+from pve_corosync.node.wait import poll_until
 from pve_corosync.texts import split_lines
 from pve_corosync.tools import corosync, hosts, pve
 
@@ -23,7 +23,7 @@ MAX_WAIT = 600.0
 PAUSE = 0.2
 
 
-def names(addresses: dict, test: bool) -> dict:
+def update_hosts(addresses: dict, test: bool) -> dict:
     """Point the node names to these addresses in /etc/hosts. See ``pve_node.names`` for the result."""
     wanted = _validate_addresses(addresses)
     name = files.host()
@@ -81,7 +81,7 @@ def resolve(name: str) -> list[str]:
     raise files.Failed(f"{name} resolves to no address on this node ({reason}): give it a line in {HOSTS}")
 
 
-def members() -> dict:
+def read_members() -> dict:
     """Return ``/etc/pve/.members``, parsed by ``tools.pve.pmxcfs_members``."""
     text = etc_pve_client.read([".members"], cluster_file.READ_TIMEOUT)[".members"]
     if text is None:
@@ -120,12 +120,12 @@ def restart(address: str, timeout: float, always: bool) -> dict:
     result["seen"], missing = _compare_members(wanted)
     if not missing and not always:
         return result
-    if not services.units(["corosync"])["corosync"]["active"]:
+    if not services.read_units(["corosync"])["corosync"]["active"]:
         raise files.Failed(
             "corosync does not run, and a restart of pve-cluster would start it with whatever file it has:"
             " put the current corosync.conf in place and start corosync first"
         )
-    if reason := cluster_file.why_not():
+    if reason := cluster_file.find_write_obstacle():
         raise files.Failed(f"{reason}: that comes before a restart of pve-cluster")
     start = time.monotonic()
     timeout = min(timeout, MAX_WAIT)
@@ -143,7 +143,7 @@ def restart(address: str, timeout: float, always: bool) -> dict:
     try:
         children.output(["systemctl", "restart", "pve-cluster.service"], timeout)
         seconds["restart"] = _seconds_since(start)
-        until(find_obstacle, timeout - seconds["restart"], PAUSE)
+        poll_until(find_obstacle, timeout - seconds["restart"], PAUSE)
     except files.Failed as exc:
         command = ["journalctl", "-u", "pve-cluster", "-n", "5", "-o", "cat", "--no-pager"]
         journal = children.run(command, timeout=5.0).out.strip().replace("\n", " | ")
@@ -155,7 +155,7 @@ def restart(address: str, timeout: float, always: bool) -> dict:
     return result | {"changed": True}
 
 
-def interfaces(up: bool = False) -> dict[str, list[str]]:
+def read_interfaces(up: bool = False) -> dict[str, list[str]]:
     """Return the addresses of this node's interfaces: ``{"eth0": ["10.66.0.1/24"]}``.
 
     :param up: include only interfaces that are up.
@@ -178,7 +178,7 @@ def _validate_addresses(addresses: dict) -> dict[str, str]:
 
 
 def _find_interface(address: str) -> str:
-    for interface, texts in interfaces().items():
+    for interface, texts in read_interfaces().items():
         if address in [text.split("/")[0] for text in texts]:
             return interface
     raise files.Failed(
@@ -213,7 +213,7 @@ def _write_hosts(path: str, data: bytes) -> None:
 def _compare_members(wanted: dict[str, str]) -> tuple[dict, list[str]]:
     """Read ``.members`` and return ``({name: ip|None}, [mismatches])``."""
     try:
-        nodes = {name: row["ip"] for name, row in members()["nodelist"].items()}
+        nodes = {name: row["ip"] for name, row in read_members()["nodelist"].items()}
     except files.Failed as exc:  # pve-cluster is restarting
         return {}, [str(exc)]
     published = {name: ip.canonical(nodes[name]) if nodes.get(name) else None for name in wanted}

@@ -19,12 +19,12 @@ STAMP = f"{files.STATE_DIR}/services-looked.json"
 RELOADED = ("pvestatd", "pvedaemon", "pveproxy")
 
 
-def units(names: Iterable[str]) -> dict[str, dict]:
+def read_units(names: Iterable[str]) -> dict[str, dict]:
     """Return the state of systemd units. See ``pve_node.units`` for the result."""
     return system.show(children.output(system.command(names), 10.0))
 
 
-def tasks() -> list[str]:
+def list_tasks() -> list[str]:
     """Return the UPIDs of the PVE tasks that run on this node now."""
     upids: set[str | None] = set()
     for pid in filter(str.isdigit, os.listdir(files.path("/proc"))):
@@ -36,11 +36,11 @@ def tasks() -> list[str]:
 def reload() -> dict:
     """Reload the services that can safely be reloaded. See ``pve_node.reload_services`` for details."""
     names = (FIREWALL, *RELOADED)
-    units_before = units(("pve-cluster", *names))
-    unwritable_reason = cluster_file.why_not()
-    tasks_before = tasks()
+    units_before = read_units(("pve-cluster", *names))
+    unwritable_reason = cluster_file.find_write_obstacle()
+    tasks_before = list_tasks()
     report = {name: _reload_service(name, units_before[name], unwritable_reason) for name in names}
-    units_after = units(names)
+    units_after = read_units(names)
     for name, entry in report.items():
         entry["active"] = units_after[name]["active"]
         entry["pid_kept"] = (
@@ -53,7 +53,7 @@ def reload() -> dict:
         files.write_json(
             files.path(STAMP), {"boot": files.boot_id(), "pve_cluster": units_before["pve-cluster"]["since"]}
         )
-    tasks_after = tasks()
+    tasks_after = list_tasks()
     return {
         "services": report,
         "tasks": {
@@ -65,7 +65,7 @@ def reload() -> dict:
     }
 
 
-def looked() -> int | None:
+def read_reload_stamp() -> int | None:
     """Return the start time of pve-cluster as of the last reload of pve-firewall; None if unknown."""
     stamp = stored.read(files.path(STAMP), {"boot": answers.text, "pve_cluster": answers.number}) or {}
     return stamp.get("pve_cluster") if stamp.get("boot") == files.boot_id() else None

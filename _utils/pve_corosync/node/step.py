@@ -23,17 +23,17 @@ RELOAD_OVERDUE = 2.5
 #: grace period after the step's deadline for a write or restart in progress. After that it keeps running, and
 #: the outcome reports this. The runner polls for the outcome for 33 s after the deadline (``api``:
 #: step_margin, outcome_patience); the final checks and the journal of a failed step take up to 14 s of that.
-LATE_S = 15.0
+GRACE_S = 15.0
 
 
-def carry_out(txn: str, step: dict, writer: str, phase: str) -> dict:
+def execute_step(txn: str, step: dict, writer: str, phase: str) -> dict:
     """Execute a step of a staged run. See ``corosync.step`` for the arguments and the result."""
     runs.check_step(step)
     phase = phase or step.get("phase") or ""
     if step["act"] == "restart" and not phase:
         raise files.BadArgument("act restart: phase 'files' or 'restart' is needed")
     budget = min(float(step.get("deadline_s") or 20.0), MAX_DEADLINE)
-    with runs.locked("step", budget + LATE_S):
+    with runs.locked("step", budget + GRACE_S):
         # a repeated call waits for the first one, and then finds its outcome
         if stored := runs.outcome(txn, int(step["number"]), phase):
             return stored
@@ -54,7 +54,7 @@ def _require_stage(txn: str, data: bytes) -> set[str]:
         if not run:
             raise files.Failed(f"run {txn} is not staged on this node: call corosync.stage first")
         if digest not in run["checked"]:
-            check = daemon.check(data)
+            check = daemon.check_config(data)
             if not check["ok"]:
                 raise files.Failed(f"corosync -t refuses the configuration of this step: {check['text']}")
             run["checked"].append(digest)
@@ -77,7 +77,7 @@ class StepExecutor:
         self.path = files.path(files.LOCAL_CONF)
         self.start = time.monotonic()
         self.end = self.start + budget
-        self.node = daemon.own_name(step["conf"])
+        self.node = daemon.find_own_name(step["conf"])
         self.is_writer = bool(writer) and writer == self.node
         self.outcome = {
             "node": self.node,
@@ -120,7 +120,7 @@ class StepExecutor:
         result["ok"] = not result["error"]
         self.record_time("total")
         if not result["ok"]:
-            result["log"] = syslog.refusals(result["started"])
+            result["log"] = syslog.read_errors(result["started"])
             log.error("step %(number)s of %(txn)s (%(act)s): %(error)s", result)
         try:
             runs.keep_outcome(result["txn"], result["number"], result["phase"], result)
@@ -210,13 +210,17 @@ class StepExecutor:
         self.record_time("restart")
         if result.rc != 0:
             timeout_text = f"did not end within {limit:.0f} s, and goes on: see journalctl -u corosync"
-            reason = timeout_text if result.late else result.complaint + syslog.why(self.outcome["started"])
+            reason = (
+                timeout_text
+                if result.late
+                else result.complaint + syslog.describe_start_failure(self.outcome["started"])
+            )
             raise files.Failed(f"systemctl restart corosync: {reason}")
         systemd_timer.start_qdevice()
         self.end = max(self.end, time.monotonic() + 1.0)
         while True:
             self.wait(limit=2.0)
-            state = daemon.unit()["state"]
+            state = daemon.read_unit_state()["state"]
             if not self.outcome["missing"] or state not in ("active", "activating") or self.remaining() <= 0:
                 break
         if state not in ("active", "activating"):
@@ -345,7 +349,7 @@ class StepExecutor:
 
     def has_version(self) -> bool:
         """Return whether the daemon runs this step's version, and record when that was first seen."""
-        if daemon.running_version() != self.version:
+        if daemon.read_running_version() != self.version:
             return False
         self.record_time("version")
         return True
@@ -360,7 +364,7 @@ class StepExecutor:
 
     def grace(self) -> float:
         """Return the grace period after the deadline; it is shorter for a short step."""
-        return min(LATE_S, 2.0 + self.end - self.start)
+        return min(GRACE_S, 2.0 + self.end - self.start)
 
     def record_time(self, part: str) -> None:
         self.outcome["seconds"].setdefault(part, round(self.elapsed(), 3))

@@ -15,7 +15,7 @@ _EXIT_LINE = re.compile(r"exiting", re.IGNORECASE)
 _SUBSYSTEM_TAG = re.compile(r"\[\w+ *\] *")
 
 
-def refusals(since: float) -> list[str]:
+def read_errors(since: float) -> list[str]:
     """Return the last error lines logged after ``since``, in seconds since the epoch."""
     argv = ["journalctl", "-t", "corosync", f"--since=@{int(since)}", "-o", "cat", "--no-pager", "-n", "200"]
     result = children.run(argv, timeout=5.0)
@@ -23,7 +23,7 @@ def refusals(since: float) -> list[str]:
     return list(dict.fromkeys(lines))[-10:]
 
 
-def why(since: float) -> str:
+def describe_start_failure(since: float) -> str:
     """Return Corosync's reason for a failed start, prefixed with "; ", or "" if it logged none."""
-    reasons = [line for line in refusals(since) if not _EXIT_LINE.search(line)]
+    reasons = [line for line in read_errors(since) if not _EXIT_LINE.search(line)]
     return f"; Corosync: {_SUBSYSTEM_TAG.sub('', reasons[-1], count=1)}" if reasons else ""

@@ -14,7 +14,7 @@ from pve_corosync.node import children, files, stored
 
 TIMEOUT = 20.0
 
-UNIT = "corosync-qdevice.service"
+QDEVICE_UNIT = "corosync-qdevice.service"
 
 
 class NotArmed(files.Failed):
@@ -32,19 +32,19 @@ class SystemdTimer:
 
     unit: str
     record: str
-    form: dict
+    schema: dict
     old_record: str = ""
 
-    def place(self) -> str:
+    def locate_record(self) -> str:
         """Return the path of the record: the old path if that file was written since the last boot."""
         booted = time.time() - time.clock_gettime(time.CLOCK_BOOTTIME)
         if self.old_record and files.changed(files.path(self.old_record)) >= booted:
             return self.old_record
         return self.record
 
-    def kept(self) -> dict | None:
+    def read_record(self) -> dict | None:
         """Return the record, None if no call is pending."""
-        return stored.read(files.path(self.place()), self.form)
+        return stored.read(files.path(self.locate_record()), self.schema)
 
     def arm(self, record: dict, command: list[str], after: float) -> None:
         """Schedule a command to run after some seconds, replacing any pending call.
@@ -61,7 +61,7 @@ class SystemdTimer:
         options += ["--timer-property=AccuracySec=1s", "--property=Type=oneshot"]  # default accuracy: 1 min
         result = children.run(["systemd-run", *options, *command], timeout=TIMEOUT)
         if result.rc != 0:
-            self.forget()
+            self.delete_record()
             raise NotArmed(f"systemd-run: {result.complaint}")
 
     def cancel(self, stop_running: bool = False) -> dict | None:
@@ -69,16 +69,16 @@ class SystemdTimer:
 
         :param stop_running: also stop a call that is already running.
         """
-        record = self.kept()
+        record = self.read_record()
         if record is not None:
             units = [f"{self.unit}.timer"]
             if stop_running:
                 units.append(f"{self.unit}.service")
             children.run(["systemctl", "stop", *units], timeout=TIMEOUT)
-            self.forget()
+            self.delete_record()
         return record
 
-    def forget(self) -> None:
+    def delete_record(self) -> None:
         """Delete the record without stopping the unit; for use by the process that the timer started."""
         for path in filter(None, (self.record, self.old_record)):
             files.remove(files.path(path))
@@ -92,7 +92,7 @@ FIREWALL = SystemdTimer(
 )
 #: rolls back to the previous layout if a run is abandoned: ``corosync.go_back``.
 #: Record: ``{"txn", "layout", "pillar", "quorate", "quiet", "confirm", "due"}``.
-BACK = SystemdTimer(
+ROLLBACK = SystemdTimer(
     "pve-corosync-back",
     f"{files.RUN_DIR}/back.json",
     {"txn! layout!": answers.text, "due quiet": answers.number},
@@ -100,12 +100,12 @@ BACK = SystemdTimer(
 )
 
 
-def cancel_back(txn: str | None = None) -> dict | None:
+def cancel_rollback(txn: str | None = None) -> dict | None:
     """Cancel the pending rollback and return its record; with ``txn``, only if it belongs to that run."""
-    record = BACK.kept()
+    record = ROLLBACK.read_record()
     if record is None or txn not in (None, record["txn"]):
         return None
-    return BACK.cancel(stop_running=True)
+    return ROLLBACK.cancel(stop_running=True)
 
 
 def start_qdevice() -> None:
@@ -115,5 +115,5 @@ def start_qdevice() -> None:
     leaves it stopped (measured: corosync 3.1.7). At the next split, the other side would get its vote. The
     device's vote is read back with the quorum, so a service that fails to start is detected there.
     """
-    if children.run(["systemctl", "is-enabled", "--quiet", UNIT]).rc == 0:
-        children.run(["systemctl", "start", "--no-block", UNIT])
+    if children.run(["systemctl", "is-enabled", "--quiet", QDEVICE_UNIT]).rc == 0:
+        children.run(["systemctl", "start", "--no-block", QDEVICE_UNIT])

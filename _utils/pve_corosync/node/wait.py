@@ -17,7 +17,7 @@ PAUSES = ((3.0, 0.05), (10.0, 0.15), (float("inf"), 0.4))
 MAX_DEADLINE = 600.0
 
 
-def until(find_obstacle: Callable[[], str], seconds: float, pause: float = 0.2) -> float:
+def poll_until(find_obstacle: Callable[[], str], seconds: float, pause: float = 0.2) -> float:
     """Poll until nothing is missing, and return the elapsed seconds.
 
     :param find_obstacle: returns one message with the unmet condition and the remedy, or "".
@@ -61,7 +61,7 @@ def wait(
     reached = version is None
     while True:
         is_last_check = time.monotonic() >= end
-        reached = reached or daemon.running_version() == version
+        reached = reached or daemon.read_running_version() == version
         if reached or is_last_check:  # the other checks cost processes, so they run only now
             observed, write_error = _observe(writable)
             elapsed = time.monotonic() - start
@@ -107,12 +107,12 @@ def _observe(with_pve: bool) -> tuple[dict, str]:
     queries = ["cmap", "stats", "quorum"]
     if with_pve:
         queries.append("mount")
-    results = daemon.ask(*queries, timeout=CHECK_TIMEOUT)
-    running = daemon.runtime(results)
-    quorum = daemon.parsed(corosync.quorum, results["quorum"]) or {}
+    results = daemon.query(*queries, timeout=CHECK_TIMEOUT)
+    running = daemon.parse_runtime(results)
+    quorum = daemon.parse_output(corosync.quorum, results["quorum"]) or {}
     state = etc_pve_client.looked(results["mount"]) if with_pve else {"writable": None}
     connected: dict = {}
-    for peer, links in daemon.links(results, running).items():
+    for peer, links in daemon.parse_links(results, running).items():
         for number, link in links.items():
             connected.setdefault(number, {})[peer] = bool(link["connected"])
     return {

@@ -28,16 +28,16 @@ class Layouts(dict[str, Layout]):
 
     def __init__(self, layouts: Mapping[str, Layout], base: str) -> None:
         super().__init__(layouts)
-        self.home = base  #: the pillar's layout
+        self.base = base  #: the pillar's layout
 
     def __missing__(self, name: str) -> Layout:
-        if layout := derive_named(self[self.home], name):
+        if layout := derive_named(self[self.base], name):
             return layout
         raise KeyError(name)
 
     def has(self, name: str) -> bool:
         """Return whether a layout is defined or can be derived."""
-        return name in self or derive_named(self[self.home], name) is not None
+        return name in self or derive_named(self[self.base], name) is not None
 
 
 def derive_layouts(base: Layout, avoided: Collection[str]) -> list[Layout]:
@@ -90,7 +90,7 @@ def _derive(base: Layout, avoided: list[str], via: str) -> Layout:
         name=PREFIX + AND.join(avoided) + (VIA + via if via else ""),
         links=_demote_links(dict(sorted(links.items())), avoided),
         primary=via if base.primary in avoided else base.primary,
-        left=list(chain.from_iterable(base.networks[network].values() for network in avoided)),
+        abandoned_addresses=list(chain.from_iterable(base.networks[network].values() for network in avoided)),
         avoids=tuple(avoided),
         via=via,
     )

@@ -79,7 +79,7 @@ class Key:
     kind: str
     range: str
     default: str
-    what: str
+    description: str
     #: the finding code for an invalid value.
     code: str
 

@@ -40,7 +40,7 @@ class Layout:
     #: extra settings, ``{path: text or None}``, while a quorum device is added or removed.
     settings: dict[str, str | None] = field(default_factory=dict)
     #: the nodes' addresses on the networks that the pillar's layout relies on and this one leaves
-    left: list[str] = field(default_factory=list)
+    abandoned_addresses: list[str] = field(default_factory=list)
     keeps_certificates: bool = False  #: the pillar has ``certificates: keep``
     #: for a derived layout: the avoided networks, and their replacement if one is needed
     avoids: tuple[str, ...] = ()
@@ -65,3 +65,8 @@ class Layout:
     def minion(self, node: str) -> str:
         """Return a node's minion id; for an unknown node, its name."""
         return self.nodes[node].minion if node in self.nodes else node
+
+
+def choose_reference_layout(names: list[str], wanted: str) -> str:
+    """Return the layout that findings go by: the wanted one if it is in force, or none is; else the first."""
+    return names[0] if names and wanted not in names else wanted

@@ -122,7 +122,7 @@ def resolve(cluster: dict, name: str | None = None) -> Layout:
         totem=unset | cluster["totem"] | layout["totem"],
         device=cluster["device"],
         keeps_certificates=cluster.get("certificates") == "keep",
-        left=left,
+        abandoned_addresses=left,
     )
 
 
@@ -155,3 +155,12 @@ def _left(cluster: dict, layout: dict) -> list[str]:
     before = {home["primary"], *(link["network"] for link in home["links"].values())}
     after = {link["network"] for link in layout["links"].values()} - {home["primary"], first}
     return sorted(before - after - {layout["primary"]})
+
+
+def map_minions(pillar: Any) -> dict[str, str]:
+    """Return ``{node: minion}`` from a pillar ``corosync`` that may be invalid elsewhere."""
+    nodes = pillar.get("nodes") if isinstance(pillar, dict) else None
+    if not isinstance(nodes, dict):
+        return {}
+    minions = {name: row.get("minion") for name, row in nodes.items() if isinstance(row, dict)}
+    return {str(name): str(minions.get(name) or name) for name in nodes}

@@ -403,11 +403,11 @@ class Reading:
         for name, layout in self.cluster["layouts"].items():
             token = timers.token_timeout(self.cluster["totem"] | layout["totem"], len(self.cluster["nodes"]))
             for number, link in layout["links"].items():
-                if timers.ping_timeout(link["options"], token) < timers.LEAST_PING_TIMEOUT:
+                if timers.ping_timeout(link["options"], token) < timers.MIN_PING_TIMEOUT:
                     place = f"corosync:layouts:{name}:links:{number}:pong_count"
                     value = int(link["options"]["knet_pong_count"])
-                    most = max(1, token // timers.LEAST_PING_TIMEOUT)
-                    words = {"token": token, "most": most, "least": value * timers.LEAST_PING_TIMEOUT}
+                    most = max(1, token // timers.MIN_PING_TIMEOUT)
+                    words = {"token": token, "most": most, "least": value * timers.MIN_PING_TIMEOUT}
                     self.add("option-range", place, value, f"1 to {most}", "pongs", words, value=value)
                     self.findings[-1]["severity"] = "warning"
                     link["options"]["knet_pong_count"] = str(most)

@@ -10,27 +10,27 @@ import re
 from typing import Any
 
 from pve_corosync.render import about, cluster, fleet, history, members
-from pve_corosync.render.progress import interrupted
+from pve_corosync.render.progress import format_interruption
 from pve_corosync.render.report import Report
-from pve_corosync.render.tables import WIDTH, within
+from pve_corosync.render.tables import WIDTH, limit_width
 from pve_corosync.texts import clean
 
 #: runner function -> (the report key that its screen requires, the screen)
 SCREENS = {
     "about": ("version", about.format_about),
-    "status": ("state", cluster.status),
-    "plan": ("steps", cluster.plan),
-    "apply": ("steps", cluster.apply),
-    "failover": ("phases", cluster.failover),
-    "failback": ("phases", cluster.failover),
-    "restart": ("steps", cluster.apply),
+    "status": ("state", cluster.format_status),
+    "plan": ("steps", cluster.format_plan),
+    "apply": ("steps", cluster.format_apply),
+    "failover": ("phases", cluster.format_failover),
+    "failback": ("phases", cluster.format_failover),
+    "restart": ("steps", cluster.format_apply),
     "report": ("text", lambda report: [report.text.splitlines()]),
-    "watch": ("watch", cluster.watch),
-    "fleet": ("clusters", fleet.fleet),
-    "many": ("clusters", fleet.many),
-    "journal": ("runs", history.journal),
-    "ready": ("nodes", members.ready),
-    "reboot": ("nodes", members.ready),
+    "watch": ("watch", cluster.format_watch),
+    "fleet": ("clusters", fleet.format_fleet),
+    "many": ("clusters", fleet.format_many),
+    "journal": ("runs", history.format_journal),
+    "ready": ("nodes", members.format_readiness),
+    "reboot": ("nodes", members.format_readiness),
 }
 #: the patterns that colour a line; the first one that matches wins.
 COLOURS = {
@@ -48,12 +48,12 @@ def format_report(report: dict[str, Any], width: int = WIDTH) -> list[str]:
 
 def screen(report: Report, width: int = WIDTH) -> list[str]:
     """Render a parsed report as lines."""
-    key, render_screen = SCREENS.get(report.do, ("", cluster.work))
+    key, render_screen = SCREENS.get(report.do, ("", cluster.format_operation))
     if key not in report.keys or "phase" in report.keys:
-        render_screen = cluster.work
-    with within(width):
+        render_screen = cluster.format_operation
+    with limit_width(width):
         if report.result == "interrupted" and "again" in report.keys:
-            blocks = [interrupted(report.summary, report.again)]
+            blocks = [format_interruption(report.summary, report.again)]
         else:
             blocks = [block for block in render_screen(report) if block]
     lines = []

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from pve_corosync.render.parts import Block
 from pve_corosync.render.report import Report
-from pve_corosync.render.tables import wrapped
+from pve_corosync.render.tables import wrap_text
 
 #: the functions of the runner that a person types, by task.
 TASKS = {
@@ -17,7 +17,7 @@ TASKS = {
     "Past runs": "journal report",
 }
 #: why a node reported no version.
-PROBLEMS = {"unreachable": "unreachable", "old": "older than 0.4.0, or not synced", "error": "error"}
+PROBLEM_LABELS = {"unreachable": "unreachable", "old": "older than 0.4.0, or not synced", "error": "error"}
 INDENT = 21
 
 
@@ -33,7 +33,9 @@ def _format_versions(report: Report) -> Block:
     lines = ["Versions", *_format_row("master", f"{report.version} (Salt {report.salt})")]
     groups: dict[tuple[str, str], list[str]] = {}
     for minion, row in report.nodes.items():
-        groups.setdefault((row["cluster"], row["version"] or PROBLEMS[row["problem"]]), []).append(minion)
+        groups.setdefault((row["cluster"], row["version"] or PROBLEM_LABELS[row["problem"]]), []).append(
+            minion
+        )
     for (cluster, version), minions in sorted(groups.items()):
         lines += _format_row(cluster, f"{', '.join(minions)}: {version}")
     if not report.nodes:
@@ -57,4 +59,4 @@ def _format_folders(report: Report) -> Block:
 
 
 def _format_row(title: str, text: str) -> Block:
-    return wrapped(text, " " * INDENT, f"  {title} ".ljust(INDENT))
+    return wrap_text(text, " " * INDENT, f"  {title} ".ljust(INDENT))

@@ -11,21 +11,21 @@ from pve_corosync.render import parts
 from pve_corosync.render.parts import Block
 from pve_corosync.render.report import Report, Verdict, WatchRow
 from pve_corosync.render.tables import (
-    command_lines,
-    done_table,
-    matrix_table,
-    state_table,
-    steps_table,
-    ways_table,
-    word,
-    wrapped,
+    format_command_lines,
+    format_done_table,
+    format_flag,
+    format_matrix_table,
+    format_probe_table,
+    format_state_table,
+    format_steps_table,
+    wrap_text,
 )
 
 #: the verdict kinds in which all links are up.
 ALL_LINKS_UP = ("healthy", "away", "no-failover")
 
 
-def status(report: Report) -> list[Block]:
+def format_status(report: Report) -> list[Block]:
     """Render a cluster's current state and the next command."""
     verdict = report.verdict or Verdict("")
     no_pillar = "unknown, as there is no pillar that can be read"
@@ -36,21 +36,21 @@ def status(report: Report) -> list[Block]:
     overview += _format_traffic(report)
     overview += _format_next_outage(verdict)
     if report.watch and report.watch.policy is not None:
-        overview += wrapped(f"watch: {report.watch.text}", "    ") + _format_watch_history(report.watch)
+        overview += wrap_text(f"watch: {report.watch.text}", "    ") + _format_watch_history(report.watch)
     tips = advice(report.findings)
     findings = [item for item in report.findings if item not in tips]
     if verdict.kind == "healthy":  # a healthy cluster needs no info findings
         findings = [item for item in findings if item["severity"] != "info"]
-    lines = parts.findings(replace(report, findings=findings))
+    lines = parts.format_findings(replace(report, findings=findings))
     for tip in tips:
         command = tip.get("command")
-        lines += wrapped(f"TIP {tip['text']}: {command}" if command else f"TIP {tip['remedy']}", "    ")
+        lines += wrap_text(f"TIP {tip['text']}: {command}" if command else f"TIP {tip['remedy']}", "    ")
     return [
-        parts.verdict_lines(verdict),
+        parts.format_verdict(verdict),
         overview,
         *_format_cluster_tables(report),
         lines,
-        parts.next_steps(report),
+        parts.format_next_steps(report),
     ]
 
 
@@ -61,7 +61,7 @@ def _format_traffic(report: Report) -> Block:
         numbers.update(*peers.values())
     if len(numbers) < 2 or not report.traffic:
         return []
-    return wrapped(
+    return wrap_text(
         format_message("traffic", links=[format_message("traffic/link", **row) for row in report.traffic]),
         "    ",
     )
@@ -71,47 +71,50 @@ def _format_next_outage(verdict: Verdict) -> Block:
     """Render the effect of the next failure, unless the verdict is about that or something worse."""
     if verdict.kind not in ("healthy", "away"):
         return []
-    return wrapped(verdict.next.get("text", ""), "    ")
+    return wrap_text(verdict.next.get("text", ""), "    ")
 
 
 def _format_cluster_tables(report: Report) -> list[Block]:
     """Return one table with the networks if all links are up, else the state and the matrix of all links."""
     if report.verdict and report.verdict.kind in ALL_LINKS_UP and report.networks:
-        return [state_table(report.state, report.networks)]
-    return [state_table(report.state), matrix_table(report.matrix)]
+        return [format_state_table(report.state, report.networks)]
+    return [format_state_table(report.state), format_matrix_table(report.matrix)]
 
 
-def watch(report: Report) -> list[Block]:
-    return [parts.head(report) + _format_watch_history(report.watch or WatchRow()), parts.findings(report)]
+def format_watch(report: Report) -> list[Block]:
+    return [
+        parts.format_headline(report) + _format_watch_history(report.watch or WatchRow()),
+        parts.format_findings(report),
+    ]
 
 
 def _format_watch_history(watch: WatchRow) -> Block:
     """Render the watch's last check and last move, or a hint if it has never run a check."""
     lines = []
     if watch.last_check:
-        lines += wrapped(f"last check: {watch.last_check}", "    ")
+        lines += wrap_text(f"last check: {watch.last_check}", "    ")
     if last := watch.last:
         when = time.strftime("%Y-%m-%d %H:%M", time.localtime(last["time"]))
-        result = word(last["ok"], "done", "FAILED")
-        lines += wrapped(f"last move: {last['do']} to {last['layout']}, {result} {when}", "    ")
+        result = format_flag(last["ok"], "done", "FAILED")
+        lines += wrap_text(f"last move: {last['do']} to {last['layout']}, {result} {when}", "    ")
     if watch.policy is not None and not watch.said and watch.state != "silent":
         text = "no check yet: it needs the beacon on the nodes and the reactor on the master"
-        lines += wrapped(text, "    ")
+        lines += wrap_text(text, "    ")
     return lines
 
 
-def plan(report: Report) -> list[Block]:
+def format_plan(report: Report) -> list[Block]:
     """Render the steps to a layout, or the reason why there are none."""
     return [
-        parts.verdict_of(report),
-        parts.head(report),
-        steps_table(report.steps),
-        parts.ha(report),
-        *parts.diffs(report),
+        parts.format_report_verdict(report),
+        parts.format_headline(report),
+        format_steps_table(report.steps),
+        parts.format_ha(report),
+        *parts.format_diffs(report),
         _format_later_phases(report),
-        matrix_table(report.matrix),
-        parts.findings(report),
-        parts.next_steps(report),
+        format_matrix_table(report.matrix),
+        parts.format_findings(report),
+        parts.format_next_steps(report),
     ]
 
 
@@ -119,34 +122,43 @@ def _format_later_phases(report: Report) -> Block:
     """Render a preview of the later phases."""
     lines = []
     for phase, text in (report.changes.get("later") or {}).items():
-        lines += wrapped(f"then {phase}: {text}")
+        lines += wrap_text(f"then {phase}: {text}")
     return lines
 
 
-def apply(report: Report) -> list[Block]:
+def format_apply(report: Report) -> list[Block]:
     if report.result in ("refused", "test"):
-        return plan(report)
+        return format_plan(report)
     if report.networks and report.verdict:
         return _format_applied(report, report.verdict)
-    blocks = [parts.verdict_of(report), parts.head(report), done_table(report.done)]
+    blocks = [
+        parts.format_report_verdict(report),
+        parts.format_headline(report),
+        format_done_table(report.done),
+    ]
     if report.expected_loss_s:
-        blocks.append(parts.ha(report))
+        blocks.append(parts.format_ha(report))
     if report.verdict and report.verdict.kind == "waiting":
         # only the other nodes' commands are pending, and the layout cannot be reached without them
-        blocks.append(parts.findings(report, ("error",)))
+        blocks.append(parts.format_findings(report, ("error",)))
     else:
-        blocks += [parts.checklist(report), parts.findings(report, ("error", "warning"))]
+        blocks += [parts.format_checklist(report), parts.format_findings(report, ("error", "warning"))]
     # the confirmation comes last, because it is the next command to type
-    return [*blocks, *parts.state_now(report), parts.next_steps(report), _format_confirmation(report)]
+    return [
+        *blocks,
+        *parts.format_final_state(report),
+        parts.format_next_steps(report),
+        _format_confirmation(report),
+    ]
 
 
 def _format_applied(report: Report, verdict: Verdict) -> list[Block]:
     """Render a successful link change: the checklist, and the cluster's current state."""
     return [
-        parts.head(report) + parts.checklist(report),
-        parts.verdict_lines(verdict) + _format_next_outage(verdict),
-        parts.ha(report) if report.expected_loss_s else [],
-        parts.findings(report, ("error", "warning")),
+        parts.format_headline(report) + parts.format_checklist(report),
+        parts.format_verdict(verdict) + _format_next_outage(verdict),
+        parts.format_ha(report) if report.expected_loss_s else [],
+        parts.format_findings(report, ("error", "warning")),
         *_format_cluster_tables(report),
         _format_confirmation(report),
     ]
@@ -156,35 +168,43 @@ def _format_confirmation(report: Report) -> Block:
     if not (confirm := report.confirm):
         return []
     text = "The nodes go back to {layout} {seconds:g} s after the last step, unless:"
-    return [*wrapped(text.format_map(confirm)), *command_lines(confirm["command"])]
+    return [*wrap_text(text.format_map(confirm)), *format_command_lines(confirm["command"])]
 
 
-def failover(report: Report) -> list[Block]:
+def format_failover(report: Report) -> list[Block]:
     """Render the cluster's verified state after all phases, or the failure and how to resume."""
     text = f"{report.cluster}, {report.failed}: {report.summary}"
     blocks = [
-        parts.verdict_of(report, report.again) or parts.still_open(text, report, report.again),
+        parts.format_report_verdict(report, report.again) or parts.format_failure(text, report, report.again),
         _format_next_outage(report.verdict or Verdict("")),
     ]
     if report.failed:
-        blocks += [done_table(report.done), parts.checklist(report), parts.findings(report, ("error",))]
+        blocks += [
+            format_done_table(report.done),
+            parts.format_checklist(report),
+            parts.format_findings(report, ("error",)),
+        ]
     else:
-        blocks.append(parts.findings(report, ("error", "warning")))
+        blocks.append(parts.format_findings(report, ("error", "warning")))
     return blocks + _format_cluster_tables(report)
 
 
-def work(report: Report) -> list[Block]:
+def format_operation(report: Report) -> list[Block]:
     """Render any other operation on one cluster, or an early refusal, from the fields its report has."""
-    blocks = [parts.verdict_of(report), parts.head(report)]
+    blocks = [parts.format_report_verdict(report), parts.format_headline(report)]
     if report.ways:
-        blocks.append(ways_table(report.ways))
+        blocks.append(format_probe_table(report.ways))
     elif report.result in ("failed", "interrupted"):
-        blocks.append(done_table(report.done))
+        blocks.append(format_done_table(report.done))
     if report.result == "test":
-        blocks += [*parts.diffs(report), _format_later_phases(report)]
+        blocks += [*parts.format_diffs(report), _format_later_phases(report)]
     severities = ("error", "warning") if "phase" in report.keys else SEVERITIES
-    blocks += [parts.ha(report), parts.checklist(report), parts.findings(report, severities)]
-    blocks += parts.state_now(report)
+    blocks += [
+        parts.format_ha(report),
+        parts.format_checklist(report),
+        parts.format_findings(report, severities),
+    ]
+    blocks += parts.format_final_state(report)
     if report.open:
         blocks.append(["still open: " + ", ".join(report.open)])
-    return [*blocks, parts.next_steps(report)]
+    return [*blocks, parts.format_next_steps(report)]

@@ -6,9 +6,9 @@ import time
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from pve_corosync.render.parts import Block, verdict_lines
+from pve_corosync.render.parts import Block, format_verdict
 from pve_corosync.render.report import Report, Verdict, WatchRow
-from pve_corosync.render.tables import command_lines, room, table, word, wrapped
+from pve_corosync.render.tables import format_command_lines, format_flag, format_table, get_width, wrap_text
 
 #: the maximum widths of names in the fleet table.
 NAME_WIDTH = 16
@@ -49,7 +49,7 @@ class ClusterRow(Verdict):
     dead: Sequence[int] = ()  #: links
     in_force: Sequence[str] = ()
     wanted: str | None = None
-    planned: dict | None = None  #: as ``diagnosis.pinned_layout.planned`` returns it
+    planned: dict | None = None  #: as ``cluster.pinned_layout.get_planned_failover`` returns it
     drift: bool | None = None  #: the config files differ from each other or from the running config
     since: float | None = None
     watch: WatchRow | None = None  #: None if unknown
@@ -71,57 +71,57 @@ class ClusterRow(Verdict):
         return "SILENT" if self.watch.state == "silent" else self.watch.state
 
 
-def fleet(report: Report) -> list[Block]:
+def format_fleet(report: Report) -> list[Block]:
     """Render one line per cluster, then the commands for the worst ones."""
     clusters = [ClusterRow.read(row) for row in report.clusters]
     columns = {
         "cluster": [_truncate(row.cluster, NAME_WIDTH) for row in clusters],
-        "state": [in_words(row.kind) for row in clusters],
+        "state": [label_kind(row.kind) for row in clusters],
         "nodes": [f"{row.answers}/{row.nodes}" for row in clusters],
         "votes": [row.votes for row in clusters],
         "down": [",".join(map(str, row.dead)) or "-" for row in clusters],
         "layout": [_truncate(row.layout, LAYOUT_WIDTH) for row in clusters],
-        "files": [word(row.drift, "DRIFT", "-") for row in clusters],
+        "files": [format_flag(row.drift, "DRIFT", "-") for row in clusters],
         "since": [_format_time(row.since) for row in clusters],
         "rehearsed": [_format_time(row.next.get("tested")) for row in clusters],
         "watch": [row.watched for row in clusters],
     }
     columns = {heading: cells for heading, cells in columns.items() if {*cells} != {"-"}}
-    blocks = [[report.summary], table(tuple(columns), zip(*columns.values()))]
-    blocks += [verdict_lines(row) for row in clusters if not row.ok or row.kind == "no-failover"]
+    blocks = [[report.summary], format_table(tuple(columns), zip(*columns.values()))]
+    blocks += [format_verdict(row) for row in clusters if not row.ok or row.kind == "no-failover"]
     del blocks[2 + MAX_DETAILED :]
-    blocks += [wrapped(row.text) for row in clusters if row.ok and row.planned]
+    blocks += [wrap_text(row.text) for row in clusters if row.ok and row.planned]
     if report.command:
         title = "To fail over every cluster that needs it, all at once:"
-        blocks.append([title, *command_lines(report.command)])
+        blocks.append([title, *format_command_lines(report.command)])
     silent = {row.cluster: row.watch.text for row in clusters if row.watch and row.watch.state == "silent"}
     if silent:  # usually one common cause: this master's reactor
-        blocks.append(wrapped(f"The watch of {_format_names([*silent])} is {next(iter(silent.values()))}"))
+        blocks.append(wrap_text(f"The watch of {_format_names([*silent])} is {next(iter(silent.values()))}"))
     if report.advised and not report.retcode:
-        blocks.append(wrapped(f"corosync.status has recommendations for {_format_names(report.advised)}"))
+        blocks.append(wrap_text(f"corosync.status has recommendations for {_format_names(report.advised)}"))
     return blocks
 
 
-def many(report: Report) -> list[Block]:
+def format_many(report: Report) -> list[Block]:
     """Render one line per cluster, then the last output of failed runs and the previews of a test run."""
     rows = []
     for row in report.clusters:
-        result = word(row["ok"], "done", "FAILED")
-        state = in_words(row["kind"]) or "?"
+        result = format_flag(row["ok"], "done", "FAILED")
+        state = label_kind(row["kind"]) or "?"
         rows.append(
             (_truncate(row["cluster"], NAME_WIDTH), result, row["retcode"], f"{row['seconds']} s", state)
         )
-    blocks = [[report.summary], table(("cluster", "run", "exit", "took", "now"), rows)]
+    blocks = [[report.summary], format_table(("cluster", "run", "exit", "took", "now"), rows)]
     for row in [row for row in report.clusters if row["said"] or not row["ok"]][:MAX_DETAILED]:
         block = [f"{_truncate(row['cluster'], NAME_WIDTH)}: all of it is in {row['log']}"]
         for line in row["said"]:
             indent = " " * (len(line) - len(line.lstrip()) + 4)
-            block += [_truncate(part, room()) for part in wrapped(f"  {line}", indent)]
+            block += [_truncate(part, get_width()) for part in wrap_text(f"  {line}", indent)]
         blocks.append(block)
     return blocks
 
 
-def in_words(kind: str) -> str:
+def label_kind(kind: str) -> str:
     """Return the table label of a verdict kind."""
     return KIND_LABELS.get(kind, kind)
 

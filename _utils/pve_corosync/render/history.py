@@ -9,7 +9,7 @@ from typing import Any
 
 from pve_corosync.render.parts import Block
 from pve_corosync.render.report import Part, Report, Rows
-from pve_corosync.render.tables import seconds, table, wrapped
+from pve_corosync.render.tables import format_seconds, format_table, wrap_text
 
 #: display labels for some results; the values themselves must stay, as programs rely on them.
 RESULT_LABELS = {
@@ -23,7 +23,7 @@ RESULT_LABELS = {
 
 @dataclass(frozen=True)
 class PastRun(Part):
-    """A past run, as ``diagnosis.journal.past_run`` returns it."""
+    """A past run, as ``history.journal.summarize_run`` returns it."""
 
     jid: str
     cluster: str
@@ -47,7 +47,7 @@ class PastRun(Part):
         return name[0] if name and "." in name[0] else f"{name[0] if name else 'to'} {self.layout}"
 
 
-def journal(report: Report) -> list[Block]:
+def format_journal(report: Report) -> list[Block]:
     """Render all runs with one line each, or one run in full."""
     runs = [PastRun.read(row) for row in report.runs]
     if not runs:
@@ -61,11 +61,11 @@ def journal(report: Report) -> list[Block]:
         "by": [run.by or "?" for run in runs],
         "command": [run.in_short for run in runs],
         "result": [run.outcome for run in runs],
-        "took": [seconds(run.seconds) for run in runs],
+        "took": [format_seconds(run.seconds) for run in runs],
     }
     if len(set(columns["cluster"])) == 1:  # omit a constant column to save width
         columns.pop("cluster")
-    lines = table(tuple(columns), zip(*columns.values()), unwrapped=(0,))
+    lines = format_table(tuple(columns), zip(*columns.values()), unwrapped=(0,))
     return [lines, ["one run in full: salt-run corosync.journal RUN"]]
 
 
@@ -75,14 +75,14 @@ def _format_run(run: PastRun, entries: Rows) -> list[Block]:
     if run.command:
         head += f", by {run.by}: {run.command}"
     lines = []
-    for entry in in_one_time(entries):
+    for entry in align_times(entries):
         clock = time.strftime("%H:%M:%S", time.localtime(entry["time"]))
         keys = ("phase", "layout", "result", "text", "summary")
         text = " ".join(str(entry[key]) for key in keys if entry.get(key))
-        lines += wrapped(f"{clock} {entry['at']:7.2f}s  {entry['event']}: {text}".rstrip(": "), " " * 19)
+        lines += wrap_text(f"{clock} {entry['at']:7.2f}s  {entry['event']}: {text}".rstrip(": "), " " * 19)
         for text in _format_details(entry):
-            lines += wrapped(f"{'':19}{text}", " " * 21)
-    return [wrapped(head), lines]
+            lines += wrap_text(f"{'':19}{text}", " " * 21)
+    return [wrap_text(head), lines]
 
 
 def _format_details(entry: dict[str, Any]) -> list[str]:
@@ -99,7 +99,7 @@ def _format_details(entry: dict[str, Any]) -> list[str]:
     return texts
 
 
-def in_one_time(lines: Rows) -> list[dict[str, Any]]:
+def align_times(lines: Rows) -> list[dict[str, Any]]:
     """Return a run's journal entries with ``at`` in seconds since the start of the whole run.
 
     Each phase counts its own seconds, and the wall clock gives the offsets between phases. The order survives

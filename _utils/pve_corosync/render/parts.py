@@ -6,9 +6,15 @@ from collections.abc import Mapping, Sequence
 
 from pve_corosync import commands
 from pve_corosync.findings import SEVERITIES, VERDICTS, errors, refusal
-from pve_corosync.render.progress import given_up
+from pve_corosync.render.progress import format_overrides
 from pve_corosync.render.report import Report, Verdict
-from pve_corosync.render.tables import checklist_table, command_lines, matrix_table, state_table, wrapped
+from pve_corosync.render.tables import (
+    format_checklist_table,
+    format_command_lines,
+    format_matrix_table,
+    format_state_table,
+    wrap_text,
+)
 from pve_corosync.texts import split_lines
 
 #: a group of lines; blocks are separated by a blank line.
@@ -18,38 +24,38 @@ Block = list[str]
 COVERED_BY_VERDICT = ("no-quorum", "cluster-split", "redundancy-lost", "quorate-halves", *VERDICTS)
 
 
-def verdict_lines(verdict: Verdict) -> Block:
+def format_verdict(verdict: Verdict) -> Block:
     """Render a verdict: its sentence, its command on separate lines, and any further notes."""
     title = f"on {', '.join(verdict.on)}: " if verdict.on else "  "
-    command = command_lines(verdict.command, title)
-    text = wrapped(verdict.text)
+    command = format_command_lines(verdict.command, title)
+    text = wrap_text(verdict.text)
     lines = command + text if verdict.kind == "waiting" else text + command
     for note in verdict.also:
-        lines += command_lines(note.strip()) if note.startswith("  ") else wrapped(note)
+        lines += format_command_lines(note.strip()) if note.startswith("  ") else wrap_text(note)
     return lines
 
 
-def verdict_of(report: Report, again: str = "") -> Block:
+def format_report_verdict(report: Report, again: str = "") -> Block:
     """Render a report's verdict.
 
     :param again: the command that resumes the run once the verdict's problem is fixed.
     """
     if not (verdict := report.verdict):
         return []
-    lines = verdict_lines(verdict)
+    lines = format_verdict(verdict)
     if again and verdict.kind == "read-only" and again != verdict.command:
-        lines += ["Then go on:", *command_lines(again)]
+        lines += ["Then go on:", *format_command_lines(again)]
     return lines
 
 
-def head(report: Report) -> Block:
+def format_headline(report: Report) -> Block:
     """Render the headline: the report's subject and summary."""
     subject = report.cluster or f"corosync.{report.do}"
     if report.layout:
         subject += f", layout {report.layout}"
-    subject += given_up(report.skip, report.force)
+    subject += format_overrides(report.skip, report.force)
     phase = f"{report.phase}: " if "phase" in report.keys else ""
-    return wrapped(f"{subject}: {phase}{format_summary(report)}")
+    return wrap_text(f"{subject}: {phase}{format_summary(report)}")
 
 
 def format_summary(report: Report) -> str:
@@ -76,7 +82,7 @@ def _find_covered_codes(report: Report) -> set[str]:
     return codes
 
 
-def findings(report: Report, severities: Sequence[str] = SEVERITIES) -> Block:
+def format_findings(report: Report, severities: Sequence[str] = SEVERITIES) -> Block:
     """Render the findings, each with its remedy below it."""
     covered = _find_covered_codes(report)
     lines = []
@@ -87,67 +93,67 @@ def findings(report: Report, severities: Sequence[str] = SEVERITIES) -> Block:
         forced = item["data"].get("forced")
         kind = item["severity"].upper() + (" (forced)" if forced else "")
         if not _is_only_in_head(report):
-            lines += wrapped(f"{kind} {item['code']}: {item['text']}", "    ")
+            lines += wrap_text(f"{kind} {item['code']}: {item['text']}", "    ")
         remedy = item["remedy"]
         if is_error and item["forceable"] and not forced:
             force = commands.argument("force", item["code"])
             if force not in remedy:
                 remedy = "; or ".join(filter(None, [remedy, f"go on anyway: {force}"]))
         elif item.get("command"):
-            lines += command_lines(item["command"], "    -> ")
+            lines += format_command_lines(item["command"], "    -> ")
             continue
         if remedy:
-            lines += wrapped(f"    -> {remedy}", " " * 7)
+            lines += wrap_text(f"    -> {remedy}", " " * 7)
     return lines
 
 
-def next_steps(report: Report) -> Block:
+def format_next_steps(report: Report) -> Block:
     lines = []
     for text in report.next:
         label, _colon, rest = text.partition(":")
         title = f"{label}:{' ' * (len(rest) - len(rest.lstrip()))}"
-        lines += command_lines(rest.strip(), title) if rest else wrapped(text)
+        lines += format_command_lines(rest.strip(), title) if rest else wrap_text(text)
     return lines
 
 
-def checklist(report: Report) -> Block:
+def format_checklist(report: Report) -> Block:
     if "checklist" not in report.keys:
         return []
-    return checklist_table(report.checklist, not report.full)
+    return format_checklist_table(report.checklist, not report.full)
 
 
-def ha(report: Report) -> Block:
+def format_ha(report: Report) -> Block:
     if not report.ha.get("text"):
         return []
-    return wrapped(f"HA: {report.ha['text']}", "    ")
+    return wrap_text(f"HA: {report.ha['text']}", "    ")
 
 
-def state_now(report: Report) -> list[Block]:
+def format_final_state(report: Report) -> list[Block]:
     """Render the cluster's state after a failed run."""
     if report.result != "failed" or not report.state:
         return []
-    state = ["the cluster is in this state now:", *state_table(report.state)]
-    return [state, matrix_table(report.matrix)]
+    state = ["the cluster is in this state now:", *format_state_table(report.state)]
+    return [state, format_matrix_table(report.matrix)]
 
 
-def diffs(report: Report) -> list[Block]:
+def format_diffs(report: Report) -> list[Block]:
     """Render the diff of each file."""
     return [
-        [*wrapped(f"in {places}:"), *("  " + row for row in split_lines(text))]
-        for places, text in changes(report).items()
+        [*wrap_text(f"in {places}:"), *("  " + row for row in split_lines(text))]
+        for places, text in collect_diffs(report).items()
     ]
 
 
-def changes(report: Report) -> dict[str, str]:
+def collect_diffs(report: Report) -> dict[str, str]:
     """Return the planned or applied diffs: of the links, or else of /etc/hosts and datacenter.cfg."""
     hosts = report.changes.get("diffs") or {}
     file_diffs = {f"/etc/hosts of {node}": diff for node, diff in hosts.items()}
     if datacenter := report.changes.get("datacenter"):
         file_diffs["datacenter.cfg of the cluster"] = datacenter
-    return alike(report.diffs or file_diffs)
+    return group_diffs(report.diffs or file_diffs)
 
 
-def alike(diffs: Mapping[str, str]) -> dict[str, str]:
+def group_diffs(diffs: Mapping[str, str]) -> dict[str, str]:
     """Group identical diffs: return ``{places: diff}``, with each diff once.
 
     :param diffs: ``{place: unified diff}``; a place is a node, ``cluster``, or ``FILE of NODE``.
@@ -160,11 +166,11 @@ def alike(diffs: Mapping[str, str]) -> dict[str, str]:
     return {", ".join(places): body for body, places in by_body.items()}
 
 
-def still_open(text: str, report: Report, again: str) -> Block:
+def format_failure(text: str, report: Report, again: str) -> Block:
     """Render a failure and the next command; for a refusal the remedy, as a retry would be refused too."""
     item = next(iter(errors(report.findings)), None)
     if report.result != "refused" or not item or not item["remedy"]:
-        return [*wrapped(f"{text}. Go on:"), *command_lines(again)]
+        return [*wrap_text(f"{text}. Go on:"), *format_command_lines(again)]
     if item.get("command"):
-        return [*wrapped(f"{text}. Next:"), *command_lines(item["command"])]
-    return wrapped(f"{text}. Next: {item['remedy']}")
+        return [*wrap_text(f"{text}. Next:"), *format_command_lines(item["command"])]
+    return wrap_text(f"{text}. Next: {item['remedy']}")

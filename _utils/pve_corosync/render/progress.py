@@ -6,25 +6,25 @@ import time
 from collections.abc import Sequence
 from typing import Any
 
-from pve_corosync.render.tables import wrapped
+from pve_corosync.render.tables import wrap_text
 from pve_corosync.texts import clean
 
 
-def given_up(skip: Sequence[str], force: Sequence[str]) -> str:
+def format_overrides(skip: Sequence[str], force: Sequence[str]) -> str:
     """Format the skipped nodes and the forced codes, so that they stay visible."""
     without = f", WITHOUT {', '.join(skip)}" if skip else ""
     return without + (f", forced {', '.join(force)}" if force else "")
 
 
-def line(text: str, seconds: float, now: float | None = None) -> str:
+def format_line(text: str, seconds: float, now: float | None = None) -> str:
     """Format a progress line, wrapped to the terminal: time of day, elapsed seconds and message."""
     text = clean(text)
     head = f"{time.strftime('%H:%M:%S', time.localtime(now))} {seconds:7.2f}s  "
     indent = text[: len(text) - len(text.lstrip())]
-    return "\n".join(wrapped(text.strip(), " " * (len(head + indent) + 2), head + indent)) or head
+    return "\n".join(wrap_text(text.strip(), " " * (len(head + indent) + 2), head + indent)) or head
 
 
-def answer(name: str, outcome: Any, failures: list[str]) -> str:
+def format_response(name: str, outcome: Any, failures: list[str]) -> str:
     """Format the progress line for a node's response to a step: an outcome or an error message.
 
     :param failures: descriptions of the outcome's failures; [] on success.
@@ -41,12 +41,12 @@ def answer(name: str, outcome: Any, failures: list[str]) -> str:
     return f"  {name}: {result}" + (f" ({times})" if times else "")
 
 
-def interrupted(summary: str, again: str) -> list[str]:
+def format_interruption(summary: str, again: str) -> list[str]:
     """Render the message for an interrupted command, with the command that resumes it."""
-    return wrapped(f"{summary}. Go on: {again}")
+    return wrap_text(f"{summary}. Go on: {again}")
 
 
-def plan_in_short(steps: Sequence[dict], quorum_lost: bool) -> str:
+def summarize_plan(steps: Sequence[dict], quorum_lost: bool) -> str:
     """Summarise a plan for the progress line of its phase.
 
     :param quorum_lost: whether the cluster has no quorum now.
@@ -56,7 +56,7 @@ def plan_in_short(steps: Sequence[dict], quorum_lost: bool) -> str:
     return f"{text}; quorum returns after step {quorum_step}" if quorum_lost and quorum_step else text
 
 
-def result_of_phase(report: dict[str, Any]) -> str:
+def format_phase_result(report: dict[str, Any]) -> str:
     """Format the result of a phase for its progress line.
 
     A checklist reports its own failures, and steps that remain once there is quorum are not a failure.
@@ -65,6 +65,6 @@ def result_of_phase(report: dict[str, Any]) -> str:
     return ("FAILED: " if failed else "") + report["summary"]
 
 
-def folded(text: str, prefix: str) -> str:
+def wrap_line(text: str, prefix: str) -> str:
     """Wrap a text to the terminal's width, with ``prefix`` before its first line."""
-    return "\n".join(wrapped(clean(text), " " * 8, prefix)) or prefix
+    return "\n".join(wrap_text(clean(text), " " * 8, prefix)) or prefix

@@ -34,7 +34,7 @@ class Verdict(Part):
     on: Sequence[str] = ()  #: the nodes on whose consoles to run the command
     next: dict[str, Any] = field(
         default_factory=dict
-    )  #: the next outage, from ``diagnosis.next_outage.report``
+    )  #: the next outage, from ``diagnosis.next_outage.build_report``
 
 
 @dataclass(frozen=True)
@@ -79,7 +79,9 @@ class Report(Part):
     ways: Rows = ()
     state: Rows = ()
     matrix: dict[str, Any] = field(default_factory=dict)
-    networks: dict[str, dict[str, str]] = field(default_factory=dict)  #: see ``diagnosis.situation.networks``
+    networks: dict[str, dict[str, str]] = field(
+        default_factory=dict
+    )  #: see ``cluster.state_rows.list_network_states``
     traffic: Rows = ()  #: the links that Corosync sends on
     in_force: Sequence[str] = ()
     watch: WatchRow | None = None

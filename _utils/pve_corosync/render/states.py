@@ -10,77 +10,77 @@ from pve_corosync import timespec
 from pve_corosync.render import parts, screen
 from pve_corosync.render.parts import Block
 from pve_corosync.render.report import Report
-from pve_corosync.render.tables import WIDTH, command_lines, within, wrapped
+from pve_corosync.render.tables import WIDTH, format_command_lines, limit_width, wrap_text
 from pve_corosync.texts import clean
 
 #: the width of a state comment, which Salt indents by 14 columns.
-IN_STATE = WIDTH - 14
+COMMENT_WIDTH = WIDTH - 14
 #: report keys that are copied into the short form.
 BRIEF_KEYS = ("cluster", "layout", "jid", "result", "retcode", "phases", "open")
 #: results and functions that report no changes; replication does not change the configuration.
 UNCHANGED_RESULTS = ("already", "true", "planned")
 READ_ONLY_FUNCTIONS = ("replicate", "verify", "probe")
 #: comments in a test run, for phases that cannot be planned yet or are not checked.
-LATER = "would follow; it is planned when the phases before it are done"
-UNASKED = "a test run does not ask for it"
+NOT_PLANNED_YET = "would follow; it is planned when the phases before it are done"
+NOT_CHECKED = "a test run does not ask for it"
 
 
 # ---- highstate ---------------------------------------------------------------------------------------------
 
 
-def comment(row: dict[str, Any]) -> str:
+def format_comment(row: dict[str, Any]) -> str:
     """Return the report of ``corosync.apply`` on a node as the comment of its state."""
     report = Report.read(row)
-    with within(IN_STATE):
-        lines = parts.verdict_of(report) + wrapped(report.summary)
+    with limit_width(COMMENT_WIDTH):
+        lines = parts.format_report_verdict(report) + wrap_text(report.summary)
         problems = [item for item in report.findings if item["severity"] == "error"]
         if report.result not in ("waiting", "failed", "refused"):
-            lines = away(report.away) + lines
+            lines = format_pinned_layout(report.away) + lines
         elif not problems:
             problems = [item for item in report.findings if item["severity"] == "warning"]
         for item in problems:
             command = item.get("command")
-            lines += wrapped(item["text"])
-            lines += command_lines(command, "-> ") if command else wrapped(f"-> {item['remedy']}")
+            lines += wrap_text(item["text"])
+            lines += format_command_lines(command, "-> ") if command else wrap_text(f"-> {item['remedy']}")
         if report.result != "test":
-            lines += parts.next_steps(report)
+            lines += parts.format_next_steps(report)
         return "\n".join(map(clean, lines))
 
 
-def away(row: dict[str, Any] | None) -> Block:
+def format_pinned_layout(row: dict[str, Any] | None) -> Block:
     """Return the notice that highstate keeps a pinned layout: since when, who set it, and the failback
     command.
 
-    :param row: the report's ``away``: the record from ``diagnosis.pinned_layout``, and the command.
+    :param row: the report's ``away``: the record from ``cluster.pinned_layout``, and the command.
     """
     if not row:
         return []
     by = "the watch" if row["by"] == "watch" else row["by"]
-    until = f"until {timespec.zoned(row['until'], row.get('offset'))}" if row["until"] else ""
+    until = f"until {timespec.format_with_zone(row['until'], row.get('offset'))}" if row["until"] else ""
     details = "; ".join(filter(None, [row["why"], until, f"run {row['run']}"]))
     since = time.strftime("%Y-%m-%d at %H:%M", time.localtime(row["since"]))
     text = f"{row['cluster']} stays on {row['layout']}: {by} moved it there on {since}"
     text += f" ({details}). To fail back to {row['wanted']}:"
-    with within(IN_STATE):
-        return [*wrapped(text), *command_lines(row["command"])]
+    with limit_width(COMMENT_WIDTH):
+        return [*wrap_text(text), *format_command_lines(row["command"])]
 
 
-def for_state(text: str) -> str:
+def wrap_comment(text: str) -> str:
     """Wrap a state comment to the terminal width.
 
     :param text: one sentence per line; a line that begins with two spaces is a command.
     """
     lines = []
-    with within(IN_STATE):
+    with limit_width(COMMENT_WIDTH):
         for line in text.splitlines():
-            lines += command_lines(line.strip()) if line.startswith("  ") else wrapped(line) or [""]
+            lines += format_command_lines(line.strip()) if line.startswith("  ") else wrap_text(line) or [""]
     return "\n".join(lines)
 
 
 # ---- an orchestration --------------------------------------------------------------------------------------
 
 
-def brief(row: dict[str, Any]) -> dict[str, Any]:
+def shorten_report(row: dict[str, Any]) -> dict[str, Any]:
     """Return the text of a report with its most important keys, for the output of an orchestration."""
     report = Report.read(row)
     short: dict[str, Any] = {key: row[key] for key in BRIEF_KEYS if key in row}
@@ -88,21 +88,21 @@ def brief(row: dict[str, Any]) -> dict[str, Any]:
     if not steps and report.result == "test":
         steps = report.steps
     short["steps"] = [step["text"] for step in steps if step.get("ok", True) and step.get("changed", True)]
-    if diffs := parts.changes(report):
+    if diffs := parts.collect_diffs(report):
         short["diffs"] = diffs
     if later := report.changes.get("later"):
         short["later"] = later
     if not report.command or report.result == "interrupted":  # not shown as a state comment
         return short | {"report": "\n".join(screen(report))}
     # the diffs are shown in the state's changes
-    text = screen(replace(report, diffs={}, changes={}), IN_STATE)
-    return short | {"end": ending(report), "report": "\n".join(text)}
+    text = screen(replace(report, diffs={}, changes={}), COMMENT_WIDTH)
+    return short | {"end": format_ending(report), "report": "\n".join(text)}
 
 
-def of_work(report: dict[str, Any], function: str) -> dict[str, Any]:
+def build_function_result(report: dict[str, Any], function: str) -> dict[str, Any]:
     """Return the state result of a runner function, without ``name``.
 
-    :param report: from :func:`brief`.
+    :param report: from :func:`shorten_report`.
     """
     ret: dict[str, Any] = {"comment": report["report"], "result": not report["retcode"]}
     if report["retcode"]:
@@ -114,64 +114,67 @@ def of_work(report: dict[str, Any], function: str) -> dict[str, Any]:
     return ret
 
 
-def of_phase(report: dict[str, Any] | None, phase: str) -> dict[str, Any]:
+def build_phase_result(report: dict[str, Any] | None, phase: str) -> dict[str, Any]:
     """Return the state result of one failover phase, without ``name``.
 
     The full report is shown in the first phase that failed, or else in the last phase.
 
-    :param report: the failover so far, from :func:`brief`; None if no state has run it.
+    :param report: the failover so far, from :func:`shorten_report`; None if no state has run it.
     """
     if report is None:
         return {"comment": "the failover was not carried out", "result": False}
     rows = {row["phase"]: row for row in report.get("phases") or ()}
     if not rows:  # refused before it began
-        return of_work(report, phase)
+        return build_function_result(report, phase)
     if not (row := rows.get(phase)):
         result = None if report["result"] == "test" else not report["retcode"]
-        later = report.get("later", {}).get(phase, LATER)
-        return {"comment": UNASKED if result else for_state(later), "result": result}
+        later = report.get("later", {}).get(phase, NOT_PLANNED_YET)
+        return {"comment": NOT_CHECKED if result else wrap_comment(later), "result": result}
     detailed_phase = next((name for name, row in rows.items() if row["retcode"]), [*rows][-1])
     if phase == detailed_phase and report["result"] == "test":
-        return of_work(report, phase)
+        return build_function_result(report, phase)
     is_detailed = phase == detailed_phase and (row["retcode"] or not report.get("open"))
-    ret = {"comment": report["report"] if is_detailed else for_state(row["summary"])}
+    ret = {"comment": report["report"] if is_detailed else wrap_comment(row["summary"])}
     return ret | {
         "result": not row["retcode"],
         "changes": {"steps": row["changed"]} if row["changed"] else {},
     }
 
 
-def of_stopped_phase(blocked: str) -> dict[str, Any]:
+def build_skipped_result(blocked: str) -> dict[str, Any]:
     """Return the state result of a phase that is skipped because an earlier phase did not run."""
-    return {"comment": for_state(f'not carried out, because the phase "{blocked}" was not'), "result": False}
+    return {
+        "comment": wrap_comment(f'not carried out, because the phase "{blocked}" was not'),
+        "result": False,
+    }
 
 
-def ending(report: Report) -> list[str]:
+def format_ending(report: Report) -> list[str]:
     """Return the closing lines of a phase: the cluster's state, or the remaining work and the next command.
 
     :param report: its ``command`` finishes the orchestration.
     """
     if report.open and not report.retcode:  # shown last only if no later state runs
         stopped = f"{report.cluster}: STOPPED HALF-WAY, not carried out: {', '.join(report.open)}"
-        return parts.still_open(stopped, report, report.command)
+        return parts.format_failure(stopped, report, report.command)
     if report.verdict:
-        return parts.verdict_of(report, report.command)
+        return parts.format_report_verdict(report, report.command)
     if report.result == "test":
-        return ["Nothing was changed. To do it:", *command_lines(report.command)]
+        return ["Nothing was changed. To do it:", *format_command_lines(report.command)]
     name = report.cluster or "corosync"
     text = report.summary or report.result
     if report.retcode:
         phases = {"apply": "links", "verify": "exit checklist"}
         phase = report.failed or report.phase or phases.get(report.do, report.do)
-        return parts.still_open(f"{name}, {phase}: {text}", report, report.command)
+        return parts.format_failure(f"{name}, {phase}: {text}", report, report.command)
     if not report.checklist or report.do not in ("apply", "restart", "verify"):
-        return wrapped(f"{name}: {text}.")
+        return wrap_text(f"{name}: {text}.")
     remedies = [
         item["remedy"] for item in report.findings if item["severity"] == "warning" and item["remedy"]
     ]
     if all(item["ok"] for item in report.checklist):
         text = f"all {len(report.checklist)} checks passed"
-    lines = wrapped(f"{name} is on {report.layout}, {text}")
+    lines = wrap_text(f"{name} is on {report.layout}, {text}")
     if remedies:
-        lines += wrapped(f"Open: {remedies[0]}")
+        lines += wrap_text(f"Open: {remedies[0]}")
     return lines

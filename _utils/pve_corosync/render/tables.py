@@ -11,7 +11,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from typing import Any
 
 WIDTH = 80
-_ROOM = contextvars.ContextVar("room", default=WIDTH)
+_CURRENT_WIDTH = contextvars.ContextVar("room", default=WIDTH)
 #: the minimum width to which a column is shrunk.
 MIN_COLUMN_WIDTH = 6
 #: display names of some checks; programs rely on their ``item``.
@@ -31,28 +31,28 @@ _WORD = re.compile(r"(?:'[^']*'|[^\s'])+")
 
 
 @contextlib.contextmanager
-def within(width: int) -> Iterator[None]:
+def limit_width(width: int) -> Iterator[None]:
     """Limit the width of all lines rendered in this context."""
-    token = _ROOM.set(width)
+    token = _CURRENT_WIDTH.set(width)
     try:
         yield
     finally:
-        _ROOM.reset(token)
+        _CURRENT_WIDTH.reset(token)
 
 
-def room() -> int:
+def get_width() -> int:
     """Return the maximum line width in this context."""
-    return _ROOM.get()
+    return _CURRENT_WIDTH.get()
 
 
-def wrapped(text: str, indent: str = "", first: str = "") -> list[str]:
+def wrap_text(text: str, indent: str = "", first: str = "") -> list[str]:
     """Wrap a text to the current width, without breaking words or commands.
 
     :param indent: the prefix of continuation lines. :param first: the prefix of the first line.
     """
     lines = textwrap.wrap(
         _COMMAND.sub(lambda match: match[0].replace(" ", "\0"), text),
-        room(),
+        get_width(),
         initial_indent=first,
         subsequent_indent=indent,
         break_long_words=False,
@@ -61,25 +61,27 @@ def wrapped(text: str, indent: str = "", first: str = "") -> list[str]:
     return [line.replace("\0", " ") for line in lines]
 
 
-def words(line: str) -> list[str]:
+def split_command(line: str) -> list[str]:
     """Split a command line into words as a shell does, but keep the quotes."""
     return _WORD.findall(line)
 
 
-def command_lines(command: str, title: str = "  ") -> list[str]:
+def format_command_lines(command: str, title: str = "  ") -> list[str]:
     """Return the lines of a command after its title; a long command is continued with a backslash."""
     if not command:
         return []
     lines = [title[:-1]]
-    for part in words(command):
-        if len(lines[-1]) + len(part) + 3 > room() and lines[-1] != title[:-1]:
+    for part in split_command(command):
+        if len(lines[-1]) + len(part) + 3 > get_width() and lines[-1] != title[:-1]:
             lines[-1] += " \\"
             lines.append("     ")
         lines[-1] += f" {part}"
     return lines
 
 
-def table(head: Sequence[str], rows: Iterable[Iterable[Any]], unwrapped: Sequence[int] = ()) -> list[str]:
+def format_table(
+    head: Sequence[str], rows: Iterable[Iterable[Any]], unwrapped: Sequence[int] = ()
+) -> list[str]:
     """Return the lines of a table with columns sized to fit; no lines if there are no rows.
 
     If the table is too wide, the widest columns shrink and their cells wrap.
@@ -89,7 +91,7 @@ def table(head: Sequence[str], rows: Iterable[Iterable[Any]], unwrapped: Sequenc
     texts = [list(head), *([str(cell) for cell in row] for row in rows)]
     if len(texts) == 1:
         return []
-    width = room()
+    width = get_width()
     widths = [max(map(len, column)) for column in zip(*texts)]
     gap = "  " if sum(widths) + 2 * (len(widths) - 1) <= width or width >= WIDTH else " "
     wrappable = [index for index in range(len(widths)) if index not in unwrapped]
@@ -106,23 +108,23 @@ def table(head: Sequence[str], rows: Iterable[Iterable[Any]], unwrapped: Sequenc
     return lines
 
 
-def word(value: Any, yes: str = "yes", no: str = "NO", unknown: str = "?") -> str:
+def format_flag(value: Any, yes: str = "yes", no: str = "NO", unknown: str = "?") -> str:
     """Format a true, false or None value as a table cell."""
     if value is None:
         return unknown
     return yes if value else no
 
 
-def seconds(value: float | None) -> str:
+def format_seconds(value: float | None) -> str:
     """Format a duration as a table cell; "?" for None."""
     return "?" if value is None else f"{value:.1f} s"
 
 
-def state_table(state: Sequence[dict], networks: dict[str, dict[str, str]] | None = None) -> list[str]:
+def format_state_table(state: Sequence[dict], networks: dict[str, dict[str, str]] | None = None) -> list[str]:
     """Return the node table: quorum, /etc/pve, HA, and the three config versions if they differ.
 
-    :param state: from ``diagnosis.situation.state_now``.
-    :param networks: from ``diagnosis.situation.networks``; each network is a column.
+    :param state: from ``cluster.state_rows.list_node_states``.
+    :param networks: from ``cluster.state_rows.list_network_states``; each network is a column.
     """
     if not state:
         return []
@@ -138,30 +140,30 @@ def state_table(state: Sequence[dict], networks: dict[str, dict[str, str]] | Non
         cells = {
             "node": row["node"],
             "corosync": row["corosync"] or "?",
-            "quorate": word(row["quorate"]),
+            "quorate": format_flag(row["quorate"]),
             "votes": f"{known['total']}/{known['expected']}",
         }
         if len(versions) > 1 or reloads:
             cells |= {"runs": f"{known['runtime']}{reload_note}", "local": known["local"]}
             cells["cluster"] = known["cluster_file"]
         cells |= {
-            "/etc/pve": word(row["writable"], "writable", "READ-ONLY"),
-            "HA": word(row["ha"], "armed", "-"),
+            "/etc/pve": format_flag(row["writable"], "writable", "READ-ONLY"),
+            "HA": format_flag(row["ha"], "armed", "-"),
         }
         cells |= unknown | (networks or {}).get(row["node"], {})
         if not row["answers"]:
             answer = "AN ERROR" if row.get("error") else "NO ANSWER"
             cells = dict.fromkeys(cells, "?") | {"node": row["node"], "corosync": answer}
         rows.append(cells)
-    return table([*rows[0]], (cells.values() for cells in rows))
+    return format_table([*rows[0]], (cells.values() for cells in rows))
 
 
-def matrix_table(matrix: dict | None) -> list[str]:
+def format_matrix_table(matrix: dict | None) -> list[str]:
     """Return the link matrix: each row has one node's link states to every other node.
 
     If it is too wide, return one line per link instead, with the pairs that are down.
 
-    :param matrix: from ``diagnosis.situation.matrix``.
+    :param matrix: from ``cluster.state_rows.build_link_matrix``.
     """
     if not matrix:
         return []
@@ -175,9 +177,9 @@ def matrix_table(matrix: dict | None) -> list[str]:
         [name, *("." if name == peer else _format_links(row, peer) for peer in peers)]
         for name, row in matrix.items()
     ]
-    with within(10_000):
-        lines = table(["link from \\ to", *peers], rows)
-    return lines if max(map(len, lines)) <= room() else _format_down_pairs(matrix)
+    with limit_width(10_000):
+        lines = format_table(["link from \\ to", *peers], rows)
+    return lines if max(map(len, lines)) <= get_width() else _format_down_pairs(matrix)
 
 
 def _format_links(row: dict | None, peer: str) -> str:
@@ -199,23 +201,23 @@ def _format_down_pairs(matrix: dict[str, Any]) -> list[str]:
         down_pairs = [pair for pair, state in rows if state != "connected"]
         down = f"; DOWN: {', '.join(down_pairs)}" if down_pairs else ""
         text = f"link {number}: {len(rows) - len(down_pairs)} of {len(rows)} ways connected{down}"
-        lines += wrapped(text, "    ")
+        lines += wrap_text(text, "    ")
     if unreported := [name for name, row in matrix.items() if row is None]:
-        lines += wrapped(f"no report from {', '.join(unreported)}", "    ")
+        lines += wrap_text(f"no report from {', '.join(unreported)}", "    ")
     return lines
 
 
-def steps_table(steps: Sequence[dict]) -> list[str]:
+def format_steps_table(steps: Sequence[dict]) -> list[str]:
     rows = []
     for step in steps:
-        wait = waits(step["wait"])
+        wait = summarize_wait(step["wait"])
         timeout = f"{step['deadline_s']:g} s"
         place = "/etc/pve" if step["act"] in ("cluster", "publish") else "each node"
         rows.append((step["number"], place, step["version"], step["text"], wait, timeout))
-    return table(("step", "written to", "version", "what", "waits for", "timeout"), rows)
+    return format_table(("step", "written to", "version", "what", "waits for", "timeout"), rows)
 
 
-def waits(wait: dict) -> str:
+def summarize_wait(wait: dict) -> str:
     """Summarize a step's wait conditions; the version, which every step awaits, is named only if alone."""
     links = sorted(int(link) for link, pairs in wait.get("connected", {}).items() if pairs)
     parts = []
@@ -228,17 +230,17 @@ def waits(wait: dict) -> str:
     return "; ".join(parts) or "version"
 
 
-def done_table(done: Iterable[dict]) -> list[str]:
+def format_done_table(done: Iterable[dict]) -> list[str]:
     """Return the table of executed steps, from the rows of ``run.run.Run.add_row``."""
     rows = []
     for row in done:
         failed_nodes = ", ".join(name for name, text in sorted(row["nodes"].items()) if text != "ok")
         result = "ok" if row["ok"] else f"FAILED on {failed_nodes}"
-        rows.append((row["number"], row["text"], result, seconds(row["seconds"])))
-    return table(("step", "what", "result", "took"), rows)
+        rows.append((row["number"], row["text"], result, format_seconds(row["seconds"])))
+    return format_table(("step", "what", "result", "took"), rows)
 
 
-def ways_table(results: Iterable[dict]) -> list[str]:
+def format_probe_table(results: Iterable[dict]) -> list[str]:
     """Return the results of a link test as a table, one row per link.
 
     :param results: the result per direction, from ``run.probe.judge``.
@@ -260,7 +262,7 @@ def ways_table(results: Iterable[dict]) -> list[str]:
         latency_text = "-" if latency is None else f"{latency / 1000:.1f} ms"
         number, network = key.split()[:2]
         rows.append((number, network, port, directions, latency_text, mtu))
-    return table(("link", "network", "UDP", "directions", "latency", "MTU"), rows)
+    return format_table(("link", "network", "UDP", "directions", "latency", "MTU"), rows)
 
 
 def label_check(row: dict) -> str:
@@ -268,16 +270,16 @@ def label_check(row: dict) -> str:
     return CHECK_LABELS.get(row["item"], row["item"])
 
 
-def checklist_table(items: Sequence[dict], only_bad: bool = False) -> list[str]:
-    """Return the exit checklist, failed checks first; ``only_bad`` folds the passed ones into one line."""
+def format_checklist_table(items: Sequence[dict], fold_passed: bool = False) -> list[str]:
+    """Return the exit checklist, failed checks first; ``fold_passed`` folds the passed ones into one line."""
     failed = [item for item in items if not item["ok"]]
     passed = [item for item in items if item["ok"]]
     if not items:
         return ["the exit checklist could not be run"]
-    if only_bad and not failed:
+    if fold_passed and not failed:
         return [f"exit checklist: all {len(items)} checks passed"]
-    unasked = [item for item in failed if only_bad and item.get("unasked")]
-    shown = [item for item in failed if item not in unasked] if only_bad else failed + passed
+    unasked = [item for item in failed if fold_passed and item.get("unasked")]
+    shown = [item for item in failed if item not in unasked] if fold_passed else failed + passed
     size = max((len(label_check(item)) for item in shown), default=0)
     lines = []
     for item in shown:
@@ -285,10 +287,10 @@ def checklist_table(items: Sequence[dict], only_bad: bool = False) -> list[str]:
         text = f"{mark:<4}  {label_check(item):<{size}}  {item['seen']}"
         if mark == "FAIL":
             text += f"; expected: {item['expected']}"
-        lines += wrapped(text, " " * (size + 8))
+        lines += wrap_text(text, " " * (size + 8))
     if unasked:  # all items of one checklist lack the same nodes
         labels = ", ".join(map(label_check, unasked))
-        lines += wrapped(f"?     {', '.join(unasked[0]['unasked'])} could not be asked: {labels}", " " * 6)
-    if only_bad and passed:
-        lines += wrapped(f"ok    {', '.join(map(label_check, passed))}", " " * 6)
+        lines += wrap_text(f"?     {', '.join(unasked[0]['unasked'])} could not be asked: {labels}", " " * 6)
+    if fold_passed and passed:
+        lines += wrap_text(f"ok    {', '.join(map(label_check, passed))}", " " * 6)
     return lines

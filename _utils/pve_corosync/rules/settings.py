@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from pve_corosync.cluster.cluster import Cluster
-from pve_corosync.conf.start import obstacles, switched_on, waits_for_all
+from pve_corosync.conf.start import find_obstacles, list_enabled_options, waits_for_all
 from pve_corosync.findings import Finding, found
 from pve_corosync.pillar import link_options
 from pve_corosync.rules.copies import in_file, place
@@ -46,7 +46,7 @@ def check_conflicting_quorum_options(cluster: Cluster) -> Iterator[Finding]:
         return
     severity = "error" if cluster.strategy == "restart" else "warning"
     values = {"where": place(cluster)}
-    for obstacle in obstacles(cluster.base.text):
+    for obstacle in find_obstacles(cluster.base.text):
         key = obstacle.path.removeprefix("quorum.")
         if (key, obstacle.reason) == ("two_node", "beside-device"):
             yield found("two-node-odd", obstacle.reason, severity=severity, qdevice=True, words=values)
@@ -59,7 +59,7 @@ def check_idle_quorum_options(cluster: Cluster) -> Iterator[Finding]:
     if not cluster.view:
         return
     quorum = cluster.view.quorum
-    enabled = switched_on(quorum)
+    enabled = list_enabled_options(quorum)
     has_odd_votes = sum(cluster.votes().values()) % 2 == 1
     values = {"where": place(cluster)}
     is_lone_tie_breaker = "auto_tie_breaker" in enabled and "last_man_standing" not in enabled

@@ -1,4 +1,5 @@
-"""Rules on whether a node would rejoin its cluster after a reboot; :func:`not_back` alone decides that.
+"""Rules on whether a node would rejoin its cluster after a reboot; :func:`find_rejoin_problems` alone decides
+that.
 
 A refused reload leaves a daemon with its old configuration, and everything works until a reboot. A starting
 daemon exits when it sees a higher config_version (corosync 3.1.7 ``exec/cmap.c``). ``conf.start`` finds the
@@ -19,7 +20,7 @@ from pve_corosync.cluster.node import Node
 from pve_corosync.cluster.topology import Topology
 from pve_corosync.conf import start
 from pve_corosync.findings import Finding, found
-from pve_corosync.messages import message
+from pve_corosync.messages import format_finding
 from pve_corosync.rules import nodes, totem
 from pve_corosync.rules.copies import in_file
 from pve_corosync.tools import system
@@ -31,7 +32,7 @@ ADDRESS = "address"
 #: the causes of a lost address that have their own message.
 CAUSES = ("card", "no-port", "down", "prefix", "refused")
 #: finding codes for an authkey that isolates a node, whatever its corosync.conf.
-OF_KEY = ("authkey-missing", "authkey-differs")
+AUTHKEY_CODES = ("authkey-missing", "authkey-differs")
 #: finding codes for names that do not resolve to a usable address.
 UNRESOLVED_CODES = ("name-unknown", "name-loopback")
 #: states of a unit that does not start at boot; an empty state means that the unit is missing.
@@ -43,7 +44,7 @@ class StartReason:
     """A reason why a node would not rejoin after a reboot."""
 
     reason: str  #: for programs: a keyword or a finding code
-    why: str  #: for people
+    text: str  #: for people
     key: str = ""  #: the corosync.conf key to change
     remedy: str = ""  #: set if applying the layout does not fix it
     known: bool = True  #: False if the facts to decide it were not reported
@@ -51,7 +52,7 @@ class StartReason:
 
 
 def _make_reason(reason: str, key: str = "", /, **values: Any) -> StartReason:
-    text, remedy = message(f"start-{reason}", "", {"key": key, **values})
+    text, remedy = format_finding(f"start-{reason}", "", {"key": key, **values})
     return StartReason(reason, text, key, remedy, known=reason != UNREAD)
 
 
@@ -62,18 +63,18 @@ def check_next_start(cluster: Cluster) -> Iterator[Finding]:
     wanted: list[StartReason] = []
     existing: list[StartReason] = []
     if cluster.base and cluster.wanted_file:
-        wanted = of_file(cluster.wanted_file.text, encrypts)
+        wanted = check_file(cluster.wanted_file.text, encrypts)
         if is_running:  # an existing fault must not block the change that restores quorum
-            existing = of_file(cluster.base.text, encrypts)
+            existing = check_file(cluster.base.text, encrypts)
     affected: dict[StartReason, list[str]] = {}
-    for name, reasons in not_back(cluster).items():
+    for name, reasons in find_rejoin_problems(cluster).items():
         for reason in reasons:
             if reason.known and not reason.reported and cluster.members[name].runs:
                 affected.setdefault(reason, []).append(name)
     values = {"layout": cluster.layout.name, "in_file": in_file(cluster)}
     severity = "error" if cluster.strategy == "restart" else None
     for reason, names in affected.items():
-        data: dict[str, Any] = {"nodes": names, "reason": reason.reason, "why": reason.why}
+        data: dict[str, Any] = {"nodes": names, "reason": reason.reason, "why": reason.text}
         if reason in wanted:  # the run does not change it
             yield found("next-start", "stays", severity=severity, words=values, **data, key=reason.key)
         elif reason.remedy:
@@ -81,18 +82,19 @@ def check_next_start(cluster: Cluster) -> Iterator[Finding]:
         else:
             yield found("next-start", words=values, **data)
     for reason in [entry for entry in wanted if entry not in affected and entry not in existing]:
-        data = {"nodes": [*cluster.members], "reason": reason.reason, "why": reason.why, "key": reason.key}
+        data = {"nodes": [*cluster.members], "reason": reason.reason, "why": reason.text, "key": reason.key}
         yield found("next-start", "new", severity="error", words=values, **data)
 
 
-def of_file(text: str, encrypts: bool = False) -> list[StartReason]:
+def check_file(text: str, encrypts: bool = False) -> list[StartReason]:
     """Return the reasons why Corosync would not start with a file that ``corosync -t`` accepts."""
     return [
-        _make_reason(entry.reason, entry.path, **entry.values) for entry in start.obstacles(text, encrypts)
+        _make_reason(entry.reason, entry.path, **entry.values)
+        for entry in start.find_obstacles(text, encrypts)
     ]
 
 
-def not_back(cluster: Cluster) -> dict[str, list[StartReason]]:
+def find_rejoin_problems(cluster: Cluster) -> dict[str, list[StartReason]]:
     """Return ``{node: reasons}`` for nodes that would not rejoin if rebooted now, unknowns included."""
     members = {name: node for name, node in cluster.members.items() if not node.fresh}
     reasons: dict[str, list[StartReason]] = {}
@@ -100,8 +102,10 @@ def not_back(cluster: Cluster) -> dict[str, list[StartReason]]:
         reasons[name] = [*_check_boot_config(node)]
         if not node.conf:
             continue
-        reasons[name] += of_file(node.text("local") or "", node.encrypts)
-        if start.crypto(node.conf.totem, node.encrypts) != start.crypto(cluster.view.totem, node.encrypts):
+        reasons[name] += check_file(node.text("local") or "", node.encrypts)
+        if start.derive_crypto(node.conf.totem, node.encrypts) != start.derive_crypto(
+            cluster.view.totem, node.encrypts
+        ):
             reasons[name].append(_make_reason("crypto"))
     if not all(node.runs and node.runs_its_file() for node in members.values()):
         view = Topology(cluster)
@@ -141,7 +145,7 @@ def _check_boot_config(node: Node) -> Iterator[StartReason]:
     if name is None:
         unread += ["/etc/hostname"]
     if fates is None and boot.get("unread"):
-        text, remedy = message("start-network-unread", "", {"error": boot["unread"], **context})
+        text, remedy = format_finding("start-network-unread", "", {"error": boot["unread"], **context})
         yield StartReason(UNREAD, text, remedy=remedy, known=False)
     elif fates is None:
         unread.append("/etc/network/interfaces")
@@ -159,7 +163,9 @@ def _check_boot_config(node: Node) -> Iterator[StartReason]:
             lost.setdefault((fate["cause"], *fate["names"]), []).append(address)
     for (cause, *names), addresses in lost.items():
         values = {"addresses": addresses, "names": names, "file": boot["file"], **context}
-        text, remedy = message(f"start-address-{cause}" if cause in CAUSES else "start-address", "", values)
+        text, remedy = format_finding(
+            f"start-address-{cause}" if cause in CAUSES else "start-address", "", values
+        )
         yield StartReason(ADDRESS, text, remedy=remedy)
 
 

@@ -10,7 +10,7 @@ from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.findings import Finding, found
 
 
-def stored_files(cluster: Cluster) -> Iterator[Finding]:
+def check_stored_files(cluster: Cluster) -> Iterator[Finding]:
     """No file that this project stored on a node was found damaged."""
     for name, node in cluster.nodes.items():
         yield from report_damaged(node.damaged, name)

@@ -9,16 +9,17 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import Any
 
-from pve_corosync import api, commands
+from pve_corosync import commands
+from pve_corosync.api.settings import compute_facts_timeout
+from pve_corosync.cluster import pinned_layout
 from pve_corosync.cluster.answers import FACTS, checked
 from pve_corosync.cluster.node import Node
-from pve_corosync.diagnosis import pinned_layout
 from pve_corosync.findings import Finding, found
 from pve_corosync.messages import format_message
 from pve_corosync.plan.plan import Plan, Step
-from pve_corosync.results import GOOD, Result
+from pve_corosync.results import SUCCESSFUL, Result
 from pve_corosync.run import ping, probe
-from pve_corosync.run.backend import RunBackend, Seen
+from pve_corosync.run.backend import Observation, RunBackend
 from pve_corosync.run.ha_guard import HaGuard
 from pve_corosync.run.layout_run import LayoutRun
 from pve_corosync.run.merge import Merge
@@ -33,11 +34,11 @@ BACK = "-back"
 
 def apply(
     request: Request,
-    ports: RunBackend,
+    backend: RunBackend,
     jid: str = "",
     back: bool = True,
     confirm: float = 0,
-    seen: Seen | None = None,
+    seen: Observation | None = None,
     **about: Any,
 ) -> dict:
     """Take a cluster to a layout, and return the report.
@@ -49,13 +50,13 @@ def apply(
     :param seen: what ``ports.gather`` returned a moment ago, if that is known: the first look is this.
     :param about: more for the first line of the journal.
     """
-    run = LayoutRun(request, ports, jid, str(about.get("by") or ""))
+    run = LayoutRun(request, backend, jid, str(about.get("by") or ""))
     rollback = Rollback(run, back, confirm)
     with run.recorded(**about):
-        result = attempt(run, rollback, run.look(seen))
-        if result == "failed" and run.network_died():
+        result = attempt(run, rollback, run.refresh_facts(seen))
+        if result == "failed" and run.has_lost_network():
             result = _try_again(run, rollback)
-        if result == "failed" and rollback.layout and (lost := rollback.lost()):
+        if result == "failed" and rollback.layout and (lost := rollback.find_lost_quorum()):
             roll_back(run, rollback.layout, lost)
         run.result = result
     return run.final_report()
@@ -64,7 +65,7 @@ def apply(
 def attempt(run: LayoutRun, rollback: Rollback, findings: list[Finding]) -> Result:
     """Plan from what was seen last, carry the plan out, and prove the layout; return the result."""
     if run.observed.toward(run.request.layout).list_regained_networks():
-        run.observed = ping.add_pings(run.request, run.ports, run.observed)
+        run.observed = ping.add_pings(run.request, run.backend, run.observed)
     plan = run.plan(findings)
     if not plan:
         run.report_disarmed_ha(run.observed)
@@ -106,20 +107,20 @@ def roll_back(run: LayoutRun, layout: str, lost: list[str]) -> None:
     :param lost: the nodes that lost their quorum in the run.
     """
     data: dict[str, Any] = {"layout": layout, "lost": lost}
-    run.ports.say(format_message("going-back", **data))
-    run.ports.note("going back", **data)
-    way = LayoutRun(run.request.with_layout(layout), run.ports, f"{run.jid}{BACK}", run.started_by)
+    run.backend.report_progress(format_message("going-back", **data))
+    run.backend.write_journal("going back", **data)
+    way = LayoutRun(run.request.with_layout(layout), run.backend, f"{run.jid}{BACK}", run.started_by)
     way.by = run.by
-    way.noted = run.noted
+    way.previous_record = run.previous_record
     own = frozenset({run.jid, f"{run.jid}{AGAIN}"})
-    result = attempt(way, Rollback(way, wanted=False), way.look(own=own))
+    result = attempt(way, Rollback(way, wanted=False), way.refresh_facts(own_ids=own))
     kept = ("layout", "summary", "findings", "done", "steps", "path")
     run.report.back = {key: getattr(way.report, key) for key in kept} | {"result": result}
     run.observed = way.observed
     run.still_disarmed = run.still_disarmed + way.still_disarmed
     if way.staged:
         run.report.confirm = None  # the nodes have given up the rollback that waited for it
-    if result in GOOD:
+    if result in SUCCESSFUL:
         run.report.summary = format_message("also-went-back", summary=run.report.summary, layout=layout)
         item = found("went-back", words={"again": run.request.command_again("plan")}, **data)
     else:
@@ -135,12 +136,12 @@ def roll_back(run: LayoutRun, layout: str, lost: list[str]) -> None:
 
 def _try_again(run: LayoutRun, rollback: Rollback) -> Result:
     """Plan anew under another name: the nodes keep the outcomes of a run by its name and number."""
-    run.ports.say(format_message("planning-again"))
-    run.ports.note("planning again", findings=run.report.findings)
+    run.backend.report_progress(format_message("planning-again"))
+    run.backend.write_journal("planning again", findings=run.report.findings)
     summary = run.report.summary or ""
     run.report.first = {"summary": summary, "findings": run.report.findings}
     run.txn = f"{run.jid}{AGAIN}"
-    result = attempt(run, rollback, run.look(own=frozenset({run.jid})))
+    result = attempt(run, rollback, run.refresh_facts(own_ids=frozenset({run.jid})))
     if result != "refused" or not run.touched:
         return result
     _report_next(run)  # steps of the first plan are done
@@ -150,8 +151,8 @@ def _try_again(run: LayoutRun, rollback: Rollback) -> Result:
 def _explain(run: LayoutRun, failed: list[Finding]) -> None:
     """Put what happened, the state that the cluster is in now, and how to go on into the report."""
     if failed:
-        run.ports.say(format_message("asking-state"))
-        run.observed = run.ports.gather()[0]
+        run.backend.report_progress(format_message("asking-state"))
+        run.observed = run.backend.gather()[0]
         if run.rounds:
             last = run.rounds[-1]
             links = probe.unconnected(last.step, last.outcomes)
@@ -196,11 +197,11 @@ def _change_nodes(run: LayoutRun, plan: Plan, rollback: Rollback, merge: Merge, 
     nodes = run.request.nodes
     if failed := merge.save(nodes):
         return failed
-    if failed := run.stage_plan(plan, nodes, rollback.for_nodes(plan)):
+    if failed := run.stage_plan(plan, nodes, rollback.describe_for_nodes(plan)):
         return failed
     if failed := ha.before(plan.expected_loss_s, run.observed):
         return failed
-    return run.carry_out_steps(plan)
+    return run.execute_steps(plan)
 
 
 def _finish(run: LayoutRun, rollback: Rollback, done: bool) -> list[Finding]:
@@ -217,7 +218,7 @@ def _finish(run: LayoutRun, rollback: Rollback, done: bool) -> list[Finding]:
     run.report.confirm = None
     if done and rollback.confirm and rollback.layout:
         rollback.ask_for_confirmation()
-        return rollback.not_ready(run.give_back(run.request.nodes, **call, confirm=rollback.confirm))
+        return rollback.find_unready_nodes(run.give_back(run.request.nodes, **call, confirm=rollback.confirm))
     run.give_back(run.request.nodes, **call)
     return []
 
@@ -239,10 +240,10 @@ def _note_active(run: LayoutRun, version: int) -> None:
     """Have the nodes note a layout that is active already, if highstate would leave it, or if its plan or the
     pillar's layout has changed."""
     request = run.request
-    known = run.noted.to_dict() if run.noted else {}
+    known = run.previous_record.to_dict() if run.previous_record else {}
     changed = any(known.get(key) != value for key, value in request.purpose.items())
-    changed = changed or pinned_layout.outdated(request.loaded, run.observed)
-    if changed or pinned_layout.held(request.loaded, run.observed) != request.layout.name:
+    changed = changed or pinned_layout.is_record_outdated(request.loaded, run.observed)
+    if changed or pinned_layout.get_enforced_layout(request.loaded, run.observed) != request.layout.name:
         run.give_back(request.nodes, reached=_reached(run, version))
 
 
@@ -250,14 +251,14 @@ def _reached(run: LayoutRun, version: int) -> dict:
     """Return what the nodes are to note of this run."""
     request = run.request
     name = request.layout.name
-    return pinned_layout.note(
-        request.loaded, name, version, run.started_by, run.jid, run.noted, planned=request.purpose
+    return pinned_layout.build_record(
+        request.loaded, name, version, run.started_by, run.jid, run.previous_record, planned=request.purpose
     )
 
 
 def _update_skipped(run: LayoutRun, last: Step) -> list[str]:
     """Bring the file of the last step to skipped nodes, and return those that keep an older one."""
-    able, older = run.with_older_file(last, _late_nodes(run))
+    able, older = run.find_outdated_nodes(last, _late_nodes(run))
     if able:
         older += _write_file(run, last, able)
     return older
@@ -269,14 +270,14 @@ def _late_nodes(run: LayoutRun) -> list[Node]:
     if not typed:
         return []
     wait = run.settings["gather_timeout"]
-    good = run.ask(sorted(typed), "corosync.facts", {"timeout": api.facts_timeout(wait)}, wait)[0]
+    good = run.ask(sorted(typed), "corosync.facts", {"timeout": compute_facts_timeout(wait)}, wait)[0]
     facts = {name: checked(value, FACTS)[0] for name, value in good.items()}
     return [Node(name, value) for name, value in facts.items() if value]
 
 
 def _write_file(run: LayoutRun, last: Step, nodes: list[str]) -> list[str]:
     """Write the file of a step on nodes, without a reload; return those on which that failed."""
-    begun = run.ports.passed()
+    begun = run.backend.elapsed()
     step = replace(last, act="restart", number=last.number + 1, nodes=nodes)
     try:
         failed = run.stage([step], nodes)[1]

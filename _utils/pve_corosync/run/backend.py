@@ -9,7 +9,7 @@ from typing import Any, Protocol
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.findings import Finding
 
-Seen = tuple[Cluster, list[Finding]]
+Observation = tuple[Cluster, list[Finding]]
 ResponseCallback = Callable[[str, dict], None]
 
 
@@ -22,22 +22,22 @@ class RunBackend(Protocol):
 
     @property
     def settings(self) -> dict[str, Any]:
-        """The timeouts of ``api.SETTINGS``."""
+        """The timeouts of ``api.settings.SETTINGS``."""
 
     @property
-    def over(self) -> frozenset[str]:
+    def finished_runs(self) -> frozenset[str]:
         """The IDs of this cluster's runs that are known to have ended."""
 
-    def gather(self) -> Seen:
+    def gather(self) -> Observation:
         """Return the cluster as its nodes report it, and findings about their responses."""
 
-    def ask(
+    def call_nodes(
         self,
         names: Collection[str],
         function: str,
         kwarg: dict,
         wait: float,
-        heard: ResponseCallback | None = None,
+        on_response: ResponseCallback | None = None,
         grace: float | None = None,
     ) -> dict[str, dict]:
         """Call a function on nodes in parallel and return ``{minion id: return event}``.
@@ -46,19 +46,19 @@ class RunBackend(Protocol):
         one. ``heard(node, event)`` is called as each response arrives.
         """
 
-    def lost(self) -> bool:
+    def has_lost_lock(self) -> bool:
         """Return whether this run has lost the cluster lock to another."""
 
-    def came_from(self) -> list[str]:
+    def read_origin_layouts(self) -> list[str]:
         """Return the layouts that were active before the last run, if that run stopped halfway."""
 
-    def note(self, event: str, tag: str | int = "run", **data: Any) -> None:
+    def write_journal(self, event: str, tag: str | int = "run", **data: Any) -> None:
         """Write one line of the journal."""
 
-    def say(self, text: str) -> None:
+    def report_progress(self, text: str) -> None:
         """Write one line of progress."""
 
-    def passed(self) -> float:
+    def elapsed(self) -> float:
         """Return the seconds since the start."""
 
     def sleep(self, seconds: float, /) -> None:
@@ -75,7 +75,7 @@ class MasterBackend(RunBackend, Protocol):
     def boot(self) -> str:
         """The boot ID of the master's machine."""
 
-    def see(self) -> Seen:
+    def gather_unlocked(self) -> Observation:
         """Like :meth:`gather`, for callers that hold no lock; the locks of dead runs are ignored.
 
         Unlike :meth:`gather`, it waits until the nodes have read their network configuration.
@@ -84,16 +84,16 @@ class MasterBackend(RunBackend, Protocol):
     def lock(self) -> AbstractContextManager:
         """Hold the cluster's lock on this master."""
 
-    def elsewhere(self, minion: str, function: str, kwarg: dict, wait: float) -> dict | None:
+    def call_outside_minion(self, minion: str, function: str, kwarg: dict, wait: float) -> dict | None:
         """Call a function on a minion outside the cluster; return its return event, or None."""
 
-    def at_work(self) -> list[str]:
+    def list_active_runs(self) -> list[str]:
         """Return the IDs of other active runs on this cluster."""
 
-    def left_open(self, operation: str, node: str) -> list[dict]:
+    def read_unfinished_attempts(self, operation: str, node: str) -> list[dict]:
         """Return the recent journal lines of this operation on a node since it last succeeded."""
 
-    def gives_way(self) -> bool:
+    def is_preempted(self) -> bool:
         """Return whether an operator's command is waiting for this run to end."""
 
 
@@ -103,7 +103,7 @@ class NodeBackend(RunBackend, Protocol):
     def locked(self, layout: str) -> AbstractContextManager:
         """Hold this node's lock and the cluster lock for a change to a layout."""
 
-    def idle(self) -> Seen:
+    def gather_when_idle(self) -> Observation:
         """Gather the facts once no other run is active, or the wait has timed out."""
 
     def start(self) -> str:

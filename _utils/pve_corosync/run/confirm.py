@@ -2,20 +2,21 @@
 
 from __future__ import annotations
 
-from pve_corosync import api, commands
-from pve_corosync.diagnosis import phases
+from pve_corosync import commands
+from pve_corosync.api import exit_codes
 from pve_corosync.findings import found
 from pve_corosync.messages import format_message
+from pve_corosync.plan import phases
 from pve_corosync.run.backend import MasterBackend
 
 
-def confirm(cluster: str, minions: dict[str, str], skip: list[str], ports: MasterBackend) -> dict:
+def confirm(cluster: str, minions: dict[str, str], skip: list[str], backend: MasterBackend) -> dict:
     """Cancel the pending rollback on all nodes, and return the report.
 
     :param cluster: its name. :param minions: ``{node: minion id}``. :param skip: nodes to skip.
     """
     nodes = [name for name in minions if name not in skip]
-    answers = ports.ask(nodes, "corosync.disarm_back", {}, ports.settings["gather_timeout"])
+    answers = backend.call_nodes(nodes, "corosync.disarm_back", {}, backend.settings["gather_timeout"])
     # a bare string would count as an error; a node with no pending rollback returns None
     wrapped = {
         minion: event | {"return": {"layout": event.get("return")}}
@@ -36,5 +37,5 @@ def confirm(cluster: str, minions: dict[str, str], skip: list[str], ports: Maste
         "findings": findings,
         "summary": format_message("confirmed/not" if failures else key, layouts=confirmed),
         "result": "failed" if failures else "done",
-        "retcode": api.FAILED if failures else api.OK,
+        "retcode": exit_codes.FAILED if failures else exit_codes.OK,
     }

@@ -11,13 +11,15 @@ from collections.abc import Callable, Sequence
 from functools import partial
 from typing import Any
 
-from pve_corosync import api
-from pve_corosync.diagnosis import phases, situation, verdict
+from pve_corosync.api import exit_codes
+from pve_corosync.cluster import state_rows
+from pve_corosync.diagnosis import verdict
 from pve_corosync.findings import Finding, ordered
+from pve_corosync.plan import phases
 from pve_corosync.render import progress
 from pve_corosync.run import checks, follow, ping
 from pve_corosync.run.apply import apply
-from pve_corosync.run.backend import MasterBackend, Seen
+from pve_corosync.run.backend import MasterBackend, Observation
 from pve_corosync.run.forecast import forecast_phases
 from pve_corosync.run.request import Request
 from pve_corosync.run.screen import Screen, ScreenBackend
@@ -32,82 +34,82 @@ ESSENTIAL_PHASES = ("apply", "move_primary")
 RESULTS_WITH_FRESH_FACTS = ("already", "reached")
 
 
-def carry_out(
+def run_failover(
     request: Request,
-    ports: MasterBackend,
+    backend: MasterBackend,
     screen: Screen,
     command: str,
     replication_timeout: float | None = None,
-    seen: Seen | None = None,
+    observation: Observation | None = None,
     **journal_fields: Any,
 ) -> dict:
     """Move a cluster to a layout, run the phases that follow the link change, and return the report.
 
     :param command: the command line that resumes the run if it stops.
     :param replication_timeout: seconds to wait for one replication job.
-    :param seen: a fresh result of ``ports.gather`` to start from, if there is one.
+    :param observation: a fresh result of ``ports.gather`` to start from, if there is one.
     :param journal_fields: extra fields for the first line of the journal.
     """
-    run = Phases(request, ports, screen, command, replication_timeout, seen, **journal_fields)
-    return run.carry_out_all()
+    run = Phases(request, backend, screen, command, replication_timeout, observation, **journal_fields)
+    return run.run_all()
 
 
-def preview(request: Request, ports: MasterBackend) -> dict:
-    """Return a dry run of :func:`carry_out`.
+def preview_failover(request: Request, backend: MasterBackend) -> dict:
+    """Return a dry run of :func:`run_failover`.
 
     The first phase with work is shown in detail; ``changes["later"]`` has a line for each later phase.
     """
-    report = _preview_first_phase(request, ports)
+    report = _preview_first_phase(request, backend)
     if report["result"] != "test":
         return report
     shown = {row["phase"] for row in report["phases"]}
-    later = {name: text for name, text in forecast_phases(request, ports).items() if name not in shown}
+    later = {name: text for name, text in forecast_phases(request, backend).items() if name not in shown}
     return report | {"changes": report.get("changes", {}) | {"later": later}}
 
 
-def _preview_first_phase(request: Request, ports: MasterBackend) -> dict:
-    report = checks.plan(request, ports, diff=True)
+def _preview_first_phase(request: Request, backend: MasterBackend) -> dict:
+    report = checks.report_plan(request, backend, diff=True)
     rows = [_summarize_phase("apply", report)]
     if report["retcode"] or report["steps"]:
-        return checks.as_test(report) | {"do": "apply", "phases": rows}
-    with ports.lock():
-        report = follow.move_primary(request, ports, test=True)
+        return checks.to_test_report(report) | {"do": "apply", "phases": rows}
+    with backend.lock():
+        report = follow.move_primary(request, backend, test=True)
     rows.append(_summarize_phase("move_primary", report))
     if not report["retcode"] and not any(report["changes"].values()):
-        report = checks.exit_checklist(request, ports, of_run=True) | {"do": "verify"}
+        report = checks.verify_layout(request, backend, ends_run=True) | {"do": "verify"}
         rows.append(_summarize_phase("verify", report))
     return report | {"phases": rows}
 
 
 class Phases:
-    """The phases of a run and their reports; the arguments are those of :func:`carry_out`."""
+    """The phases of a run and their reports; the arguments are those of :func:`run_failover`."""
 
     def __init__(
         self,
         request: Request,
-        ports: MasterBackend,
+        backend: MasterBackend,
         screen: Screen,
         command: str,
         replication_timeout: float | None = None,
-        seen: Seen | None = None,
+        seen: Observation | None = None,
         **journal_fields: Any,
     ):
         self.request = request
         self.screen = screen
         self.command = command
-        self.ports = ScreenBackend(ports, screen)
-        self.work: dict[str, Callable[..., dict]] = {
+        self.backend = ScreenBackend(backend, screen)
+        self.functions: dict[str, Callable[..., dict]] = {
             "apply": partial(apply, seen=seen, command=command, **journal_fields),
             "move_primary": partial(follow.move_primary, services=False),
             "update_certs": follow.update_certs,
             "reload_services": follow.reload_services,
             "replicate": partial(follow.replicate, timeout=replication_timeout),
-            "verify": checks.noted_exit_checklist,
+            "verify": checks.run_verify_phase,
         }
         #: ``{runner function: its report}``.
         self.reports: dict[str, dict] = {}
 
-    def carry_out_all(self) -> dict:
+    def run_all(self) -> dict:
         """Run the phases in order, and return the report.
 
         A phase reuses the previous phase's facts if that phase changed nothing after gathering them. The exit
@@ -116,10 +118,10 @@ class Phases:
         for function in phases.PHASES:
             if not self._run_phase(function) and function in ESSENTIAL_PHASES:
                 break
-            self.ports.reuses_look = self.reports[function]["result"] in RESULTS_WITH_FRESH_FACTS
+            self.backend.reuses_look = self.reports[function]["result"] in RESULTS_WITH_FRESH_FACTS
         return self.report()
 
-    def carry_out_one(self, title: str) -> dict:
+    def run_one(self, title: str) -> dict:
         """Run one phase, and return the report so far; ``open`` lists the remaining phases."""
         function = next(function for function, name in phases.PHASES.items() if name == title)
         succeeded = self._run_phase(function)
@@ -131,14 +133,14 @@ class Phases:
         title = phases.PHASES[function]
         request = self.request
         if not self.reports:  # the first line names the target layout
-            title += f" to {request.layout.name}{progress.given_up(request.skip, request.force)}"
-        self.ports.begin_phase(title)
+            title += f" to {request.layout.name}{progress.format_overrides(request.skip, request.force)}"
+        self.backend.begin_phase(title)
         try:
-            report = self.reports[function] = self.work[function](request, self.ports)
+            report = self.reports[function] = self.functions[function](request, self.backend)
         except BaseException:
             self.screen.end()
             raise
-        self.ports.end_phase(report)
+        self.backend.end_phase(report)
         return not report["retcode"]
 
     def report(self, remaining: Sequence[str] = ()) -> dict:
@@ -148,7 +150,7 @@ class Phases:
         """
         if not remaining:
             self.screen.write("\n")  # the report follows
-        ports = self.ports
+        backend = self.backend
         rows = list(self.reports.values())
         findings: list[Finding] = []
         for row in rows:
@@ -158,31 +160,31 @@ class Phases:
         failed = next((function for function, row in self.reports.items() if row["retcode"]), "")
         decisive = self.reports[failed] if failed else rows[-1]
         report = {key: value for key, value in decisive.items() if key in INHERITED_KEYS}
-        observed = ports.observed
+        observed = backend.observed
         if remaining:
             report["open"] = list(remaining)
         if failed:
             report |= {"failed": phases.PHASES[failed], "again": self.command}
         elif not remaining:
-            request = self.request.fitted(ports.observed)
-            observed = ping.add_pings(request, ports, observed)
+            request = self.request.fitted(backend.observed)
+            observed = ping.add_pings(request, backend, observed)
             report["verdict"] = verdict.of_request(request, observed, findings)
         seconds = {"total": self.screen.passed()}
-        if ports.quorum_back:
-            seconds["quorum"] = ports.quorum_back
+        if backend.quorum_back:
+            seconds["quorum"] = backend.quorum_back
         summaries = [_summarize_phase(function, row) for function, row in self.reports.items()]
         result = rows[0]["result"] if failed in ("", "apply") else "failed"
         if result == "already" and any(row["changed"] for row in summaries):
             result = "reached"
         return report | {
-            "jid": ports.jid,
+            "jid": backend.jid,
             "phases": summaries,
             "result": result,
-            "retcode": api.FAILED if failed else api.OK,
+            "retcode": exit_codes.FAILED if failed else exit_codes.OK,
             "findings": findings,
-            "state": situation.state_now(ports.observed),
-            "matrix": situation.matrix(ports.observed),
-            "networks": situation.networks(observed.toward(self.request.layout)),
+            "state": state_rows.list_node_states(backend.observed),
+            "matrix": state_rows.build_link_matrix(backend.observed),
+            "networks": state_rows.list_network_states(observed.toward(self.request.layout)),
             "seconds": seconds,
         }
 

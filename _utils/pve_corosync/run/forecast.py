@@ -3,21 +3,21 @@
 from __future__ import annotations
 
 from pve_corosync.cluster import certificates
-from pve_corosync.diagnosis import phases
 from pve_corosync.messages import format_message
+from pve_corosync.plan import phases
 from pve_corosync.run.backend import MasterBackend
 from pve_corosync.run.follow import describe_data_move
 from pve_corosync.run.request import Request
 from pve_corosync.run.run import Run
 
 
-def forecast_phases(request: Request, ports: MasterBackend) -> dict[str, str]:
+def forecast_phases(request: Request, backend: MasterBackend) -> dict[str, str]:
     """Return ``{phase: what it would do}`` for the phases after the links, in their order."""
-    observed = ports.see()[0]
+    observed = backend.gather_unlocked()[0]
     request = request.fitted(observed)
     cluster = observed.toward(request.layout, request.away)
     unreachable = [name for name in request.nodes if name not in observed.answered]
-    run = Run(request.without([*unreachable, *phases.without_etc_pve(cluster)]), ports)
+    run = Run(request.without([*unreachable, *phases.without_etc_pve(cluster)]), backend)
     restarted = [name for name in phases.movers(cluster) if name in run.request.nodes]
     renewed, renewal_text = _forecast_certificates(run)
     reloaded = sorted({*restarted, *renewed})

@@ -9,11 +9,11 @@ import contextlib
 from typing import Any
 
 from pve_corosync.cluster.cluster import Cluster
-from pve_corosync.diagnosis import outcomes
 from pve_corosync.findings import Finding, found
 from pve_corosync.messages import format_message
 from pve_corosync.run.request import Request, armed, guard_ha, of_ha
 from pve_corosync.run.run import Run
+from pve_corosync.verification import outcomes
 
 #: how long all nodes may take to be members again before HA is given up on.
 MEMBERS_S = 60
@@ -49,8 +49,8 @@ class HaGuard:
                 self.undo.append(entry | {"nodes": nodes})
         if self.undo:
             self.run.report.ha = {"action": "inherited", "text": format_message("ha-inherited")}
-            self.run.ports.note("HA inherited", undo=self.undo)
-            self.run.ports.say(format_message("ha-inherited/then"))
+            self.run.backend.write_journal("HA inherited", undo=self.undo)
+            self.run.backend.report_progress(format_message("ha-inherited/then"))
         return bool(self.undo)
 
     def before(self, expected_loss_s: float, observed: Cluster) -> list[Finding]:
@@ -63,8 +63,8 @@ class HaGuard:
             return []
         decision = guard_ha(expected_loss_s, self._facts(), observed, nodes, armed(observed, nodes))
         run.report.ha = {key: decision[key] for key in ("action", "text")}
-        run.ports.note("HA", **run.report.ha)
-        run.ports.say(format_message("of-ha", text=decision["text"]))
+        run.backend.write_journal("HA", **run.report.ha)
+        run.backend.report_progress(format_message("of-ha", text=decision["text"]))
         if decision["action"] == "refuse":
             run.report.summary = format_message("ha-in-the-way")
             words = {"why": decision["text"], "status": self.request.command_again("status")}
@@ -81,7 +81,7 @@ class HaGuard:
 
     def _release(self, release: list[dict], undo: list[dict]) -> list[Finding]:
         """Carry out entries up to the first that fails, after every node has noted what is to be undone."""
-        call = {"txn": self.run.ports.jid, "entries": undo}
+        call = {"txn": self.run.backend.jid, "entries": undo}
         function = "corosync.keep_undo"
         if bad := self.run.ask(self.request.nodes, function, call)[1]:
             return [
@@ -114,10 +114,12 @@ class HaGuard:
         except Exception as exc:
             findings = [_not_in_service("error", commands, {"error": exc})]
         except BaseException:  # the operator ends the run here: no report follows
-            self.run.ports.say(format_message("ha-maybe-released", commands=commands))
+            self.run.backend.report_progress(format_message("ha-maybe-released", commands=commands))
             raise
         for item in findings:
-            self.run.ports.say(format_message("ha-to-do", text=item["text"], remedy=item["remedy"]))
+            self.run.backend.report_progress(
+                format_message("ha-to-do", text=item["text"], remedy=item["remedy"])
+            )
         return findings
 
     def _bring_back(self, commands: list[str]) -> list[Finding]:
@@ -145,7 +147,7 @@ class HaGuard:
     def _away(self) -> list[str]:
         """Return why nodes that take part are not yet members with a writable /etc/pve."""
         try:
-            cluster = self.run.ports.gather()[0]
+            cluster = self.run.backend.gather()[0]
         except Exception as exc:
             return [format_message("not-asked/nodes", error=exc)]
         ids = {self.request.layout.nodes[name].nodeid for name in self.request.nodes}
@@ -174,8 +176,8 @@ class HaGuard:
         run = self.run
         nodes = entry["nodes"]
         function = entry["function"]
-        begun = self.run.ports.passed()
-        run.ports.say(format_message("of-ha/on", text=entry["text"], nodes=nodes))
+        begun = self.run.backend.elapsed()
+        run.backend.report_progress(format_message("of-ha/on", text=entry["text"], nodes=nodes))
         self.note("HA begun", function=function, nodes=nodes)
         # the node's own bound is the shorter one, so that its text arrives
         limit = run.settings["ha_timeout"]
@@ -188,7 +190,7 @@ class HaGuard:
     def note(self, event: str, **data: Any) -> None:
         """Write a line of the journal, if that is possible: arming goes before it."""
         with contextlib.suppress(Exception):
-            self.run.ports.note(event, **data)
+            self.run.backend.write_journal(event, **data)
 
     def _command(self, entry: dict, nodes: list[str]) -> str:
         return f"salt -L {','.join(self.request.minions[name] for name in nodes)} {entry['function']}"

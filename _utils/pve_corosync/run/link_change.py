@@ -4,7 +4,9 @@ from __future__ import annotations
 
 from typing import Any
 
-from pve_corosync.diagnosis import phases, situation, verdict
+from pve_corosync.cluster import state_rows
+from pve_corosync.diagnosis import verdict
+from pve_corosync.plan import phases
 from pve_corosync.render import progress
 from pve_corosync.run.apply import apply
 from pve_corosync.run.backend import MasterBackend
@@ -12,13 +14,13 @@ from pve_corosync.run.request import Request
 from pve_corosync.run.screen import Screen, ScreenBackend
 
 
-def change_links(request: Request, ports: MasterBackend, screen: Screen, **arguments: Any) -> dict:
+def change_links(request: Request, backend: MasterBackend, screen: Screen, **arguments: Any) -> dict:
     """Change the links to a layout's; the report of a successful run includes the cluster's new state.
 
     :param arguments: the arguments of :func:`.apply.apply`.
     """
-    screen_backend = ScreenBackend(ports, screen)
-    exceptions = progress.given_up(request.skip, request.force)
+    screen_backend = ScreenBackend(backend, screen)
+    exceptions = progress.format_overrides(request.skip, request.force)
     screen_backend.begin_phase(f"{phases.PHASES['apply']} to {request.layout.name}{exceptions}")
     try:
         report = apply(request, screen_backend, **arguments)
@@ -32,7 +34,7 @@ def change_links(request: Request, ports: MasterBackend, screen: Screen, **argum
     observed = screen_backend.observed
     return report | {
         "verdict": verdict.of_request(request.fitted(observed), observed, report["findings"]),
-        "state": situation.state_now(observed),
-        "matrix": situation.matrix(observed),
-        "networks": situation.networks(observed.toward(request.layout)),
+        "state": state_rows.list_node_states(observed),
+        "matrix": state_rows.build_link_matrix(observed),
+        "networks": state_rows.list_network_states(observed.toward(request.layout)),
     }

@@ -30,9 +30,11 @@ class Merge:
         run = self.run
         if not self.needed:
             return []
-        run.ports.say(format_message("saving", nodes=nodes))
+        run.backend.report_progress(format_message("saving", nodes=nodes))
         self.saved, bad = run.ask(nodes, "pmxcfs.save", {"txn": run.txn}, SAVE_S)
-        run.ports.note("saved", folders={name: row["folder"] for name, row in self.saved.items()}, errors=bad)
+        run.backend.write_journal(
+            "saved", folders={name: row["folder"] for name, row in self.saved.items()}, errors=bad
+        )
         if bad:
             run.report.summary = format_message("unsaved")
         minions = run.request.minions

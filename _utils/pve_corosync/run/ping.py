@@ -12,7 +12,7 @@ from pve_corosync.run.request import Request
 WAIT_S = 3.0
 
 
-def ping_networks(ports: RunBackend, cluster: Cluster) -> Cluster:
+def ping_networks(backend: RunBackend, cluster: Cluster) -> Cluster:
     """Return the cluster with the results of the pings, which ``cluster.reach`` reads.
 
     Nothing is asked while a node lacks quorum, or while links show the state of every network that matters.
@@ -23,7 +23,7 @@ def ping_networks(ports: RunBackend, cluster: Cluster) -> Cluster:
     targets = choose_targets(cluster)
     if not targets:
         return cluster
-    responses = ports.ask([*cluster.members], "corosync.ping", {"networks": targets}, WAIT_S)
+    responses = backend.call_nodes([*cluster.members], "corosync.ping", {"networks": targets}, WAIT_S)
     nodes = []
     for name, answer in responses.items():
         pings, _error = answers.checked(answer.get("return"), answers.PINGS)
@@ -32,10 +32,10 @@ def ping_networks(ports: RunBackend, cluster: Cluster) -> Cluster:
     return cluster.with_nodes(*nodes)
 
 
-def add_pings(request: Request, ports: RunBackend, observed: Cluster) -> Cluster:
+def add_pings(request: Request, backend: RunBackend, observed: Cluster) -> Cluster:
     """Return what :func:`ping_networks` does for a request; the same object if nothing was pinged."""
     cluster = observed.toward(request.layout, request.skip)
-    pinged = ping_networks(ports, cluster)
+    pinged = ping_networks(backend, cluster)
     return observed if pinged is cluster else observed.with_nodes(*pinged.members.values())
 
 
@@ -48,7 +48,7 @@ def choose_targets(cluster: Cluster) -> list[dict[str, str]]:
     if len(members) < 2 or not all(node.quorate for node in members.values()):
         return []
     unwatched = [usage for usage in find_usage(cluster).values() if not usage.links]
-    abandoned = set(cluster.layout.left)
+    abandoned = set(cluster.layout.abandoned_addresses)
     is_relevant = any(
         usage.is_used or abandoned.intersection(usage.addresses.values()) for usage in unwatched
     )

@@ -18,7 +18,6 @@ from typing import Any
 
 from pve_corosync import addresses as ip
 from pve_corosync.cluster.cluster import Cluster, in_order
-from pve_corosync.diagnosis import outcomes
 from pve_corosync.findings import Finding, errors, found, ordered
 from pve_corosync.messages import format_message
 from pve_corosync.pillar import link_options
@@ -26,6 +25,7 @@ from pve_corosync.pillar.layout import Layout
 from pve_corosync.plan.plan import Plan, Step
 from pve_corosync.run.run import Run
 from pve_corosync.tools.packets import WINDOW
+from pve_corosync.verification import outcomes
 
 #: seconds for which two nodes must have tested at the same time before silence means a filter.
 OVERLAP = 1.0
@@ -329,7 +329,7 @@ def measure(run: Run, links: dict[str, LinkTest], text: str = "") -> tuple[dict,
     call = {"txn": run.txn, "links": asked}
 
     def answered(name: str, _event: dict) -> None:
-        heard.setdefault(name, run.ports.passed())
+        heard.setdefault(name, run.backend.elapsed())
 
     if text:
         good, bad = run.do(text, nodes, function, call, heard=answered)
@@ -356,7 +356,7 @@ def before(run: Run, plan: Plan, observed: Cluster) -> tuple[list[Finding], Clus
     links = fresh(request.layout, observed, plan.steps, request.away)
     if not links:
         return [], None
-    run.ports.say(format_message("probing/new", count=len(links), links=links))
+    run.backend.report_progress(format_message("probing/new", count=len(links), links=links))
     tested = measure(run, links)
     verdict = judge(links, observed, *tested)
     later = None
@@ -366,11 +366,11 @@ def before(run: Run, plan: Plan, observed: Cluster) -> tuple[list[Finding], Clus
         return _all_connected(cluster) or request.plan(cluster).path == "degraded"
 
     if errors(verdict["findings"], request.force):
-        later = run.until(NOTICE_S, lambda: run.ports.gather()[0], noticed)
+        later = run.until(NOTICE_S, lambda: run.backend.gather()[0], noticed)
         verdict = judge(links, later, *tested)
     summary = verdict["summary"]
-    run.ports.note("probed", summary=summary, ways=verdict["ways"])
-    run.ports.say(summary)
+    run.backend.write_journal("probed", summary=summary, ways=verdict["ways"])
+    run.backend.report_progress(summary)
     run.mark_forced(verdict["findings"])
     return [*verdict["findings"], found("link-probed", links=list(links), words={"summary": summary})], later
 
@@ -403,7 +403,7 @@ def after(run: Run, numbers: set[int], observed: Cluster) -> list[Finding]:
     findings = []
     links = {key: link for key, link in fresh(layout, observed, (), skip).items() if link.link in numbers}
     if links:
-        run.ports.say(format_message("probing", links=links))
+        run.backend.report_progress(format_message("probing", links=links))
         findings += judge(links, observed, *measure(run, links))["findings"]
     numbers = numbers - {link.link for link in links.values()}
     nodes = observed.answered

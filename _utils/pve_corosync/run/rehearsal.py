@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 from pve_corosync.cluster.cluster import Cluster
-from pve_corosync.diagnosis import journal, next_outage, phases, verdict
-from pve_corosync.diagnosis.case import Diagnosis
+from pve_corosync.diagnosis import next_outage, verdict
+from pve_corosync.diagnosis.diagnosis import Diagnosis
 from pve_corosync.findings import errors, found
+from pve_corosync.history import journal
 from pve_corosync.messages import format_message
+from pve_corosync.plan import phases
 from pve_corosync.plan.plan import Plan
 from pve_corosync.results import Result
 from pve_corosync.run.backend import MasterBackend
@@ -35,7 +37,7 @@ def probe(run: Phase, needs_failover: bool = False) -> Result:
     run.report.links = {key: link.to_dict() for key, link in links.items()}
     active = _is_active(request, observed)
     if active:
-        run.ports.note(journal.ACTIVE)
+        run.backend.write_journal(journal.ACTIVE)
     if active and not links:
         outlook = verdict.of_request(request, observed).get("next") if needs_failover else None
         if outlook and not outlook["ok"]:
@@ -52,15 +54,15 @@ def probe(run: Phase, needs_failover: bool = False) -> Result:
     return result
 
 
-def probe_failovers(request: Request, ports: MasterBackend) -> dict:
+def probe_failovers(request: Request, backend: MasterBackend) -> dict:
     """Rehearse each failover that the loss of one network would need, and return one report.
 
     It stops at the first that fails, so that this result is the last one in the nodes' metrics.
     """
-    names = _choose_layouts(request, ports.gather()[0])
+    names = _choose_layouts(request, backend.gather()[0])
     reports = []
     for number, name in enumerate(names, 1):
-        report = probe(request.with_layout(name), ports, needs_failover=True)
+        report = probe(request.with_layout(name), backend, needs_failover=True)
         if report["retcode"]:
             if names[number:]:
                 report["next"].append(format_message("not-rehearsed", layouts=names[number:]))
@@ -118,7 +120,7 @@ def _test_nodes(run: Phase, plan: Plan, observed: Cluster) -> Result:
     """Test the files and SSH on all nodes, then check the diagnosis of the next outage."""
     minions = run.request.minions
     addresses = phases.wanted_primary(run.request.layout, run.request.away)
-    run.ports.say(format_message("rehearse"))
+    run.backend.report_progress(format_message("rehearse"))
     staged, problems = run.stage(plan.steps, run.request.nodes, rehearsal=addresses)
     for peer, address in addresses.items():
         refusals = {node: (row.get("ssh") or {}).get(peer) for node, row in staged.items()}

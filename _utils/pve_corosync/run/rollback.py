@@ -9,13 +9,14 @@ from __future__ import annotations
 from typing import Any
 
 from pve_corosync import commands
-from pve_corosync.diagnosis import outcomes, phases
 from pve_corosync.findings import Finding
 from pve_corosync.messages import format_message
+from pve_corosync.plan import phases
 from pve_corosync.plan.plan import Plan
 from pve_corosync.run.ha_guard import MEMBERS_S
-from pve_corosync.run.layout_run import LayoutRun, not_ready
+from pve_corosync.run.layout_run import LayoutRun, make_not_ready_finding
 from pve_corosync.run.request import armed
+from pve_corosync.verification import outcomes
 
 #: seconds beyond the runner's time limit for one step, after which a node considers the runner dead.
 RESERVE_S = 10.0
@@ -41,14 +42,14 @@ class Rollback:
             return None
         return next((name for name in run.layouts_before if name != run.request.layout.name), None)
 
-    def lost(self) -> list[str]:
+    def find_lost_quorum(self) -> list[str]:
         """Return the nodes that had quorum before the run and have none now."""
         run = self.run
         if not (self.wanted and run.touched):
             return []
         return outcomes.lost_quorum(run.quorate_before, run.observed)
 
-    def for_nodes(self, plan: Plan) -> dict[str, Any] | None:
+    def describe_for_nodes(self, plan: Plan) -> dict[str, Any] | None:
         """Return the rollback for the nodes to prepare; None if there is no layout to roll back to."""
         run = self.run
         if not self.layout:
@@ -66,9 +67,9 @@ class Rollback:
         command = commands.command("confirm", skip=run.request.skip)
         confirmation = {"seconds": self.confirm, "layout": self.layout, "command": command}
         run.report.confirm = confirmation
-        run.ports.say(format_message("to-confirm", **confirmation))
+        run.backend.report_progress(format_message("to-confirm", **confirmation))
 
-    def not_ready(self, answers: dict) -> list[Finding]:
+    def find_unready_nodes(self, answers: dict) -> list[Finding]:
         """Return findings for nodes that would not roll back without confirmation.
 
         An unreachable node is not listed: it rolls back as it does after losing the master.
@@ -76,10 +77,10 @@ class Rollback:
         request = self.run.request
         responded = [name for name in request.nodes if request.minions[name] in answers]
         failures = phases.values(request.minions, responded, answers)[1]
-        return [not_ready(name, text) for name, text in failures.items()]
+        return [make_not_ready_finding(name, text) for name, text in failures.items()]
 
 
-def decide(pending: dict | None, now: float, lock: dict | None, quorate: bool) -> str:
+def decide_rollback(pending: dict | None, now: float, lock: dict | None, quorate: bool) -> str:
     """Decide whether this node rolls back: ``go``, ``wait`` or ``done`` (no longer needed).
 
     A finished run that awaits confirmation is rolled back at once: the calling timer has counted the seconds,

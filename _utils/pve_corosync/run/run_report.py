@@ -6,9 +6,9 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
-from pve_corosync.diagnosis.checklist import Item
 from pve_corosync.findings import Finding
 from pve_corosync.results import Result
+from pve_corosync.verification.checklist import Item
 
 Rows = list[dict[str, Any]]
 

@@ -8,7 +8,7 @@ from typing import Any
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.messages import format_message
 from pve_corosync.render import progress
-from pve_corosync.run.backend import MasterBackend, Seen
+from pve_corosync.run.backend import MasterBackend, Observation
 
 #: seconds without output after which a phase's detailed progress is shown, too.
 SLOW_S = 20.0
@@ -34,12 +34,12 @@ class Screen:
 
     def end(self, result: str = "") -> None:
         if self.open:
-            self._put(progress.folded(result, self.open)[len(self.open) :] + "\n")
+            self._put(progress.wrap_line(result, self.open)[len(self.open) :] + "\n")
         self.open = ""
 
     def line(self, text: str) -> None:
         self.end()
-        self._put(progress.folded(text, self._clock()) + "\n")
+        self._put(progress.wrap_line(text, self._clock()) + "\n")
 
     def _clock(self) -> str:
         return f"{self.passed():4.0f} s  "
@@ -55,10 +55,10 @@ class ScreenBackend:
     Times in the journal are relative to the start of each phase.
     """
 
-    def __init__(self, ports: MasterBackend, screen: Screen):
-        self.ports = ports
+    def __init__(self, backend: MasterBackend, screen: Screen):
+        self.backend = backend
         self.screen = screen
-        ports.warn = self._warn_once
+        backend.warn = self._warn_once
         self.warned: set[str] = set()
         #: the current phase, its start time, and whether its end is in the journal.
         self.title = ""
@@ -67,7 +67,7 @@ class ScreenBackend:
         #: the cluster as last observed.
         self.observed = Cluster()
         #: the last result of :meth:`gather`, and whether the next call reuses it as nothing changed.
-        self.last_look: Seen | None = None
+        self.last_look: Observation | None = None
         self.reuses_look = False
         #: whether progress interrupted the phase's line, so that its result needs a new line.
         self.slow = False
@@ -76,19 +76,19 @@ class ScreenBackend:
         self.quorum_back = self.writes_back = 0.0
 
     def __getattr__(self, name: str) -> Any:
-        return getattr(self.ports, name)
+        return getattr(self.backend, name)
 
     def begin_phase(self, title: str) -> None:
         """Start a phase's timer and its progress line."""
         self.title = title
-        self.begun = self.ports.passed()
+        self.begun = self.backend.elapsed()
         self.ended = self.slow = False
         self.screen.begin(title)
 
     def end_phase(self, report: dict) -> None:
         """Show the result of a phase, unless its line shows the plan and all went as planned."""
         if self.screen.open or self.slow or report["retcode"]:
-            self._show_result(progress.result_of_phase(report))
+            self._show_result(progress.format_phase_result(report))
 
     def _show_result(self, text: str) -> None:
         if self.screen.open:
@@ -102,48 +102,48 @@ class ScreenBackend:
             self.slow = True
             self.screen.line(text.strip())
 
-    def passed(self) -> float:
-        return round(self.ports.passed() - self.begun, 2)
+    def elapsed(self) -> float:
+        return round(self.backend.elapsed() - self.begun, 2)
 
-    def gather(self) -> Seen:
+    def gather(self) -> Observation:
         if self.last_look is None or not self.reuses_look:
-            self.last_look = self.ports.gather()
+            self.last_look = self.backend.gather()
         self.reuses_look = False
         self.observed, findings = self.last_look
         return self.observed, list(findings)
 
-    def see(self) -> Seen:
-        self.observed, findings = self.ports.see()
+    def gather_unlocked(self) -> Observation:
+        self.observed, findings = self.backend.gather_unlocked()
         return self.observed, findings
 
-    def note(self, event: str, tag: str | int = "run", **data: Any) -> None:
-        self.ports.note(event, tag, at=self.passed(), **data)
+    def write_journal(self, event: str, tag: str | int = "run", **data: Any) -> None:
+        self.backend.write_journal(event, tag, at=self.elapsed(), **data)
         if event == "planned":
             self.quorum_lost = not any(row["quorate"] for row in data["state"])
-            self._show_result(progress.plan_in_short(data["steps"], self.quorum_lost))
+            self._show_result(progress.summarize_plan(data["steps"], self.quorum_lost))
         self.ended = event == "ended"
 
-    def say(self, text: str) -> None:
+    def report_progress(self, text: str) -> None:
         if not self.ended and self.screen.passed() - self.screen.last > SLOW_S:
             self.slow = True
             self.screen.line(text.strip())
 
-    def ask(
+    def call_nodes(
         self,
         names: Collection[str],
         function: str,
         kwarg: dict,
         wait: float,
-        heard: Any = None,
+        on_response: Any = None,
         grace: float | None = None,
     ) -> dict[str, dict]:
         def listen(name: str, event: dict) -> None:
             self._tell_what_is_back(event.get("return"))
-            if heard:
-                heard(name, event)
+            if on_response:
+                on_response(name, event)
 
-        listener = listen if function in STEP else heard
-        return self.ports.ask(names, function, kwarg, wait, listener, grace=grace)
+        listener = listen if function in STEP else on_response
+        return self.backend.call_nodes(names, function, kwarg, wait, listener, grace=grace)
 
     def _tell_what_is_back(self, outcome: Any) -> None:
         """Announce that quorum is back and that /etc/pve is writable, as soon as one node reports it."""

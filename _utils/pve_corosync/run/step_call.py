@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any
 
-from pve_corosync.diagnosis import outcomes
 from pve_corosync.messages import format_message
 from pve_corosync.plan.plan import Step
 from pve_corosync.render import progress
 from pve_corosync.run.backend import RunBackend
+from pve_corosync.verification import outcomes
 
 #: seconds without a response after which a call may be lost and the nodes are polled: a step takes up to
 #: 2.4 s, a restart of the daemon 5 to 8 s.
@@ -28,45 +28,49 @@ class StepCall:
     """
 
     def __init__(
-        self, ports: RunBackend, txn: str, step: Step, writer: str, phase: str, nodes: Sequence[str]
+        self, backend: RunBackend, txn: str, step: Step, writer: str, phase: str, nodes: Sequence[str]
     ):
-        self.ports = ports
+        self.backend = backend
         self.txn = txn
         self.step = step
         self.writer = writer
         self.phase = phase
         self.nodes = nodes
-        self.started = ports.passed()
+        self.started = backend.elapsed()
         self.outcomes: dict[str, Any] = {}
         #: from the last poll: the nodes that do not know the step, and those that are running it
         self.idle: set[str] = set()
         self.running: set[str] = set()
         self.reported: set[str] = set()
 
-    def carry_out(self) -> dict:
+    def execute(self) -> dict:
         """Return ``{node: outcome, or an error's text}`` of the nodes that answered."""
-        ports = self.ports
-        settings = ports.settings
+        backend = self.backend
+        settings = backend.settings
         number = self.step.number
         call = {"txn": self.txn, "step": self.step.to_dict(), "writer": self.writer, "phase": self.phase}
         poll = {"txn": self.txn, "number": number, "phase": self.phase, "wait": POLL_WAIT_S}
         wait = outcomes.step_wait(self.step, settings)
-        end = ports.passed() + wait + settings["outcome_patience"]
+        end = backend.elapsed() + wait + settings["outcome_patience"]
         silence = RESTART_SILENCE_S if self.phase == "restart" else SILENCE_S
-        ports.ask(self.nodes, "corosync.step", call, min(wait, silence), heard=self._handle_return)
-        while (pending := self._list_pending()) and (polled_at := ports.passed()) < end:
+        backend.call_nodes(
+            self.nodes, "corosync.step", call, min(wait, silence), on_response=self._handle_return
+        )
+        while (pending := self._list_pending()) and (polled_at := backend.elapsed()) < end:
             self._report_once("no-answer-yet", set(pending) - self.running)
             self.idle = set()
             self.running = set()
             wait = max(0.1, min(POLL_WAIT_S + settings["gather_timeout"], end - polled_at))
             grace = settings["answer_grace"]
-            ports.ask(pending, "corosync.outcome", poll, wait, heard=self._handle_return, grace=grace)
+            backend.call_nodes(
+                pending, "corosync.outcome", poll, wait, on_response=self._handle_return, grace=grace
+            )
             self._report_once("still-at-work", self.running)
             lost = [name for name in self._list_pending() if name in self.idle]
-            if lost and end - ports.passed() > 1:
-                ports.ask(lost, "corosync.step", call, SILENCE_S, heard=self._handle_return)
-            if self._list_pending() and ports.passed() - polled_at < 1:
-                ports.sleep(1)
+            if lost and end - backend.elapsed() > 1:
+                backend.call_nodes(lost, "corosync.step", call, SILENCE_S, on_response=self._handle_return)
+            if self._list_pending() and backend.elapsed() - polled_at < 1:
+                backend.sleep(1)
         return self.outcomes
 
     def _report_once(self, key: str, names: set[str]) -> None:
@@ -74,7 +78,7 @@ class StepCall:
         line = "  " + format_message(key, nodes=sorted(names))
         if names and line not in self.reported:
             self.reported.add(line)
-            self.ports.say(line)
+            self.backend.report_progress(line)
 
     def _list_pending(self) -> list[str]:
         """Return the nodes with no outcome yet; none if the writer failed to write the cluster file."""
@@ -100,7 +104,7 @@ class StepCall:
         missing = []
         if isinstance(outcome, dict):
             work_s = (outcome.get("seconds") or {}).get("total") or 0.0
-            outcome["delivery_s"] = round(max(0.0, self.ports.passed() - self.started - work_s), 2)
+            outcome["delivery_s"] = round(max(0.0, self.backend.elapsed() - self.started - work_s), 2)
             missing = outcomes.missing(name, self.step, outcome, self.phase)
         self.outcomes[name] = outcome
-        self.ports.say(progress.answer(name, outcome, missing))
+        self.backend.report_progress(progress.format_response(name, outcome, missing))

@@ -20,8 +20,8 @@ RunAll = Callable[[dict[str, list[str]]], dict[str, Any]]
 REFUSALS = (16, 11)
 
 
-def survey(node: str, run_all: RunAll, now: float) -> dict[str, Any]:
-    """Return the state of a node's daemons, in the form of ``members.ceph.SURVEY``.
+def survey_daemons(node: str, run_all: RunAll, now: float) -> dict[str, Any]:
+    """Return the state of a node's daemons, in the form of ``members.ceph.SURVEY_SCHEMA``.
 
     :raises OutputError: Ceph gave no answer, or one that is not understood.
     """

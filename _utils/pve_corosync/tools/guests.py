@@ -19,7 +19,7 @@ _QM = re.compile(r"\s*(\d+) (.+?) +(\S+) +\d+(?:\.\d+)? +[\d.]+ \d+\s*\Z")
 _PCT = re.compile(r"(\d+) +(\S+) +(?:\S+ +)?(\S+)\s*\Z")
 
 
-def qm_list(text: str) -> dict[str, dict]:
+def parse_qm_list(text: str) -> dict[str, dict]:
     """Parse ``qm list`` into virtual machines: ``{"100": {"kind", "name", "runs"}}``.
 
     A VM that is paused or about to start counts as running.
@@ -32,8 +32,8 @@ def qm_list(text: str) -> dict[str, dict]:
     }
 
 
-def pct_list(text: str) -> dict[str, dict]:
-    """Parse ``pct list`` into containers, in the form of :func:`qm_list`.
+def parse_pct_list(text: str) -> dict[str, dict]:
+    """Parse ``pct list`` into containers, in the form of :func:`parse_qm_list`.
 
     :raises OutputError: a line has an unexpected format.
     """

@@ -34,7 +34,7 @@ SIZES: tuple[int, ...] = (9000, 8950, 8000, 4000, 2000, 1500, 1492, 1480, 1476, 
 SIZES += (1412, 1400, 1390, 1380, 1360, 1340, 1320, 1300, 1280, 1200, 1100, 1000, 800, 576)
 
 
-def token(run: str) -> bytes:
+def make_token(run: str) -> bytes:
     """Return the 8 bytes that mark the packets of one run; other packets are ignored."""
     return hashlib.sha256(str(run).encode()).digest()[:8]
 
@@ -78,7 +78,7 @@ class Session:
     """One node's side of the exchange; ``now`` is a clock in nanoseconds, packets are ``(peer, bytes)``."""
 
     def __init__(self, run: str, peers: Iterable[str], mtu: int, version: int = 4):
-        self.mark = token(run)
+        self.mark = make_token(run)
         #: bytes of the IP and UDP headers, and the sizes to try, largest first
         self.headers = (20 if version == 4 else 40) + 8
         self.mtu_sizes = sorted({size for size in SIZES if size < mtu} | {mtu}, reverse=True)
@@ -86,7 +86,7 @@ class Session:
         self.next_ping = self.next_mtu = 0
         self.complete_since: int | None = None
 
-    def due(self, now: int) -> list[tuple[str, bytes]]:
+    def take_due_packets(self, now: int) -> list[tuple[str, bytes]]:
         """Return the packets that are due now."""
         packets = []
         if now >= self.next_ping:
@@ -104,7 +104,7 @@ class Session:
                     ]
         return packets
 
-    def wake(self) -> int:
+    def get_next_due(self) -> int:
         """Return the time of the next packet that is due."""
         return min(self.next_ping, self.next_mtu)
 
@@ -127,7 +127,7 @@ class Session:
             peer.round_trips.append(max(0, now - packet.clock) / 1000)
         return None
 
-    def over(self, now: int) -> bool:
+    def is_finished(self, now: int) -> bool:
         """Return whether this node and all peers are done, and the linger time has passed."""
         if not all(self._get_flags(peer) and peer.done for peer in self.peers.values()):
             self.complete_since = None
@@ -135,7 +135,7 @@ class Session:
         self.complete_since = self.complete_since or now
         return now >= self.complete_since + int(LINGER * 1e9)
 
-    def result(self) -> dict:
+    def get_results(self) -> dict:
         """Return ``{peer: {"in": bool, "out": bool, "latency_us": int|None, "mtu": int|None, "answers":
         int}}``.
 

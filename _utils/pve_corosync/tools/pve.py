@@ -11,13 +11,13 @@ import stat
 from typing import Annotated, Any
 
 from pve_corosync import addresses as ip
-from pve_corosync.api import ArgumentType, read_name
+from pve_corosync.api.arguments import ArgumentType, parse_name
 from pve_corosync.tools import corosync as corosync_output
 from pve_corosync.tools.corosync import OutputError, matched
 
 
 def _node_name(value: Any) -> str:
-    if not re.fullmatch(r"[A-Za-z0-9]([A-Za-z0-9-]{0,61}[A-Za-z0-9])?", name := read_name(value)):
+    if not re.fullmatch(r"[A-Za-z0-9]([A-Za-z0-9-]{0,61}[A-Za-z0-9])?", name := parse_name(value)):
         raise ValueError(value)
     return name
 

@@ -5,13 +5,13 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable
 
 from pve_corosync.cluster.cluster import Cluster
-from pve_corosync.diagnosis import choice
-from pve_corosync.diagnosis.case import Diagnosis
+from pve_corosync.diagnosis import failover_choice
+from pve_corosync.diagnosis.diagnosis import Diagnosis
 from pve_corosync.pillar.keys import ANY_LAYOUT
 from pve_corosync.pillar.layout import Layout
 
 
-def may_choose(policy: dict, layouts: Collection[str]) -> bool:
+def can_choose_layout(policy: dict, layouts: Collection[str]) -> bool:
     """Return whether the watch may choose the layout. A layout of the pillar that is named ``auto`` wins."""
     return policy["failover"] == ANY_LAYOUT and ANY_LAYOUT not in layouts
 
@@ -21,12 +21,12 @@ def choose_layout(
 ) -> str | None:
     """Return the layout that fits the links that are down; None if none is needed, or none helps."""
     diagnosis = Diagnosis(cluster, layouts, wanted, skip=skip)
-    if not diagnosis.dead:
+    if not diagnosis.down_networks:
         return None
-    if diagnosis.lost() or not all(diagnosis.view.connected.values()):
-        failover = choice.choose_failover(diagnosis, wanted)
-    elif choice.has_traffic_on(diagnosis, diagnosis.dead):
-        failover = choice.choose_move(diagnosis, diagnosis.dead)
+    if diagnosis.list_inquorate() or not all(diagnosis.topology.connected.values()):
+        failover = failover_choice.choose_failover(diagnosis, wanted)
+    elif failover_choice.has_traffic_on(diagnosis, diagnosis.down_networks):
+        failover = failover_choice.choose_move(diagnosis, diagnosis.down_networks)
     else:
         return None
     return failover.layout if failover.layout and failover.strategy == "live" else None

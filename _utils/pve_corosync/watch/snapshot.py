@@ -12,9 +12,9 @@ from pve_corosync import addresses as ip
 from pve_corosync.cluster import answers as answers_of_nodes
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.node import Node
+from pve_corosync.cluster.responses import extract_error
 from pve_corosync.cluster.usage import Usage, find_usage
-from pve_corosync.diagnosis import situation
-from pve_corosync.diagnosis.failover import search
+from pve_corosync.diagnosis.failover_search import search_failover
 from pve_corosync.pillar.layout import Layout
 
 #: values by peer and link number; both keys are strings, as in the beacon's data.
@@ -22,7 +22,7 @@ LinkValues = dict[str, dict[str, Any]]
 
 
 @dataclass(frozen=True)
-class Daemon:
+class DaemonStatus:
     """The reported status of one node's Corosync daemon."""
 
     state: str  #: ``running``, ``busy``, ``stopped``, …
@@ -38,8 +38,8 @@ class Daemon:
     interval: dict[str, float] = field(default_factory=dict)  #: seconds between two pings, by link
 
     @classmethod
-    def read(cls, row: dict, dead_runs: Collection[str]) -> Daemon:
-        """Build the status from one value of :func:`read`; ``dead_runs`` has run IDs."""
+    def from_response(cls, row: dict, dead_runs: Collection[str]) -> DaemonStatus:
+        """Build the status from one value of :func:`parse_responses`; ``dead_runs`` has run IDs."""
         node = Node("", row["facts"])
         status = row["look"]
         ago = row.get("ago") or 0
@@ -59,7 +59,7 @@ class Daemon:
             **{key: status.get(key) or {} for key in ("links", "downs", "pongs", "interval")},
         )
 
-    def of_link(self, peer: str, number: str) -> list[Any]:
+    def get_link_values(self, peer: str, number: str) -> list[Any]:
         """Return a link's connected, downs, pongs and dead_for; None for each that is not reported."""
         return [
             table.get(peer, {}).get(number) for table in (self.links, self.downs, self.pongs, self.dead_for)
@@ -89,28 +89,29 @@ class ClusterSnapshot:
 
     layout: str | None  #: the active layout
     networks: dict[str, str | None]  #: by running link; None for addresses that the pillar does not know
-    nodes: dict[str, Daemon | None]  #: the nodes that the layouts need; None if unreachable
+    nodes: dict[str, DaemonStatus | None]  #: the nodes that the layouts need; None if unreachable
     locked: bool = False  #: whether a run of this master is under way
-    without: tuple[str, ...] = ()  #: skipped nodes
+    skipped: tuple[str, ...] = ()  #: skipped nodes
     upgraded: tuple[str, ...] = ()  #: nodes on which this extension is being upgraded
     planned: dict[str, Any] | None = None  #: ``{"layout", "until", "why"}`` of a planned failover
     usage: dict[str, Usage] = field(default_factory=dict)  #: by network
-    fitting: str | None = None  #: the layout that suits the outage, if the watch may choose
+    chosen_layout: str | None = None  #: the layout that suits the outage, if the watch may choose
 
-    def now(
+    def with_status(
         self, values: dict[str, dict], locked: bool = False, dead_runs: Collection[str] = ()
     ) -> ClusterSnapshot:
         """Return a copy with the current daemon status; ``dead_runs`` has run IDs.
 
-        :param values: ``{node: value}``, from :func:`read`.
+        :param values: ``{node: value}``, from :func:`parse_responses`.
         """
         nodes = {
-            name: Daemon.read(values[name], dead_runs) if name in values else None for name in self.nodes
+            name: DaemonStatus.from_response(values[name], dead_runs) if name in values else None
+            for name in self.nodes
         }
         return replace(self, nodes=nodes, locked=locked)
 
     @property
-    def answered(self) -> dict[str, Daemon]:
+    def answered(self) -> dict[str, DaemonStatus]:
         return {name: row for name, row in self.nodes.items() if row}
 
     def get_usage(self, links: list[WatchedLink]) -> list[Usage]:
@@ -127,14 +128,14 @@ class ClusterSnapshot:
             ends = ((rows[one], two), (rows[two], one))
             for number in sorted(rows[one].links.get(two, {}).keys() & rows[two].links.get(one, {}).keys()):
                 interval = max(end.interval.get(number, 0) for end, _peer in ends)
-                values_by_field = map(list, zip(*(end.of_link(peer, number) for end, peer in ends)))
+                values_by_field = map(list, zip(*(end.get_link_values(peer, number) for end, peer in ends)))
                 links.append(
                     WatchedLink((one, two), number, self.networks.get(number), interval, *values_by_field)
                 )
         return links
 
 
-def read(minions: dict[str, str], answers: dict) -> tuple[dict, dict]:
+def parse_responses(minions: dict[str, str], answers: dict) -> tuple[dict, dict]:
     """Return ``{node: value}`` for the valid responses, and all responses in the form of corosync.facts.
 
     :param minions: ``{node: minion id}``.
@@ -152,13 +153,13 @@ def read(minions: dict[str, str], answers: dict) -> tuple[dict, dict]:
     return values, facts
 
 
-def renewed(minions: dict[str, str], values: dict, status_events: dict) -> dict | None:
+def refresh_status(minions: dict[str, str], values: dict, status_events: dict) -> dict | None:
     """Return the nodes' values with fresh daemon status; None if their other facts are outdated.
 
     A node's facts stay valid while its running configuration, local file and links are unchanged. A node that
     is now unreachable or busy is shown as such. A run that locks a node blocks other runs by itself.
 
-    :param values: from :func:`read`.
+    :param values: from :func:`parse_responses`.
     :param status_events: the current ``{minion id: return event}`` of corosync_look.look.
     """
     fresh = {}
@@ -183,32 +184,34 @@ def _is_unchanged(old: dict, status: dict) -> bool:
 
 def _validate(event: dict | None, shape: Any) -> tuple[Any, str]:
     """Validate a node's return value against a shape; return ``(value, "")`` or ``(None, error)``."""
-    if not event or situation.answer_error(event):
+    if not event or extract_error(event):
         return None, ""
     return answers_of_nodes.checked(event.get("return"), shape)
 
 
-def without(cluster: Cluster, layout: Layout, skip: list[str], values: Iterable[dict]) -> list[str]:
+def choose_nodes_to_skip(
+    cluster: Cluster, layout: Layout, skip: list[str], values: Iterable[dict]
+) -> list[str]:
     """Return the nodes to skip so that the others can fail over to a layout; none while a node has quorum.
 
     The failover search chooses them. The others keep more than half of all votes, which rules out split
     brain.
 
-    :param skip: nodes that are skipped anyway. :param values: from :func:`read`.
+    :param skip: nodes that are skipped anyway. :param values: from :func:`parse_responses`.
     """
     busy = any(row["look"]["state"] == "busy" for row in values)  # lasts a second after a membership change
     if busy or any(node.quorate for node in cluster.answered.values()):
         return []
-    failover = search({layout.name: layout}, cluster, layout.name, skip=skip)
+    failover = search_failover({layout.name: layout}, cluster, layout.name, skip=skip)
     if failover.strategy != "live":
         return []
-    return [*failover.price]
+    return [*failover.skip_reasons]
 
 
-def observe(
+def build_snapshot(
     layouts: dict[str, Layout], preferred: list[str], nodes: list[str], cluster: Cluster
 ) -> ClusterSnapshot:
-    """Return a snapshot without daemon status, which :meth:`ClusterSnapshot.now` adds.
+    """Return a snapshot without daemon status, which :meth:`ClusterSnapshot.with_status` adds.
 
     :param layouts: all layouts of the pillar, resolved.
     :param preferred: the layouts to prefer if several are active.

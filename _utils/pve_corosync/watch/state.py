@@ -55,7 +55,7 @@ class State:
     times: dict[str, float] = field(default_factory=dict)  #: the timeline of the last action
 
     @classmethod
-    def read(cls, row: dict) -> State:
+    def from_dict(cls, row: dict) -> State:
         """Build the state from the output of :meth:`to_dict`, also from that of another release."""
         parts = {"suspect": Suspicion, "goal": Goal}
         return _build_record(
@@ -68,7 +68,7 @@ class State:
             row["goal"] = {key: value for key, value in row["goal"].items() if value is not None}
         return row
 
-    def of_a_day(self, now: float) -> list[float]:
+    def list_recent_failovers(self, now: float) -> list[float]:
         """Return the times of the failovers in the last 24 hours."""
         # the clock may have been set back
         return [at for at in self.failovers if abs(now - at) < DAY_S]

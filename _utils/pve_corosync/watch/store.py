@@ -49,7 +49,7 @@ class WatchStore:
     """
 
     def __init__(self, here: master.Master, name: str):
-        self.here = here
+        self.master = here
         self.name = name
         self.base = here.state_dir()
         self.folder = os.path.join(self.base, lookup.folder_name(name))
@@ -71,7 +71,7 @@ class WatchStore:
         pause = stored.read(self._path(PAUSE), _PAUSE_SHAPE) or {"until": 0.0}
         saved = stored.read(self._path(STATE), _STATE_SHAPE) or {}
         known = {key: value for key, value in saved.items() if value is not None}
-        return State.read(known | {"paused_until": float(pause["until"])})
+        return State.from_dict(known | {"paused_until": float(pause["until"])})
 
     def save(self, state: State) -> None:
         """Save the state; it is on disk when this returns."""
@@ -81,7 +81,7 @@ class WatchStore:
         """Pause the watch until a time; a time in the past resumes it."""
         files.write_json(self._path(PAUSE), {"until": until})
 
-    def note(self, minions: Iterable[str], due: float | None, asked: float) -> None:
+    def record_check(self, minions: Iterable[str], due: float | None, asked: float) -> None:
         """Record a check for the reactor: its lock, when the next routine check is due, and when it queried
         the nodes (it missed any later event).
 
@@ -91,12 +91,12 @@ class WatchStore:
         for minion in minions:
             lookup.write(os.path.join(self.base, NOTES, f"{minion}.json"), row)
 
-    def rest(self, minions: Iterable[str]) -> None:
+    def postpone_checks(self, minions: Iterable[str]) -> None:
         """Keep beacon events from starting a check for :data:`IDLE_S`, as it would have nothing to do."""
         now = time.time()
-        self.note(minions, now + IDLE_S, now)
+        self.record_check(minions, now + IDLE_S, now)
 
-    def say(self, state: State, decision: dict) -> State:
+    def report_decision(self, state: State, decision: dict) -> State:
         """Fire a decision's event, unless it repeats within :data:`REPEAT_AFTER_S`; return the new state."""
         now = time.time()
         if (
@@ -110,7 +110,7 @@ class WatchStore:
         return replace(state, said=event | {"time": now})
 
     def fire(self, tag: str, data: dict) -> None:
-        self.here.fire(
+        self.master.fire(
             {"cluster": self.name, "time": time.time()} | data, f"corosync/{self.name}/watch/{tag}"
         )
 
@@ -118,7 +118,7 @@ class WatchStore:
         return os.path.join(self.folder, name)
 
 
-def known(here: master.Master, name: str, minions: dict[str, str]) -> dict:
+def read_watch_data(here: master.Master, name: str, minions: dict[str, str]) -> dict:
     """Return the master's data on a cluster's watch: ``{"state", "heard", "minions", "now"}``.
 
     ``state`` is from the last check. ``heard`` has, per node and in epoch seconds, when the reactor

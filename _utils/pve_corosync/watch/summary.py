@@ -13,25 +13,25 @@ from pve_corosync.findings import Finding, found, ordered
 from pve_corosync.messages import format_message
 from pve_corosync.pillar import schema
 from pve_corosync.texts import lasting
-from pve_corosync.watch.fitting import may_choose
+from pve_corosync.watch.fitting import can_choose_layout
 from pve_corosync.watch.state import State
 
 
-def with_watch(
+def add_watch_status(
     report: dict[str, Any], pillar: object, stored: dict[str, Any], cluster: Cluster
 ) -> dict[str, Any]:
     """Add the watch status to the status report of a cluster.
 
     :param report: from ``diagnosis.status.judge``. :param pillar: the value of the pillar key ``corosync``.
-    :param stored: from ``watch.store.known``.
+    :param stored: from ``watch.store.read_watch_data``.
     """
     loaded = status.load(pillar)[0]
     now = stored["now"]
     policy = loaded["watch"] if loaded else None
     reachable = report["observed"]["nodes"]
     last_beacon = {node: at for node, at in stored["heard"].items() if node in reachable}
-    beacon_finding = check_heard(policy, last_beacon, stored["minions"], now)
-    report |= {"watch": shown(policy, stored["state"], now, beacon_finding)}
+    beacon_finding = check_beacons(policy, last_beacon, stored["minions"], now)
+    report |= {"watch": build_watch_status(policy, stored["state"], now, beacon_finding)}
     if loaded and report["watch"]["state"] == "armed" and _is_blocked(report, loaded, cluster):
         report["watch"] |= {"state": "blocked", "armed": False, "text": format_message("watch/blocked")}
     if beacon_finding and report["verdict"]["ok"]:
@@ -43,7 +43,7 @@ def _is_blocked(report: dict[str, Any], loaded: dict[str, Any], cluster: Cluster
     """Return whether none of the layouts that the watch may use would work in the next outage."""
     next_outage = report["verdict"].get("next")
     allowed = {loaded["watch"]["failover"], loaded["layout"], *report["in_force"]}
-    is_limited = not may_choose(loaded["watch"], loaded["layouts"])
+    is_limited = not can_choose_layout(loaded["watch"], loaded["layouts"])
     if is_limited and next_outage and next_outage["layout"] and next_outage["layout"] not in allowed:
         layouts = {name: schema.resolve(loaded, name) for name in sorted(allowed)}
         options = {"skip": loaded["skip"], "fast": loaded["fast_ping"], "may_derive": False}
@@ -51,17 +51,19 @@ def _is_blocked(report: dict[str, Any], loaded: dict[str, Any], cluster: Cluster
     return bool(next_outage and not next_outage["ok"] and not next_outage["skip"])
 
 
-def shown(policy: dict | None, state: State, now: float, beacon_finding: Finding | None = None) -> dict:
+def build_watch_status(
+    policy: dict | None, state: State, now: float, beacon_finding: Finding | None = None
+) -> dict:
     """Return the watch status: ``{"state", "armed", "text", "policy", "last", …}``.
 
-    ``state`` is ``off``, ``silent``, ``paused``, ``reports`` or ``armed``. :func:`with_watch` changes it to
-    ``blocked`` if a failover would not work now.
+    ``state`` is ``off``, ``silent``, ``paused``, ``reports`` or ``armed``. :func:`add_watch_status` changes
+    it to ``blocked`` if a failover would not work now.
 
     :param policy: None if the pillar has no watch. :param state: the saved state.
-    :param beacon_finding: from :func:`check_heard`.
+    :param beacon_finding: from :func:`check_beacons`.
     """
     paused = max(0, round(state.paused_until - now))
-    used = len(state.of_a_day(now))
+    used = len(state.list_recent_failovers(now))
     last_event = state.said
     armed = bool(policy and policy["failover"] and not paused and used < policy["at_most"])
     kind = "armed" if armed else "reports"
@@ -73,7 +75,7 @@ def shown(policy: dict | None, state: State, now: float, beacon_finding: Finding
         text = format_message("watch/silent", text=beacon_finding["text"], remedy=beacon_finding["remedy"])
     elif paused:
         kind = "paused"
-        text = format_message("watch/paused", time=timespec.short(state.paused_until, now))
+        text = format_message("watch/paused", time=timespec.format_short(state.paused_until, now))
     elif not policy["failover"]:
         text = format_message("watch/no-failover")
     else:
@@ -104,7 +106,7 @@ def shown(policy: dict | None, state: State, now: float, beacon_finding: Finding
 BEACON_TIMEOUT_S = 300
 
 
-def check_heard(
+def check_beacons(
     policy: dict | None, last_beacon: dict[str, float], minions: dict[str, str], now: float
 ) -> Finding | None:
     """Return the finding for nodes whose events do not reach the master, or None.
@@ -113,7 +115,7 @@ def check_heard(
     triggers a check of all nodes.
 
     :param policy: the watch settings from ``schema.check``; None without a watch.
-    :param last_beacon: ``heard`` of ``watch.store.known``, for the nodes that are reachable now.
+    :param last_beacon: ``heard`` of ``watch.store.read_watch_data``, for the nodes that are reachable now.
     :param minions: ``{node: minion id}``.
     """
     overdue = sorted(node for node, at in last_beacon.items() if now - at > BEACON_TIMEOUT_S)

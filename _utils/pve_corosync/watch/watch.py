@@ -112,14 +112,14 @@ class Situation:
 
     @property
     def may_choose(self) -> bool:
-        return fitting.may_choose(self.policy, self.layouts)
+        return fitting.can_choose_layout(self.policy, self.layouts)
 
     @property
     def failover_layout(self) -> str | None:
         """The pillar's choice. If the watch may choose: the layout that fits now, else the active one."""
         if not self.may_choose:
             return self.policy["failover"]
-        return self.seen.fitting or (self.layout if self.layout != self.home else None)
+        return self.seen.chosen_layout or (self.layout if self.layout != self.home else None)
 
     @property
     def failed_over(self) -> bool:
@@ -150,7 +150,7 @@ class Situation:
         """Return the case without what the day or the pillar has outdated."""
         goal = self.state.goal
         goal = goal if goal and self._may_move_to(goal.layout) else None
-        return self.keep(failovers=self.state.of_a_day(self.now), goal=goal)
+        return self.keep(failovers=self.state.list_recent_failovers(self.now), goal=goal)
 
     def _may_move_to(self, layout: str) -> bool:
         if self.may_choose:
@@ -205,7 +205,8 @@ class Situation:
     def _loses_quorum(self) -> bool:
         """Tell whether running nodes have just lost a link.
 
-        Their quorum goes some seconds later, and only then are the others left out (``snapshot.without``).
+        Their quorum goes some seconds later, and only then are the others left out
+        (``snapshot.choose_nodes_to_skip``).
         """
         for link in self.seen.links:
             if any(seconds is not None and seconds < LOST_S for seconds in link.dead_for):
@@ -412,7 +413,7 @@ class Situation:
         # a process that dies in the middle leaves this behind: the next try is not due at once
         due = self.now + BACK_OFF_S[0]
         goal = self.state.goal or Goal(layout, do, due)
-        goal = replace(goal, layout=layout, kind=kind or do, skip=[*self.seen.without], next=due)
+        goal = replace(goal, layout=layout, kind=kind or do, skip=[*self.seen.skipped], next=due)
         why = found(code, words={"cause": cause, "layout": layout})
         return Decision(do, why, layout), self.keep(goal=goal).state
 

@@ -4,10 +4,10 @@ import os
 import threading
 
 import pytest
-from pve_corosync import api
 from pve_corosync.adapters import lookup
-from pve_corosync.api import RunError
+from pve_corosync.api.errors import RunError
 from pve_corosync.messages import format_message
+from pve_corosync.pillar import schema
 
 
 def pillar(cluster, *nodes):
@@ -287,7 +287,7 @@ def test_without_any_good_pillar_the_cluster_is_found_by_what_its_nodes_run(prod
         with pytest.raises(RunError, match="line 5"):
             lookup.cluster(prod, "*", wanted)
         name, own, findings = lookup.cluster(prod, "*", wanted, for_state=True)
-        assert name == "prod" and api.members(own) == {"pve1": "pve1", "pve2": "pve2"}
+        assert name == "prod" and schema.map_minions(own) == {"pve1": "pve1", "pve2": "pve2"}
         assert [(item["code"], item["severity"]) for item in findings] == [("pillar-render", "error")]
 
 

@@ -17,9 +17,10 @@ from tests.support.clusters import as_cluster
 
 pytest.importorskip("salt")
 
-from pve_corosync import api, render
+from pve_corosync import render
 from pve_corosync.adapters import cluster_store, salt_master
 from pve_corosync.adapters import master as port_master
+from pve_corosync.api.errors import RunError
 from pve_corosync.diagnosis import status
 from pve_corosync.findings import finding
 from pve_corosync.messages import format_message
@@ -94,12 +95,12 @@ def test_whoever_looks_sees_the_lock_of_a_live_run_and_not_that_of_a_dead_one(tm
     one = site(tmp_path)
     facts = {"nodes": {"pve1": {"busy": {"txn": "7"}}, "pve2": {"busy": {"txn": "of another master"}}}}
     one.gather = lambda quick: (as_cluster(facts), [])
-    assert cluster_store.idle(one.folder) and one.see()[0].to_dict() == facts | {"silent": []}
+    assert cluster_store.is_idle(one.folder) and one.gather_unlocked()[0].to_dict() == facts | {"silent": []}
     with one.lock():
         pathlib.Path(one.folder, "7.jsonl").touch()
-        assert not cluster_store.idle(one.folder) and not one.see()[1]
-    assert cluster_store.idle(one.folder)
-    observed, (row,) = one.see()
+        assert not cluster_store.is_idle(one.folder) and not one.gather_unlocked()[1]
+    assert cluster_store.is_idle(one.folder)
+    observed, (row,) = one.gather_unlocked()
     assert (row["code"], row["severity"]) == ("run-dead", "info") and row["data"] == {"txn": "7"}
     assert [row["busy"] for row in observed.to_dict()["nodes"].values()] == [
         None,
@@ -132,7 +133,7 @@ def test_a_node_whose_corosync_puts_its_answers_off_is_asked_again(tmp_path, mon
     one, clock, times = site(tmp_path), [0.0], []
     monkeypatch.setattr(port_master.time, "monotonic", lambda: clock[0])
     monkeypatch.setattr(port_master.time, "sleep", lambda seconds: clock.append(clock.pop() + seconds))
-    one.ask = lambda *_words: times.append(1) or answers[len(times) - 1]
+    one.call_nodes = lambda *_words: times.append(1) or answers[len(times) - 1]
     one.gather()
     assert len(times) == asked
 
@@ -177,39 +178,39 @@ def test_progress_to_a_terminal_that_is_gone_ends_nothing(tmp_path, monkeypatch,
     if closed:
         gone.close()
     monkeypatch.setattr(sys, "stderr", gone)
-    ports = site(tmp_path)
-    ports.progress = True
-    ports.say("step 1")
-    ports.say("step 2")
-    assert ports.progress is False
+    backend = site(tmp_path)
+    backend.progress = True
+    backend.report_progress("step 1")
+    backend.report_progress("step 2")
+    assert backend.progress is False
 
 
 def test_the_runs_with_a_journal_here_are_over(tmp_path):
     ours = site(tmp_path)
-    with ours.lock() as ports:
-        ports.note("begun")
-        assert ports.over == frozenset()
+    with ours.lock() as backend:
+        backend.write_journal("begun")
+        assert backend.finished_runs == frozenset()
         for name in ("20261123.jsonl", "notes.txt"):
             with open(os.path.join(ours.folder, name), "w", encoding="utf-8"):
                 pass
-        assert ports.over == {"20261123", "20261123-again"}
+        assert backend.finished_runs == {"20261123", "20261123-again"}
 
 
 def test_a_journal_of_a_full_disk_lacks_the_line_that_was_cut_and_no_other(tmp_path):
     """The next one would come behind half a line, and a run that is over would count as broken off."""
     ours = site(tmp_path)
-    with ours.lock() as ports:
-        ports.note("begun")
+    with ours.lock() as backend:
+        backend.write_journal("begun")
         before = resource.getrlimit(resource.RLIMIT_FSIZE)
         try:
-            resource.setrlimit(resource.RLIMIT_FSIZE, (os.path.getsize(ports.journal) + 20, before[1]))
+            resource.setrlimit(resource.RLIMIT_FSIZE, (os.path.getsize(backend.journal) + 20, before[1]))
             with pytest.raises(OSError, match="File too large"):
-                ports.note("planned")
+                backend.write_journal("planned")
         finally:
             resource.setrlimit(resource.RLIMIT_FSIZE, before)
-        ports.note("ended")
-        ports.note("ended")
-        rows = cluster_store.read_journal(ports.journal)
+        backend.write_journal("ended")
+        backend.write_journal("ended")
+        rows = cluster_store.read_journal(backend.journal)
         assert [row["event"] for row in rows] == ["begun", "ended", "ended"]
 
 
@@ -224,18 +225,18 @@ def test_two_clusters_of_like_names_do_not_keep_each_other_out(tmp_path):
 
 def test_a_master_that_is_killed_ends_no_run_and_the_journal_has_the_report(tmp_path, capsys):
     ours = site(tmp_path)
-    with ours.lock(progress=True) as ports:
+    with ours.lock(progress=True) as backend:
 
         def gone(_data, _tag):
             raise OSError("Stream is closed")
 
         ours.master.fire = gone
-        ports.note("begun")
-        ports.note("ended", findings=[{"code": "step-failed"}])
+        backend.write_journal("begun")
+        backend.write_journal("ended", findings=[{"code": "step-failed"}])
     said = " ".join(capsys.readouterr().err.split())
     assert said.count("cannot be reached") == 1
-    assert f"it is in the journal: salt-run corosync.journal jid={ports.jid}" in said
-    rows = [json.loads(line) for line in pathlib.Path(ports.journal).read_text().splitlines()]
+    assert f"it is in the journal: salt-run corosync.journal jid={backend.jid}" in said
+    rows = [json.loads(line) for line in pathlib.Path(backend.journal).read_text().splitlines()]
     assert [row["event"] for row in rows] == ["begun", "ended"] and rows[1]["findings"]
 
 
@@ -254,15 +255,15 @@ def test_a_master_that_cannot_be_reached_is_a_finding_and_no_traceback(error):
 
 def test_where_a_run_came_from_is_in_the_journal_of_one_that_ended_half_way(tmp_path):
     ours = site(tmp_path)
-    with ours.lock() as ports:
-        assert ports.came_from() == []
-        earlier = pathlib.Path(ports.journal).with_name("20261124.jsonl")
+    with ours.lock() as backend:
+        assert backend.read_origin_layouts() == []
+        earlier = pathlib.Path(backend.journal).with_name("20261124.jsonl")
         rows = [{"event": "begun"}, {"event": "planned", "origin": ["degraded"]}]
         earlier.write_text("".join(json.dumps(row) + "\n" for row in rows))
-        assert ports.came_from() == ["degraded"], "it was killed"
+        assert backend.read_origin_layouts() == ["degraded"], "it was killed"
         rows += [{"event": "ended", "result": "reached"}]
         earlier.write_text("".join(json.dumps(row) + "\n" for row in rows))
-        assert ports.came_from() == []
+        assert backend.read_origin_layouts() == []
 
 
 # ---- which run is at work; one at a time, and what nobody typed gives way to an operator
@@ -276,7 +277,7 @@ def write(folder, jid, *events, **begun):
 
 
 def results(folder):
-    return {row["jid"]: row["result"] for row in cluster_store.past_runs(folder, 9)}
+    return {row["jid"]: row["result"] for row in cluster_store.read_past_runs(folder, 9)}
 
 
 def test_rehearsals_of_each_night_hide_no_other_run(tmp_path):
@@ -285,7 +286,7 @@ def test_rehearsals_of_each_night_hide_no_other_run(tmp_path):
     for night in range(1002, 1030):
         write(tmp_path, str(night), "begun", "ended", layout="degraded", phase="probe", result="done")
     write(tmp_path, "1030", "begun", "ended", layout="nominal", phase="probe", result="failed")
-    rows = cluster_store.past_runs(tmp_path, 1)
+    rows = cluster_store.read_past_runs(tmp_path, 1)
     assert [row["jid"] for row in rows] == ["1030", "1029", "1000"]
 
 
@@ -304,10 +305,10 @@ def test_work_that_gives_way_hears_of_the_operator_and_the_lock_is_his(tmp_path)
 
     def rebuild():
         with site(tmp_path, "1").lock(gives_way=True) as asked:
-            assert not asked.gives_way()
+            assert not asked.is_preempted()
             begun.set()
             for _ in range(200):
-                if asked.gives_way():
+                if asked.is_preempted():
                     heard.append(True)
                     return
                 threading.Event().wait(0.02)
@@ -316,12 +317,12 @@ def test_work_that_gives_way_hears_of_the_operator_and_the_lock_is_his(tmp_path)
     thread.start()
     begun.wait(5)
     with site(tmp_path, "2").lock() as operator:
-        assert heard and not operator.gives_way()
+        assert heard and not operator.is_preempted()
         with open(os.path.join(operator.folder, cluster_store.LOCK), encoding="utf-8") as file:
             assert json.load(file)["jid"] == "2"
     thread.join()
     with site(tmp_path, "3").lock(gives_way=True) as later:
-        assert not later.gives_way(), "the call is over"
+        assert not later.is_preempted(), "the call is over"
 
 
 @pytest.mark.parametrize(
@@ -330,8 +331,8 @@ def test_work_that_gives_way_hears_of_the_operator_and_the_lock_is_his(tmp_path)
     ids=["two operators", "what gives way takes no lock", "it does not give way in time"],
 )
 def test_a_lock_that_stays_held_names_its_run(tmp_path, monkeypatch, first, second):
-    monkeypatch.setattr(cluster_store, "GIVE_WAY_S", 0.5)
-    with site(tmp_path, "1").lock(gives_way=first), pytest.raises(api.RunError) as error:
+    monkeypatch.setattr(cluster_store, "PREEMPTION_S", 0.5)
+    with site(tmp_path, "1").lock(gives_way=first), pytest.raises(RunError) as error:
         with site(tmp_path, "2").lock(gives_way=second):
             pytest.fail("it is held")
     (item,) = error.value.findings
@@ -339,7 +340,7 @@ def test_a_lock_that_stays_held_names_its_run(tmp_path, monkeypatch, first, seco
 
 
 def test_a_run_at_its_end_leaves_the_last_journals_and_those_that_somebody_writes_to(tmp_path, monkeypatch):
-    monkeypatch.setattr(cluster_store, "KEPT", 3)
+    monkeypatch.setattr(cluster_store, "MAX_JOURNALS", 3)
     ours = site(tmp_path, "9")
     folder = pathlib.Path(ours.folder)
     for jid in range(1, 7):
@@ -347,10 +348,10 @@ def test_a_run_at_its_end_leaves_the_last_journals_and_those_that_somebody_write
         os.utime(folder / f"{jid}.jsonl", (1e9, 1e9))
     os.utime(folder / "2.jsonl")
     (folder / "notes.txt").touch()
-    with ours.lock() as ports:
-        ports.note("begun")
-        assert len(cluster_store.journals(str(folder))) == 7, "a run in a hurry tidies nothing up"
-        ports.note("ended")
+    with ours.lock() as backend:
+        backend.write_journal("begun")
+        assert len(cluster_store.list_journals(str(folder))) == 7, "a run in a hurry tidies nothing up"
+        backend.write_journal("ended")
     assert [path.stem for path in sorted(folder.glob("*.jsonl"))] == ["2", "5", "6", "9"]
     assert (folder / "notes.txt").exists()
 
@@ -358,11 +359,11 @@ def test_a_run_at_its_end_leaves_the_last_journals_and_those_that_somebody_write
 def test_the_first_line_of_a_run_says_who_ran_what(tmp_path):
     ours = site(tmp_path)
     ours.master.user, ours.master.command = "root", "salt-run corosync.apply degraded"
-    with ours.lock() as ports:
-        ports.note("begun")
-        ports.note("begun", by="watch")
-        ports.note("ended")
-    first, second, last = cluster_store.read_journal(ports.journal)
+    with ours.lock() as backend:
+        backend.write_journal("begun")
+        backend.write_journal("begun", by="watch")
+        backend.write_journal("ended")
+    first, second, last = cluster_store.read_journal(backend.journal)
     assert (first["by"], first["command"]) == ("root", "salt-run corosync.apply degraded")
     assert second["by"] == "watch" and "command" not in last
 
@@ -377,7 +378,7 @@ def test_a_master_without_a_pillar_says_one_sentence_and_the_command_that_writes
 
 def test_a_run_does_not_wait_for_ifquery_and_a_look_does(tmp_path):
     one, calls = site(tmp_path), []
-    one.ask = lambda _names, _function, call, *_more: calls.append(call) or answered()
+    one.call_nodes = lambda _names, _function, call, *_more: calls.append(call) or answered()
     one.gather()
-    one.see()
+    one.gather_unlocked()
     assert [call["quick"] for call in calls] == [True, False]

@@ -6,7 +6,7 @@ import itertools
 import pytest
 from pve_corosync.adapters import master as port_master
 from pve_corosync.cluster.node import Presence
-from pve_corosync.diagnosis import situation
+from pve_corosync.cluster.responses import decode_cluster
 
 CALL, WAIT = "1", 320
 
@@ -125,7 +125,7 @@ def test_a_minion_that_never_ends_is_given_up_once(monkeypatch):
     bus = Bus(monkeypatch, pve1={"ends": 1}, pve2={})
     told = bus.publish(5, "corosync.facts")
     assert port_master.SLOW_S <= bus.now < port_master.SLOW_S + 2
-    observed, (finding,) = situation.observe({"pve2": "pve2"}, told)
+    observed, (finding,) = decode_cluster({"pve2": "pve2"}, told)
     assert observed.presence("pve2") is Presence.REFUSES
     assert "too slow" in finding["text"] and "loadavg" in finding["remedy"]
     bus = Bus(monkeypatch, pve1={"ends": 1}, pve2={})

@@ -30,7 +30,7 @@ def pressed_at_work(number=signal.SIGINT):
         pressed(number)
 
 
-@pytest.mark.parametrize("number", terminal.ENDS)
+@pytest.mark.parametrize("number", terminal.STOP_SIGNALS)
 @pytest.mark.parametrize(
     ("work", "lines"),
     [
@@ -42,11 +42,11 @@ def pressed_at_work(number=signal.SIGINT):
     ],
 )
 def test_one_sentence_says_what_was_under_way_and_how_to_go_on(work, lines, number):
-    before = [signal.getsignal(one) for one in terminal.ENDS]
+    before = [signal.getsignal(one) for one in terminal.STOP_SIGNALS]
     report = {"do": "failover"} | terminal.handle_interrupt(lambda: work(number), TYPED)()
     assert (report["result"], report["retcode"]) == ("interrupted", 1)
     assert render.format_report(report) == lines
-    assert [signal.getsignal(one) for one in terminal.ENDS] == before
+    assert [signal.getsignal(one) for one in terminal.STOP_SIGNALS] == before
 
 
 def test_what_nohup_has_switched_off_stays_so():
@@ -78,8 +78,8 @@ def test_what_nobody_typed_is_interrupted_as_ever():
 
 def test_the_command_is_the_one_that_was_typed():
     opts = {"fun": "corosync.apply", "arg": ["degraded", "force=a b"]}
-    assert terminal.typed(opts) == "salt-run corosync.apply degraded 'force=a b'"
-    assert terminal.typed({}) == ""
+    assert terminal.get_command_line(opts) == "salt-run corosync.apply degraded 'force=a b'"
+    assert terminal.get_command_line({}) == ""
 
 
 def test_salts_remarks_on_its_own_objects_are_hidden_and_nothing_else():
@@ -88,7 +88,7 @@ def test_salts_remarks_on_its_own_objects_are_hidden_and_nothing_else():
     handler.emit = logged.append
     root.addHandler(handler)
     try:
-        terminal.hide_unclosed()
+        terminal.hide_unclosed_warnings()
         for text in ("unclosed Runner <salt.runner.Runner object>", "the disk is full"):
             logging.getLogger("salt.x").warning(text)
     finally:

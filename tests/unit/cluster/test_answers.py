@@ -4,12 +4,15 @@ import copy
 import json
 
 import pytest
-from pve_corosync.cluster import answers
+from pve_corosync.cluster import answers, state_rows
 from pve_corosync.cluster import facts as node_facts
 from pve_corosync.cluster.facts import Row
-from pve_corosync.diagnosis import outcomes, situation
+from pve_corosync.cluster.responses import decode_cluster
+from pve_corosync.cluster.run_locks import drop_dead_locks
 from pve_corosync.plan import planner
+from pve_corosync.plan.writer import choose_writer
 from pve_corosync.rules import every
+from pve_corosync.verification import outcomes
 
 from tests.support import simulation
 from tests.support.clusters import as_cluster
@@ -26,22 +29,22 @@ STEP = 7
 
 def look(nodes):
     """Do what runner and status do with answers; return what was observed."""
-    cluster, found = situation.observe(MINIONS, {name: {"return": facts} for name, facts in nodes.items()})
+    cluster, found = decode_cluster(MINIONS, {name: {"return": facts} for name, facts in nodes.items()})
     every.check(cluster.toward(LAYOUTS["degraded"]))
     planner.plan(cluster.toward(LAYOUTS["degraded"]))
     planner.plan(cluster.toward(LAYOUTS["nominal"], strategy="restart"))
     cluster.in_force(LAYOUTS)
-    situation.sick(situation.state_now(cluster))
+    state_rows.has_unhealthy_node(state_rows.list_node_states(cluster))
     outcomes.rings(cluster, [], cluster)
-    situation.choose_writer(MINIONS, cluster)
-    situation.dead_runs(cluster, ())
+    choose_writer(MINIONS, cluster)
+    drop_dead_locks(cluster, ())
     outcomes.released(LAYOUTS["degraded"], cluster)
     observed = cluster.to_dict()
     apart = copy.deepcopy(observed)
     for number, facts in enumerate(apart["nodes"].values(), 1):  # each of them is quorate alone
         facts["quorum"] = facts.get("quorum") and facts["quorum"] | {"quorate": True, "members": [number]}
     every.check(as_cluster(apart, LAYOUTS["degraded"]))
-    json.dumps([situation.matrix(cluster), observed, found])
+    json.dumps([state_rows.build_link_matrix(cluster), observed, found])
     return observed, found
 
 
@@ -111,7 +114,7 @@ def test_control_characters_stay_outside_and_files_keep_their_bytes():
     assert told["problems"] == ["red 2Jtxt\tand\nmore"] and told["new"] == {"key": ["v"]}
     assert told["local"]["text"] == facts["local"]["text"]
     error = {"return": "\x1b[2Jboom", "success": False}
-    _, found = situation.observe(MINIONS, {"pve1": error, "pve2": {"return": facts}})
+    _, found = decode_cluster(MINIONS, {"pve1": error, "pve2": {"return": facts}})
     assert [item["text"] for item in found if item["code"] == "node-error"] == ["pve1: boom"]
 
 

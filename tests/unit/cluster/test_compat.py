@@ -27,7 +27,8 @@ BACK = {"layout": "nominal"}
 def test_nodes_are_given_the_arguments_that_their_code_takes(function, kwarg, nodes, expected):
     reported = {name: keys for name, keys in nodes.items() if keys}
     told = [
-        (list(names), set(taken)) for names, taken in compat.calls(function, kwarg, list(nodes), reported)
+        (list(names), set(taken))
+        for names, taken in compat.split_call(function, kwarg, list(nodes), reported)
     ]
     assert told == (expected or [(["a"], {"number"}), (["b"], {"wait", "number"})])
 
@@ -36,8 +37,11 @@ def test_nodes_are_given_the_arguments_that_their_code_takes(function, kwarg, no
     "version, encrypts", [("3.1.9", False), ("3.1.10", False), ("3.1.11", True), (None, False)]
 )
 def test_the_version_tells_whether_an_older_node_encrypts(version, encrypts):
-    assert compat.facts({"corosync": {"version": version}})["corosync"]["encrypts"] is encrypts
-    assert compat.facts({"corosync": {"version": version, "encrypts": True}})["corosync"]["encrypts"] is True
+    assert compat.convert_facts({"corosync": {"version": version}})["corosync"]["encrypts"] is encrypts
+    assert (
+        compat.convert_facts({"corosync": {"version": version, "encrypts": True}})["corosync"]["encrypts"]
+        is True
+    )
 
 
 def test_a_key_that_an_older_node_reports_is_in_all_copies():
@@ -46,5 +50,5 @@ def test_a_key_that_an_older_node_reports_is_in_all_copies():
     nodes = [
         {"local": {"text": text}, "cluster_file": None} for text in (open_one, compat.conf.hide(open_one))
     ]
-    compat.put_keys_back(nodes)
+    compat.restore_keys(nodes)
     assert [node["local"]["text"] for node in nodes] == [open_one, open_one]

@@ -52,19 +52,19 @@ def test_an_unused_ha_has_no_services():
 )
 def test_what_is_here_and_what_is_still_to_come(row, kept, here, unsettled):
     seen = services(row, **kept)
-    assert (seen.on("pve3"), seen.unsettled("pve3")) == (here, unsettled)
+    assert (seen.list_on_node("pve3"), seen.list_unsettled("pve3")) == (here, unsettled)
 
 
 def test_a_stopped_service_is_frozen_as_well_and_runs_nowhere():
     stopped = RESOURCES.replace("vm: 103\n\tstate started", "vm: 103\n\tstate stopped")
     frozen = {"state": "freeze", "node": "pve3"}
-    assert services(frozen, disarm="freeze", resources=stopped).on("pve3") == {}
+    assert services(frozen, disarm="freeze", resources=stopped).list_on_node("pve3") == {}
 
 
 @pytest.mark.parametrize("state", ["started", "stopped"])
 def test_a_service_that_ha_has_not_begun_to_move_back_stays(state):
     seen = services(LEFT | {"state": state})
-    assert (seen.unsettled("pve3"), seen.list_staying("pve3")) == ({}, {"vm:103": "pve1"})
+    assert (seen.list_unsettled("pve3"), seen.list_staying("pve3")) == ({}, {"vm:103": "pve1"})
     assert services(LEFT, nodes=FREE).list_staying("pve3") == {}
 
 
@@ -98,7 +98,7 @@ IN_GROUP = RESOURCES + "\tgroup a\n"
 )
 def test_a_strict_rule_is_noticed_and_never_taken_for_proof(kept, bound):
     seen = services(ON_PVE3, **kept)
-    assert (seen.bound, seen.stuck("pve3")) == ({"vm:103"} if bound else set(), [])
+    assert (seen.bound, seen.list_stuck("pve3")) == ({"vm:103"} if bound else set(), [])
 
 
 @pytest.mark.parametrize(
@@ -113,7 +113,7 @@ def test_a_strict_rule_is_noticed_and_never_taken_for_proof(kept, bound):
     ],
 )
 def test_which_services_could_not_leave(kept, stuck):
-    assert services(ON_PVE3, **kept).stuck("pve3") == (["vm:103"] if stuck else [])
+    assert services(ON_PVE3, **kept).list_stuck("pve3") == (["vm:103"] if stuck else [])
 
 
 @pytest.mark.parametrize("text", ["{", "[]", '{"service_status": {"vm:100": 3}}', '{"node_status": "x"}'])

@@ -47,15 +47,15 @@ CEPH = """[global]
 
 
 def site(datacenter_cfg="", **sim):
-    ports = cluster("nominal", dead=(), nodes=NODES)
-    ports.datacenter_cfg = datacenter_cfg
-    vars(ports.sim).update(sim)
-    return ports
+    backend = cluster("nominal", dead=(), nodes=NODES)
+    backend.datacenter_cfg = datacenter_cfg
+    vars(backend.sim).update(sim)
+    return backend
 
 
-def seen(ports, **facts):
+def seen(backend, **facts):
     """The cluster with all three networks in its pillar."""
-    observed = ports.gather()[0].toward(simulation.layout({0: "vrack"}, NODES))
+    observed = backend.gather()[0].toward(simulation.layout({0: "vrack"}, NODES))
     return observed.with_nodes(*(node.with_facts(**facts) for node in observed.members.values()))
 
 
@@ -90,8 +90,8 @@ def test_datacenter_cfg_takes_them_to_another_network(text, on_third):
 
 
 def test_a_network_that_the_pillar_lacks_is_named_by_its_subnet():
-    ports = site(MIGRATION)
-    usage = find_usage(ports.gather()[0].toward(ports.request.layout))["192.0.2.0/24"]
+    backend = site(MIGRATION)
+    usage = find_usage(backend.gather()[0].toward(backend.request.layout))["192.0.2.0/24"]
     assert usage.migration and usage.addresses == {f"pve{n}": f"192.0.2.{n}" for n in (1, 2, 3)}
 
 
@@ -146,27 +146,27 @@ def test_a_node_with_an_older_release_reports_links_and_names_only():
 # ---- pings
 
 
-def pinged(ports):
-    return ping_networks(ports, seen(ports))
+def pinged(backend):
+    return ping_networks(backend, seen(backend))
 
 
 def test_a_network_in_use_without_a_link_is_pinged():
     assert reach.find_unreachable(pinged(site(MIGRATION))) == {}
-    ports = site(MIGRATION, dead={("third", "pve1", "pve3")})
-    assert reach.find_unreachable(pinged(ports)) == {"third": [("pve1", "pve3")]}
+    backend = site(MIGRATION, dead={("third", "pve1", "pve3")})
+    assert reach.find_unreachable(pinged(backend)) == {"third": [("pve1", "pve3")]}
 
 
 @pytest.mark.parametrize(("text", "dead"), [("", set()), (MIGRATION, {"vrack"})])
 def test_nothing_is_pinged_if_links_show_all_that_is_used_or_quorum_is_lost(text, dead):
-    ports = site(text, dead=dead)
-    pinged(ports)
-    assert ports.calls == []
+    backend = site(text, dead=dead)
+    pinged(backend)
+    assert backend.calls == []
 
 
 def test_nodes_that_cannot_ping_raise_no_alarm():
-    ports = site(MIGRATION, dead={"third"})
-    ports.returns = {("corosync.ping", name): "'corosync.ping' is not available." for name in NODES}
-    assert reach.find_unreachable(pinged(ports)) == {}
+    backend = site(MIGRATION, dead={"third"})
+    backend.returns = {("corosync.ping", name): "'corosync.ping' is not available." for name in NODES}
+    assert reach.find_unreachable(pinged(backend)) == {}
 
 
 def test_silence_behind_a_router_counts_only_where_ssh_is_needed():

@@ -1,13 +1,14 @@
 """arguments: the settings of the master, and what a pillar says of its members."""
 
 import pytest
-from pve_corosync import api
-from pve_corosync.api import RunError
+from pve_corosync.api.errors import RunError
+from pve_corosync.api.settings import parse_settings
+from pve_corosync.pillar import schema
 
 
 def test_settings_have_defaults_and_take_values():
-    assert api.settings(None)["gather_timeout"] == 5
-    assert api.settings({"gather_timeout": 2.5, "minions": "pve*"}) == api.settings(None) | {
+    assert parse_settings(None)["gather_timeout"] == 5
+    assert parse_settings({"gather_timeout": 2.5, "minions": "pve*"}) == parse_settings(None) | {
         "gather_timeout": 2.5,
         "minions": "pve*",
     }
@@ -15,7 +16,7 @@ def test_settings_have_defaults_and_take_values():
 
 def test_settings_report_every_bad_value():
     with pytest.raises(RunError) as caught:
-        api.settings(
+        parse_settings(
             {
                 "gather_timout": 3,
                 "stage_timeout": 0,
@@ -30,7 +31,7 @@ def test_settings_report_every_bad_value():
 
 def test_settings_must_be_a_mapping():
     with pytest.raises(RunError) as error:
-        api.settings(["gather_timeout"])
+        parse_settings(["gather_timeout"])
     assert error.value.findings[0]["code"] == "setting-bad"
 
 
@@ -48,4 +49,4 @@ def test_settings_must_be_a_mapping():
     ],
 )
 def test_members_of_a_pillar_that_may_be_wrong(pillar, expected):
-    assert api.members(pillar) == expected
+    assert schema.map_minions(pillar) == expected

@@ -17,7 +17,7 @@ def test_every_function_of_one_cluster_is_known():
         if isinstance(node, ast.FunctionDef) and not node.name.startswith("_")
         if "cluster" in [arg.arg for arg in node.args.args]
     }
-    assert found == set(commands.OF_ONE)
+    assert found == set(commands.CLUSTER_FUNCTIONS)
 
 
 @pytest.mark.parametrize(
@@ -44,9 +44,9 @@ def test_a_name_that_yaml_or_the_shell_would_read_is_quoted():
 def test_what_goes_on_has_all_arguments_that_were_typed():
     typed = "salt-run corosync.reboot pve1 maintenance=True force=reboot-quorum timeout=60"
     with commands.for_cluster(None, line=typed):
-        assert commands.go_on("salt-run corosync.reboot pve1") == typed
+        assert commands.format_resume("salt-run corosync.reboot pve1") == typed
         assert commands.next_commands("x", [])[0] == f"go on:   {typed}"
-        assert commands.do_it("salt-run corosync.failover") == "salt-run corosync.failover"
+        assert commands.format_apply("salt-run corosync.failover") == "salt-run corosync.failover"
 
 
 def test_an_orchestration_goes_on_as_it_was_typed_and_takes_arguments_in_its_pillar():
@@ -55,6 +55,6 @@ def test_an_orchestration_goes_on_as_it_was_typed_and_takes_arguments_in_its_pil
         assert commands.argument("skip", "b", "c") == """pillar='{"skip": ["b", "c"]}'"""
         assert commands.argument("cluster", "x y") == """pillar='{"cluster": "x y"}'"""
         assert commands.next_commands("x", [])[0] == f"go on:   {orchestration}"
-        assert commands.do_it("salt-run corosync.failover") == orchestration
+        assert commands.format_apply("salt-run corosync.failover") == orchestration
     assert commands.argument("skip", "b", "c") == "skip=b,c"
     assert commands.argument("cluster", "x y") == "cluster='x y'"

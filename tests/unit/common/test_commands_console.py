@@ -1,10 +1,10 @@
 """How functions of nodes are typed: on their consoles, or on a master by salt-ssh."""
 
 import pytest
-from pve_corosync import api
+from pve_corosync.api.errors import RunError
 from pve_corosync.commands import Console
 from pve_corosync.masterless import on_node
-from pve_corosync.messages import message
+from pve_corosync.messages import format_finding
 
 from tests.support.simulated_cluster import pillar
 
@@ -23,13 +23,13 @@ SSH = Console("pve1", (("pve1", "one.example"), ("pve2", "pve2")))
     ],
 )
 def test_a_call_is_a_command_of_its_place(console, nodes, line, place):
-    assert (console.command("a.b", nodes), console.place(nodes)) == (line, place)
+    assert (console.command("a.b", nodes), console.list_consoles(nodes)) == (line, place)
 
 
 def test_every_command_of_a_node_is_for_salt_ssh_if_a_master_asks_by_it():
     request = on_node.NodeRequest(pillar(("pve1", "pve2", "pve3")), "pve1", "pve1", "degraded", over_ssh=True)
     assert request.command_again("apply") == "salt-ssh pve1 corosync.apply degraded"
-    with pytest.raises(api.RunError) as error:
+    with pytest.raises(RunError) as error:
         on_node.NodeRequest(None, "pve1", "pve1", over_ssh=True)
     (item,) = error.value.findings
-    assert item["remedy"] == message("pillar-none", "ssh", {"host": "pve1", "minion": "pve1"})[1]
+    assert item["remedy"] == format_finding("pillar-none", "ssh", {"host": "pve1", "minion": "pve1"})[1]

@@ -33,7 +33,7 @@ def screen(text):
     seen["nodes"]["pve1"]["local"] = facts.described(text, "local file", [])
     kept = {"state": State(), "heard": {}, "minions": {}, "now": 0}
     report = status.judge("prod", rules_world.pillar(), as_cluster(seen), [])
-    report = summary.with_watch(report, rules_world.pillar(), kept, as_cluster(seen))
+    report = summary.add_watch_status(report, rules_world.pillar(), kept, as_cluster(seen))
     return render.format_report({"do": "status"} | report)
 
 

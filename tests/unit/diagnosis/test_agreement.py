@@ -4,11 +4,13 @@ import collections
 
 import pytest
 from pve_corosync.adapters import master
+from pve_corosync.cluster import sync_state
 from pve_corosync.cluster.node import Presence
-from pve_corosync.diagnosis import situation
+from pve_corosync.cluster.responses import decode_cluster
 from pve_corosync.findings import errors
 from pve_corosync.messages import format_message
 from pve_corosync.node import files, upgrade
+from pve_corosync.pillar.digest import compute_digest
 
 from tests.support.clusters import as_cluster
 
@@ -37,24 +39,24 @@ def test_the_digest_is_that_of_the_files_and_of_nothing_else(tmp_path):
 
 def test_other_code_is_an_error_that_names_the_node_and_the_sync():
     nodes = {"pve1": {"code": dict(HERE)}, "pve2": {"code": HERE | {"core": "old"}}, "pve3": {}}
-    found = situation.check_code(MINIONS, nodes_of(nodes), HERE)
+    found = sync_state.check_code(MINIONS, nodes_of(nodes), HERE)
     assert [item["data"]["node"] for item in found] == ["pve2", "pve3"] and errors(found) == found
     assert found[0]["remedy"].startswith("salt two saltutil.sync_all")
     assert format_message("answer/old-code") in found[1]["text"]
-    assert situation.check_code(MINIONS, nodes_of(nodes), HERE, skip=["pve2", "pve3"]) == []
+    assert sync_state.check_code(MINIONS, nodes_of(nodes), HERE, skip=["pve2", "pve3"]) == []
     core = nodes_of({"pve1": {"code": {"core": "aaa", "modules": "x"}}})
-    assert situation.check_code(MINIONS, core, {"core": "aaa"}) == []
+    assert sync_state.check_code(MINIONS, core, {"core": "aaa"}) == []
 
 
 @pytest.mark.parametrize("quorate, severity", [(True, "error"), (False, "warning"), (None, "error")])
 def test_other_code_does_not_keep_a_cluster_without_quorum(quorate, severity):
     nodes = {name: {"code": {"core": name}, "quorum": {"quorate": quorate}} for name in ("pve1", "pve2")}
-    assert {item["severity"] for item in situation.check_code(MINIONS, nodes_of(nodes), HERE)} == {severity}
+    assert {item["severity"] for item in sync_state.check_code(MINIONS, nodes_of(nodes), HERE)} == {severity}
 
 
 def test_where_all_nodes_agree_the_master_is_behind():
     nodes = {name: {"code": {"core": "new", "modules": "bbb"}} for name in MINIONS}
-    (item,) = situation.check_code(MINIONS, nodes_of(nodes), HERE)
+    (item,) = sync_state.check_code(MINIONS, nodes_of(nodes), HERE)
     assert item["remedy"].startswith(
         "salt-run saltutil.sync_all, then: salt -L pve1,two,three saltutil.sync_all"
     )
@@ -62,14 +64,14 @@ def test_where_all_nodes_agree_the_master_is_behind():
 
 def test_a_minion_that_answers_with_an_error_is_told_apart_from_a_silent_one():
     said = {"return": "'corosync.facts' is not available.", "success": False, "retcode": 254}
-    observed, _ = situation.observe({"pve1": "pve1", "pve2": "pve2"}, {"pve1": said})
+    observed, _ = decode_cluster({"pve1": "pve1", "pve2": "pve2"}, {"pve1": said})
     assert observed.silent == ["pve1", "pve2"] and list(observed.refusals) == ["pve1"]
 
 
 @pytest.mark.parametrize("why", [upgrade.UNDER_WAY, "No module named 'pve_corosync.node.upgrade'"])
 def test_a_minion_that_is_being_upgraded_answers_soon(why):
     said = {"return": f"'corosync' __virtual__ returned False: {why}", "success": False, "retcode": 254}
-    observed, (item,) = situation.observe({"pve1": "pve1"}, {"pve1": said})
+    observed, (item,) = decode_cluster({"pve1": "pve1"}, {"pve1": said})
     assert observed.presence("pve1") is Presence.UPGRADES
     assert item["data"]["error"] == upgrade.UNDER_WAY and "restart" not in item["remedy"]
 
@@ -78,7 +80,7 @@ def test_a_minion_with_files_of_two_releases_is_to_be_restarted():
     """Another sync would change nothing."""
     text = "'corosync' __virtual__ returned False: module 'pve_corosync.node.files' has no attribute 'Failed'"
     said = {"return": text, "success": False, "retcode": 1}
-    _, (item,) = situation.observe({"pve1": "pve1"}, {"pve1": said})
+    _, (item,) = decode_cluster({"pve1": "pve1"}, {"pve1": said})
     assert item["remedy"].startswith("salt pve1 service.restart salt-minion")
     assert item["text"] == f"pve1: {format_message('answer/two-releases', error=text)}"
 
@@ -88,36 +90,36 @@ def test_a_minion_with_files_of_two_releases_is_to_be_restarted():
 
 PILLAR = {"cluster_name": "prod", "nodes": {"pve1": {}, "pve2": {"minion": "two"}}, "skip": ["x", 1, None]}
 MINIONS = {"pve1": "pve1", "pve2": "two", "pve3": "three"}
-SAME = situation.digest(PILLAR)
+SAME = compute_digest(PILLAR)
 
 
 def test_order_and_transport_make_no_other_digest():
     msgpack = pytest.importorskip("msgpack")
     turned = collections.OrderedDict((key, PILLAR[key]) for key in reversed(PILLAR))
     sent = msgpack.unpackb(msgpack.packb(PILLAR | {"layouts": {0: (1, 2)}}), strict_map_key=False)
-    assert situation.digest(turned) == SAME
-    assert situation.digest(sent) == situation.digest(PILLAR | {"layouts": {0: (1, 2)}}) != SAME
-    assert situation.digest(None) == "" != situation.digest({})
+    assert compute_digest(turned) == SAME
+    assert compute_digest(sent) == compute_digest(PILLAR | {"layouts": {0: (1, 2)}}) != SAME
+    assert compute_digest(None) == "" != compute_digest({})
 
 
 @pytest.mark.parametrize("other", [{"skip": ["x", None, 1]}, {"cluster_name": "\udc80"}, {"nodes": {1: {}}}])
 def test_every_value_counts(other):
-    assert situation.digest(PILLAR | other) != SAME
+    assert compute_digest(PILLAR | other) != SAME
 
 
 def test_a_node_with_an_older_pillar_is_told_with_the_refresh():
     nodes = {"pve1": {"pillar": SAME}, "pve2": {"pillar": "old"}, "pve3": {}}
-    (item,) = situation.check_pillar(MINIONS, nodes_of(nodes), PILLAR)
+    (item,) = sync_state.check_pillar(MINIONS, nodes_of(nodes), PILLAR)
     assert (item["code"], item["data"]) == ("pillar-differs", {"nodes": ["pve2"]})
     assert item["remedy"].startswith("salt two saltutil.refresh_pillar;") and errors([item]) == []
-    assert situation.check_pillar(MINIONS, nodes_of(nodes), PILLAR, skip=["pve2"]) == []
-    (item,) = situation.check_pillar(MINIONS, nodes_of(nodes | {"pve3": {"pillar": ""}}), PILLAR)
+    assert sync_state.check_pillar(MINIONS, nodes_of(nodes), PILLAR, skip=["pve2"]) == []
+    (item,) = sync_state.check_pillar(MINIONS, nodes_of(nodes | {"pve3": {"pillar": ""}}), PILLAR)
     assert item["data"]["nodes"] == ["pve2", "pve3"]
     assert item["remedy"].startswith("salt -L two,three saltutil.refresh_pillar;")
 
 
 def test_a_node_without_a_pillar_is_told():
-    (item,) = situation.check_pillar(MINIONS, nodes_of({"pve2": {"pillar": ""}}), PILLAR)
+    (item,) = sync_state.check_pillar(MINIONS, nodes_of({"pve2": {"pillar": ""}}), PILLAR)
     assert (item["code"], item["data"]) == ("pillar-differs", {"nodes": ["pve2"]})
 
 
@@ -137,7 +139,7 @@ def test_whoever_asks_all_nodes_is_told(tmp_path):
         None,
         None,
     )
-    for theirs, codes in ((situation.digest(pillar), []), ("old", ["pillar-differs"])):
+    for theirs, codes in ((compute_digest(pillar), []), ("old", ["pillar-differs"])):
         answer = {"pve1": {"return": facts | {"pillar": theirs}}}
-        site.ask = lambda *_, answer=answer: answer
+        site.call_nodes = lambda *_, answer=answer: answer
         assert [item["code"] for item in site.gather()[1]] == codes

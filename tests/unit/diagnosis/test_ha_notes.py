@@ -1,7 +1,8 @@
 """What status says of HA: a reset that is coming, a node in maintenance mode, and a disarmed cluster."""
 
 import pytest
-from pve_corosync.diagnosis import outcomes, verdict
+from pve_corosync.diagnosis import verdict
+from pve_corosync.verification import outcomes
 
 from tests.support import simulation
 from tests.support.clusters import as_cluster, layouts_of

@@ -1,6 +1,7 @@
 """Nodes that were renamed, renumbered, removed or come back old: known by what did not change."""
 
-from pve_corosync.diagnosis import situation, status
+from pve_corosync.cluster.responses import decode_cluster
+from pve_corosync.diagnosis import status
 from pve_corosync.findings import errors
 
 from tests.support.clusters import as_cluster
@@ -15,7 +16,7 @@ def judged(given, seen, silent=()):
         for name, minion in minions.items()
         if name in seen and name not in silent
     }
-    world, findings = situation.observe(minions, told)
+    world, findings = decode_cluster(minions, told)
     found = status.judge("prod", given, as_cluster(world), findings)
     return found, errors(found["findings"])
 

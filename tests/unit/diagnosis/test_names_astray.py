@@ -1,9 +1,10 @@
 """Names that lead to addresses which no node has: not believed by the adoption, and no healthy cluster."""
 
 import pytest
-from pve_corosync.diagnosis import checklist, status
+from pve_corosync.diagnosis import status
 from pve_corosync.messages import format_message
 from pve_corosync.rules import every
+from pve_corosync.verification import checklist
 
 from tests.support import reported
 from tests.support.adoption import adopted

@@ -4,8 +4,8 @@ failover onto a network that cannot work."""
 import pytest
 from pve_corosync import render as show
 from pve_corosync.diagnosis import status
-from pve_corosync.diagnosis.pillar_generator import adopt
-from pve_corosync.members.reboot import may_reboot
+from pve_corosync.members.reboot import gather_readiness
+from pve_corosync.pillar_generator import adopt
 from pve_corosync.run import checks, failover, ping
 from pve_corosync.run.request import Request
 from pve_corosync.run.screen import Screen
@@ -26,13 +26,13 @@ def site(layout="nominal", dead=(), subnet="10.66.0"):
     sim = simulation.Sim({0: "vrack"}, NODES, dead=dead)
     sim.storage_cfg = f"nfs: nas\n\tserver {subnet}.50\n\nrbd: guests\n\tpool guests\n"
     sim.ceph_conf = f"[global]\npublic_network = {subnet}.0/24\n"
-    ports = SimulatedCluster(Request(tree, layout), sim)
-    ports.datacenter_cfg = f"migration: secure,network={subnet}.0/24\n"
-    return ports, tree
+    backend = SimulatedCluster(Request(tree, layout), sim)
+    backend.datacenter_cfg = f"migration: secure,network={subnet}.0/24\n"
+    return backend, tree
 
 
-def judge(ports, tree):
-    return status.judge("prod", tree, ping.add_pings(ports.request, ports, ports.gather()[0]), [])
+def judge(backend, tree):
+    return status.judge("prod", tree, ping.add_pings(backend.request, backend, backend.gather()[0]), [])
 
 
 def render(do, report):
@@ -65,22 +65,24 @@ def test_a_spare_network_that_is_down_is_shown_and_is_no_outage():
 
 
 def test_the_preview_of_planned_work_names_what_stays():
-    ports, _tree = site("degraded")
-    assert "the storage nas stay on vrack" in render("plan", checks.plan(ports.request, ports))
-    assert "the storage nas stay on vrack" in render("apply", failover.preview(ports.request, ports))
+    backend, _tree = site("degraded")
+    assert "the storage nas stay on vrack" in render("plan", checks.report_plan(backend.request, backend))
+    assert "the storage nas stay on vrack" in render(
+        "apply", failover.preview_failover(backend.request, backend)
+    )
 
 
 def test_a_failover_succeeds_and_warns_of_the_storage_that_is_still_down():
-    ports, _tree = site("degraded", dead={"vrack"})
-    screen = Screen(lambda text: None, lambda: ports.clock)
-    report = failover.carry_out(ports.request, ports, screen, "salt-run corosync.failover", by="root")
+    backend, _tree = site("degraded", dead={"vrack"})
+    screen = Screen(lambda text: None, lambda: backend.clock)
+    report = failover.run_failover(backend.request, backend, screen, "salt-run corosync.failover", by="root")
     assert report["retcode"] == 0
     assert "the storage nas use vrack, which is down" in render("failover", report)
 
 
 def test_ready_names_a_network_that_is_down_and_does_not_refuse_for_it():
-    ports, _tree = site(dead={"third"}, subnet="192.0.2")
-    answer = may_reboot(ports.request, ports, ports.gather()[0], ["pve1"])["pve1"]
+    backend, _tree = site(dead={"third"}, subnet="192.0.2")
+    answer = gather_readiness(backend.request, backend, backend.gather()[0], ["pve1"])["pve1"]
     (check,) = [check for check in answer.checks if check.subject == "networks"]
     assert "third is down" in check.text and "the storage nas" in check.text and not check.finding
 
@@ -97,14 +99,14 @@ def test_ready_names_a_network_that_is_down_and_does_not_refuse_for_it():
     ],
 )
 def test_the_watch_names_what_is_down_with_a_link(subnet, links, said):
-    ports, tree = site(subnet=subnet)
+    backend, tree = site(subnet=subnet)
     tree["layouts"]["nominal"]["links"][1] = {"network": "third"}
-    for daemon in ports.sim.daemons.values():
+    for daemon in backend.sim.daemons.values():
         daemon.start(simulation.conf({0: "vrack", 1: "third"}, NODES, 5))
     layouts = Request(tree, "nominal").layouts()
-    seen = snapshot.observe(layouts, ["nominal"], [*NODES], ports.gather()[0])
+    seen = snapshot.build_snapshot(layouts, ["nominal"], [*NODES], backend.gather()[0])
     seen.nodes.update(
-        dict.fromkeys(NODES, snapshot.Daemon("running", 600, links=dict.fromkeys(NODES, links)))
+        dict.fromkeys(NODES, snapshot.DaemonStatus("running", 600, links=dict.fromkeys(NODES, links)))
     )
     decision, _state = watch.decide(seen, {"failover": None}, layouts, "nominal", State(), 1000.0)
     assert said in decision.why["text"]

@@ -29,9 +29,9 @@ def edited(running, wanted, **more):
 def failed_over():
     """A site after a planned failover, and the cluster that its nodes report."""
     site = edited(ONE, ONE)
-    ports = SimulatedCluster(Request(site.pillar, "degraded"), site.sim)
-    failover.carry_out(ports.request, ports, Screen(lambda text: None, ports.passed), "")
-    return site, ports.gather()[0]
+    backend = SimulatedCluster(Request(site.pillar, "degraded"), site.sim)
+    failover.run_failover(backend.request, backend, Screen(lambda text: None, backend.elapsed), "")
+    return site, backend.gather()[0]
 
 
 @pytest.mark.parametrize(
@@ -48,7 +48,7 @@ def test_status_and_plan_name_the_edit_and_apply_ends_it(running, wanted, change
     assert (verdict["kind"], verdict["ok"], verdict["command"]) == ("pillar-changed", False, APPLY)
     assert change in verdict["text"]
     request = Request(site.pillar)
-    planned = checks.plan(request, SimulatedCluster(request, site.sim))
+    planned = checks.report_plan(request, SimulatedCluster(request, site.sim))
     assert planned["next"] == [format_message("next-do-it", command=f"{APPLY} nominal")]
     play(site, verdict["command"])
     assert site.verdict()["kind"] == "healthy"
@@ -56,9 +56,9 @@ def test_status_and_plan_name_the_edit_and_apply_ends_it(running, wanted, change
 
 def test_apply_has_the_short_screen():
     site = edited(ONE, BOTH)
-    ports = SimulatedCluster(Request(site.pillar), site.sim)
+    backend = SimulatedCluster(Request(site.pillar), site.sim)
     written = []
-    report = change_links(ports.request, ports, Screen(written.append, ports.passed))
+    report = change_links(backend.request, backend, Screen(written.append, backend.elapsed))
     assert (report["result"], report["verdict"]["kind"]) == ("reached", "healthy")
     lines = "".join(written).splitlines() + render.format_report(report | {"do": "apply"})
     assert "links to nominal: " in lines[0] and len(lines) <= 15, lines

@@ -30,8 +30,11 @@ def site():
 
 def against_reboot(site, node):
     request = Request(site.pillar)
-    ports = SimulatedCluster(request, site.sim)
-    return {item["code"] for item in reboot.ask(request, ports, ports.gather()[0], [node])["findings"]}
+    backend = SimulatedCluster(request, site.sim)
+    return {
+        item["code"]
+        for item in reboot.report_readiness(request, backend, backend.gather()[0], [node])["findings"]
+    }
 
 
 def type_what_status_names(site):

@@ -9,8 +9,9 @@ import pytest
 from pve_corosync import commands, render, timespec
 from pve_corosync.cluster.node import UNDER_WAY
 from pve_corosync.commands import Console
-from pve_corosync.diagnosis import journal, verdict
+from pve_corosync.diagnosis import verdict
 from pve_corosync.findings import errors, finding
+from pve_corosync.history import journal
 from pve_corosync.messages import format_message
 from pve_corosync.rules import every
 from pve_corosync.run.apply import apply
@@ -390,7 +391,7 @@ def test_a_dead_link_with_quorum_is_an_alarm():
     assert format_message("dead-link/risk") in told["text"] and told["command"] == ""
     told = judge(sim({0: "public", 1: "vrack"}, dead={"vrack"}), past=[run("degraded", "reached", 2)])
     assert told["command"] == "salt-run corosync.failback"
-    since = format_message("since", time=timespec.short(AT - 7200, AT))
+    since = format_message("since", time=timespec.format_short(AT - 7200, AT))
     assert format_message("place", layout="degraded", since=since) in told["text"] and "vrack" in told["text"]
 
 
@@ -464,7 +465,7 @@ def test_a_run_that_is_at_work_is_neither_broken_off_nor_turned_round(links):
     """Only the links hold locks on the nodes; certificates, replication and checklist follow for minutes."""
     told = judge(sim(links), past=[run("degraded", "under way"), run("nominal", "failed")])
     assert (told["kind"], told["also"]) == ("busy", [])
-    since = format_message("since", time=timespec.short(AT - 60, AT))
+    since = format_message("since", time=timespec.format_short(AT - 60, AT))
     assert told["text"] == format_message(
         "busy", cluster="prod", quorum=format_message("quorum"), run="7", since=since
     )
@@ -512,7 +513,7 @@ def test_after_ctrl_c_the_command_that_goes_on_is_the_one_that_was_typed(typed, 
     ended = {"event": "ended", "result": "interrupted", "time": AT - 50}
     refused = run("nominal", "refused", does="apply", phases=[{"phase": "links"}])
     for lines in ([line], [line, ended]):
-        past = [refused, journal.past_run(lines, over=True)]
+        past = [refused, journal.summarize_run(lines, has_ended=True)]
         told = judge(sim(links), past=past)
         assert (told["kind"], told["ok"], told["command"]) == ("last-run", False, typed)
 

@@ -109,7 +109,7 @@ def watched(world, **layouts):
             given["layouts"][name] = {"links": {0: {"network": network}}, "primary": network}
     clusters, _moved = fleet.sort(owners("a"), answers)
     heard = dict.fromkeys(NODES, NOW)
-    kept = {"state": State.read({}), "heard": heard, "minions": {n: n for n in NODES}, "now": NOW}
+    kept = {"state": State.from_dict({}), "heard": heard, "minions": {n: n for n in NODES}, "now": NOW}
     return fleet.report([fleet.judge("a", clusters["a"], set(owners("a")), (), kept)], {}, NOW)
 
 

@@ -9,7 +9,7 @@ import time
 
 import pytest
 from pve_corosync import render
-from pve_corosync.api import RunError
+from pve_corosync.api.errors import RunError
 from pve_corosync.fleet import many
 from pve_corosync.render import tables
 

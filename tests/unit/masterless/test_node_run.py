@@ -25,7 +25,7 @@ def sim():
 
 def majority(sim, own="pve1"):
     asked, seen = request(own), sim.observed()
-    return local_step.quorate_share(asked, as_cluster(seen), asked.plan(as_cluster(seen)))
+    return local_step.plan_quorate_step(asked, as_cluster(seen), asked.plan(as_cluster(seen)))
 
 
 def test_the_quorate_nodes_add_a_link_through_the_cluster_file_and_the_third_takes_it_over(sim):
@@ -34,7 +34,7 @@ def test_the_quorate_nodes_add_a_link_through_the_cluster_file_and_the_third_tak
     part = majority(sim)
     step = part.step
     assert step.wait.writable and step.deadline_s >= 30
-    assert (step.act, step.nodes, step.remove, part.cut) == (
+    assert (step.act, step.nodes, step.remove, part.cut_off) == (
         "cluster",
         ["pve1", "pve2"],
         [],
@@ -48,7 +48,7 @@ def test_the_quorate_nodes_add_a_link_through_the_cluster_file_and_the_third_tak
     assert sim.lost == [] and sim.daemons["pve3"].version == 5 and sim.quorate(["pve1", "pve2"])
     assert majority(sim, "pve2").step is None, "done already: no version is used up by another run"
 
-    own = local_step.local_share(request("pve3"), as_cluster(sim.observed()))
+    own = local_step.plan_local_step(request("pve3"), as_cluster(sim.observed()))
     assert "part-adopted" in [item["code"] for item in own.findings]
     assert own.step.conf == step.conf
     assert sim.observed()["nodes"]["pve3"]["local"]["sha256"] in own.step.starts_from
@@ -57,7 +57,7 @@ def test_the_quorate_nodes_add_a_link_through_the_cluster_file_and_the_third_tak
 
     asked = request("pve1")
     made = asked.plan(as_cluster(sim.observed()))
-    assert made.steps and local_step.quorate_share(asked, as_cluster(sim.observed()), made) is None
+    assert made.steps and local_step.plan_quorate_step(asked, as_cluster(sim.observed()), made) is None
     for step in made.steps:
         sim.take(step)
         assert sim.missing(step) == [] and sim.lost == []
@@ -72,7 +72,7 @@ def test_a_daemon_that_is_started_again_replaces_only_the_file_that_was_seen(sim
     seen["nodes"]["pve3"] |= {"runtime": None, "quorum": None, "corosync": {"state": "failed"}}
     theirs = seen["nodes"]["pve1"]["local"]
     seen["nodes"]["pve3"]["local"] = dict(theirs, version=4, text="", sha256="f")
-    step, why = start.safe_start(request("pve3"), as_cluster(seen))
+    step, why = start.plan_safe_start(request("pve3"), as_cluster(seen))
     assert why == [] and set(step.starts_from) == {"f", theirs["sha256"]}
 
 
@@ -108,32 +108,32 @@ def majority_diff(before, after):
 def test_a_filtered_port_refuses_a_change_from_one_node_before_anything_is_written(sim):
     """As highstate goes to a layout that the pillar names from now on."""
     sim.gone.clear()
-    ports = SimulatedCluster(request("pve1"), sim)
-    ports.shut = {("0 public", "pve1", "pve2")}
-    told = run(ports)
+    backend = SimulatedCluster(request("pve1"), sim)
+    backend.shut = {("0 public", "pve1", "pve2")}
+    told = run(backend)
     assert (told["result"], told["findings"][0]["code"]) == ("refused", "port-filtered")
-    assert {call[0] for call in ports.calls} == {"pve_probe.links"}
-    ports = SimulatedCluster(request("pve1"), sim)
-    assert run(ports)["result"] == "reached"
+    assert {call[0] for call in backend.calls} == {"pve_probe.links"}
+    backend = SimulatedCluster(request("pve1"), sim)
+    assert run(backend)["result"] == "reached"
 
 
 def go(sim, patience, meanwhile=lambda: None):
     """A run from pve1; ``meanwhile`` happens while it waits."""
-    ports, looks = SimulatedCluster(request("pve1"), sim), itertools.count(1)
-    gather = ports.gather
-    ports.gather = lambda: (next(looks) == 4 and meanwhile(), gather())[1]
-    return ports, run(ports, degraded=True, patience=patience)
+    backend, looks = SimulatedCluster(request("pve1"), sim), itertools.count(1)
+    gather = backend.gather
+    backend.gather = lambda: (next(looks) == 4 and meanwhile(), gather())[1]
+    return backend, run(backend, degraded=True, patience=patience)
 
 
 def test_the_quorate_nodes_go_on_to_the_layout_when_the_third_has_joined(sim):
     def third():
-        own = local_step.local_share(request("pve3"), as_cluster(sim.observed()))
+        own = local_step.plan_local_step(request("pve3"), as_cluster(sim.observed()))
         sim.take(replace(own.step, nodes=["pve3"]))
 
-    ports, told = go(sim, 60, third)
+    backend, told = go(sim, 60, third)
     assert told["result"] == "reached", told
-    names = [kwarg["txn"] for function, _nodes, kwarg in ports.calls if function == "corosync.stage"]
-    assert names == [f"{ports.jid}-part0", ports.jid], "outcomes are kept by run and number"
+    names = [kwarg["txn"] for function, _nodes, kwarg in backend.calls if function == "corosync.stage"]
+    assert names == [f"{backend.jid}-part0", backend.jid], "outcomes are kept by run and number"
     assert sorted(read(sim.daemons["pve3"].local)[1]) == [0, 1] and sim.lost == []
 
 

@@ -9,10 +9,11 @@ import string
 import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
-from pve_corosync.diagnosis import checklist, pinned_layout
+from pve_corosync.cluster import pinned_layout
 from pve_corosync.findings import errors
 from pve_corosync.masterless import on_node, proof
 from pve_corosync.messages import format_message
+from pve_corosync.verification import checklist
 
 from tests.support.clusters import as_cluster
 from tests.support.rules_world import PUBLIC, VRACK, observed
@@ -70,7 +71,10 @@ def put(facts, path, value):
 
 
 #: what a run to the pillar's layout has left on the node.
-REACHED = pinned_layout.note(request().loaded, "nominal", 5, "root", "r1", None) | {"since": 1.0, "time": 1.0}
+REACHED = pinned_layout.build_record(request().loaded, "nominal", 5, "root", "r1", None) | {
+    "since": 1.0,
+    "time": 1.0,
+}
 HEALTHY = observed(NODES)
 OWN = HEALTHY["nodes"]["pve1"]
 OWN["reached"] = REACHED

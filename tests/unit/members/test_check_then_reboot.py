@@ -23,7 +23,7 @@ def recommended_lines():
 def printed(*objections):
     """A report as ``--out=json`` prints it."""
     checks = tuple(Check("node", item["text"], item) for item in objections)
-    return json.dumps(ready.report({"pve2": ready.RebootReadiness("pve2", checks)}), indent=4)
+    return json.dumps(ready.build_report({"pve2": ready.RebootReadiness("pve2", checks)}), indent=4)
 
 
 @pytest.mark.parametrize(

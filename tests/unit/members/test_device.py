@@ -31,75 +31,75 @@ def codes(report):
     return [item["code"] for item in report["findings"] if item["severity"] == "error"]
 
 
-def text(ports):
+def text(backend):
     """The file of all nodes, without the precision that a change adds."""
-    (found,) = {daemon.local for daemon in ports.sim.daemons.values()}
+    (found,) = {daemon.local for daemon in backend.sim.daemons.values()}
     return found.replace("    knet_ping_precision: 64\n", "")
 
 
 def test_a_device_comes_in_the_order_that_loses_no_quorum_and_again_does_nothing():
-    ports = cluster()
-    told = carry_out(ports, test=True)
-    assert told["result"] == "test" and ports.did == []
+    backend = cluster()
+    told = carry_out(backend, test=True)
+    assert told["result"] == "test" and backend.did == []
     assert told["summary"].split("; ") == [
         format_message("install/on", package="corosync-qnetd", node="arbiter"),
         format_message("device-certificates", nodes=NODES),
         format_message("step/device"),
         format_message("device-start/on", service="corosync-qdevice", nodes=NODES),
     ]
-    report = carry_out(ports)
+    report = carry_out(backend)
     assert (report["result"], report["retcode"]) == ("done", 0), report
     state = format_message("device-votes", cluster="prod", host=HOST)
     votes = format_message("votes-of", total=3, expected=3)
     assert report["summary"] == format_message("device-done", state=state, votes=votes)
-    assert [row[0] for row in ports.did] == [
+    assert [row[0] for row in backend.did] == [
         "install",
         "install",
         *("device_request", "device_certificate") * 2,
         "step",
         "device_start",
     ]
-    document = conf.parse(text(ports))
+    document = conf.parse(text(backend))
     assert document.get("quorum.device.net.tls") == "required"
     assert document.get("quorum.device.net.tie_breaker") is None
-    before = text(ports)
-    report = carry_out(ports)
-    assert (report["result"], ports.did, text(ports)) == ("already", [], before), report
+    before = text(backend)
+    report = carry_out(backend)
+    assert (report["result"], backend.did, text(backend)) == ("already", [], before), report
     same = format_message("device-same", state=format_message("device-there", cluster="prod"))
-    assert carry_out(ports, test=True)["summary"] == same
+    assert carry_out(backend, test=True)["summary"] == same
 
 
 def test_a_device_that_changes_is_read_again_by_its_service():
-    ports = cluster()
-    carry_out(ports)
-    assert carry_out(ports, DEVICE | {"prefer": "pve2"})["result"] == "done"
-    assert ports.did == [("step", "pve1", "pve2"), ("device_start", "pve1", "pve2")]
-    assert ports.nodes["pve1"]["tie_breaker"] == "2"
-    ports.arbiter["authority"] = PEM.format("another")  # reinstalled
-    assert carry_out(ports)["result"] == "done"
-    assert [row[0] for row in ports.did] == [*("device_request", "device_certificate") * 2, "device_start"]
+    backend = cluster()
+    carry_out(backend)
+    assert carry_out(backend, DEVICE | {"prefer": "pve2"})["result"] == "done"
+    assert backend.did == [("step", "pve1", "pve2"), ("device_start", "pve1", "pve2")]
+    assert backend.nodes["pve1"]["tie_breaker"] == "2"
+    backend.arbiter["authority"] = PEM.format("another")  # reinstalled
+    assert carry_out(backend)["result"] == "done"
+    assert [row[0] for row in backend.did] == [*("device_request", "device_certificate") * 2, "device_start"]
 
 
 @pytest.mark.parametrize("lost", ["service", "all"])
 def test_a_node_that_lost_its_part_takes_part_again(lost):
-    ports = cluster()
-    carry_out(ports)
-    ports.nodes["pve2"] = dict(NOTHING) if lost == "all" else ports.nodes["pve2"] | {"active": False}
-    assert carry_out(ports)["result"] == "done"
-    assert {row[1:] for row in ports.did} == {("pve2",)}
-    assert ports.did[-1] == ("device_start", "pve2")
+    backend = cluster()
+    carry_out(backend)
+    backend.nodes["pve2"] = dict(NOTHING) if lost == "all" else backend.nodes["pve2"] | {"active": False}
+    assert carry_out(backend)["result"] == "done"
+    assert {row[1:] for row in backend.did} == {("pve2",)}
+    assert backend.did[-1] == ("device_start", "pve2")
 
 
 def test_a_device_goes_in_the_order_that_leaves_nothing():
-    ports = cluster()
-    first = text(ports)
-    carry_out(ports)
-    assert carry_out(ports, False, test=True)["summary"].split("; ") == [
+    backend = cluster()
+    first = text(backend)
+    carry_out(backend)
+    assert carry_out(backend, False, test=True)["summary"].split("; ") == [
         format_message("device-stop/on", service="corosync-qdevice", nodes=NODES),
         format_message("step/no-device"),
         format_message("device-forget/on", nodes=NODES),
     ]
-    report = carry_out(ports)
+    report = carry_out(backend)
     state, votes = (
         format_message("device-gone", cluster="prod"),
         format_message("votes-of", total=2, expected=2),
@@ -108,30 +108,30 @@ def test_a_device_goes_in_the_order_that_leaves_nothing():
         "done",
         format_message("device-done", state=state, votes=votes),
     )
-    assert [row[0] for row in ports.did] == ["device_stop", "step", "device_forget"]
-    assert text(ports).replace("config_version: 7", "config_version: 5") == first
-    assert carry_out(ports)["result"] == "already" and ports.did == []
+    assert [row[0] for row in backend.did] == ["device_stop", "step", "device_forget"]
+    assert text(backend).replace("config_version: 7", "config_version: 5") == first
+    assert carry_out(backend)["result"] == "already" and backend.did == []
 
 
 def test_an_arbiter_that_gives_no_vote_fails_the_run_with_where_to_look():
-    ports = cluster()
-    ports.arbiter["alive"] = False
-    report = carry_out(ports)
+    backend = cluster()
+    backend.arbiter["alive"] = False
+    report = carry_out(backend)
     assert (report["result"], codes(report)) == ("failed", ["device-failed"])
     about = {"host": HOST, "nodes": NODES, "seconds": 40}
     assert report["findings"][0]["text"] == format_message("device-no-vote/after", **about)
     assert "journalctl -u corosync-qnetd" in report["findings"][0]["text"]
-    ports.arbiter["alive"] = True
-    assert carry_out(ports)["result"] in ("done", "already")
+    backend.arbiter["alive"] = True
+    assert carry_out(backend)["result"] in ("done", "already")
 
 
-def expected_votes(ports):
+def expected_votes(backend):
     """Corosync would take it in a reload, and not start again."""
-    edited(ports, "quorum {\n", "quorum {\n  expected_votes: 2\n")
+    edited(backend, "quorum {\n", "quorum {\n  expected_votes: 2\n")
 
 
-def filtered_after_the_install(ports):
-    ports.filtered = {"pve2"}
+def filtered_after_the_install(backend):
+    backend.filtered = {"pve2"}
 
 
 @pytest.mark.parametrize(
@@ -149,13 +149,13 @@ def filtered_after_the_install(ports):
     ],
 )
 def test_what_cannot_work_is_refused_before_a_node_is_touched(breaks, code, data):
-    ports = cluster()
-    ports = breaks(ports) or ports
-    before = text(ports)
-    report = carry_out(ports)
+    backend = cluster()
+    backend = breaks(backend) or backend
+    before = text(backend)
+    report = carry_out(backend)
     assert (report["result"], report["retcode"], codes(report)) == ("refused", 1, [code]), report
     assert [item["data"] for item in report["findings"]] == [data]
-    assert set(ports.did) <= {("install", "arbiter")} and text(ports) == before
+    assert set(backend.did) <= {("install", "arbiter")} and text(backend) == before
 
 
 @pytest.mark.parametrize(
@@ -167,16 +167,16 @@ def test_what_cannot_work_is_refused_before_a_node_is_touched(breaks, code, data
     ],
 )
 def test_a_pillar_that_names_no_usable_arbiter_is_refused(device, code):
-    ports = cluster(device)
-    report = carry_out(ports)
-    assert (report["result"], codes(report), ports.did) == ("refused", [code], [])
+    backend = cluster(device)
+    report = carry_out(backend)
+    assert (report["result"], codes(report), backend.did) == ("refused", [code], [])
 
 
 @pytest.mark.parametrize("alive", [True, False])
 def test_a_dead_arbiter_does_not_fail_a_failover(alive):
-    ports = cluster()
-    carry_out(ports)
-    ports.arbiter["alive"], ports.sim.dead, ports.kept = alive, {"vrack"}, {}
-    report = apply(Request(ports.request.pillar, "degraded"), ports, jid="1")
+    backend = cluster()
+    carry_out(backend)
+    backend.arbiter["alive"], backend.sim.dead, backend.kept = alive, {"vrack"}, {}
+    report = apply(Request(backend.request.pillar, "degraded"), backend, jid="1")
     assert (report["result"], report["retcode"]) == ("reached", 0), report
     assert [item["code"] for item in report["findings"]].count("qdevice-mute") == (not alive)

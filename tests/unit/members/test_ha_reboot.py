@@ -11,71 +11,71 @@ END = "salt pve1 ha_manager.maintenance pve1 enable=False"
 
 
 @pytest.fixture
-def ports():
-    ports = cluster("nominal", dead=(), nodes=NODES)
-    ports.ha = dict.fromkeys(NODES, ARMED)
-    for daemon in ports.sim.daemons.values():
+def backend():
+    backend = cluster("nominal", dead=(), nodes=NODES)
+    backend.ha = dict.fromkeys(NODES, ARMED)
+    for daemon in backend.sim.daemons.values():
         daemon.ha = {"configured": True}
-    return ports
+    return backend
 
 
 @pytest.mark.parametrize("delay, result", [(22, "done"), (1e6, "failed")])
-def test_the_next_node_waits_until_the_last_one_is_online_for_ha(ports, delay, result):
+def test_the_next_node_waits_until_the_last_one_is_online_for_ha(backend, delay, result):
     online_at = {}
-    change = ports.ha_manager_maintenance
-    report = ports.ha_manager_at_reboot
+    change = backend.ha_manager_maintenance
+    report = backend.ha_manager_at_reboot
 
     def change_slowly(name, node, enable, timeout):
         if enable:
-            assert all(then <= ports.clock for then in online_at.values())
+            assert all(then <= backend.clock for then in online_at.values())
         else:
-            online_at[node] = ports.clock + delay
+            online_at[node] = backend.clock + delay
         return change(name, node, enable, timeout)
 
     def report_state(name):
-        is_free = name in ports.kept_free or ports.clock < online_at.get(name, 0)
+        is_free = name in backend.kept_free or backend.clock < online_at.get(name, 0)
         return report(name) | {"state": "maintenance" if is_free else "online"}
 
-    ports.ha_manager_maintenance = change_slowly
-    ports.ha_manager_at_reboot = report_state
-    done = reboot.reboot(Request(pillar(NODES)), ports, *NODES, patience=900, maintenance=True)
+    backend.ha_manager_maintenance = change_slowly
+    backend.ha_manager_at_reboot = report_state
+    done = reboot.reboot(Request(pillar(NODES)), backend, *NODES, patience=900, maintenance=True)
     assert done["result"] == result
 
 
-def reboot_pve1(ports, report_more, maintenance=True, force=()):
+def reboot_pve1(backend, report_more, maintenance=True, force=()):
     """Reboot pve1, which adds what a function returns to its answers about HA."""
-    report = ports.ha_manager_at_reboot
-    ports.ha_manager_at_reboot = lambda name: report(name) | report_more()
+    report = backend.ha_manager_at_reboot
+    backend.ha_manager_at_reboot = lambda name: report(name) | report_more()
     request = Request(pillar(NODES), force=force)
-    return reboot.reboot(request, ports, "pve1", patience=900, maintenance=maintenance)
+    return reboot.reboot(request, backend, "pve1", patience=900, maintenance=maintenance)
 
 
 @pytest.mark.parametrize("error, named", [("local cdrom image", "local cdrom image"), ("", "journalctl")])
-def test_failed_migrations_end_the_run_with_their_error(ports, error, named):
-    ports.ha_manager_migration_error = lambda name, service, seconds: {"cause": error}
+def test_failed_migrations_end_the_run_with_their_error(backend, error, named):
+    backend.ha_manager_migration_error = lambda name, service, seconds: {"cause": error}
 
     def try_again():
-        return {"services": {"vm:100": "migrate"}, "attempts": {"vm:100": str(ports.clock // 20)}}
+        return {"services": {"vm:100": "migrate"}, "attempts": {"vm:100": str(backend.clock // 20)}}
 
-    failure = reboot_pve1(ports, try_again)["findings"][0]
+    failure = reboot_pve1(backend, try_again)["findings"][0]
     assert (failure["code"], failure["command"]) == ("reboot-failed", END)
-    assert named in failure["text"] and ports.clock < 120
+    assert named in failure["text"] and backend.clock < 120
 
 
-def test_one_long_migration_is_waited_for_and_announced_once(ports):
+def test_one_long_migration_is_waited_for_and_announced_once(backend):
     moving = {"services": {"vm:100": "migrate"}, "attempts": {"vm:100": "a"}}
-    assert reboot_pve1(ports, lambda: moving if ports.clock < 200 else {})["result"] == "done"
-    assert len([line for line in ports.said if "vm:100 (migrate)" in line]) == 1
+    assert reboot_pve1(backend, lambda: moving if backend.clock < 200 else {})["result"] == "done"
+    assert len([line for line in backend.said if "vm:100 (migrate)" in line]) == 1
 
 
-def test_a_guest_that_ha_leaves_where_it_is_ends_the_run(ports):
-    ports.stay = {"pve1"}
-    failure = reboot_pve1(ports, dict)["findings"][0]
-    assert "vm:100 (started)" in failure["text"] and failure["command"] == END and ports.clock < 120
+def test_a_guest_that_ha_leaves_where_it_is_ends_the_run(backend):
+    backend.stay = {"pve1"}
+    failure = reboot_pve1(backend, dict)["findings"][0]
+    assert "vm:100 (started)" in failure["text"] and failure["command"] == END and backend.clock < 120
 
 
-def test_a_guest_that_does_not_come_back_is_a_note(ports):
-    done = reboot_pve1(ports, lambda: {"staying": {"vm:101": "pve2"}})
+def test_a_guest_that_does_not_come_back_is_a_note(backend):
+    done = reboot_pve1(backend, lambda: {"staying": {"vm:101": "pve2"}})
     (note,) = done["findings"]
     assert (done["result"], note["severity"]) == ("done", "info") and "vm:101 stays on pve2" in note["text"]
 
@@ -89,15 +89,15 @@ def test_a_guest_that_does_not_come_back_is_a_note(ports):
         ({"unchecked": ["vm:100"]}, False, None),
     ],
 )
-def test_what_may_keep_a_guest_on_its_node_is_said_before(ports, reported, maintenance, named):
-    facts = ports.corosync_ready_facts
+def test_what_may_keep_a_guest_on_its_node_is_said_before(backend, reported, maintenance, named):
+    facts = backend.corosync_ready_facts
     guests = {"100": {"kind": "vm", "name": "web", "runs": True, "onboot": True}}
     ha = {"policy": "migrate", "maintenance": False, "services": {"vm:100": "started"}} | reported
-    ports.corosync_ready_facts = lambda name, brief=False: facts(name, brief) | {"guests": guests, "ha": ha}
-    done = reboot_pve1(ports, dict, maintenance)
+    backend.corosync_ready_facts = lambda name, brief=False: facts(name, brief) | {"guests": guests, "ha": ha}
+    done = reboot_pve1(backend, dict, maintenance)
     if named:
         (refusal,) = done["findings"]
         assert refusal["code"] == "reboot-unmovable" and named in refusal["text"]
-        assert "stop" not in refusal["remedy"] and not ports.kept_free
-        done = reboot_pve1(ports, dict, maintenance, force=["reboot-unmovable"])
+        assert "stop" not in refusal["remedy"] and not backend.kept_free
+        done = reboot_pve1(backend, dict, maintenance, force=["reboot-unmovable"])
     assert done["result"] == "done"

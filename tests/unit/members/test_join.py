@@ -41,8 +41,8 @@ def codes(found):
 def test_the_links_are_those_in_force_not_those_of_the_pillars_layout(listed):
     seen = observed(listed=listed)
     assert against(seen) == []
-    assert join.links_of(LAYOUT, "pve3", as_cluster(seen)) == (LINKS, [])
-    assert entry.listed(as_cluster(seen), "pve3") is listed
+    assert join.resolve_links(LAYOUT, "pve3", as_cluster(seen)) == (LINKS, [])
+    assert entry.is_listed(as_cluster(seen), "pve3") is listed
 
 
 def test_a_link_on_an_unknown_network_is_refused():
@@ -81,9 +81,9 @@ def test_nodes_that_differ_are_brought_in_order_first(kind):
 
 def test_without_quorum_the_others_drop_the_node_locally_and_publish_the_same_bytes():
     seen = observed(quorate=False)
-    assert join.old_entry(LAYOUT, "pve3", as_cluster(seen), LINKS) == "local"
-    assert join.old_entry(LAYOUT, "pve3", as_cluster(observed()), LINKS) == "keep"
-    local, publish = entry.removal(LAYOUT, "pve3", as_cluster(seen))
+    assert join.choose_entry_action(LAYOUT, "pve3", as_cluster(seen), LINKS) == "local"
+    assert join.choose_entry_action(LAYOUT, "pve3", as_cluster(observed()), LINKS) == "keep"
+    local, publish = entry.plan_removal(LAYOUT, "pve3", as_cluster(seen))
     assert (local.act, publish.act, local.version) == ("local", "publish", 8)
     assert local.conf == publish.conf and local.nodes == ["pve1", "pve2"]
     doc = conf.parse(local.conf)
@@ -110,7 +110,7 @@ def test_a_quorum_device_goes_before_a_new_node_comes():
 def test_the_steps_that_drop_a_node_replace_only_what_was_seen(only_publish):
     seen = observed(quorate=False)
     hand = seen["nodes"]["pve2"]["cluster_file"]["sha256"] = "f" * 64
-    made = entry.removal(LAYOUT, "pve3", as_cluster(seen), only_publish)
+    made = entry.plan_removal(LAYOUT, "pve3", as_cluster(seen), only_publish)
     known = sorted([seen["nodes"]["pve1"]["local"]["sha256"], hand])
     assert [step.starts_from for step in made] == [known] * len(made)
 
@@ -119,14 +119,14 @@ def test_a_guest_that_ha_moved_is_the_same_guest():
     """PVE 9.2 moves guests by itself, and a node that joins gives it a reason to."""
     before = {"pve1/qemu-server/100.conf": "a", "pve1/lxc/101.conf": "b"}
     after = {"pve3/qemu-server/100.conf": "a", "pve2/lxc/101.conf": "b"}
-    assert join.guests_changed(before, after, "pve3") == []
-    (item,) = join.guests_changed(before, after | {"pve2/lxc/101.conf": "x"}, "pve3")
+    assert join.check_guests_unchanged(before, after, "pve3") == []
+    (item,) = join.check_guests_unchanged(before, after | {"pve2/lxc/101.conf": "x"}, "pve3")
     assert item["data"]["paths"] == ["pve1/lxc/101.conf", "pve2/lxc/101.conf"]
 
 
 def test_guests_that_come_go_or_change_are_named():
     before = {"pve1/lxc/1.conf": "a", "pve1/lxc/2.conf": "b"}
-    assert join.guests_changed(before, dict(before), "pve3") == []
+    assert join.check_guests_unchanged(before, dict(before), "pve3") == []
     after = {"pve1/lxc/1.conf": "x", "pve2/lxc/3.conf": "c"}
-    (item,) = join.guests_changed(before, after, "pve3")
+    (item,) = join.check_guests_unchanged(before, after, "pve3")
     assert item["data"]["paths"] == ["pve1/lxc/1.conf", "pve1/lxc/2.conf", "pve2/lxc/3.conf"]

@@ -3,10 +3,11 @@
 import pytest
 from pve_corosync import commands, render
 from pve_corosync.cluster.answers import checked
-from pve_corosync.diagnosis import checklist, status
+from pve_corosync.diagnosis import status
 from pve_corosync.members import ready
 from pve_corosync.members.ready import RebootFacts
 from pve_corosync.messages import format_message
+from pve_corosync.verification import checklist
 
 from tests.support.clusters import as_cluster
 from tests.support.rules_world import PUBLIC, VRACK, changed, conf, layout, observed, pillar
@@ -29,10 +30,10 @@ QUIET = {
 
 
 def answer(world, own=None, nodes=3, runs=(), name="pve2", maintenance=False):
-    facts, wrong = checked(QUIET | (own or {}), ready.FACTS)
+    facts, wrong = checked(QUIET | (own or {}), ready.FACTS_SCHEMA)
     assert not wrong
     cluster = as_cluster(world, layout(nodes=nodes))
-    return ready.judge(cluster, name, RebootFacts.read(facts), runs, maintenance=maintenance)
+    return ready.assess_readiness(cluster, name, RebootFacts.from_dict(facts), runs, maintenance=maintenance)
 
 
 def texts(world):
@@ -40,7 +41,7 @@ def texts(world):
 
 
 def against(*args, **how):
-    return {item["code"]: item for item in answer(*args, **how).against()}
+    return {item["code"]: item for item in answer(*args, **how).find_blockers()}
 
 
 def with_device(world, votes):
@@ -157,8 +158,8 @@ def under_ha(count=3, **own):
 def test_what_becomes_of_the_guests_of_ha(own, maintenance, refuses):
     world, facts = under_ha(**own)
     result = answer(world, facts, maintenance=maintenance)
-    assert [item["code"] for item in result.against()] == ([refuses] if refuses else [])
-    left = result.against(["reboot-guests", "reboot-ha"])
+    assert [item["code"] for item in result.find_blockers()] == ([refuses] if refuses else [])
+    left = result.find_blockers(["reboot-guests", "reboot-ha"])
     assert len(left) == (refuses == "reboot-ha"), "a power cut cannot be forced"
 
 
@@ -170,7 +171,7 @@ def test_no_force_reboots_the_guests_of_a_disarmed_ha_though_one_source_is_unrea
     else:
         world["nodes"]["pve2"]["ha"]["disarm"] = {"mode": "freeze"}
         facts["ha"] = None
-    left = answer(world, facts).against(["reboot-guests", "reboot-unread"])
+    left = answer(world, facts).find_blockers(["reboot-guests", "reboot-unread"])
     assert [item["code"] for item in left] == ["reboot-ha"]
 
 
@@ -191,23 +192,23 @@ def test_what_a_later_release_reports_besides_is_left_out():
 def test_a_guest_that_stopped_while_ha_is_disarmed_does_not_count():
     world, facts = under_ha(disarmed="freeze")
     facts["guests"] = {"101": WEB | {"runs": False}}
-    assert answer(world, facts).against() == []
+    assert answer(world, facts).find_blockers() == []
 
 
 def test_the_commands_around_a_reboot_with_ha_are_in_their_order():
     world, facts = under_ha(count=2)
     result = answer(world, facts, nodes=2)
-    assert [*result.by_hand] == [
+    assert [*result.manual_steps] == [
         "salt pve1 ha_manager.maintenance pve2",
         "salt pve1 ha_manager.disarm",
         "salt-run corosync.reboot pve2 force=reboot-quorum",
         "salt pve1 ha_manager.arm",
         "salt pve1 ha_manager.maintenance pve2 enable=False",
     ]
-    report = {"do": "ready", "cluster": "prod"} | ready.report({"pve2": result})
+    report = {"do": "ready", "cluster": "prod"} | ready.build_report({"pve2": result})
     shown = "\n".join(render.format_report(report))
     assert "  2. salt pve1 ha_manager.disarm\n  3. salt-run" in shown
-    assert [*answer(*under_ha()).by_hand] == [
+    assert [*answer(*under_ha()).manual_steps] == [
         "salt pve1 ha_manager.maintenance pve2",
         "salt-run corosync.reboot pve2",
         "salt pve1 ha_manager.maintenance pve2 enable=False",
@@ -322,30 +323,34 @@ def test_a_node_that_does_not_answer_is_not_ready():
     del world["nodes"]["pve2"]
     world["silent"] = ["pve2"]
     cluster = as_cluster(world, layout(nodes=3))
-    assert [item["code"] for item in ready.judge(cluster, "pve2", None).against()] == ["reboot-silent"]
+    assert [item["code"] for item in ready.assess_readiness(cluster, "pve2", None).find_blockers()] == [
+        "reboot-silent"
+    ]
     for error, helps in (("MemoryError", "restart"), ("'x' is not available.", "sync_all")):
-        (item,) = ready.judge(cluster, "pve2", None, error=error).against()
+        (item,) = ready.assess_readiness(cluster, "pve2", None, error=error).find_blockers()
         assert helps in item["remedy"]
 
 
 def test_the_first_to_go_has_the_fewest_guests_and_the_master_goes_last():
     world = observed(3)
     answers = {name: answer(world, name=name) for name in world["nodes"]}
-    assert ready.report(answers, last="pve1")["first"] == ["pve2", "pve3", "pve1"]
+    assert ready.build_report(answers, last="pve1")["first"] == ["pve2", "pve3", "pve1"]
 
 
 def test_the_details_of_a_node_are_a_command_on_its_cluster():
     """Also where the report is shown by a process that knows nothing of the call."""
     with commands.for_cluster("a"):
-        report = ready.report({name: answer(observed(2), name=name, nodes=2) for name in ("pve1", "pve2")})
+        report = ready.build_report(
+            {name: answer(observed(2), name=name, nodes=2) for name in ("pve1", "pve2")}
+        )
     lines = render.format_report({"do": "ready", "cluster": "prod"} | report)
     assert lines[-1] == "details: salt-run corosync.ready pve1 cluster=a"
 
 
 def test_what_is_forced_does_not_count():
     answers = {"pve2": answer(observed(2), nodes=2)}
-    assert (ready.report(answers)["result"], ready.report(answers)["retcode"]) == ("not yet", 1)
-    assert ready.report(answers, ["reboot-quorum"])["result"] == "ready"
+    assert (ready.build_report(answers)["result"], ready.build_report(answers)["retcode"]) == ("not yet", 1)
+    assert ready.build_report(answers, ["reboot-quorum"])["result"] == "ready"
 
 
 @pytest.mark.parametrize("cause", ["absent", "card", "no-port", "down", "prefix", "refused"])

@@ -13,52 +13,54 @@ def codes(report, severity="error"):
     return [item["code"] for item in report["findings"] if item["severity"] == severity]
 
 
-def removals(ports):
-    return [nodes for function, nodes, _ in ports.calls if function == "pvecm.delnode"]
+def removals(backend):
+    return [nodes for function, nodes, _ in backend.calls if function == "pvecm.delnode"]
 
 
-def edit(ports, old, new):
+def edit(backend, old, new):
     """Another file that everybody has and runs."""
-    for daemon in ports.sim.daemons.values():
+    for daemon in backend.sim.daemons.values():
         runs, text = daemon.runs, daemon.local.replace(old, new)
         daemon.start(text)
         daemon.cluster, daemon.runs = text, runs
 
 
 def test_a_node_that_is_off_is_taken_out_and_what_is_left_of_it_is_named():
-    ports = leaving()
-    assert remove(ports, test=True)["summary"] == format_message("take-out/test", node="pve3", member="pve1")
-    assert removals(ports) == []
-    report = remove(ports)
+    backend = leaving()
+    assert remove(backend, test=True)["summary"] == format_message(
+        "take-out/test", node="pve3", member="pve1"
+    )
+    assert removals(backend) == []
+    report = remove(backend)
     assert (report["result"], report["retcode"]) == ("removed", 0), report
-    assert removals(ports) == [["pve1"]]
+    assert removals(backend) == [["pve1"]]
     assert codes(report, "warning") == ["rebuild-old-key"] and codes(report, "info") == ["remove-in-pillar"]
-    ports.away["pve3"] = ports.clock  # it starts, and its own file still has all three
-    assert remove(ports, test=True)["summary"] == format_message("take-out/already", node="pve3")
-    report = remove(ports)
+    backend.away["pve3"] = backend.clock  # it starts, and its own file still has all three
+    assert remove(backend, test=True)["summary"] == format_message("take-out/already", node="pve3")
+    report = remove(backend)
     assert (report["result"], report["retcode"]) == ("already", 0), report
 
 
 def test_what_does_nothing_says_so_once():
     """The report follows at once; a line of progress would be the same sentence."""
-    ports = leaving()
-    assert remove(ports, test=True)["result"] == "test"
+    backend = leaving()
+    assert remove(backend, test=True)["result"] == "test"
     living = cluster("nominal", dead=(), nodes=THREE)
-    assert remove(living)["result"] == "refused" and living.said == ports.said == []
-    assert remove(ports)["summary"] == ports.said[-1]
+    assert remove(living)["result"] == "refused" and living.said == backend.said == []
+    assert remove(backend)["summary"] == backend.said[-1]
 
 
 def test_it_is_asked_until_every_node_runs_the_cluster_without_it():
-    ports = leaving()
-    ports.lags["pve2"] = 3.0
-    assert remove(ports)["result"] == "removed" and ports.clock > 3.0
-    ports = leaving()
-    ports.lags["pve2"] = 1e9
-    report = remove(ports)
+    backend = leaving()
+    backend.lags["pve2"] = 3.0
+    assert remove(backend)["result"] == "removed" and backend.clock > 3.0
+    backend = leaving()
+    backend.lags["pve2"] = 1e9
+    report = remove(backend)
     assert (report["result"], codes(report)) == ("failed", ["remove-failed"])
     assert report["findings"][0]["text"] == format_message("take-out/open", node="pve3", nodes=["pve2"])
-    ports.lags["pve2"] = ports.clock + 1
-    assert remove(ports)["result"] == "removed", "the same command goes on"
+    backend.lags["pve2"] = backend.clock + 1
+    assert remove(backend)["result"] == "removed", "the same command goes on"
 
 
 def test_a_node_that_the_pillar_does_not_have_any_more_is_taken_out_of_the_cluster():
@@ -101,14 +103,14 @@ def test_a_node_that_answers_but_does_not_run_is_taken_out_with_a_warning():
 
 @pytest.mark.parametrize("code", ["remove-guests", "remove-replication"])
 def test_guests_and_jobs_are_in_the_way_unless_forced(code):
-    ports = leaving()
+    backend = leaving()
     if code == "remove-guests":
-        ports.guests["pve3/qemu-server/100.conf"] = "b"
+        backend.guests["pve3/qemu-server/100.conf"] = "b"
     else:
-        ports.jobs["pve1"] = {"101-0": {"target": "pve3"}, "101-1": {"target": "pve2"}}
-    report = remove(ports)
+        backend.jobs["pve1"] = {"101-0": {"target": "pve3"}, "101-1": {"target": "pve2"}}
+    report = remove(backend)
     assert (report["result"], codes(report)) == ("refused", [code])
-    report = remove(ports, force=[code])
+    report = remove(backend, force=[code])
     assert report["result"] == "removed" and code in codes(report, "warning")
 
 
@@ -119,43 +121,43 @@ def test_the_commands_of_what_is_in_the_way():
 
 
 def test_a_living_run_goes_first_and_the_lock_of_a_dead_one_is_taken_over():
-    ports = leaving()
-    ports.busy = {"pve2": "7"}
-    report = remove(ports)
+    backend = leaving()
+    backend.busy = {"pve2": "7"}
+    report = remove(backend)
     assert (report["result"], codes(report)) == ("refused", ["run-busy"])
-    ports.over = frozenset({"7"})
-    assert remove(ports, test=True)["result"] == "test" and ports.busy == {"pve2": "7"}
-    report = remove(ports)
-    assert report["result"] == "removed" and ports.busy == {} and not ports.locks
+    backend.finished_runs = frozenset({"7"})
+    assert remove(backend, test=True)["result"] == "test" and backend.busy == {"pve2": "7"}
+    report = remove(backend)
+    assert report["result"] == "removed" and backend.busy == {} and not backend.locks
     assert "run-dead" in codes(report, "warning") + codes(report, "info")
 
 
 def test_a_quorum_device_goes_before_a_node_does():
-    ports = leaving()
-    edit(ports, "quorum {\n", "quorum {\n  device {\n    model: net\n  }\n")
-    report = remove(ports)
-    assert codes(report) == ["remove-qdevice"] and ports.calls == []
+    backend = leaving()
+    edit(backend, "quorum {\n", "quorum {\n  device {\n    model: net\n  }\n")
+    report = remove(backend)
+    assert codes(report) == ["remove-qdevice"] and backend.calls == []
     (item,) = [item for item in report["findings"] if item["code"] == "remove-qdevice"]
     assert item["data"] == {"nodes": ["pve1", "pve2"]} and "corosync.device" in item["remedy"]
 
 
 def test_of_two_nodes_the_one_that_is_left_gets_quorum_by_force_alone():
     """pvecm delnode needs quorum, and so does the move of a guest: the files change first."""
-    ports, how = leaving(nodes=THREE[:2]), {"node": "pve2", "names": THREE[:2]}
-    ports.guests = {"pve2/qemu-server/100.conf": "b"}
-    assert codes(remove(ports, **how)) == ["remove-no-quorum"]
-    ports.open = {(simulation.address("vrack", 2), 22)}
-    report = remove(ports, force=["remove-no-quorum"], **how)
-    assert (report["result"], codes(report), step_calls(ports)) == ("refused", ["remove-alive"], [])
-    ports.open = {(simulation.address("vrack", 2), 2222)}
-    ports.pvesr_find_ssh_ports = lambda *_name, **_call: {"port": 2222, "current": 2222}
-    assert codes(remove(ports, force=["remove-no-quorum"], **how)) == ["remove-alive"]
-    ports.open = set()
-    report = remove(ports, force=["remove-no-quorum"], **how)
-    acts = [call["step"]["act"] for _function, _nodes, call in step_calls(ports)]
+    backend, how = leaving(nodes=THREE[:2]), {"node": "pve2", "names": THREE[:2]}
+    backend.guests = {"pve2/qemu-server/100.conf": "b"}
+    assert codes(remove(backend, **how)) == ["remove-no-quorum"]
+    backend.open = {(simulation.address("vrack", 2), 22)}
+    report = remove(backend, force=["remove-no-quorum"], **how)
+    assert (report["result"], codes(report), step_calls(backend)) == ("refused", ["remove-alive"], [])
+    backend.open = {(simulation.address("vrack", 2), 2222)}
+    backend.pvesr_find_ssh_ports = lambda *_name, **_call: {"port": 2222, "current": 2222}
+    assert codes(remove(backend, force=["remove-no-quorum"], **how)) == ["remove-alive"]
+    backend.open = set()
+    report = remove(backend, force=["remove-no-quorum"], **how)
+    acts = [call["step"]["act"] for _function, _nodes, call in step_calls(backend)]
     assert (report["result"], acts) == ("removed", ["local", "publish"]), report
     assert "remove-guests" in codes(report, "warning")
-    assert removals(ports) == [] and ports.sim.quorate(["pve1"])
+    assert removals(backend) == [] and backend.sim.quorate(["pve1"])
 
 
 def test_nodes_that_do_not_see_each_other_get_no_quorum_by_a_removal():
@@ -163,32 +165,32 @@ def test_nodes_that_do_not_see_each_other_get_no_quorum_by_a_removal():
     assert (report["result"], codes(report)) == ("refused", ["remove-no-quorum"])
 
 
-def expecting(ports, votes):
-    edit(ports, "quorum {\n", f"quorum {{\n  expected_votes: {votes}\n")
-    return ports
+def expecting(backend, votes):
+    edit(backend, "quorum {\n", f"quorum {{\n  expected_votes: {votes}\n")
+    return backend
 
 
 @pytest.mark.parametrize("count", [2, 3])
 def test_a_number_of_votes_in_the_file_goes_with_the_node(count):
     """votequorum reads it in place of the nodelist: the others would go on waiting for the vote."""
-    ports = expecting(leaving(nodes=THREE[:count]), count)
-    report = remove(ports, THREE[count - 1], force=["remove-no-quorum"], names=THREE[:count])
-    assert (report["result"], removals(ports)) == ("removed", []), report
-    assert "expected_votes" not in ports.sim.daemons["pve1"].local
-    assert ports.sim.quorate(["pve1"]) or count == 3
+    backend = expecting(leaving(nodes=THREE[:count]), count)
+    report = remove(backend, THREE[count - 1], force=["remove-no-quorum"], names=THREE[:count])
+    assert (report["result"], removals(backend)) == ("removed", []), report
+    assert "expected_votes" not in backend.sim.daemons["pve1"].local
+    assert backend.sim.quorate(["pve1"]) or count == 3
 
 
 def test_an_answer_from_before_a_long_wait_does_not_refuse_the_removal():
     """The others answer at once, and see the node still; the one that is off is waited for."""
-    ports = cluster("nominal", dead=(), nodes=THREE)
-    gather = ports.gather
+    backend = cluster("nominal", dead=(), nodes=THREE)
+    gather = backend.gather
 
     def slow():
-        ports.gather = gather
+        backend.gather = gather
         seen = gather()[0]
-        ports.clock += 30
-        ports.sim.harm("pve3", "it is off")
+        backend.clock += 30
+        backend.sim.harm("pve3", "it is off")
         return seen.with_nodes(), []
 
-    ports.gather = slow
-    assert remove(ports)["result"] == "removed"
+    backend.gather = slow
+    assert remove(backend)["result"] == "removed"

@@ -29,7 +29,7 @@ def job(age, next_sync, duration=5, name="100-0", enabled="Yes", failures=0, sta
 
 def objection(*lines):
     described = replicas.describe_jobs(pve.pvesr_status(HEADER + "".join(lines)), NOW)
-    rows, wrong = checked(described, replicas.JOBS)
+    rows, wrong = checked(described, replicas.JOBS_SCHEMA)
     assert not wrong
     cluster = as_cluster(observed(3), layout(nodes=3))
     jobs = [replicas.Job(name, **row) for name, row in rows.items()]

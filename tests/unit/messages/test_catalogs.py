@@ -53,7 +53,7 @@ def test_a_file_of_a_node_is_quoted_without_its_escape_sequences():
 
 def test_what_is_typed_on_the_master_is_a_field():
     """So it names the cluster; an orchestration's short name may be a file of the operator's own."""
-    functions = "|".join(commands.OF_ONE)
+    functions = "|".join(commands.CLUSTER_FUNCTIONS)
     texts = [text for both in messages.MESSAGES.values() for text in both]
     pattern = rf"salt-run corosync\.({functions})\\b|orchestrate|(?<!{{add:)\\b(skip|force)=(?!$|{{given}})"
     assert [text for text in texts if re.search(pattern, text)] == []

@@ -11,7 +11,7 @@ from tests.support.source_trees import nodes
 
 #: arguments of ``found`` that are no values of a message.
 OPTIONS = {"severity", "forceable", "remedy", "command", "words"}
-ROOMS = ("run", "plan", "diagnosis", "adapters")
+ROOMS = ("run", "plan", "cluster", "verification", "diagnosis", "adapters")
 CALLS = [
     (path.relative_to(CORE), function, node)
     for room in ROOMS
@@ -51,7 +51,7 @@ def names_in(text):
     found = set()
     for _text, name, spec, _conversion in string.Formatter().parse(text):
         if name:
-            found |= names_in(spec) if name in messages.TYPED else {re.split(r"[.\[]", name)[0]}
+            found |= names_in(spec) if name in messages.COMMAND_FIELDS else {re.split(r"[.\[]", name)[0]}
     return found
 
 

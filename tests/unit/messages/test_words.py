@@ -32,8 +32,10 @@ WORDS = pathlib.Path(__file__).parent / "words"
 @pytest.fixture
 def written(monkeypatch):
     """The templates that were written, in a time zone that is everywhere the same."""
-    texts, write = set(), messages._write
-    monkeypatch.setattr(messages, "_write", lambda text, values: texts.add(text) or write(text, values))
+    texts, write = set(), messages._format_template
+    monkeypatch.setattr(
+        messages, "_format_template", lambda text, values: texts.add(text) or write(text, values)
+    )
     monkeypatch.setenv("TZ", "UTC")
     time.tzset()
     yield texts
@@ -98,18 +100,20 @@ def test_findings_of_a_test_of_ports(written):
 def test_findings_on_a_quorum_device(written):
     found = {}
     for name in ("odd", "silent", "cut", "two_node", "votes", "filtered", "namesake"):
-        ports = devices.cluster()
-        found[name] = devices.carry_out(getattr(devices, name)(ports) or ports)["findings"]
+        backend = devices.cluster()
+        found[name] = devices.carry_out(getattr(devices, name)(backend) or backend)["findings"]
     shared = devices.DEVICE | {"host": simulation.address("vrack", 99)}
     for name, wanted in {"none": None, "no minion": {"host": devices.HOST}, "shared": shared}.items():
         found[name] = devices.carry_out(devices.cluster(wanted))["findings"]
-    ports = devices.cluster()
-    found["no layout"] = device_state.check_whole(
-        topology.Topology(as_cluster(ports.gather()[0], ports.request.layout)), []
+    backend = devices.cluster()
+    found["no layout"] = device_state.check_all_healthy(
+        topology.Topology(as_cluster(backend.gather()[0], backend.request.layout)), []
     )
-    view = topology.Topology(as_cluster(ports.gather()[0], replace(ports.request.layout, cluster_name="-")))
+    view = topology.Topology(
+        as_cluster(backend.gather()[0], replace(backend.request.layout, cluster_name="-"))
+    )
     found["odd name"] = device_state.check_device(
-        view, ports.request.layout, devices.DEVICE | {"prefer": None}
+        view, backend.request.layout, devices.DEVICE | {"prefer": None}
     )
     keep(members_device, found, written)
 

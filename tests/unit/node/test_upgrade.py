@@ -117,7 +117,7 @@ errors, end = [], time.monotonic() + 2
 def work():
     while time.monotonic() < end:
         try:
-            from pve_corosync.history import run_report
+            from pve_corosync.history import outage_report
             from pve_corosync.members import rebuild
         except BaseException as exc:
             errors.append(repr(exc))

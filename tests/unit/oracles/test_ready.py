@@ -12,9 +12,9 @@ import random
 
 import pytest
 from pve_corosync.cluster.answers import checked
-from pve_corosync.diagnosis.situation import reference_layout
 from pve_corosync.members import ready
 from pve_corosync.pillar import schema
+from pve_corosync.pillar.layout import choose_reference_layout
 
 from tests.support import simulation
 from tests.support.clusters import as_cluster
@@ -93,9 +93,13 @@ class Site:
             facts["refused"] = refused(self.sim.daemons[node].local)
         observed = as_cluster(seen)
         layouts = {key: schema.resolve(loaded, key) for key in loaded["layouts"]}
-        layout = layouts[reference_layout(observed.in_force(layouts), loaded["layout"])]
-        own = ready.RebootFacts.read(checked(QUIET, ready.FACTS)[0]) if name in observed.answered else None
-        return ready.judge(observed.toward(layout), name, own).against()
+        layout = layouts[choose_reference_layout(observed.in_force(layouts), loaded["layout"])]
+        own = (
+            ready.RebootFacts.from_dict(checked(QUIET, ready.FACTS_SCHEMA)[0])
+            if name in observed.answered
+            else None
+        )
+        return ready.assess_readiness(observed.toward(layout), name, own).find_blockers()
 
     def harm(self, name):
         """What really becomes worse if a node is rebooted, "" for nothing; and whether it is whole then."""

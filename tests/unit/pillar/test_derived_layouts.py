@@ -33,7 +33,7 @@ def test_the_metrics_name_an_active_derived_layout():
     with build_site(DESIGNS["home lab"], 2, "bare") as site:
         site.type("salt-run corosync.failover avoid-cable")
         layouts = schema.resolve_all(schema.load(site.pillar))
-        facts = site.ports.gather()[0].node("pve1").facts
+        facts = site.backend.gather()[0].node("pve1").facts
         text = metrics.text(facts, layouts, "nominal", None, 0.0)
     assert 'layout_in_force{layout="avoid-cable"} 1' in text
     assert 'layout_in_force{layout="nominal"} 0' in text

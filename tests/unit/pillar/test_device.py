@@ -4,7 +4,7 @@ from dataclasses import replace
 
 import pytest
 from pve_corosync import conf as corosync_conf
-from pve_corosync.diagnosis import pillar_generator
+from pve_corosync import pillar_generator
 from pve_corosync.messages import format_message
 from pve_corosync.pillar import schema
 

@@ -148,7 +148,7 @@ def test_resolve():
             },
             "primary": "public",
             "networks": {"public": public, "vrack": vrack},
-            "left": [VRACK["pve1"], VRACK["pve2"]],
+            "abandoned_addresses": [VRACK["pve1"], VRACK["pve2"]],
         }
     )
 
@@ -173,9 +173,9 @@ def test_resolve_names_the_networks_that_a_layout_leaves(links, primary, left):
     data["layouts"] = {"nominal": row({0: "vrack", 1: "storage"}, "public"), "other": row(links, primary)}
     loaded = schema.load(data)
     addresses = schema.networks_of(loaded)
-    found = schema.resolve(loaded, "other").left
+    found = schema.resolve(loaded, "other").abandoned_addresses
     assert {name for name, rows in addresses.items() if {*rows.values()} & {*found}} == left
-    assert schema.resolve(loaded).left == []
+    assert schema.resolve(loaded).abandoned_addresses == []
 
 
 def test_resolve_writes_addresses_in_one_spelling():

@@ -4,7 +4,6 @@ import copy
 import datetime
 
 import pytest
-from pve_corosync import api
 from pve_corosync.findings import errors
 from pve_corosync.pillar import schema
 
@@ -101,7 +100,7 @@ def with_value(path, value):
 def told(pillar):
     """Validate, and hold the findings to their form; the master looks for the nodes before it validates."""
     if isinstance(pillar, dict):
-        api.members(schema.plain(pillar))
+        schema.map_minions(schema.plain(pillar))
     found = problems(pillar)
     for item in found:
         assert item["code"] and item["text"] and str(item["data"]["place"]).startswith("corosync"), item

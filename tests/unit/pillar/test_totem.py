@@ -4,12 +4,12 @@ import copy
 
 import pytest
 from pve_corosync import conf
-from pve_corosync.diagnosis import checklist
 from pve_corosync.findings import errors
 from pve_corosync.messages import format_message
 from pve_corosync.pillar import schema
 from pve_corosync.rules import every
 from pve_corosync.run.request import Request
+from pve_corosync.verification import checklist
 
 from tests.support import reported, simulation
 from tests.support.clusters import as_cluster, plan_to, with_link
@@ -59,16 +59,16 @@ def test_a_token_is_set_in_one_step_of_its_own_and_is_the_goal_then():
 
 
 def test_the_token_of_degraded_goes_with_it():
-    ports = cluster()
+    backend = cluster()
     given = run_pillar()
     given["layouts"]["degraded"]["token"] = 10000
-    ports.request = Request(given, "degraded")
-    assert run(ports)["result"] == "reached"
-    assert {conf.parse(d.local).get("totem.token") for d in ports.sim.daemons.values()} == {"10000"}
-    back = SimulatedCluster(Request(given, None), ports.sim)
-    ports.sim.dead.clear()
+    backend.request = Request(given, "degraded")
+    assert run(backend)["result"] == "reached"
+    assert {conf.parse(d.local).get("totem.token") for d in backend.sim.daemons.values()} == {"10000"}
+    back = SimulatedCluster(Request(given, None), backend.sim)
+    backend.sim.dead.clear()
     assert run(back)["result"] == "reached"
-    assert {conf.parse(d.local).get("totem.token") for d in ports.sim.daemons.values()} == {None}
+    assert {conf.parse(d.local).get("totem.token") for d in backend.sim.daemons.values()} == {None}
 
 
 def test_the_arithmetic_of_ha_follows():

@@ -55,7 +55,7 @@ VERDICT = {"kind": "no-quorum", "text": "prod has NO QUORUM. Way out:", "command
 )
 def test_the_last_line(report, lines):
     told = HEAD | {"result": "done", "summary": ""} | report
-    assert states.ending(Report.read(told)) == lines
+    assert states.format_ending(Report.read(told)) == lines
     assert max(map(len, lines)) <= tables.WIDTH
 
 

@@ -26,17 +26,19 @@ def state(**more):
 
 
 def test_state_table_aligns_and_shouts():
-    lines = tables.state_table([state(), state(node="pve2", answers=False), state(reload=2)])
+    lines = tables.format_state_table([state(), state(node="pve2", answers=False), state(reload=2)])
     assert lines[0].startswith("node  corosync") and set(lines[1]) <= {"-", " "}
     assert lines[2].split() == ["pve1", "active", "yes", "2/2", "6", "6", "?", "READ-ONLY", "armed"]
     assert "NO ANSWER" in lines[3]
-    assert "AN ERROR" in tables.state_table([state(answers=False, error="no code")])[2], "it did answer"
+    assert "AN ERROR" in tables.format_state_table([state(answers=False, error="no code")])[2], (
+        "it did answer"
+    )
     assert "6 (reload 2)" in lines[4]
 
 
 def test_versions_stand_only_where_they_differ_and_networks_are_columns():
     same, networks = state(cluster_file=6, writable=True), {"pve1": {"vrack": "up", "public": "NO ADDRESS"}}
-    lines = tables.state_table([same, same | {"node": "pve2", "answers": False}], networks)
+    lines = tables.format_state_table([same, same | {"node": "pve2", "answers": False}], networks)
     assert lines[0].split() == ["node", "corosync", "quorate", "votes", "/etc/pve", "HA", "vrack", "public"]
     assert lines[2].split(None, 7)[4:] == ["writable", "armed", "up", "NO ADDRESS"]
     assert lines[3].split() == ["pve2", "NO", "ANSWER", *"??????"]
@@ -44,20 +46,24 @@ def test_versions_stand_only_where_they_differ_and_networks_are_columns():
 
 def test_matrix_has_a_row_for_each_of_few_nodes_and_one_for_each_link_of_many():
     few = {"pve1": {"pve2": {0: "connected", 1: "down"}}, "pve2": None}
-    lines = tables.matrix_table(few)
+    lines = tables.format_matrix_table(few)
     assert lines[2].split(None, 2) == ["pve1", ".", "0 ok, 1 DOWN"]
     assert lines[3].split() == ["pve2", "?", "."]
     names = [f"n{n:02}" for n in range(12)]
     many = {a: {b: {0: "connected", 1: "down"} for b in names if b != a} for a in names}
-    lines = tables.matrix_table(many | {"n11": None})
+    lines = tables.format_matrix_table(many | {"n11": None})
     assert lines[0] == "link 0: 121 of 121 ways connected"
     assert lines[1].startswith("link 1: 0 of 121 ways connected; DOWN: n00->n01, ")
     assert lines[-1] == "no report from n11"
 
 
 def test_matrix_of_nodes_that_tell_nothing():
-    assert tables.matrix_table({"pve1": None}) == ["no node reports its links"]
-    assert tables.matrix_table({"pve1": {"pve2": {}}, "pve2": None})[2].split() == ["pve1", ".", "none"]
+    assert tables.format_matrix_table({"pve1": None}) == ["no node reports its links"]
+    assert tables.format_matrix_table({"pve1": {"pve2": {}}, "pve2": None})[2].split() == [
+        "pve1",
+        ".",
+        "none",
+    ]
 
 
 def test_findings_wrap_and_tell_the_remedy():
@@ -77,10 +83,10 @@ def test_steps_table_is_short():
         "deadline_s": 20,
         "wait": {"connected": {2: [["a", "b"]], 10: [["a", "b"]], 1: []}, "quorate": True, "writable": True},
     }
-    assert tables.steps_table([step, step | {"wait": {}}])[2].endswith(
+    assert tables.format_steps_table([step, step | {"wait": {}}])[2].endswith(
         "link 2, 10 up; quorum; /etc/pve  20 s"
     )
-    assert "version" in tables.steps_table([step | {"wait": {}}])[2]
+    assert "version" in tables.format_steps_table([step | {"wait": {}}])[2]
 
 
 def test_checklist():
@@ -88,14 +94,16 @@ def test_checklist():
         {"item": "quorum", "ok": True, "seen": "ok on 2 nodes", "expected": ""},
         {"item": "versions", "ok": False, "seen": "5, 6", "expected": "one"},
     ]
-    assert tables.checklist_table(items) == [
+    assert tables.format_checklist_table(items) == [
         "FAIL  versions  5, 6; expected: one",
         "ok    quorum    ok on 2 nodes",
     ]
     folded = ["FAIL  versions  5, 6; expected: one", "ok    quorum"]
-    assert tables.checklist_table(items, only_bad=True) == folded
-    assert tables.checklist_table(items[:1], only_bad=True) == ["exit checklist: all 1 checks passed"]
-    assert tables.checklist_table([]) == ["the exit checklist could not be run"]
+    assert tables.format_checklist_table(items, fold_passed=True) == folded
+    assert tables.format_checklist_table(items[:1], fold_passed=True) == [
+        "exit checklist: all 1 checks passed"
+    ]
+    assert tables.format_checklist_table([]) == ["the exit checklist could not be run"]
 
 
 def test_equal_diffs_are_shown_once():
@@ -212,17 +220,19 @@ def test_the_journal_never_breaks_a_run_that_is_to_be_copied():
 
 
 def test_progress_and_answers():
-    told = progress.line("  pve1: " + "some words of what it does " * 6 + "/a" * 50, 1.5, now=0).splitlines()
+    told = progress.format_line(
+        "  pve1: " + "some words of what it does " * 6 + "/a" * 50, 1.5, now=0
+    ).splitlines()
     assert len(told) > 2 and all(len(line) <= 80 for line in told[:-1]) and told[1].startswith(" " * 23)
     command = "salt-run corosync.journal jid=20261126171307678692"
-    assert command in progress.line("the report is lost, it is in the journal: " + command, 1.5, now=0)
-    line = progress.line("step 1/5", 1.234, now=0)
+    assert command in progress.format_line("the report is lost, it is in the journal: " + command, 1.5, now=0)
+    line = progress.format_line("step 1/5", 1.234, now=0)
     assert line.endswith("   1.23s  step 1/5") and line[2] == ":"
     good = {"seconds": {"quorate": 0.9, "version": 0.05, "write": 0.01, "total": 1.0}}
-    assert progress.answer("pve1", good, []) == "  pve1: ok (version 0.05 s, quorate 0.90 s)"
-    assert progress.answer("pve1", {}, ["not quorate"]) == "  pve1: FAILED: not quorate"
-    assert progress.answer("pve1", "Traceback\nboom", []) == "  pve1: boom"
-    assert progress.answer("pve1", "", []) == "  pve1: an empty answer"
+    assert progress.format_response("pve1", good, []) == "  pve1: ok (version 0.05 s, quorate 0.90 s)"
+    assert progress.format_response("pve1", {}, ["not quorate"]) == "  pve1: FAILED: not quorate"
+    assert progress.format_response("pve1", "Traceback\nboom", []) == "  pve1: boom"
+    assert progress.format_response("pve1", "", []) == "  pve1: an empty answer"
 
 
 def test_the_watch_shows_what_it_did_last_and_whether_it_has_looked_at_all():
@@ -230,17 +240,19 @@ def test_the_watch_shows_what_it_did_last_and_whether_it_has_looked_at_all():
     policy = {"failover": "degraded", "at_most": 3}
     state = State()
     report = {"do": "watch", "cluster": "prod", "summary": "armed", "findings": []}
-    screen = " ".join(render.format_report(report | {"watch": summary.shown(policy, state, 9.0)}))
+    screen = " ".join(
+        render.format_report(report | {"watch": summary.build_watch_status(policy, state, 9.0)})
+    )
     assert "no check yet" in screen and "reactor" in screen, screen
     said = {"code": "watch-healthy", "text": "all is well", "remedy": "", "time": 7.0}
     state = State(said=said, last={"do": "failover", "layout": "degraded", "ok": True, "time": 5.0})
-    screen = render.format_report(report | {"watch": summary.shown(policy, state, 9.0)})
+    screen = render.format_report(report | {"watch": summary.build_watch_status(policy, state, 9.0)})
     assert any(line.startswith("last move: failover to degraded, done ") for line in screen), screen
     assert "last check: 2 s ago: all is well" in screen
     assert "no check yet" not in " ".join(screen)
-    paused = summary.shown(policy, State(said=said, paused_until=600.0), 9.0)
+    paused = summary.build_watch_status(policy, State(said=said, paused_until=600.0), 9.0)
     assert paused["text"].startswith("paused until ") and not paused["last_check"]
-    off = summary.shown(None, State(), 9.0)
+    off = summary.build_watch_status(None, State(), 9.0)
     assert render.format_report(report | {"summary": off["text"], "watch": off}) == [f"prod: {off['text']}"]
 
 
@@ -264,12 +276,12 @@ def test_what_silent_nodes_could_not_be_asked_is_one_line():
         {"item": "versions", "ok": False, "seen": "5, 6", "expected": "one"},
         {"item": "answers", "ok": True, "seen": "", "expected": ""},
     ]
-    assert tables.checklist_table(items, only_bad=True) == [
+    assert tables.format_checklist_table(items, fold_passed=True) == [
         "FAIL  versions  5, 6; expected: one",
         "?     pve2, pve3 could not be asked: quorum, names",
         "ok    answers",
     ]
-    assert len(tables.checklist_table(items)) == 4
+    assert len(tables.format_checklist_table(items)) == 4
 
 
 def test_a_checklist_begins_with_the_verdict_where_there_is_one():
@@ -300,9 +312,9 @@ def test_no_control_character_reaches_the_terminal():
         assert "a31mb" in text and set(filter(lambda char: char < " " or "\x7f" <= char <= "\x9f", text)) == {
             "\n"
         }
-    assert progress.line(EVIL, 1.0, 0).endswith("  a31mb")
-    assert progress.answer("pve1", EVIL, []) == "  pve1: a31mb"
-    lacking = progress.answer("pve1", {"ok": False}, [EVIL])
+    assert progress.format_line(EVIL, 1.0, 0).endswith("  a31mb")
+    assert progress.format_response("pve1", EVIL, []) == "  pve1: a31mb"
+    lacking = progress.format_response("pve1", {"ok": False}, [EVIL])
     assert lacking == "  pve1: FAILED: a31mb"
 
 

@@ -7,9 +7,10 @@ import time
 
 import pytest
 from pve_corosync import commands, render
-from pve_corosync.diagnosis import situation, verdict
-from pve_corosync.diagnosis.journal import past_run as past_row
+from pve_corosync.cluster import state_rows
+from pve_corosync.diagnosis import verdict
 from pve_corosync.findings import finding
+from pve_corosync.history.journal import summarize_run as past_row
 from pve_corosync.render import states, tables
 from pve_corosync.rules import every
 from pve_corosync.run.apply import apply
@@ -45,8 +46,8 @@ def test_status_and_plan_fit(count, dead):
         "do": "status",
         "cluster": "prod",
         "in_force": ["nominal"],
-        "state": situation.state_now(as_cluster(observed)),
-        "matrix": situation.matrix(as_cluster(observed)),
+        "state": state_rows.list_node_states(as_cluster(observed)),
+        "matrix": state_rows.build_link_matrix(as_cluster(observed)),
         "findings": findings,
         "verdict": verdict.of_request(request, as_cluster(observed), findings),
     }
@@ -61,14 +62,14 @@ def test_status_and_plan_fit(count, dead):
 def test_a_run_and_its_journal_fit(count, fails):
     sim = world(count, {"vrack"})
     request = Request(pillar(names(count)), "degraded")
-    ports = SimulatedCluster(request, sim)
+    backend = SimulatedCluster(request, sim)
     if fails:
-        ports.lost_calls = {(name, 1, "") for name in names(count)}
-        ports.deaf = set(names(count)[1:])
-    report = apply(request, ports, jid="20261126030000000000")
+        backend.lost_calls = {(name, 1, "") for name in names(count)}
+        backend.deaf = set(names(count)[1:])
+    report = apply(request, backend, jid="20261126030000000000")
     assert wide({"do": "apply"} | report) == []
     notes = [
-        {"time": 1763900000.0, "at": 1.0, "jid": "2026", "cluster": "prod"} | note for note in ports.notes
+        {"time": 1763900000.0, "at": 1.0, "jid": "2026", "cluster": "prod"} | note for note in backend.notes
     ]
     run = past_row(notes, True)
     assert wide({"do": "journal", "findings": [], "runs": [run]}) == []
@@ -116,16 +117,16 @@ def test_an_orchestration_fits_behind_what_salt_puts_before_it(nodes, fails):
     if fails:
         report |= {"result": "failed", "summary": "stopped in step 1 of 5: " + "word " * 20, "findings": []}
         report |= {
-            "state": situation.state_now(as_cluster(observed)),
-            "matrix": situation.matrix(as_cluster(observed)),
+            "state": state_rows.list_node_states(as_cluster(observed)),
+            "matrix": state_rows.build_link_matrix(as_cluster(observed)),
         }
         report |= {"next": [f"go on:   {ORCHESTRATION}"], "steps": []}
     else:
         report |= apply(request, SimulatedCluster(request, sim), jid="20261126030000000000")
-    lines = render.format_report(report, states.IN_STATE)
+    lines = render.format_report(report, states.COMMENT_WIDTH)
     assert [line for line in lines if len(line) > 66] == [] and lines
     assert not fails or nodes[0] != "pve1" or "READ-ONLY" in "\n".join(lines), "no word of a table breaks"
-    assert tables._ROOM.get() == tables.WIDTH, "and nothing else becomes narrow by it"
+    assert tables._CURRENT_WIDTH.get() == tables.WIDTH, "and nothing else becomes narrow by it"
 
 
 ORCHESTRATION = """salt-run state.orchestrate orch.failover pillar='{"cluster": "prod", "skip": ["pve3"]}'"""
@@ -176,7 +177,7 @@ def test_a_state_that_leaves_the_cluster_where_it_is_says_why_and_how_it_ends():
 
 
 def test_a_comment_of_a_state_fits_and_its_commands_are_whole():
-    text = states.for_state(
+    text = states.wrap_comment(
         "prod has NO QUORUM: pve1 and pve2 do not reach each other over vrack. Way out, over public:\n"
         f"  {ORCHESTRATION}\n"
         "another thing that has its remedy in words -> correct corosync:nodes:pve1:minion in the pillar"
@@ -185,7 +186,7 @@ def test_a_comment_of_a_state_fits_and_its_commands_are_whole():
     assert max(map(len, lines)) <= 66
     assert "  salt-run state.orchestrate orch.failover \\" in lines
     assert " ".join(text.split()).endswith("corosync:nodes:pve1:minion in the pillar")
-    assert states.for_state("") == "" and states.for_state("reached already") == "reached already"
+    assert states.wrap_comment("") == "" and states.wrap_comment("reached already") == "reached already"
 
 
 def test_what_an_orchestration_is_given_stays_in_one_piece():
@@ -193,7 +194,7 @@ def test_what_an_orchestration_is_given_stays_in_one_piece():
         remedy = f"salt pve2 test.ping; to go on without it: {commands.argument('skip', 'pve2')}"
     item = finding("node-silent", "pve2 is silent", remedy=remedy)
     report = {"do": "x", "summary": "s", "findings": [item], "command": ORCHESTRATION}
-    for width in (tables.WIDTH, states.IN_STATE):
+    for width in (tables.WIDTH, states.COMMENT_WIDTH):
         lines = render.format_report(report, width)
         assert [line for line in lines if """pillar='{"skip": ["pve2"]}'""" in line]
         assert max(map(len, lines)) <= width
@@ -204,13 +205,13 @@ def test_what_an_orchestration_is_given_stays_in_one_piece():
 )
 def test_a_short_command_in_a_sentence_stays_in_one_piece(command):
     for before in range(60):
-        lines = tables.wrapped("x " * before + command + "; and so on")
+        lines = tables.wrap_text("x " * before + command + "; and so on")
         assert command in "\n".join(lines) and max(map(len, lines)) <= tables.WIDTH
 
 
 def test_a_long_command_can_be_copied():
     command = 'salt-run state.orchestrate orch.failover pillar=\'{"skip": ["' + "a" * 30 + "\"]}' " + "b" * 40
-    lines = tables.command_lines(command)
+    lines = tables.format_command_lines(command)
     assert all(line.endswith(" \\") for line in lines[:-1]) and len(lines) > 1
     assert " ".join(" ".join(line.removesuffix(" \\").split()) for line in lines) == command
 

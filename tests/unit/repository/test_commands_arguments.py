@@ -15,7 +15,8 @@ from tests.support.clusters import as_cluster
 
 pytest.importorskip("salt")
 
-from pve_corosync import api, commands
+from pve_corosync import commands
+from pve_corosync.api import arguments
 from pve_corosync.diagnosis import status, verdict
 from pve_corosync.pillar import schema
 from pve_corosync.render import tables
@@ -82,11 +83,11 @@ def call(folder, name, words):
     bound = inspect.signature(function).bind(*args, **kwargs)
     for argument, value in bound.arguments.items() if (folder, name) in OURS else ():
         if argument in function.__annotations__ and not re.search(f"{VALUE}|…", str(value)):
-            kind = api.kind_of(function.__annotations__[argument])[0]
+            kind = arguments.get_argument_type(function.__annotations__[argument])[0]
             several = (
                 inspect.signature(function).parameters[argument].kind is inspect.Parameter.VAR_POSITIONAL
             )
-            bound.arguments[argument] = [kind.read(row) for row in value] if several else kind.read(value)
+            bound.arguments[argument] = [kind.parse(row) for row in value] if several else kind.parse(value)
     if name == "state.orchestrate" and VALUE not in args[0]:
         wanted = ORCHESTRATIONS[args[0].rpartition(".")[2]]
         unknown = [key for key in kwargs.get("pillar", {}) if f"'{key}'" not in wanted]
@@ -115,7 +116,7 @@ def typed(line):
 def find_commands(text):
     """Yield each command of a text that can be tried: its words, and the index of its function."""
     for match in IN_TEXT.finditer(text):
-        words = tables.words(match[0].strip(" .:"))
+        words = tables.split_command(match[0].strip(" .:"))
         first = 1 if words[0] in ("salt-run", "salt-call") else 2
         first += sum(word.startswith("-") for word in words)
         if len(words) <= first or not re.fullmatch(r"[a-z_]+\.[a-z_]+", words[first]):

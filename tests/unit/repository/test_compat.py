@@ -15,7 +15,7 @@ pytest.importorskip("salt")
 import interface  # noqa: E402
 import pve_corosync  # noqa: E402
 import record  # noqa: E402
-from pve_corosync import api
+from pve_corosync.api import arguments
 from pve_corosync.pillar import schema
 from pve_corosync.run import probe  # noqa: E402
 from pve_corosync.run.request import Request  # noqa: E402
@@ -115,10 +115,15 @@ def test_every_tag_is_still_sent(tag):
 
 @pytest.mark.parametrize(
     "kind, given, taken",
-    [(api.SomeNames, "", []), (api.SomeNames, False, []), (api.Flag, 1, True), (api.Flag, 0, False)],
+    [
+        (arguments.SomeNames, "", []),
+        (arguments.SomeNames, False, []),
+        (arguments.Flag, 1, True),
+        (arguments.Flag, 0, False),
+    ],
 )
 def test_what_was_given_for_nothing_and_for_yes_still_is(kind, given, taken):
-    assert api.kind_of(kind)[0].read(given) == taken
+    assert arguments.get_argument_type(kind)[0].parse(given) == taken
 
 
 @pytest.mark.parametrize("function", ["rebuild", "remove"])
@@ -131,8 +136,8 @@ def test_what_needs_a_node_says_so_with_exit_code_2(function):
 
 def test_a_confirmation_of_none_is_none():
     runner = interface.loaded(interface.REPO / "_runners/corosync.py")
-    kind, none = api.kind_of(runner.apply.__annotations__["confirm"])
-    assert none and kind.read(0) == 0
+    kind, none = arguments.get_argument_type(runner.apply.__annotations__["confirm"])
+    assert none and kind.parse(0) == 0
 
 
 def test_a_pillar_that_was_taken_is_not_refused():

@@ -15,18 +15,22 @@ ORDER = (
     "base",
     "messages",
     "",
+    "api",
     "render",
     "conf",
     "tools",
     "cluster",
     "rules",
     "plan",
+    "history",
+    "verification",
     "diagnosis",
+    "pillar_generator",
     "run",
     "adapters",
 )
 ALLOWED = {room: set(ORDER[:place]) for place, room in enumerate(ORDER)} | {
-    "node": {"base", "messages", "", "render", "conf", "tools", "cluster"},
+    "node": {"base", "messages", "", "api", "render", "conf", "tools", "cluster"},
     "adapters": set(ORDER[:-1]) | {"node"},
 }
 ALLOWED |= {room: {*ORDER, "node"} | others for room, others in EXTRAS.items()}
@@ -49,7 +53,7 @@ def room(path):
 
 
 def beside(name):
-    return "base" if name in BASE else ""
+    return "base" if name in BASE else name if name == "pillar_generator" else ""
 
 
 def imported(path):

@@ -32,10 +32,10 @@ def fired():
     for path in CODE:
         for node in nodes(path):
             if isinstance(node, ast.Call) and node.args:
-                # ports.note("x"), or quietly(ports.note, "x")
+                # backend.write_journal("x"), or quietly(backend.write_journal, "x")
                 for called, given in zip([node.func, *node.args], node.args):
                     name = called.attr if isinstance(called, ast.Attribute) else getattr(called, "id", "")
-                    if name == "note" and (event := name_of(given)):
+                    if name in ("note", "write_journal") and (event := name_of(given)):
                         yield event
 
 

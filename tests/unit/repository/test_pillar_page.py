@@ -5,7 +5,7 @@ import pathlib
 import re
 
 import yaml
-from pve_corosync import api
+from pve_corosync.api.settings import SETTINGS
 from pve_corosync.pillar import link_options, schema
 from pve_corosync.pillar.keys import TABLE, WATCH
 from pve_corosync.pillar.validation import Reading
@@ -30,7 +30,7 @@ def test_the_page_of_the_watch_shows_the_defaults():
 def test_the_page_on_installing_has_every_setting_of_the_master():
     text = (DOCS / "install.md").read_text(encoding="utf-8").split("## Settings of the master")[1]
     rows = re.findall(r"^\| `(\w+)` \| `?([*\d]+)`? \|", text.split("\n## ")[0], re.M)
-    assert dict(rows) == {name: str(value) for name, value in api.SETTINGS.items()}
+    assert dict(rows) == {name: str(value) for name, value in SETTINGS.items()}
 
 
 def merged(one, two):

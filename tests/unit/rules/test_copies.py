@@ -84,7 +84,7 @@ def test_an_empty_file_of_a_running_node_keeps_no_other_from_starting():
     seen = simulation.Sim({0: "vrack"}, masterless_request.NODES).observed()
     seen["nodes"]["pve3"] |= {"runtime": None, "quorum": None, "corosync": {"state": "failed"}}
     seen["nodes"]["pve2"]["local"] = {"version": None, "sha256": "e3b0", "text": ""}
-    step, why = start.safe_start(masterless_request.request("pve3"), as_cluster(seen))
+    step, why = start.plan_safe_start(masterless_request.request("pve3"), as_cluster(seen))
     assert why == [] and step.conf == seen["nodes"]["pve1"]["local"]["text"]
 
 

@@ -5,7 +5,7 @@ Every fault that the cases of the rules know is given to one of three nodes with
 
 import copy
 
-from pve_corosync.diagnosis import failover
+from pve_corosync.diagnosis import failover_search
 
 from tests.support import rules_world
 from tests.support.clusters import as_cluster, layouts_of
@@ -57,7 +57,7 @@ def test_a_fault_of_one_node_costs_that_node_at_most(monkeypatch):
     layouts = layouts_of(rules_world.pillar(NODES))
     tried, refused = 0, {}
     for case, node, world in with_faults():
-        way = failover.search(layouts, as_cluster(world), "nominal")
+        way = failover_search.search_failover(layouts, as_cluster(world), "nominal")
         tried += 1
         if way.layout != "degraded" or {*way.skip} - {node}:
             refused.setdefault(case, (node, way))

@@ -3,7 +3,7 @@
 import json
 
 import pytest
-from pve_corosync import api
+from pve_corosync.api.errors import RunError
 from pve_corosync.messages import format_message
 from pve_corosync.run.request import Request
 
@@ -21,32 +21,32 @@ from tests.support.simulated_cluster import (
 
 
 def test_failover_reaches_and_returns():
-    ports = cluster()
-    report = run(ports)
+    backend = cluster()
+    report = run(backend)
     assert (report["result"], report["retcode"]) == ("reached", 0), report
     assert [item["code"] for item in report["findings"]] == ["link-dead"]
-    assert as_cluster(ports.sim.observed()).in_force(ports.request.layouts()) == ["degraded"]
-    assert not ports.locks
+    assert as_cluster(backend.sim.observed()).in_force(backend.request.layouts()) == ["degraded"]
+    assert not backend.locks
     assert report["seconds"]["quorate"] < report["seconds"]["total"]
-    assert "takes_over" not in ports.calls[0][2]
-    versions = {daemon.version for daemon in ports.sim.daemons.values()}
+    assert "takes_over" not in backend.calls[0][2]
+    versions = {daemon.version for daemon in backend.sim.daemons.values()}
     assert versions == {report["to_version"]}
 
-    back = SimulatedCluster(Request(pillar(), None), ports.sim)
-    ports.sim.dead.clear()
+    back = SimulatedCluster(Request(pillar(), None), backend.sim)
+    backend.sim.dead.clear()
     assert run(back)["result"] == "reached"
-    assert as_cluster(ports.sim.observed()).in_force(back.request.layouts()) == ["nominal"]
-    assert not ports.sim.lost
+    assert as_cluster(backend.sim.observed()).in_force(back.request.layouts()) == ["nominal"]
+    assert not backend.sim.lost
 
 
 def test_what_is_lost_is_told_before_and_after():
     """A run that begins right after the cut still finds quorum on every node."""
-    ports = cluster()
-    run(ports)
-    assert format_message("quorum-gone", step=1) in " ".join(ports.said)
+    backend = cluster()
+    run(backend)
+    assert format_message("quorum-gone", step=1) in " ".join(backend.said)
 
-    ports = cluster()
-    gather = ports.gather
+    backend = cluster()
+    gather = backend.gather
 
     def unnoticed():
         observed, findings = gather()[0].to_dict(), []
@@ -55,14 +55,14 @@ def test_what_is_lost_is_told_before_and_after():
             facts["pmxcfs"] |= {"writable": True}
         return as_cluster(observed), findings
 
-    ports.gather, ports.loses = unnoticed, {("pve1", 1): 0.8}
-    report = run(ports)
-    assert format_message("quorum-may-go", step=1) in " ".join(ports.said)
+    backend.gather, backend.loses = unnoticed, {("pve1", 1): 0.8}
+    report = run(backend)
+    assert format_message("quorum-may-go", step=1) in " ".join(backend.said)
     assert format_message("reached/without", nodes=["pve1"], seconds=0.8) in report["summary"]
     assert report["without_quorum"] == {"pve1": 0.8}
 
-    ports = cluster(dead=())
-    assert format_message("loss/none") in " ".join(ports.said if run(ports) else ())
+    backend = cluster(dead=())
+    assert format_message("loss/none") in " ".join(backend.said if run(backend) else ())
 
 
 @pytest.mark.parametrize("port", [5405, 5407, 5412, 6000])
@@ -70,36 +70,36 @@ def test_any_port_of_the_new_link_brings_the_quorum_back(port):
     """The first step adds a link of its own, and must keep off that port."""
     data = pillar()
     data["layouts"]["degraded"]["links"][0]["port"] = port
-    ports = SimulatedCluster(Request(data, "degraded"), simulation.Sim({0: "vrack"}, NODES, dead=["vrack"]))
-    assert run(ports)["result"] == "reached"
-    assert {daemon.ports[0] for daemon in ports.sim.daemons.values()} == {port}
+    backend = SimulatedCluster(Request(data, "degraded"), simulation.Sim({0: "vrack"}, NODES, dead=["vrack"]))
+    assert run(backend)["result"] == "reached"
+    assert {daemon.backend[0] for daemon in backend.sim.daemons.values()} == {port}
 
 
 def test_a_refused_plan_calls_no_node():
-    ports = cluster(silent=["pve2"])
-    report = run(ports)
+    backend = cluster(silent=["pve2"])
+    report = run(backend)
     assert (report["result"], report["retcode"]) == ("refused", 1)
     assert "node-silent" in [item["code"] for item in report["findings"]]
     assert report["matrix"]["pve2"] is None
-    assert ports.calls == []
+    assert backend.calls == []
 
 
 def test_a_refused_file_writes_nothing_and_gives_the_locks_back():
-    ports = cluster()
-    ports.stage_says["pve2"] = "parse error"
-    report = run(ports)
+    backend = cluster()
+    backend.stage_says["pve2"] = "parse error"
+    report = run(backend)
     assert report["result"] == "failed" and report["findings"][0]["code"] == "stage-failed"
-    assert step_calls(ports) == []
-    assert [call[0] for call in ports.calls] == ["corosync.stage", "corosync.finish"]
-    assert not ports.locks
-    assert as_cluster(ports.sim.observed()).in_force(ports.request.layouts()) == ["nominal"]
+    assert step_calls(backend) == []
+    assert [call[0] for call in backend.calls] == ["corosync.stage", "corosync.finish"]
+    assert not backend.locks
+    assert as_cluster(backend.sim.observed()).in_force(backend.request.layouts()) == ["nominal"]
 
 
 @pytest.mark.parametrize("number, dead", [(1, ["vrack"]), (2, ["vrack"]), (3, ["vrack"]), (1, [])])
 def test_a_failing_step_stops_and_tells(number, dead):
-    ports = cluster(dead=dead)
-    ports.fails["pve2", number] = "disk full"
-    report = run(ports)
+    backend = cluster(dead=dead)
+    backend.fails["pve2", number] = "disk full"
+    report = run(backend)
     assert (report["result"], report["retcode"]) == ("failed", 1)
     case = "stopped-in-step/quorum" if dead else "stopped-in-step"  # all daemons took the step
     assert report["summary"] == format_message(case, number=number, count=5 if dead else 4)
@@ -107,44 +107,44 @@ def test_a_failing_step_stops_and_tells(number, dead):
     assert report["findings"][0]["code"] == "step-failed"
     assert "no-quorum" not in [item["code"] for item in report["findings"]], "that was before the run"
     assert "pve2: disk full" in report["findings"][0]["text"]
-    assert {call[2]["step"]["number"] for call in step_calls(ports)} == set(range(1, number + 1))
+    assert {call[2]["step"]["number"] for call in step_calls(backend)} == set(range(1, number + 1))
     assert report["next"][0] == "go on:   salt-run corosync.apply degraded"
     assert report["state"] and report["matrix"]
-    assert not ports.locks
+    assert not backend.locks
 
-    assert len([call for call in ports.calls if call[0] == "corosync.stage"]) == 1, "it is not tried again"
+    assert len([call for call in backend.calls if call[0] == "corosync.stage"]) == 1, "it is not tried again"
 
-    again = SimulatedCluster(Request(pillar(), "degraded"), ports.sim)
+    again = SimulatedCluster(Request(pillar(), "degraded"), backend.sim)
     assert run(again)["result"] == "reached"
 
 
 def test_a_lost_answer_is_fetched_without_doing_the_step_twice():
-    ports = cluster()
-    ports.lost_answers.add(("pve1", 1, ""))
-    report = run(ports)
+    backend = cluster()
+    backend.lost_answers.add(("pve1", 1, ""))
+    report = run(backend)
     assert report["result"] == "reached", report
-    asked = [call for call in ports.calls if call[0] == "corosync.outcome"]
+    asked = [call for call in backend.calls if call[0] == "corosync.outcome"]
     assert [(call[1], call[2]["number"]) for call in asked] == [(["pve1"], 1)]
-    assert len([call for call in step_calls(ports) if call[2]["step"]["number"] == 1]) == 1
+    assert len([call for call in step_calls(backend) if call[2]["step"]["number"] == 1]) == 1
 
 
 def test_a_lost_call_is_made_again():
-    ports = cluster()
-    ports.lost_calls.add(("pve2", 1, ""))
-    report = run(ports)
+    backend = cluster()
+    backend.lost_calls.add(("pve2", 1, ""))
+    report = run(backend)
     assert report["result"] == "reached", report
-    assert [call[1] for call in step_calls(ports)][:2] == [["pve1", "pve2"], ["pve2"]]
+    assert [call[1] for call in step_calls(backend)][:2] == [["pve1", "pve2"], ["pve2"]]
     assert report["done"][0]["seconds"] < 5, "it is noticed at once"
 
 
 def test_a_node_that_stays_away_ends_the_run_in_bounded_time():
-    ports = cluster()
-    take = ports.carry_out
-    ports.carry_out = lambda name, step, writer, phase: (
-        ports.deaf.add("pve2"),
+    backend = cluster()
+    take = backend.carry_out
+    backend.carry_out = lambda name, step, writer, phase: (
+        backend.deaf.add("pve2"),
         take(name, step, writer, phase),
     )[1]
-    report = run(ports)
+    report = run(backend)
     assert report["result"] == "failed"
     assert [item["code"] for item in report["findings"][:1]] == ["step-unanswered"]
     longest = 20 + SETTINGS["step_margin"] + SETTINGS["outcome_patience"]
@@ -152,30 +152,30 @@ def test_a_node_that_stays_away_ends_the_run_in_bounded_time():
 
 
 def test_finish_and_the_journal_survive_an_interruption():
-    ports = cluster()
+    backend = cluster()
 
     def interrupted(*_):
         raise KeyboardInterrupt
 
-    ports.carry_out = interrupted
+    backend.carry_out = interrupted
     with pytest.raises(KeyboardInterrupt):
-        run(ports)
-    assert ports.calls[-1][0] == "corosync.finish" and not ports.locks
-    assert (ports.notes[-1]["event"], ports.notes[-1]["result"]) == ("ended", "interrupted")
+        run(backend)
+    assert backend.calls[-1][0] == "corosync.finish" and not backend.locks
+    assert (backend.notes[-1]["event"], backend.notes[-1]["result"]) == ("ended", "interrupted")
 
 
 def test_a_false_checklist_is_a_failure_though_all_steps_are_done():
-    ports = cluster("degraded", dead=())
-    real = ports.gather
+    backend = cluster("degraded", dead=())
+    real = backend.gather
 
     def gather():
         observed, findings = real()[0].to_dict(), []
-        if step_calls(ports):
+        if step_calls(backend):
             observed["nodes"]["pve2"]["pmxcfs"]["writable"] = False
         return as_cluster(observed), findings
 
-    ports.gather = gather
-    report = run(ports)
+    backend.gather = gather
+    report = run(backend)
     assert (report["result"], report["retcode"]) == ("failed", 1)
     assert report["findings"][0]["code"] == "layout-not-reached"
     assert report["findings"][0]["data"]["items"] == ["cluster file system"]
@@ -184,7 +184,7 @@ def test_a_false_checklist_is_a_failure_though_all_steps_are_done():
 
 def test_a_skipped_node_is_not_staged_and_asked_at_the_end_only():
     nodes = ("pve1", "pve2", "pve3")
-    ports = cluster(
+    backend = cluster(
         nodes=nodes,
         dead=(
             ("vrack", "pve1", "pve3"),
@@ -195,18 +195,18 @@ def test_a_skipped_node_is_not_staged_and_asked_at_the_end_only():
         silent=["pve3"],
         skip=["pve3"],
     )
-    report = run(ports)
+    report = run(backend)
     assert report["result"] == "reached", report
-    assert [call[0] for call in ports.calls if "pve3" in call[1]] == ["corosync.facts"]
+    assert [call[0] for call in backend.calls if "pve3" in call[1]] == ["corosync.facts"]
     assert report["done"][0]["nodes"].keys() == {"pve1", "pve2"}
 
 
 def test_a_restart_writes_all_files_before_any_daemon_restarts():
-    ports = cluster("degraded", dead=(), strategy="restart")
-    report = run(ports)
+    backend = cluster("degraded", dead=(), strategy="restart")
+    report = run(backend)
     assert report["path"] == "restart"
     phases = [
-        (call[2]["phase"], call[1]) for call in step_calls(ports) if call[2]["step"]["act"] == "restart"
+        (call[2]["phase"], call[1]) for call in step_calls(backend) if call[2]["step"]["act"] == "restart"
     ]
     assert phases[0] == ("files", ["pve1", "pve2"])
     assert {phase for phase, _ in phases[1:]} == {"restart"}
@@ -217,66 +217,69 @@ def test_a_restart_writes_all_files_before_any_daemon_restarts():
 
 
 def test_the_lock_of_a_dead_run_is_taken_over():
-    ports = cluster()
-    ports.busy, ports.over = {"pve2": "20261122-again"}, frozenset(["20261122", "20261122-again"])
-    report = run(ports)
+    backend = cluster()
+    backend.busy, backend.finished_runs = (
+        {"pve2": "20261122-again"},
+        frozenset(["20261122", "20261122-again"]),
+    )
+    report = run(backend)
     assert report["result"] == "reached", report
-    assert ports.taken_over == [("pve2", ["20261122-again"])] and not ports.locks
+    assert backend.taken_over == [("pve2", ["20261122-again"])] and not backend.locks
     (row,) = [item for item in report["before"] if item["code"] == "run-dead"]
     assert row["severity"] == "info" and "20261122-again" in row["text"] and "pve2" in row["text"]
 
 
 def test_the_plan_starts_from_what_a_dead_run_still_did():
     """Its last step ends after the first look; without a second one, the same version had two contents."""
-    ports = cluster()
-    ports.busy, ports.over = {"pve2": "20261122"}, frozenset(["20261122"])
+    backend = cluster()
+    backend.busy, backend.finished_runs = {"pve2": "20261122"}, frozenset(["20261122"])
 
     def late():
         text = simulation.conf({0: "vrack"}, NODES, 6).replace("secauth: on", "secauth: on\n  token: 5000")
-        for daemon in ports.sim.daemons.values():
+        for daemon in backend.sim.daemons.values():
             daemon.local = text
 
-    ports.in_flight["pve2"] = late
-    first = ports.sim.observed()["nodes"]["pve2"]["runtime"]["version"]
-    report = run(ports)
+    backend.in_flight["pve2"] = late
+    first = backend.sim.observed()["nodes"]["pve2"]["runtime"]["version"]
+    report = run(backend)
     assert report["result"] == "reached", report
     assert (first, report["from_version"]) == (5, 6)
 
 
 def test_a_dead_run_whose_step_does_not_end_is_in_the_way():
-    ports = cluster()
-    ports.busy, ports.over = {"pve2": "20261122"}, frozenset(["20261122"])
-    ports.stage_says["pve2"] = "this node is carrying out a step"
-    report = run(ports)
+    backend = cluster()
+    backend.busy, backend.finished_runs = {"pve2": "20261122"}, frozenset(["20261122"])
+    backend.stage_says["pve2"] = "this node is carrying out a step"
+    report = run(backend)
     assert report["result"] == "refused"
     assert [i["code"] for i in report["findings"] if i["severity"] == "error"] == ["stage-failed"], report
-    assert not [call for call in ports.calls if call[0] == "corosync.step"] and not ports.locks
+    assert not [call for call in backend.calls if call[0] == "corosync.step"] and not backend.locks
 
 
 def test_the_lock_of_a_run_that_is_not_known_here_is_respected():
-    ports = cluster()
-    ports.busy, ports.over = {"pve2": "salt-call-7"}, frozenset(["20261122"])
-    report = run(ports)
+    backend = cluster()
+    backend.busy, backend.finished_runs = {"pve2": "salt-call-7"}, frozenset(["20261122"])
+    report = run(backend)
     assert report["result"] == "refused"
-    assert "run-busy" in [item["code"] for item in report["findings"]] and ports.calls == []
+    assert "run-busy" in [item["code"] for item in report["findings"]] and backend.calls == []
 
 
 def test_a_restart_again_restarts_also_where_all_is_as_wanted():
-    ports = cluster("nominal", dead=(), strategy="restart")
-    assert run(ports)["result"] == "already"
-    ports = cluster("nominal", dead=(), strategy="restart")
-    ports.request.again_all = True
-    report = run(ports)
+    backend = cluster("nominal", dead=(), strategy="restart")
+    assert run(backend)["result"] == "already"
+    backend = cluster("nominal", dead=(), strategy="restart")
+    backend.request.again_all = True
+    report = run(backend)
     assert report["result"] == "reached" and report["to_version"] == report["from_version"] + 1, report
 
 
 def test_the_journal_tells_the_run_in_order():
-    ports = cluster()
-    run(ports)
-    events = [row["event"] for row in ports.notes]
+    backend = cluster()
+    run(backend)
+    events = [row["event"] for row in backend.notes]
     assert events[:4] == ["begun", "planned", "staged", "step 1 begun"]
     assert events[-2:] == ["verified", "ended"]
-    assert '"conf":' not in json.dumps([row.get("steps") for row in ports.notes])
+    assert '"conf":' not in json.dumps([row.get("steps") for row in backend.notes])
 
 
 def test_the_pillars_skip_is_added_and_shown_in_the_command():
@@ -286,8 +289,8 @@ def test_the_pillars_skip_is_added_and_shown_in_the_command():
 
 
 def test_a_network_that_dies_unnoticed_is_planned_for_again():
-    ports = cluster(dead=())
-    ports.dies_in_step = "vrack"
+    backend = cluster(dead=())
+    backend.dies_in_step = "vrack"
 
     class Noticed(SimulatedCluster):
         """Once the first attempt is over, the nodes know that the network is dead."""
@@ -296,31 +299,31 @@ def test_a_network_that_dies_unnoticed_is_planned_for_again():
             self.dies_in_step = None
             return super().corosync_finish(name, txn, **more)
 
-    ports.__class__ = Noticed
-    report = run(ports)
+    backend.__class__ = Noticed
+    report = run(backend)
     assert report["result"] == "reached", report["summary"]
     assert report["path"] == "degraded"
     assert "step-failed" in {item["code"] for item in report["first"]["findings"]}
-    txns = [kwarg["txn"] for function, _nodes, kwarg in ports.calls if function == "corosync.stage"]
+    txns = [kwarg["txn"] for function, _nodes, kwarg in backend.calls if function == "corosync.stage"]
     assert len(txns) == 2 and txns[0] != txns[1]
-    assert not ports.locks
-    assert "planning again" in [note["event"] for note in ports.notes]
+    assert not backend.locks
+    assert "planning again" in [note["event"] for note in backend.notes]
 
 
 def test_quorum_that_was_lost_before_the_second_plan_is_told():
-    ports = cluster(dead=())
-    ports.dies_in_step, ports.loses = "vrack", {("pve1", 1): 1.3, ("pve2", 1): 1.3}
+    backend = cluster(dead=())
+    backend.dies_in_step, backend.loses = "vrack", {("pve1", 1): 1.3, ("pve2", 1): 1.3}
 
     class Flap(SimulatedCluster):
         """The network is back before the second plan is made."""
 
-        def note(self, event, **more):
+        def write_journal(self, event, **more):
             if event == "planning again":
                 self.dies_in_step, self.sim.dead = None, set()
-            super().note(event, **more)
+            super().write_journal(event, **more)
 
-    ports.__class__ = Flap
-    report = run(ports)
+    backend.__class__ = Flap
+    report = run(backend)
     assert report["result"] == "reached" and "first" in report
     assert report["without_quorum"] == {"pve1": 1.3, "pve2": 1.3}
     assert format_message("reached/without", nodes=["pve1", "pve2"], seconds=1.3) in report["summary"]
@@ -336,7 +339,7 @@ def test_a_restart_keeps_the_layout_that_is_in_force():
 
 
 def test_a_restart_where_no_layout_is_in_force_has_to_be_told_which():
-    with pytest.raises(api.RunError, match="degraded, nominal") as caught:
+    with pytest.raises(RunError, match="degraded, nominal") as caught:
         Request(pillar(), strategy="restart").for_layout_in_force([])
     assert caught.value.findings[0]["code"] == "layout-not-in-force"
     assert "salt-run corosync.restart nominal" in caught.value.findings[0]["remedy"]

@@ -4,8 +4,7 @@ import copy
 
 import pytest
 from pve_corosync import render
-from pve_corosync.diagnosis import journal
-from pve_corosync.history import run_report
+from pve_corosync.history import journal, outage_report
 from pve_corosync.messages import format_message
 from pve_corosync.render import tables
 from pve_corosync.run import failover
@@ -19,11 +18,11 @@ AGAIN = "salt-run corosync.failover"
 THREE = ("pve1", "pve2", "pve3")
 
 
-def run(ports, **how):
+def run(backend, **how):
     """Return the report, and the lines that an operator saw meanwhile; Salt took 2 s to start."""
     written = []
-    screen = Screen(written.append, lambda: 2.0 + ports.clock)
-    report = failover.carry_out(ports.request, ports, screen, AGAIN, **how)
+    screen = Screen(written.append, lambda: 2.0 + backend.clock)
+    report = failover.run_failover(backend.request, backend, screen, AGAIN, **how)
     return {"do": "failover"} | report, "".join(written).splitlines()
 
 
@@ -37,13 +36,13 @@ PHASES = ["primary network", "certificates", "services", "replication", "exit ch
 
 
 def test_each_phase_is_a_line_and_quorum_is_announced_when_it_is_back():
-    ports = cluster()
-    report, lines = run(ports, by="root")
+    backend = cluster()
+    report, lines = run(backend, by="root")
     assert (report["result"], report["retcode"]) == ("reached", 0), report
     assert titles(lines) == ["links to degraded", *BACK, *PHASES]
     seconds = [float(line.partition(" s  ")[0]) for line in lines if line[:8].strip()]
     assert seconds == sorted(seconds) and seconds[0] == 2.0, "they count from Enter"
-    assert 2.0 < report["seconds"]["quorum"] < report["seconds"]["total"] == 2.0 + ports.clock
+    assert 2.0 < report["seconds"]["quorum"] < report["seconds"]["total"] == 2.0 + backend.clock
 
 
 def test_the_screen_ends_with_where_the_cluster_is_and_fits_a_terminal():
@@ -66,29 +65,29 @@ def test_a_failback_that_keeps_quorum_announces_none():
 
 def test_replication_that_is_pinned_to_the_failed_network_follows_there_and_back():
     pinned = "migration: insecure,network=10.66.0.0/24\nreplication: secure,network=10.66.0.0/24\n"
-    ports = cluster()
-    ports.datacenter_cfg = pinned
-    planned = failover.preview(ports.request, ports)
+    backend = cluster()
+    backend.datacenter_cfg = pinned
+    planned = failover.preview_failover(backend.request, backend)
     assert "datacenter-network-elsewhere" in [item["code"] for item in planned["findings"]]
-    report, lines = run(ports)
+    report, lines = run(backend)
     assert report["retcode"] == 0 and "10.66.0.0/24" in " ".join(lines)
-    assert ports.datacenter_cfg == "migration: secure\nreplication: secure\n"
+    assert backend.datacenter_cfg == "migration: secure\nreplication: secure\n"
     assert "datacenter-network-elsewhere" not in [item["code"] for item in report["findings"]], "it is done"
     home = cluster("nominal", dead=(), links={0: "public", 1: "vrack"})
-    home.datacenter_cfg, home.replaced = ports.datacenter_cfg, ports.replaced
+    home.datacenter_cfg, home.replaced = backend.datacenter_cfg, backend.replaced
     assert run(home)[0]["retcode"] == 0 and home.datacenter_cfg == pinned
 
 
 def test_quorum_that_is_lost_in_the_run_is_announced_too():
-    ports = cluster("nominal", dead=(), links={0: "public", 1: "vrack"})
-    ports.loses["pve1", 1] = 1.3
-    assert format_message("quorum-back", seconds=3.1) in titles(run(ports)[1])
+    backend = cluster("nominal", dead=(), links={0: "public", 1: "vrack"})
+    backend.loses["pve1", 1] = 1.3
+    assert format_message("quorum-back", seconds=3.1) in titles(run(backend)[1])
 
 
 def test_nothing_follows_links_that_failed():
-    ports = cluster()
-    ports.fails["pve2", 1] = "corosync refused version 6"
-    report, lines = run(ports)
+    backend = cluster()
+    backend.fails["pve2", 1] = "corosync refused version 6"
+    report, lines = run(backend)
     assert (report["result"], report["retcode"], report["failed"]) == ("failed", 1, "links")
     assert titles(lines)[-1] == "links to degraded"
     assert format_message("stopped-in-step", number=1, count=5) in lines[-2]
@@ -98,18 +97,18 @@ def test_nothing_follows_links_that_failed():
 
 
 def test_nothing_follows_a_primary_network_that_failed():
-    ports = cluster()
-    ports.returns["pve_node.names", "pve2"] = "disk full"
-    report, lines = run(ports)
+    backend = cluster()
+    backend.returns["pve_node.names", "pve2"] = "disk full"
+    report, lines = run(backend)
     assert (report["result"], report["failed"]) == ("failed", "primary network"), "the links were moved"
     assert titles(lines)[-1] == "primary network"
     assert f"  {AGAIN}" in render.format_report(report)
 
 
 def test_certificates_that_failed_stop_neither_replication_nor_the_checklist():
-    ports = cluster()
-    ports.returns = {("pve_certs.update", name): "disk full" for name in NODES}
-    report, lines = run(ports)
+    backend = cluster()
+    backend.returns = {("pve_certs.update", name): "disk full" for name in NODES}
+    report, lines = run(backend)
     assert (report["retcode"], report["failed"]) == (1, "certificates")
     assert titles(lines)[-5:] == PHASES
     assert [row["phase"] for row in report["phases"] if row["retcode"]] == ["certificates", "exit checklist"]
@@ -117,65 +116,65 @@ def test_certificates_that_failed_stop_neither_replication_nor_the_checklist():
 
 def test_a_node_without_etc_pve_keeps_nobody_from_what_follows_and_is_named():
     """Its pve-cluster is dead: someone has stopped it, or it does not start."""
-    ports = cluster(nodes=THREE)
-    ports.sim.daemons["pve3"].mounted = False
-    report, lines = run(ports)
+    backend = cluster(nodes=THREE)
+    backend.sim.daemons["pve3"].mounted = False
+    report, lines = run(backend)
     assert titles(lines) == ["links to degraded", BACK[0], format_message("writes-back", seconds=4), *PHASES]
     assert [row["phase"] for row in report["phases"] if row["retcode"]] == ["exit checklist"]
     public = {name: simulation.address("public", n) for n, name in enumerate(THREE, 1)}
-    assert ports.sim.daemons["pve3"].hosts == public, "what its start will publish"
-    assert {name: ports.published()[name] for name in NODES} == {name: public[name] for name in NODES}
+    assert backend.sim.daemons["pve3"].hosts == public, "what its start will publish"
+    assert {name: backend.published()[name] for name in NODES} == {name: public[name] for name in NODES}
     shown = render.format_report(report)
     at = shown.index("  salt pve3 service.start pve-cluster")
     assert " ".join(shown[:at]) == format_message("read-only/off", cluster="prod", nodes=["pve3"])
     assert shown[at + 1 : at + 3] == ["Then go on:", f"  {AGAIN}"]
     assert [row["item"] for row in report["checklist"] if not row["ok"]] == ["cluster file system"]
-    version = {name: daemon.version for name, daemon in ports.sim.daemons.items()}
-    assert run(ports)[0]["failed"] == "exit checklist", "nothing more can be done now"
+    version = {name: daemon.version for name, daemon in backend.sim.daemons.items()}
+    assert run(backend)[0]["failed"] == "exit checklist", "nothing more can be done now"
     # started, it takes the file of the others, and publishes what its name leads to
-    started = ports.sim.daemons["pve3"]
-    started.mounted, started.cluster = True, ports.sim.daemons["pve1"].cluster
+    started = backend.sim.daemons["pve3"]
+    started.mounted, started.cluster = True, backend.sim.daemons["pve1"].cluster
     started.published = started.hosts["pve3"]
-    report, _lines = run(ports)
+    report, _lines = run(backend)
     assert (report["result"], report["retcode"]) == ("reached", 0), "its certificate is renewed"
-    assert version == {name: daemon.version for name, daemon in ports.sim.daemons.items()}
+    assert version == {name: daemon.version for name, daemon in backend.sim.daemons.items()}
 
 
 def test_a_layout_that_cannot_be_reached_is_refused():
-    ports = cluster("nominal", links={0: "public", 1: "vrack"})
-    report, _lines = run(ports)
+    backend = cluster("nominal", links={0: "public", 1: "vrack"})
+    report, _lines = run(backend)
     assert (report["result"], report["retcode"]) == ("refused", 1)
-    assert not any(call[0] == "corosync.step" for call in ports.calls)
+    assert not any(call[0] == "corosync.step" for call in backend.calls)
     assert "ERROR goal-cannot-carry" in "\n".join(render.format_report(report))
 
 
 def test_a_run_is_one_journal_and_one_report():
-    ports = cluster()
-    run(ports, by="root")
-    lines = [row | {"time": 1000.0 + n, "jid": "1", "cluster": "prod"} for n, row in enumerate(ports.notes)]
+    backend = cluster()
+    run(backend, by="root")
+    lines = [row | {"time": 1000.0 + n, "jid": "1", "cluster": "prod"} for n, row in enumerate(backend.notes)]
     assert lines[0]["command"] == AGAIN and lines[0]["by"] == "root"
-    past = journal.past_run(lines, over=True)
+    past = journal.summarize_run(lines, has_ended=True)
     assert past["result"] == "reached" and [row["phase"] for row in past["phases"]] == ["links", *PHASES]
     begun = [row["at"] for row in lines if row["event"] == "begun"]
     assert max(begun) < 1, "each phase counts its own seconds, as in an orchestration"
-    page = run_report.Account(lines, past)
+    page = outage_report.Account(lines, past)
     assert [phase.title for phase in page.phases] == ["links", *PHASES] and page.ok is True
 
 
 def test_a_second_run_changes_nothing():
-    ports = cluster()
-    run(ports)
-    version = {name: daemon.version for name, daemon in ports.sim.daemons.items()}
-    report, lines = run(ports)
+    backend = cluster()
+    run(backend)
+    version = {name: daemon.version for name, daemon in backend.sim.daemons.items()}
+    report, lines = run(backend)
     assert (report["result"], report["retcode"]) == ("already", 0)
-    assert version == {name: daemon.version for name, daemon in ports.sim.daemons.items()}
+    assert version == {name: daemon.version for name, daemon in backend.sim.daemons.items()}
 
 
 def test_a_run_reports_as_changed_what_it_changed():
     """The links are in place already, and the cluster has no datacenter.cfg."""
-    ports = cluster()
-    apply(ports.request, ports)
-    report, _lines = run(ports)
+    backend = cluster()
+    apply(backend.request, backend)
+    report, _lines = run(backend)
     changed = {row["phase"]: row["changed"] for row in report["phases"]}
     assert report["result"] == "reached" and changed["links"] == []
     names = format_message("names-to", network="public")
@@ -190,22 +189,22 @@ def test_what_takes_long_shows_what_it_waits_for():
     written = []
     clock = iter(range(0, 200, 11))
     screen = Screen(written.append, lambda: next(clock))
-    ports = ScreenBackend(cluster(), screen)
+    backend = ScreenBackend(cluster(), screen)
     screen.begin("links")
-    ports.say("  no answer yet: pve2")
-    ports.say("  still at work: pve2")
-    ports.note("ended", result="reached")
-    ports.say("reached and verified")
+    backend.report_progress("  no answer yet: pve2")
+    backend.report_progress("  still at work: pve2")
+    backend.write_journal("ended", result="reached")
+    backend.report_progress("reached and verified")
     assert "".join(written).splitlines() == ["   0 s  links: ", "  55 s  still at work: pve2"]
 
 
 @pytest.mark.parametrize("works", [True, False])
 def test_a_phase_that_takes_long_has_its_result_all_the_same(works):
-    ports = cluster()
-    ports.takes["pve_certs.update"] = 30.0
+    backend = cluster()
+    backend.takes["pve_certs.update"] = 30.0
     if not works:
-        ports.returns["pve_certs.facts", "pve1"] = "disk full"
-    _report, lines = run(ports)
+        backend.returns["pve_certs.facts", "pve1"] = "disk full"
+    _report, lines = run(backend)
     at = titles(lines).index("certificates")
     shown = [line[8:] for line in lines if line[:8].strip()][at:]
     shown = shown[: shown.index(next(line for line in shown if line.startswith("services")))]
@@ -218,30 +217,30 @@ def test_a_phase_that_takes_long_has_its_result_all_the_same(works):
 
 
 def test_slow_nodes_are_named_at_once_and_once_and_no_result_is_lost():
-    ports = cluster()
-    gather, slow = ports.gather, format_message("no-answer-yet/slow", nodes=["pve2"])
-    ports.gather = lambda: ports.warn(slow) or gather()
-    shown = [line[8:] for line in run(ports)[1]]
+    backend = cluster()
+    gather, slow = backend.gather, format_message("no-answer-yet/slow", nodes=["pve2"])
+    backend.gather = lambda: backend.warn(slow) or gather()
+    shown = [line[8:] for line in run(backend)[1]]
     assert shown[:2] == ["links to degraded: ", slow] and shown.count(slow) == 1
     assert shown[2].startswith("links to degraded: 5 steps")
 
 
 def test_no_phase_changes_the_request():
     """Each one fits it to the cluster that it sees: here without a node that has no /etc/pve."""
-    ports = cluster(nodes=THREE)
-    ports.sim.daemons["pve3"].mounted = False
-    before = copy.deepcopy(vars(ports.request))
-    run(ports)
-    assert vars(ports.request) == before
+    backend = cluster(nodes=THREE)
+    backend.sim.daemons["pve3"].mounted = False
+    before = copy.deepcopy(vars(backend.request))
+    run(backend)
+    assert vars(backend.request) == before
 
 
 def test_a_test_run_lists_every_phase():
-    ports = cluster()
-    ports.datacenter_cfg = "migration: secure,network=10.66.0.0/24\n"
-    ports.jobs["pve1"] = {"100-0": {"enabled": True, "target": "pve2"}}
-    ports.foreign = {"pve2"}
-    report = failover.preview(ports.request, ports)
-    assert [*report["changes"]["later"]] == PHASES and ports.notes == []
+    backend = cluster()
+    backend.datacenter_cfg = "migration: secure,network=10.66.0.0/24\n"
+    backend.jobs["pve1"] = {"100-0": {"enabled": True, "target": "pve2"}}
+    backend.foreign = {"pve2"}
+    report = failover.preview_failover(backend.request, backend)
+    assert [*report["changes"]["later"]] == PHASES and backend.notes == []
     shown = " ".join(" ".join(render.format_report(report)).split())
     for text in ("/etc/hosts to public", "restart pve-cluster on pve1, pve2", "migration in datacenter.cfg"):
         assert text in shown
@@ -250,11 +249,13 @@ def test_a_test_run_lists_every_phase():
 
 
 def test_a_test_run_shows_the_next_thing_and_writes_nothing():
-    ports = cluster()
-    report = failover.preview(ports.request, ports)
-    assert report["result"] == "test" and report["diffs"] and ports.notes == []
-    run(ports)
-    assert failover.preview(ports.request, ports)["result"] == "true", "nothing is open: the checklist"
-    ports.sim.daemons["pve1"].hosts = ports.sim.daemons["pve2"].hosts = dict.fromkeys(NODES, "10.66.0.9")
-    report = failover.preview(ports.request, ports)
+    backend = cluster()
+    report = failover.preview_failover(backend.request, backend)
+    assert report["result"] == "test" and report["diffs"] and backend.notes == []
+    run(backend)
+    assert failover.preview_failover(backend.request, backend)["result"] == "true", (
+        "nothing is open: the checklist"
+    )
+    backend.sim.daemons["pve1"].hosts = backend.sim.daemons["pve2"].hosts = dict.fromkeys(NODES, "10.66.0.9")
+    report = failover.preview_failover(backend.request, backend)
     assert (report["result"], report["changes"]["hosts"]) == ("test", ["pve1", "pve2"])

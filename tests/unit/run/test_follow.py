@@ -1,7 +1,8 @@
 """run.follow: the phases after the links as sequences, against nodes that answer what the test says."""
 
 import pytest
-from pve_corosync import api, render
+from pve_corosync import render
+from pve_corosync.api.settings import parse_settings
 from pve_corosync.findings import finding
 from pve_corosync.messages import format_message
 from pve_corosync.run import checks, follow
@@ -16,13 +17,13 @@ PUBLIC = {name: simulation.address("public", number) for number, name in enumera
 
 def moved(layout="degraded", **request):
     """The ports of a phase, after the links and nothing else have moved to a layout."""
-    ports = cluster(layout, dead=())
-    assert run(ports)["retcode"] == 0
-    return SimulatedCluster(Request(pillar(), layout, **request), ports.sim)
+    backend = cluster(layout, dead=())
+    assert run(backend)["retcode"] == 0
+    return SimulatedCluster(Request(pillar(), layout, **request), backend.sim)
 
 
-def names(ports):
-    return [(function.split(".")[1], nodes) for function, nodes, _ in ports.calls]
+def names(backend):
+    return [(function.split(".")[1], nodes) for function, nodes, _ in backend.calls]
 
 
 LEFT = {
@@ -41,117 +42,117 @@ FAILING = {
 
 @pytest.mark.parametrize("do", FAILING)
 def test_a_phase_that_fails_tells_that_a_dead_run_left_ha_released(do):
-    ports = moved()
-    ports.certified["pve1"] = "10.9.9.9"
-    ports.returns = {(FAILING[do], "pve1"): "disk full"}
-    report = getattr(follow, do)(ports.request, ports)
+    backend = moved()
+    backend.certified["pve1"] = "10.9.9.9"
+    backend.returns = {(FAILING[do], "pve1"): "disk full"}
+    report = getattr(follow, do)(backend.request, backend)
     assert report["retcode"] == 1 and "ha-left-released" not in [row["code"] for row in report["findings"]]
-    ports.undo["pve1"] = LEFT
-    report = getattr(follow, do)(ports.request, ports)
+    backend.undo["pve1"] = LEFT
+    report = getattr(follow, do)(backend.request, backend)
     (item,) = [row for row in report["findings"] if row["code"] == "ha-left-released"]
     assert format_message("ha-left-released/by-run", runs=["7"], open=["arm HA again (pve1)"]) in item["text"]
     assert item["remedy"].endswith(" salt-run corosync.apply degraded")
 
 
 def test_a_hung_etc_pve_keeps_only_its_node_from_new_certificates():
-    ports = moved()
-    move(ports)
-    ports.sim.harm("pve2", "/etc/pve hangs")
-    report = follow.update_certs(ports.request, ports)
+    backend = moved()
+    move(backend)
+    backend.sim.harm("pve2", "/etc/pve hangs")
+    report = follow.update_certs(backend.request, backend)
     assert (report["result"], [row["nodes"] for row in report["done"]]) == ("done", [{"pve1": "ok"}] * 4)
     (item,) = report["findings"]
     assert (item["code"], item["severity"], item["data"]["node"]) == ("pve-hung", "warning", "pve2")
 
 
 def test_where_every_etc_pve_hangs_there_are_no_new_certificates():
-    ports = moved()
+    backend = moved()
     for name in NODES:
-        ports.sim.harm(name, "/etc/pve hangs")
-    item = follow.update_certs(ports.request, ports)["findings"][0]
+        backend.sim.harm(name, "/etc/pve hangs")
+    item = follow.update_certs(backend.request, backend)["findings"][0]
     assert "pve1: /etc/pve did not answer: pmxcfs hangs" in item["text"] and "quor" not in item["text"]
     assert item["remedy"].endswith(" pve1: journalctl -u pve-cluster -n 20")
 
 
-def renewals(ports):
-    return [nodes for function, nodes, _ in ports.calls if function == "pve_certs.update"]
+def renewals(backend):
+    return [nodes for function, nodes, _ in backend.calls if function == "pve_certs.update"]
 
 
 def test_certificates_are_renewed_one_node_at_a_time_and_only_once():
-    ports = moved()
-    move(ports)
-    assert follow.update_certs(ports.request, ports)["result"] == "done"
-    assert follow.update_certs(ports.request, ports)["result"] == "already"
-    assert renewals(ports) == [["pve1"], ["pve2"]] and ports.certified == PUBLIC
+    backend = moved()
+    move(backend)
+    assert follow.update_certs(backend.request, backend)["result"] == "done"
+    assert follow.update_certs(backend.request, backend)["result"] == "already"
+    assert renewals(backend) == [["pve1"], ["pve2"]] and backend.certified == PUBLIC
 
 
 def test_a_foreign_certificate_stays_with_a_warning_unless_a_new_one_is_asked_for():
-    ports = moved()
-    ports.foreign = {"pve2"}
-    move(ports)
-    report = follow.update_certs(ports.request, ports)
+    backend = moved()
+    backend.foreign = {"pve2"}
+    move(backend)
+    report = follow.update_certs(backend.request, backend)
     (item,) = report["findings"]
     assert (item["code"], item["severity"], item["data"]["node"]) == ("certificate-kept", "warning", "pve2")
-    assert report["retcode"] == 0 and renewals(ports) == [["pve1"]]
-    follow.update_certs(ports.request, ports, force=True)
-    assert ports.certified == PUBLIC
+    assert report["retcode"] == 0 and renewals(backend) == [["pve1"]]
+    follow.update_certs(backend.request, backend, force=True)
+    assert backend.certified == PUBLIC
 
 
 def test_the_pillar_keeps_certificates_and_the_exit_checklist_accepts_them():
-    ports = SimulatedCluster(Request(pillar() | {"certificates": "keep"}, "degraded"), moved().sim)
-    move(ports)
-    report = follow.update_certs(ports.request, ports)
-    assert (report["result"], renewals(ports), ports.certified) == ("already", [], VRACK)
-    assert checks.exit_checklist(ports.request, ports)["retcode"] == 0
-    assert checks.exit_checklist(Request(pillar(), "degraded"), ports)["retcode"] == 1
+    backend = SimulatedCluster(Request(pillar() | {"certificates": "keep"}, "degraded"), moved().sim)
+    move(backend)
+    report = follow.update_certs(backend.request, backend)
+    assert (report["result"], renewals(backend), backend.certified) == ("already", [], VRACK)
+    assert checks.verify_layout(backend.request, backend)["retcode"] == 0
+    assert checks.verify_layout(Request(pillar(), "degraded"), backend)["retcode"] == 1
 
 
 def test_certificates_wait_for_an_etc_pve_that_answers_again():
-    ports = moved()
-    ports.sim.harm("pve2", "/etc/pve hangs")
-    gather, looks = ports.gather, []
+    backend = moved()
+    backend.sim.harm("pve2", "/etc/pve hangs")
+    gather, looks = backend.gather, []
 
     def later():
         looks.append(1)
-        ports.sim.daemons["pve2"].hung = len(looks) < 3
+        backend.sim.daemons["pve2"].hung = len(looks) < 3
         return gather()
 
-    ports.gather = later
-    report = follow.update_certs(ports.request, ports)
+    backend.gather = later
+    report = follow.update_certs(backend.request, backend)
     assert len(looks) >= 3 and not [row for row in report["findings"] if "hangs" in row["text"]]
 
 
 @pytest.mark.parametrize("do", ["update_certs", "replicate"])
 def test_what_was_forced_does_not_fail_the_phases_after_the_links(do, monkeypatch):
-    ports = moved()
-    move(ports)
-    seen, found = ports.gather()
+    backend = moved()
+    move(backend)
+    seen, found = backend.gather()
     other = finding("code-differs", "pve2 has other code", data={"node": "pve2"})
-    monkeypatch.setattr(ports, "gather", lambda: (seen, [*found, other]))
-    refused = getattr(follow, do)(ports.request, ports)
+    monkeypatch.setattr(backend, "gather", lambda: (seen, [*found, other]))
+    refused = getattr(follow, do)(backend.request, backend)
     assert refused["result"] == "refused" and refused["retcode"]
-    ports.request.force = ["code-differs"]
-    report = getattr(follow, do)(ports.request, ports)
+    backend.request.force = ["code-differs"]
+    report = getattr(follow, do)(backend.request, backend)
     assert report["retcode"] == 0, report
     assert "code-differs" in [item["code"] for item in report["findings"]], "and it stays in sight"
 
 
 def test_a_phase_that_is_done_says_nothing_of_ha():
-    ports = moved()
-    ports.undo["pve1"] = LEFT
-    report = follow.reload_services(ports.request, ports)
+    backend = moved()
+    backend.undo["pve1"] = LEFT
+    report = follow.reload_services(backend.request, backend)
     assert report["retcode"] == 0 and report["findings"] == []
 
 
-def move(ports, **more):
-    return follow.move_primary(ports.request, ports, **more)
+def move(backend, **more):
+    return follow.move_primary(backend.request, backend, **more)
 
 
 def test_names_first_then_one_node_after_the_other_behind_a_gate_then_services():
-    ports = moved()
-    report = move(ports)
+    backend = moved()
+    report = move(backend)
     assert (report["result"], report["retcode"]) == ("done", 0), report
-    assert ports.published() == PUBLIC
-    acts = [row for row in names(ports) if row[0] != "migration_network"]
+    assert backend.published() == PUBLIC
+    acts = [row for row in names(backend) if row[0] != "migration_network"]
     assert acts == [
         ("names", ["pve1", "pve2"]),
         ("names", ["pve1", "pve2"]),
@@ -165,43 +166,43 @@ def test_names_first_then_one_node_after_the_other_behind_a_gate_then_services()
 
 
 def test_where_nothing_is_to_do_nothing_is_restarted():
-    ports = moved("nominal")
-    assert move(ports)["result"] == "already"
-    assert not [row for row in names(ports) if row[0].startswith("restart")]
+    backend = moved("nominal")
+    assert move(backend)["result"] == "already"
+    assert not [row for row in names(backend) if row[0].startswith("restart")]
 
 
 def test_services_that_were_left_open_are_refreshed_by_the_next_run():
-    ports = moved()
-    move(ports, services=False)
-    assert ports.due == set(NODES)
-    report = move(ports)
-    assert report["result"] == "done" and not ports.due
+    backend = moved()
+    move(backend, services=False)
+    assert backend.due == set(NODES)
+    report = move(backend)
+    assert report["result"] == "done" and not backend.due
 
 
 def test_a_test_run_tells_the_change_and_makes_none():
-    ports = moved()
-    report = move(ports, test=True)
+    backend = moved()
+    report = move(backend, test=True)
     assert (report["result"], report["changes"]["restart"]) == ("test", ["pve1", "pve2"])
-    assert ports.published() == VRACK and ports.sim.daemons["pve1"].hosts == VRACK
+    assert backend.published() == VRACK and backend.sim.daemons["pve1"].hosts == VRACK
     assert "  +new" in render.format_report(report)
 
 
 def test_one_node_that_refuses_keeps_all_as_they_are():
-    ports = moved()
-    ports.returns["pve_node.names", "pve2"] = "ERROR: 203.0.113.2 is on no interface of this node"
-    report = move(ports)
+    backend = moved()
+    backend.returns["pve_node.names", "pve2"] = "ERROR: 203.0.113.2 is on no interface of this node"
+    report = move(backend)
     assert (report["result"], report["retcode"]) == ("refused", 1)
-    assert ports.sim.daemons["pve1"].hosts == VRACK
+    assert backend.sim.daemons["pve1"].hosts == VRACK
     assert "pve2: 203.0.113.2 is on no interface" in report["findings"][0]["text"]
 
 
 def test_a_gate_that_stays_shut_stops_before_the_next_node():
-    ports = moved()
-    ports.stale = {"pve2"}
-    report = move(ports)
+    backend = moved()
+    backend.stale = {"pve2"}
+    report = move(backend)
     assert report["result"] == "failed"
     assert [row["code"] for row in report["findings"]] == ["members-stale"]
-    assert ports.published() == {"pve1": PUBLIC["pve1"], "pve2": VRACK["pve2"]}
+    assert backend.published() == {"pve1": PUBLIC["pve1"], "pve2": VRACK["pve2"]}
     text = "\n".join(render.format_report(report))
     assert "still open: primary network, certificates, services, replication, exit checklist" in text
     assert format_message("next-work", command="salt-run corosync.move_primary degraded") in text
@@ -220,37 +221,37 @@ PINNED = "keyboard: de\nreplication: secure,network=10.66.0.0/24\n"
 
 
 def test_replication_follows_from_its_network_in_datacenter_cfg_and_returns():
-    ports = moved()
-    ports.datacenter_cfg = PINNED
-    tested = move(ports, test=True)
+    backend = moved()
+    backend.datacenter_cfg = PINNED
+    tested = move(backend, test=True)
     leaves = format_message("data-network/replaced", networks=["10.66.0.0/24"])
-    assert ports.datacenter_cfg == PINNED and leaves in tested["summary"]
+    assert backend.datacenter_cfg == PINNED and leaves in tested["summary"]
     assert "  -replication: secure,network=10.66.0.0/24" in render.format_report(tested)
-    report = move(ports)
+    report = move(backend)
     assert report["summary"].endswith(leaves), report
-    assert ports.datacenter_cfg == "keyboard: de\nreplication: secure\n"
-    assert move(ports)["result"] == "already"
+    assert backend.datacenter_cfg == "keyboard: de\nreplication: secure\n"
+    assert move(backend)["result"] == "already"
     back = SimulatedCluster(Request(pillar()), simulation.Sim({0: "vrack"}, NODES, dead=()))
-    back.datacenter_cfg, back.replaced = ports.datacenter_cfg, ports.replaced
+    back.datacenter_cfg, back.replaced = backend.datacenter_cfg, backend.replaced
     report = move(back)
     assert (report["result"], back.datacenter_cfg, back.replaced) == ("done", PINNED, {}), report
 
 
 def test_a_datacenter_cfg_that_cannot_be_written_fails_the_phase_and_the_next_run_goes_on():
-    ports = moved()
-    ports.datacenter_cfg = PINNED
-    ports.returns["pve_node.data_network", "pve1"] = "ERROR: file-datacenter_cfg is held"
-    report = move(ports)
-    assert (report["retcode"], ports.published()) == (1, PUBLIC), "all else is done"
+    backend = moved()
+    backend.datacenter_cfg = PINNED
+    backend.returns["pve_node.data_network", "pve1"] = "ERROR: file-datacenter_cfg is held"
+    report = move(backend)
+    assert (report["retcode"], backend.published()) == (1, PUBLIC), "all else is done"
     assert "file-datacenter_cfg is held" in report["findings"][0]["text"]
-    del ports.returns["pve_node.data_network", "pve1"]
-    assert move(ports)["result"] == "done" and ports.datacenter_cfg != PINNED
+    del backend.returns["pve_node.data_network", "pve1"]
+    assert move(backend)["result"] == "done" and backend.datacenter_cfg != PINNED
 
 
 def test_a_node_that_does_not_tell_of_datacenter_cfg_is_named():
-    ports = moved()
-    ports.returns["pve_node.migration_network", "pve2"] = "ERROR: /etc/pve is not mounted"
-    report = move(ports)
+    backend = moved()
+    backend.returns["pve_node.migration_network", "pve2"] = "ERROR: /etc/pve is not mounted"
+    report = move(backend)
     assert (report["result"], report["retcode"]) == ("done", 0)
     (row,) = report["findings"]
     assert (row["code"], row["severity"], row["data"]["node"]) == ("datacenter-unread", "warning", "pve2")
@@ -275,9 +276,9 @@ def job(**more):
 
 def replicate(told):
     """``told`` is what pve1 returns."""
-    ports = moved()
-    ports.ran["pve1"] = told
-    return follow.replicate(ports.request, ports)
+    backend = moved()
+    backend.ran["pve1"] = told
+    return follow.replicate(backend.request, backend)
 
 
 def test_a_job_is_done():
@@ -341,11 +342,11 @@ def test_a_replication_network_is_named():
 
 
 def test_the_wait_for_a_job_is_a_setting_and_an_argument():
-    ports = moved()
-    ports.settings = api.settings({"replication_timeout": 300})
-    follow.replicate(ports.request, ports)
-    follow.replicate(ports.request, ports, timeout=900)
-    asked = [kwarg for function, _, kwarg in ports.calls if function == "pvesr.run_all"]
+    backend = moved()
+    backend.settings = parse_settings({"replication_timeout": 300})
+    follow.replicate(backend.request, backend)
+    follow.replicate(backend.request, backend, timeout=900)
+    asked = [kwarg for function, _, kwarg in backend.calls if function == "pvesr.run_all"]
     assert [(row["timeout"], row["budget"]) for row in asked] == [(300, 580), (900, 900)]
 
 

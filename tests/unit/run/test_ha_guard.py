@@ -5,41 +5,41 @@ import itertools
 import json
 
 import pytest
-from pve_corosync import api
+from pve_corosync.api.errors import RunError
 from pve_corosync.cluster import ha
-from pve_corosync.diagnosis import outcomes
 from pve_corosync.messages import format_message
 from pve_corosync.run import ha_guard
 from pve_corosync.run.request import of_ha
+from pve_corosync.verification import outcomes
 
 from tests.support.clusters import as_cluster
 from tests.support.simulated_cluster import ARMED, NO_HA, NODES, cluster, run, step_calls
 
 
 def armed(**more):
-    ports = cluster("degraded", dead=(), strategy="restart")
-    ports.ha = {name: ARMED | more for name in NODES}
-    return ports
+    backend = cluster("degraded", dead=(), strategy="restart")
+    backend.ha = {name: ARMED | more for name in NODES}
+    return backend
 
 
-def first_steps(ports):
+def first_steps(backend):
     """Return what was called before and after the first daemon restarted."""
     names = [
         call[0].split(".")[1] + ("" if call[0] != "corosync.step" else " " + call[2]["phase"])
-        for call in ports.calls
+        for call in backend.calls
     ]
     cut = names.index("step restart")
     return names[:cut], names[cut:]
 
 
 def test_a_restart_with_an_armed_watchdog_disarms_first_and_arms_again():
-    ports = armed()
-    report = run(ports)
+    backend = armed()
+    report = run(backend)
     assert report["result"] == "reached", report
-    before, after = first_steps(ports)
+    before, after = first_steps(backend)
     assert before.index("stage") < before.index("disarm") < before.index("wait_released")
     assert "arm" in after
-    assert ports.ha_done == [
+    assert backend.ha_done == [
         ("disarm", "pve1"),
         *(("wait_released", name) for name in NODES),
         ("arm", "pve1"),
@@ -47,39 +47,39 @@ def test_a_restart_with_an_armed_watchdog_disarms_first_and_arms_again():
 
 
 def test_a_restart_where_ha_cannot_disarm_stops_the_lrms_before_the_crms():
-    ports = armed(disarm_supported=False)
-    run(ports)
+    backend = armed(disarm_supported=False)
+    run(backend)
     order = ("stop_lrm", "stop_crm", "start_crm", "start_lrm")
-    assert ports.ha_done == list(itertools.product(order, NODES))
+    assert backend.ha_done == list(itertools.product(order, NODES))
 
 
 def test_ha_is_in_service_again_after_a_failed_restart():
-    ports = armed()
-    ports.fails["pve2", 1] = "corosync is inactive after the restart"
-    report = run(ports)
+    backend = armed()
+    backend.fails["pve2", 1] = "corosync is inactive after the restart"
+    report = run(backend)
     assert report["result"] == "failed"
     assert "pve2" in report["findings"][0]["text"] and "inactive" in report["findings"][0]["text"]
-    assert ports.ha_done[-1] == ("arm", "pve1")
+    assert backend.ha_done[-1] == ("arm", "pve1")
 
 
 def test_a_watchdog_that_does_not_close_stops_the_run_before_any_step():
-    ports = armed()
-    ports.returns["ha_manager.wait_released", "pve2"] = "the watchdog is still open after 120 s"
-    report = run(ports)
+    backend = armed()
+    backend.returns["ha_manager.wait_released", "pve2"] = "the watchdog is still open after 120 s"
+    report = run(backend)
     assert (report["result"], report["findings"][0]["code"]) == ("failed", "ha-guard")
-    assert not step_calls(ports)
-    assert ports.ha_done[-1] == ("arm", "pve1")
+    assert not step_calls(backend)
+    assert backend.ha_done[-1] == ("arm", "pve1")
 
 
 def test_ha_that_does_not_arm_again_fails_the_run_and_names_the_command():
-    ports = armed()
-    ports.returns["ha_manager.arm", "pve1"] = "HA is not armed again after 120 s"
-    report = run(ports)
+    backend = armed()
+    backend.returns["ha_manager.arm", "pve1"] = "HA is not armed again after 120 s"
+    report = run(backend)
     assert report["result"] == "failed"
     (row,) = [item for item in report["findings"] if item["code"] == "ha-not-in-service"]
     assert row["remedy"] == "salt -L pve1 ha_manager.arm"
     assert report["summary"].endswith(format_message("ha-left", summary=""))
-    assert set(ports.undo) == set(NODES), "it stays noted"
+    assert set(backend.undo) == set(NODES), "it stays noted"
 
 
 NOT_SYNCED = "'ha_manager.facts' is not available."
@@ -89,27 +89,27 @@ NOT_INSTALLED = (
 
 
 def test_a_node_without_ha_manager_has_no_ha():
-    ports = cluster("degraded", dead=(), strategy="restart")
-    ports.ha = dict.fromkeys(NODES, NOT_INSTALLED)
-    report = run(ports)
+    backend = cluster("degraded", dead=(), strategy="restart")
+    backend.ha = dict.fromkeys(NODES, NOT_INSTALLED)
+    report = run(backend)
     assert (report["result"], report["ha"]["action"]) == ("reached", "none"), report
     assert report["ha"]["text"] == format_message("ha-unused", loss=6.6)
 
 
 @pytest.mark.parametrize("text", [NOT_SYNCED, "'ha_manager' __virtual__ returned False: No module named 'x'"])
 def test_a_node_whose_modules_are_not_synced_may_have_ha(text):
-    ports = cluster("degraded", dead=(), strategy="restart")
-    ports.ha = dict.fromkeys(NODES, text)
-    report = run(ports)
+    backend = cluster("degraded", dead=(), strategy="restart")
+    backend.ha = dict.fromkeys(NODES, text)
+    report = run(backend)
     assert (report["result"], report["ha"]["action"]) == ("failed", "refuse")
-    assert report["findings"][0]["code"] == "ha-guard" and not step_calls(ports)
+    assert report["findings"][0]["code"] == "ha-guard" and not step_calls(backend)
 
 
 def test_a_watchdog_that_corosync_facts_show_counts_too():
-    ports = cluster("degraded", dead=(), strategy="restart")
-    ports.ha = {"pve1": dict(NO_HA), "pve2": NOT_SYNCED}
-    ports.sim.daemons["pve2"].ha = {"armed": True}
-    report = run(ports)
+    backend = cluster("degraded", dead=(), strategy="restart")
+    backend.ha = {"pve1": dict(NO_HA), "pve2": NOT_SYNCED}
+    backend.sim.daemons["pve2"].ha = {"armed": True}
+    report = run(backend)
     risk = format_message("ha-risk", loss=6.6, fence=60, safe=45, on="pve2")
     assert (report["ha"]["action"], report["ha"]["text"]) == (
         "disarm",
@@ -118,11 +118,11 @@ def test_a_watchdog_that_corosync_facts_show_counts_too():
 
 
 def test_one_crm_that_does_not_start_leaves_no_lrm_stopped():
-    ports = armed(disarm_supported=False)
-    ports.returns["ha_manager.start_crm", "pve1"] = "pve-ha-crm is failed after its start"
-    report = run(ports)
+    backend = armed(disarm_supported=False)
+    backend.returns["ha_manager.start_crm", "pve1"] = "pve-ha-crm is failed after its start"
+    report = run(backend)
     assert report["result"] == "failed"
-    assert {("start_lrm", name) for name in NODES} <= set(ports.ha_done)
+    assert {("start_lrm", name) for name in NODES} <= set(backend.ha_done)
     (row,) = [item for item in report["findings"] if item["code"] == "ha-not-in-service"]
     assert row["remedy"] == "salt -L pve1 ha_manager.start_crm" and "is failed" in row["text"]
 
@@ -132,41 +132,41 @@ def test_one_crm_that_does_not_start_leaves_no_lrm_stopped():
     [("note", True), ("gather", False), ("ha_manager.arm", False), ("corosync.finish", True)],
 )
 def test_an_error_of_the_master_after_the_steps_leaves_ha_armed_or_names_the_command(what, done):
-    ports = armed()
-    step = ports.carry_out
+    backend = armed()
+    step = backend.carry_out
 
     def last_step(name, entry, writer, phase):
         if phase == "restart":
-            ports.breaks = {what: OSError(28, "No space left on device")}
+            backend.breaks = {what: OSError(28, "No space left on device")}
         return step(name, entry, writer, phase)
 
-    ports.carry_out = last_step
+    backend.carry_out = last_step
     if what == "corosync.finish":
-        assert run(ports)["result"] == "reached"
+        assert run(backend)["result"] == "reached"
     else:
-        with pytest.raises(api.RunError) if what != "ha_manager.arm" else contextlib.nullcontext() as caught:
-            report = run(ports)
+        with pytest.raises(RunError) if what != "ha_manager.arm" else contextlib.nullcontext() as caught:
+            report = run(backend)
         report = caught.value.report if caught else report
         assert (report["result"], report["retcode"]) == ("failed", 1)
         codes = [item["code"] for item in report["findings"]]
         assert ("ha-not-in-service" in codes) is not done
         assert done or "salt -L pve1 ha_manager.arm" in report["findings"][0]["remedy"]
-        assert done or any("salt -L pve1 ha_manager.arm" in text for text in ports.said)
+        assert done or any("salt -L pve1 ha_manager.arm" in text for text in backend.said)
         assert caught is None or "No space left" in json.dumps(report["findings"])
-    assert (("arm", "pve1") in ports.ha_done) is done
-    assert ports.calls[-1][0] == "corosync.finish" or what in ("ha_manager.arm", "corosync.finish")
+    assert (("arm", "pve1") in backend.ha_done) is done
+    assert backend.calls[-1][0] == "corosync.finish" or what in ("ha_manager.arm", "corosync.finish")
 
 
 def test_an_error_before_anything_was_touched_stays_as_it_is():
-    ports = cluster()
-    ports.breaks["gather"] = OSError("no Salt")
+    backend = cluster()
+    backend.breaks["gather"] = OSError("no Salt")
     with pytest.raises(OSError, match="no Salt"):
-        run(ports)
+        run(backend)
 
 
 def test_what_the_plan_says_of_ha_is_what_the_run_does():
-    ports = armed()
-    observed = ports.sim.observed()
+    backend = armed()
+    observed = backend.sim.observed()
     for name in NODES:
         observed["nodes"][name]["ha"]["armed"] = True
     assert of_ha(7, as_cluster(observed), NODES) == format_message("ha-armed", nodes=NODES, seconds=7)
@@ -182,10 +182,10 @@ def test_what_the_plan_says_of_ha_is_what_the_run_does():
 
 
 def test_a_live_run_asks_nothing_of_ha_and_says_so():
-    ports = cluster()
-    ports.ha = {name: dict(ARMED) for name in NODES}
-    report = run(ports)
-    assert not [call for call in ports.calls if call[0].startswith("ha_manager.")]
+    backend = cluster()
+    backend.ha = {name: dict(ARMED) for name in NODES}
+    report = run(backend)
+    assert not [call for call in backend.calls if call[0].startswith("ha_manager.")]
     assert report["ha"]["action"] == "none" and report["ha"]["text"]
 
 
@@ -194,62 +194,65 @@ def test_a_live_run_asks_nothing_of_ha_and_says_so():
 
 def killed(function):
     """A restart with HA armed that is killed when it asks for a function, and the world that it leaves."""
-    ports = armed()
-    ask = ports.ask
+    backend = armed()
+    ask = backend.call_nodes
 
     def dies(nodes, what, *args, **more):
         if what == function:
             raise KeyboardInterrupt
         return ask(nodes, what, *args, **more)
 
-    ports.ask = dies
+    backend.call_nodes = dies
     with contextlib.suppress(KeyboardInterrupt):
-        run(ports)
-    ports.ask, ports.ha_done = ask, []
+        run(backend)
+    backend.call_nodes, backend.ha_done = ask, []
     for name in NODES:  # disarmed: no watchdog is open any more, which is how the intent got lost
-        ports.ha[name] = NO_HA | {"configured": True}
-    return ports
+        backend.ha[name] = NO_HA | {"configured": True}
+    return backend
 
 
 @pytest.mark.parametrize("strategy", ["restart", "live"])
 def test_what_a_killed_run_has_released_is_put_in_service_by_the_next_one(strategy, monkeypatch):
     monkeypatch.setattr(ha_guard.HaGuard, "after", lambda self: [])  # killed by -9: nothing ran
-    ports = killed("corosync.step")
+    backend = killed("corosync.step")
     monkeypatch.undo()
-    assert {row["undo"][0]["function"] for row in ports.undo.values()} == {"ha_manager.arm"}
-    ports.request.strategy = strategy
-    (item,) = outcomes.released(ports.request.layout, as_cluster(ports.gather()[0]))
+    assert {row["undo"][0]["function"] for row in backend.undo.values()} == {"ha_manager.arm"}
+    backend.request.strategy = strategy
+    (item,) = outcomes.released(backend.request.layout, as_cluster(backend.gather()[0]))
     assert item["code"] == "ha-left-released" and "arm HA again" in item["text"]
-    report = run(ports)
-    assert report["result"] == "reached" and ("arm", "pve1") in ports.ha_done, report
-    assert ports.undo == {} and outcomes.released(ports.request.layout, as_cluster(ports.gather()[0])) == []
+    report = run(backend)
+    assert report["result"] == "reached" and ("arm", "pve1") in backend.ha_done, report
+    assert (
+        backend.undo == {}
+        and outcomes.released(backend.request.layout, as_cluster(backend.gather()[0])) == []
+    )
 
 
 def test_also_where_the_layout_is_reached_already_and_it_stays_noted_until_it_is_done():
-    ports = cluster("nominal", dead=())
+    backend = cluster("nominal", dead=())
     entry = {"function": "ha_manager.arm", "nodes": ["pve1"], "kwargs": {}, "text": "arm HA again"}
-    ports.undo = {"pve2": {"txn": "1", "since": 1.0, "undo": [entry]}}
-    ports.returns["ha_manager.arm", "pve1"] = "the CRM does not answer"
-    report = run(ports)
-    assert (report["result"], report["retcode"]) == ("failed", 1) and ports.undo
+    backend.undo = {"pve2": {"txn": "1", "since": 1.0, "undo": [entry]}}
+    backend.returns["ha_manager.arm", "pve1"] = "the CRM does not answer"
+    report = run(backend)
+    assert (report["result"], report["retcode"]) == ("failed", 1) and backend.undo
     assert "ha-not-in-service" in [item["code"] for item in report["findings"]]
-    ports.returns.clear()
-    report = run(ports)
-    assert report["result"] == "already" and ports.ha_done == [("arm", "pve1")] * 2
-    assert ports.undo == {} and report["ha"]["action"] == "inherited"
+    backend.returns.clear()
+    report = run(backend)
+    assert report["result"] == "already" and backend.ha_done == [("arm", "pve1")] * 2
+    assert backend.undo == {} and report["ha"]["action"] == "inherited"
 
 
 def test_a_run_that_cannot_note_what_to_undo_releases_nothing():
-    ports = armed()
-    ports.returns["corosync.keep_undo", "pve2"] = "/var/lib/pve-corosync/undo.json: No space left on device"
-    report = run(ports)
-    assert report["result"] == "failed" and ports.ha_done == [] and step_calls(ports) == []
+    backend = armed()
+    backend.returns["corosync.keep_undo", "pve2"] = "/var/lib/pve-corosync/undo.json: No space left on device"
+    report = run(backend)
+    assert report["result"] == "failed" and backend.ha_done == [] and step_calls(backend) == []
     assert "No space left" in report["findings"][0]["text"]
 
 
 def test_ha_that_somebody_disarmed_by_hand_is_told_and_left():
-    ports = cluster("nominal", dead=())
-    observed = ports.gather()[0].to_dict()
+    backend = cluster("nominal", dead=())
+    observed = backend.gather()[0].to_dict()
     observed["nodes"]["pve1"]["ha"]["disarm"] = {"mode": "freeze"}
-    (item,) = outcomes.released(ports.request.layout, as_cluster(observed))
+    (item,) = outcomes.released(backend.request.layout, as_cluster(observed))
     assert item["remedy"].endswith("salt pve1 ha_manager.arm")

@@ -18,9 +18,9 @@ INDEXES = {
 
 def apart(force=(), unsaved=()):
     """The world of a cut vRack where `pvecm expected 1` was used on both sides."""
-    ports = cluster()
-    ports.request.force = list(force)
-    gather = ports.gather
+    backend = cluster()
+    backend.request.force = list(force)
+    gather = backend.gather
 
     def gathered():
         observed, findings = gather()[0].to_dict(), []
@@ -33,14 +33,14 @@ def apart(force=(), unsaved=()):
     def save(name, txn):
         return "no space left" if name in unsaved else INDEXES[name] | {"folder": f"/halves/{txn}"}
 
-    ports.gather, ports.pmxcfs_save, ports.pmxcfs_index = gathered, save, lambda name: INDEXES["pve1"]
-    return ports
+    backend.gather, backend.pmxcfs_save, backend.pmxcfs_index = gathered, save, lambda name: INDEXES["pve1"]
+    return backend
 
 
 def test_two_quorate_halves_are_refused_and_their_difference_is_told():
-    ports = apart()
-    report = run(ports)
-    assert (report["result"], ports.calls) == ("refused", [])
+    backend = apart()
+    report = run(backend)
+    assert (report["result"], backend.calls) == ("refused", [])
     (item,) = [item for item in report["findings"] if item["code"] == "quorate-halves"]
     assert item["severity"] == "error" and item["forceable"]
     assert item["data"]["survivor"] == "pve1"
@@ -49,10 +49,10 @@ def test_two_quorate_halves_are_refused_and_their_difference_is_told():
 
 
 def test_a_force_saves_first_and_names_what_was_lost():
-    ports = apart(force=["quorate-halves"])
-    report = run(ports)
+    backend = apart(force=["quorate-halves"])
+    report = run(backend)
     assert report["result"] == "reached", report
-    assert ports.calls[0][0] == "pmxcfs.save" and ports.calls[0][1] == ["pve1", "pve2"]
+    assert backend.calls[0][0] == "pmxcfs.save" and backend.calls[0][1] == ["pve1", "pve2"]
     (item,) = [item for item in report["findings"] if item["code"] == "halves-lost"]
     assert item["data"]["files"] == ["only", "qemu-server/1.conf"]
     assert item["data"]["folder"].startswith("/halves/") and "/halves/" in item["remedy"]
@@ -60,20 +60,20 @@ def test_a_force_saves_first_and_names_what_was_lost():
 
 def test_what_was_written_after_the_copies_may_turn_who_survives():
     """HA's daemons write every five seconds on both sides: whose /etc/pve is there now is read."""
-    ports = apart(force=["quorate-halves"])
+    backend = apart(force=["quorate-halves"])
     now = INDEXES["pve2"]["files"] | {"nodes/b/lrm_status": "3", "corosync.conf": "the run's own"}
-    ports.pmxcfs_index = lambda name: {"version": 97, "mtime": 20, "files": now}
-    (item,) = [item for item in run(ports)["findings"] if item["code"] == "halves-lost"]
+    backend.pmxcfs_index = lambda name: {"version": 97, "mtime": 20, "files": now}
+    (item,) = [item for item in run(backend)["findings"] if item["code"] == "halves-lost"]
     assert (item["data"]["node"], item["data"]["survivor"]) == ("pve1", "pve2")
     assert item["data"]["files"] == ["new", "qemu-server/1.conf"]
 
 
 def test_a_node_that_cannot_save_keeps_the_halves_apart():
-    ports = apart(force=["quorate-halves"], unsaved=["pve2"])
-    report = run(ports)
-    assert report["result"] == "failed" and step_calls(ports) == []
+    backend = apart(force=["quorate-halves"], unsaved=["pve2"])
+    report = run(backend)
+    assert report["result"] == "failed" and step_calls(backend) == []
     assert "halves-unsaved" in [item["code"] for item in report["findings"]]
-    assert "corosync.stage" not in [call[0] for call in ports.calls]
+    assert "corosync.stage" not in [call[0] for call in backend.calls]
 
 
 @pytest.mark.parametrize(

@@ -4,10 +4,13 @@ import time
 from datetime import datetime
 
 import pytest
-from pve_corosync import api, commands, timespec
-from pve_corosync.diagnosis import pinned_layout, status, verdict
+from pve_corosync import commands, timespec
+from pve_corosync.api import arguments, exit_codes
+from pve_corosync.api.errors import RunError
+from pve_corosync.cluster import pinned_layout
+from pve_corosync.diagnosis import status, verdict
 from pve_corosync.fleet import metrics
-from pve_corosync.history import run_report
+from pve_corosync.history import outage_report
 from pve_corosync.messages import format_message
 from pve_corosync.render import states
 from pve_corosync.run import follow
@@ -54,9 +57,9 @@ EVENING = "2026-12-22 22:50"
     ],
 )
 def test_a_time_as_people_type_it(typed, time_):
-    found = timespec.read(typed, at(EVENING))
+    found = timespec.parse(typed, at(EVENING))
     assert found == at(time_)
-    assert timespec.read(timespec.typed(found), at(EVENING)) == found
+    assert timespec.parse(timespec.format_argument(found), at(EVENING)) == found
 
 
 @pytest.mark.parametrize(
@@ -66,14 +69,14 @@ def test_a_time_as_people_type_it(typed, time_):
 )
 def test_what_is_no_time_to_come_is_refused(typed):
     with pytest.raises(ValueError):
-        timespec.read(typed, at(EVENING))
+        timespec.parse(typed, at(EVENING))
 
 
 def test_the_hour_that_comes_twice():
     first, second = at("2026-10-25 02:30"), at("2026-10-25 02:30", fold=1)
     assert second - first == 3600
-    assert timespec.read("02:30", first - 60) == first
-    assert timespec.read("02:30", first + 60) == second
+    assert timespec.parse("02:30", first - 60) == first
+    assert timespec.parse("02:30", first + 60) == second
 
 
 @pytest.mark.parametrize(
@@ -87,16 +90,16 @@ def test_the_hour_that_comes_twice():
     ],
 )
 def test_a_reason_is_one_clean_line_and_can_be_typed_again(typed, reason):
-    kind, _ = api.kind_of(api.Reason)
-    assert kind.read(typed) == reason
+    kind, _ = arguments.get_argument_type(arguments.Reason)
+    assert kind.parse(typed) == reason
     assert "\n" not in commands.command("failover", "", why=reason)
 
 
 @pytest.mark.parametrize("typed", ["", " \n", "x" * 201, True, [], {}])
 def test_what_is_no_reason_is_refused(typed):
-    kind, _ = api.kind_of(api.Reason)
+    kind, _ = arguments.get_argument_type(arguments.Reason)
     with pytest.raises((TypeError, ValueError)):
-        kind.read(typed)
+        kind.parse(typed)
 
 
 # ---- the run
@@ -106,31 +109,31 @@ def planned(until=None, why=WHY, **how):
     return Request(pillar(), "degraded", until=until or time.time() + 7200, why=why, **how)
 
 
-def again(ports, request):
-    after = SimulatedCluster(request, ports.sim)
-    after.reached = ports.reached
+def again(backend, request):
+    after = SimulatedCluster(request, backend.sim)
+    after.reached = backend.reached
     return after
 
 
 def failed_over(**how):
-    ports = again(cluster(dead=()), planned(**how))
-    report = run(ports)
-    follow.move_primary(ports.request, ports)
-    return ports, report
+    backend = again(cluster(dead=()), planned(**how))
+    report = run(backend)
+    follow.move_primary(backend.request, backend)
+    return backend, report
 
 
 def test_a_run_notes_time_and_reason_on_every_node_and_in_its_journal():
-    ports, report = failed_over()
-    until = ports.request.purpose["until"]
+    backend, report = failed_over()
+    until = backend.request.purpose["until"]
     assert report["result"] == "reached"
     for name in NODES:
-        assert (ports.reached[name]["until"], ports.reached[name]["why"]) == (until, WHY)
-    assert (ports.notes[0]["until"], ports.notes[0]["why"]) == (until, WHY)
+        assert (backend.reached[name]["until"], backend.reached[name]["why"]) == (until, WHY)
+    assert (backend.notes[0]["until"], backend.notes[0]["why"]) == (until, WHY)
 
 
 def test_another_time_replaces_the_first_and_keeps_the_reason():
-    ports, _ = failed_over()
-    later = again(ports, planned(time.time() + 9999, why=None))
+    backend, _ = failed_over()
+    later = again(backend, planned(time.time() + 9999, why=None))
     assert run(later)["result"] == "already"
     assert later.reached["pve1"]["until"] == later.request.purpose["until"]
     assert later.reached["pve1"]["why"] == WHY
@@ -139,17 +142,17 @@ def test_another_time_replaces_the_first_and_keeps_the_reason():
 
 
 def test_a_typed_failback_ends_it():
-    ports, _ = failed_over()
-    home = again(ports, Request(pillar()))
+    backend, _ = failed_over()
+    home = again(backend, Request(pillar()))
     assert run(home)["result"] == "reached"
-    assert pinned_layout.planned(home.request.loaded, as_cluster(home.gather()[0])) is None
+    assert pinned_layout.get_planned_failover(home.request.loaded, as_cluster(home.gather()[0])) is None
     assert home.reached["pve1"]["until"] is None
 
 
 def test_the_pillars_layout_needs_no_end():
-    with pytest.raises(api.RunError, match=r"nominal is the pillar's layout") as caught:
+    with pytest.raises(RunError, match=r"nominal is the pillar's layout") as caught:
         Request(pillar(), "nominal", until=time.time() + 60)
-    assert caught.value.retcode == api.USAGE
+    assert caught.value.retcode == exit_codes.USAGE
 
 
 def test_a_command_that_goes_on_has_time_and_reason_and_the_way_back_has_not():
@@ -163,60 +166,60 @@ def test_a_command_that_goes_on_has_time_and_reason_and_the_way_back_has_not():
 
 
 def test_the_report_of_the_run_has_both():
-    ports, _ = failed_over(until=at("2026-12-23 01:30"))
-    lines = [note | {"time": 1.8e9, "at": 0.0, "jid": "1", "cluster": "prod"} for note in ports.notes]
-    text = run_report.markdown(run_report.Account(lines))
+    backend, _ = failed_over(until=at("2026-12-23 01:30"))
+    lines = [note | {"time": 1.8e9, "at": 0.0, "jid": "1", "cluster": "prod"} for note in backend.notes]
+    text = outage_report.markdown(outage_report.Account(lines))
     assert "Planned until 2026-12-23 01:30 CET (OVH ticket 4711)." in text
 
 
 # ---- what is shown
 
 
-def look(ports, now=None):
-    loaded, observed = ports.request.loaded, ports.gather()[0]
-    return verdict.of_request(ports.request, as_cluster(observed), now=now), loaded, observed
+def look(backend, now=None):
+    loaded, observed = backend.request.loaded, backend.gather()[0]
+    return verdict.of_request(backend.request, as_cluster(observed), now=now), loaded, observed
 
 
 def test_the_verdict_says_until_when_and_why_and_afterwards_how_to_go_back():
-    ports, _ = failed_over()
-    until = ports.request.purpose["until"]
-    told = look(ports, until - 60)[0]
-    clock = timespec.zoned(until, timespec.offset(until), until - 60)
+    backend, _ = failed_over()
+    until = backend.request.purpose["until"]
+    told = look(backend, until - 60)[0]
+    clock = timespec.format_with_zone(until, timespec.get_utc_offset(until), until - 60)
     about = {"layout": "degraded", "planned": f"on purpose until {clock} (OVH ticket 4711)"}
     assert told["text"] == format_message("on-purpose", cluster="prod", networks=["vrack"], **about)
     assert (told["kind"], told["ok"], told["command"]) == ("away", True, "")
-    told = look(ports, until)[0]
+    told = look(backend, until)[0]
     assert "on purpose" not in told["text"] and told["command"] == "salt-run corosync.failback"
 
 
 def test_a_node_in_another_time_zone_says_the_same(monkeypatch):
-    ports, _ = failed_over(until=at("2026-12-23 01:30"))
+    backend, _ = failed_over(until=at("2026-12-23 01:30"))
     before = at(EVENING)
-    here = look(ports, before)[0]["text"]
+    here = look(backend, before)[0]["text"]
     monkeypatch.setenv("TZ", "America/New_York")
     time.tzset()
-    assert look(ports, before)[0]["text"] == here and "until 01:30 UTC+01:00" in here
+    assert look(backend, before)[0]["text"] == here and "until 01:30 UTC+01:00" in here
 
 
 def test_a_network_that_is_down_during_the_work_is_reported_with_the_plan():
-    ports, _ = failed_over()
-    ports.sim.dead.add("vrack")
-    told = look(ports)[0]
+    backend, _ = failed_over()
+    backend.sim.dead.add("vrack")
+    told = look(backend)[0]
     assert told["kind"] == "dead-link" and any(WHY in text for text in told["also"])
 
 
 def test_status_and_metrics():
-    ports, _ = failed_over(why='a "b"')
-    until = ports.request.purpose["until"]
-    observed = ports.gather()[0]
+    backend, _ = failed_over(why='a "b"')
+    until = backend.request.purpose["until"]
+    observed = backend.gather()[0]
     report = status.judge("prod", pillar(), as_cluster(observed), [])
     assert report["planned"] == {
         "layout": "degraded",
         "until": until,
-        "offset": timespec.offset(until),
+        "offset": timespec.get_utc_offset(until),
         "why": 'a "b"',
     }
-    layouts = ports.request.layouts()
+    layouts = backend.request.layouts()
     facts = observed.answered["pve1"].facts
 
     def text(now):
@@ -227,9 +230,9 @@ def test_status_and_metrics():
 
 
 def test_highstate_shows_both():
-    ports, _ = failed_over()
-    away = pinned_layout.away(ports.request.loaded, as_cluster(ports.gather()[0]))
-    lines = " ".join(states.away(away.to_dict() | {"command": "x"}))
+    backend, _ = failed_over()
+    away = pinned_layout.find_pin(backend.request.loaded, as_cluster(backend.gather()[0]))
+    lines = " ".join(states.format_pinned_layout(away.to_dict() | {"command": "x"}))
     assert WHY in lines and "until" in lines
 
 

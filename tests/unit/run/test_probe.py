@@ -24,9 +24,9 @@ class Net:
             for name, side in self.sides.items():
                 if self.now < self.begins[name] or name in ended:
                     continue
-                if side.over(self.now):
+                if side.is_finished(self.now):
                     ended[name] = self.now / 1e9
-                for target, data in side.due(self.now):
+                for target, data in side.take_due_packets(self.now):
                     self.send(name, target, data)
             arrived, self.wire = (
                 [p for p in self.wire if p[0] <= self.now],
@@ -39,7 +39,7 @@ class Net:
                         self.send(target, source, reply)
             self.now += 500_000
         self.ended = ended
-        return {name: side.result()[{"a": "b", "b": "a"}[name]] for name, side in self.sides.items()}
+        return {name: side.get_results()[{"a": "b", "b": "a"}[name]] for name, side in self.sides.items()}
 
 
 def test_an_open_way_is_seen_from_both_sides_and_ends_early():
@@ -78,14 +78,14 @@ RUNS = "run 1", "run 2"
 
 def test_strangers_and_other_runs_get_no_answer():
     session = packets.Session(RUNS[0], ["b"], 1500)
-    probe, other = (packets.Packet(packets.PROBE, 0, 0, 0, packets.token(run), 0).pack() for run in RUNS)
+    probe, other = (packets.Packet(packets.PROBE, 0, 0, 0, packets.make_token(run), 0).pack() for run in RUNS)
     assert session.receive(0, "x", probe) is None
     assert session.receive(0, "b", other) is None
     for noise in (b"", b"x" * 100, probe[:-1]):
         assert session.receive(0, "b", noise) is None
-    assert not session.result()["b"]["in"]
+    assert not session.get_results()["b"]["in"]
     reply = session.receive(0, "b", probe)
-    assert len(reply) <= len(probe) and session.result()["b"]["in"]  # nothing to amplify with
+    assert len(reply) <= len(probe) and session.get_results()["b"]["in"]  # nothing to amplify with
 
 
 ADDRESSES = {"pve1": "198.51.100.10", "pve2": "203.0.113.20"}

@@ -14,27 +14,27 @@ WAY = {"peer": "pve2", "link": 0, "from": VRACK["pve1"], "to": VRACK["pve2"]}
 
 def dead(arrives=True, routes=(), layout="nominal"):
     """The link of ``nominal`` is dead: a firewall drops its packets, or nothing arrives at all."""
-    ports = cluster(layout, dead=() if arrives else ("vrack",))
-    ports.sim.blocked, ports.sim.daemons["pve1"].routes = {5405}, list(routes)
-    return ports
+    backend = cluster(layout, dead=() if arrives else ("vrack",))
+    backend.sim.blocked, backend.sim.daemons["pve1"].routes = {5405}, list(routes)
+    return backend
 
 
-def probe(ports):
-    report = rehearsal.probe(ports.request, ports)
+def probe(backend):
+    report = rehearsal.probe(backend.request, backend)
     return report, {item["code"]: item for item in report["findings"]}
 
 
 def test_a_living_layout_has_nothing_to_test():
-    ports = cluster("nominal", dead=())
-    report, _ = probe(ports)
-    assert (report["result"], ports.calls) == ("already", [])
+    backend = cluster("nominal", dead=())
+    report, _ = probe(backend)
+    assert (report["result"], backend.calls) == ("already", [])
     assert format_message("test-links/none") in report["summary"]
 
 
 def test_dead_links_of_the_layout_are_tested_beside_corosync():
-    ports = dead()
-    report, told = probe(ports)
-    _function, nodes, call = ports.calls[0]
+    backend = dead()
+    report, told = probe(backend)
+    _function, nodes, call = backend.calls[0]
     assert nodes == list(NODES)
     assert call["links"] == {"0 vrack on UDP 5412": {"port": 5412, "addresses": VRACK}}
     assert report["result"] == "done" and report["summary"] == format_message("rehearsed")
@@ -47,7 +47,7 @@ def test_a_network_through_which_nothing_comes_is_named():
     assert report["summary"] == format_message("probed/down", link="0 vrack on UDP 5412"), (
         "no list of all directions"
     )
-    assert "CLOSED both ways" in tables.ways_table(report["ways"])[2]
+    assert "CLOSED both ways" in tables.format_probe_table(report["ways"])[2]
     assert "port-filtered" in told and "port-suspect" not in told
 
 
@@ -62,8 +62,9 @@ def test_a_route_that_leaves_by_another_card_is_told(arrives):
 
 
 def test_a_route_of_a_dead_link_is_told_where_another_layout_is_tested():
-    ports = dead(routes=[WAY | {"dev": "tailscale0"}], layout="degraded")
-    _, told = probe(ports)
+    backend = dead(routes=[WAY | {"dev": "tailscale0"}], layout="degraded")
+    _, told = probe(backend)
     assert (
-        list(ports.calls[0][2]["links"]) == ["0 public", "1 vrack", "2 public"] and "route-elsewhere" in told
+        list(backend.calls[0][2]["links"]) == ["0 public", "1 vrack", "2 public"]
+        and "route-elsewhere" in told
     )

@@ -9,66 +9,66 @@ from tests.support.simulated_cluster import cluster, run
 PUBLIC_SHUT = {("0 public", "pve1", "pve2")}
 
 
-def probes(ports):
-    return [call for call in ports.calls if call[0] == "pve_probe.links"]
+def probes(backend):
+    return [call for call in backend.calls if call[0] == "pve_probe.links"]
 
 
 def test_a_planned_run_tests_the_ports_before_anything_is_staged():
-    ports = cluster(dead=())
-    report = run(ports)
+    backend = cluster(dead=())
+    report = run(backend)
     assert (report["result"], report["retcode"]) == ("reached", 0), report
-    assert [ports.calls[0][0], ports.calls[1][0]] == ["pve_probe.links", "corosync.stage"]
-    _function, nodes, kwarg = ports.calls[0]
+    assert [backend.calls[0][0], backend.calls[1][0]] == ["pve_probe.links", "corosync.stage"]
+    _function, nodes, kwarg = backend.calls[0]
     assert nodes == ["pve1", "pve2"] and kwarg["links"]["0 public"]["port"] == 5405
     (told,) = [item for item in report["before"] if item["code"] == "link-probed"]
     assert told["severity"] == "info" and "0 public" in told["text"]
 
 
 def test_a_filtered_port_refuses_before_anything_is_written_and_can_be_forced():
-    ports = cluster(dead=())
-    ports.shut = PUBLIC_SHUT
-    report = run(ports)
+    backend = cluster(dead=())
+    backend.shut = PUBLIC_SHUT
+    report = run(backend)
     assert (report["result"], report["retcode"]) == ("refused", 1)
-    assert {call[0] for call in ports.calls} == {"pve_probe.links"} and not ports.locks
+    assert {call[0] for call in backend.calls} == {"pve_probe.links"} and not backend.locks
     assert "nothing was changed" in report["summary"]
     problem = report["findings"][0]
     assert (problem["code"], problem["data"]["nodes"]) == ("port-filtered", ["pve1", "pve2"])
     assert "salt pve2 state.apply corosync.firewall" in problem["remedy"]
 
-    ports = cluster(dead=(), force=["port-filtered"])
-    ports.shut = PUBLIC_SHUT
-    report = run(ports)
+    backend = cluster(dead=(), force=["port-filtered"])
+    backend.shut = PUBLIC_SHUT
+    report = run(backend)
     assert report["result"] == "reached"
     assert [item["data"].get("forced") for item in report["before"] if item["severity"] == "error"] == [True]
 
 
 def test_nodes_that_do_not_tell_do_not_hold_up_the_run():
-    ports = cluster(dead=())
-    ports.pve_probe_links = lambda name, txn, links: "'pve_probe.links' is not available."
-    report = run(ports)
+    backend = cluster(dead=())
+    backend.pve_probe_links = lambda name, txn, links: "'pve_probe.links' is not available."
+    report = run(backend)
     assert report["result"] == "reached"
     assert "probe-silent" in [item["code"] for item in report["before"]]
 
 
 def test_a_network_that_dies_meanwhile_is_no_filter_and_the_run_goes_on():
-    ports = cluster(dead=())
-    arrives = ports.pve_probe_links
+    backend = cluster(dead=())
+    arrives = backend.pve_probe_links
 
     def dying(name, txn, links):
-        ports.sim.dead, ports.shut = {"vrack"}, {("1 vrack", "pve1", "pve2"), ("1 vrack", "pve2", "pve1")}
+        backend.sim.dead, backend.shut = {"vrack"}, {("1 vrack", "pve1", "pve2"), ("1 vrack", "pve2", "pve1")}
         return arrives(name, txn, links)
 
-    ports.pve_probe_links = dying
-    report = run(ports)
+    backend.pve_probe_links = dying
+    report = run(backend)
     assert (report["result"], report["retcode"], report["path"]) == ("reached", 0, "degraded"), report
     assert "port-filtered" in [item["code"] for item in report["first"]["findings"]]
-    assert len(probes(ports)) == 1
+    assert len(probes(backend)) == 1
 
 
 def test_no_time_is_lost_before_quorum():
-    ports = cluster()
-    assert run(ports)["result"] == "reached"
-    assert probes(ports) == []
+    backend = cluster()
+    assert run(backend)["result"] == "reached"
+    assert probes(backend) == []
 
 
 @pytest.mark.parametrize(
@@ -80,21 +80,21 @@ def test_no_time_is_lost_before_quorum():
     ],
 )
 def test_a_step_that_failed_for_another_reason_needs_no_test(outcome):
-    ports = cluster()
-    assert explain(ports, outcome) == [] and probes(ports) == []
+    backend = cluster()
+    assert explain(backend, outcome) == [] and probes(backend) == []
 
 
 def test_a_link_that_did_not_connect_is_tested_where_its_port_is_free():
-    ports = cluster()
-    ports.shut = PUBLIC_SHUT
-    found = explain(ports, DEAD)
+    backend = cluster()
+    backend.shut = PUBLIC_SHUT
+    found = explain(backend, DEAD)
     assert [item["code"] for item in found] == ["port-filtered"]
 
 
 def test_a_link_that_corosync_has_is_named_with_the_rule_to_add():
-    ports = cluster(dead=("vrack", "public"), links={0: "public", 1: "vrack"})
-    found = explain(ports, DEAD)
-    assert probes(ports) == []
+    backend = cluster(dead=("vrack", "public"), links={0: "public", 1: "vrack"})
+    found = explain(backend, DEAD)
+    assert probes(backend) == []
     assert [(item["code"], item["data"]["nodes"]) for item in found] == [
         ("port-suspect", ["pve2", "pve1"]),
         ("port-suspect", ["pve1", "pve2"]),
@@ -106,33 +106,33 @@ def test_a_link_that_corosync_has_is_named_with_the_rule_to_add():
 
 def test_a_network_that_is_still_down_is_one_finding():
     """Back to the vRack too early: the links of both steps are tested, in both directions."""
-    ports = cluster("nominal", dead=("vrack",), links={0: "public"})
+    backend = cluster("nominal", dead=("vrack",), links={0: "public"})
     ways = [("pve1", "pve2"), ("pve2", "pve1")]
-    ports.shut = {(f"{number} vrack", *way) for number in range(4) for way in ways}
-    report = run(ports)
+    backend.shut = {(f"{number} vrack", *way) for number in range(4) for way in ways}
+    report = run(backend)
     (item,) = [item for item in report["findings"] if item["severity"] == "error"]
     assert (report["result"], item["code"], item["data"]["nodes"]) == (
         "refused",
         "port-filtered",
         ["pve1", "pve2"],
     )
-    assert report["summary"] == refusal([item]) and not ports.locks
+    assert report["summary"] == refusal([item]) and not backend.locks
 
 
 def test_a_second_plan_that_is_refused_says_that_nothing_was_changed_if_nothing_was():
     """The vRack dies during the port test, and a minion is silent right after it."""
-    ports = cluster(dead=())
-    arrives, note = ports.pve_probe_links, ports.note
+    backend = cluster(dead=())
+    arrives, note = backend.pve_probe_links, backend.write_journal
 
     def dying(name, txn, links):
-        ports.sim.dead, ports.shut = {"vrack"}, {("1 vrack", "pve1", "pve2"), ("1 vrack", "pve2", "pve1")}
+        backend.sim.dead, backend.shut = {"vrack"}, {("1 vrack", "pve1", "pve2"), ("1 vrack", "pve2", "pve1")}
         return arrives(name, txn, links)
 
     def noted(event, tag="run", **data):
         if event == "planning again":
-            ports.sim.harm("pve2", "the minion is silent")
+            backend.sim.harm("pve2", "the minion is silent")
         note(event, tag, **data)
 
-    ports.pve_probe_links, ports.note = dying, noted
-    report = run(ports)
+    backend.pve_probe_links, backend.write_journal = dying, noted
+    report = run(backend)
     assert (report["result"], report["done"], "first" in report) == ("refused", [], True), report

@@ -1,7 +1,7 @@
 """``corosync.probe`` as the rehearsal of a failover: what it finds is what the failover would meet."""
 
 import pytest
-from pve_corosync.diagnosis import journal
+from pve_corosync.history import journal
 from pve_corosync.run import rehearsal
 from pve_corosync.run.request import Request
 
@@ -10,22 +10,24 @@ from tests.support.simulated_cluster import NODES, SimulatedCluster, cluster, pi
 from tests.support.simulation import Sim
 
 
-def probe(ports):
-    report = rehearsal.probe(ports.request, ports)
+def probe(backend):
+    report = rehearsal.probe(backend.request, backend)
     return report, [item["code"] for item in report["findings"] if item["severity"] == "error"]
 
 
-def past(ports):
-    return journal.past_run([row | {"jid": "1", "cluster": "prod"} for row in ports.notes], over=True)
+def past(backend):
+    return journal.summarize_run(
+        [row | {"jid": "1", "cluster": "prod"} for row in backend.notes], has_ended=True
+    )
 
 
 def test_a_cluster_that_can_fail_over():
-    ports = cluster(dead=())
-    report, wrong = probe(ports)
+    backend = cluster(dead=())
+    report, wrong = probe(backend)
     assert (report["result"], report["retcode"], wrong) == ("done", 0, [])
-    assert [call[0] for call in ports.calls] == ["pve_probe.links", "corosync.stage", "corosync.finish"]
-    assert not ports.locks and ports.rehearsed == dict.fromkeys(NODES, {"layout": "degraded", "ok": True})
-    assert ports.calls[1][2]["steps"] and not any(ports.ready.values())
+    assert [call[0] for call in backend.calls] == ["pve_probe.links", "corosync.stage", "corosync.finish"]
+    assert not backend.locks and backend.rehearsed == dict.fromkeys(NODES, {"layout": "degraded", "ok": True})
+    assert backend.calls[1][2]["steps"] and not any(backend.ready.values())
 
 
 @pytest.mark.parametrize(
@@ -38,25 +40,25 @@ def test_a_cluster_that_can_fail_over():
     ],
 )
 def test_what_would_stop_it_is_named_and_the_nodes_note_it(fault, code):
-    ports = cluster(dead=())
+    backend = cluster(dead=())
     if fault == "port":
-        ports.shut.add(("0 public", "pve1", "pve2"))
+        backend.shut.add(("0 public", "pve1", "pve2"))
     elif fault == "ssh":
-        ports.no_ssh.add("pve2")
+        backend.no_ssh.add("pve2")
     elif fault == "disk":
-        ports.sim.harm("pve2", "the disk is full")
+        backend.sim.harm("pve2", "the disk is full")
     else:
-        ports.stage_says["pve2"] = "parse error in config"
-    report, wrong = probe(ports)
+        backend.stage_says["pve2"] = "parse error in config"
+    report, wrong = probe(backend)
     assert (report["result"], report["retcode"], wrong) == ("failed", 1, [code])
-    assert ports.rehearsed == dict.fromkeys(NODES, {"layout": "degraded", "ok": False})
+    assert backend.rehearsed == dict.fromkeys(NODES, {"layout": "degraded", "ok": False})
 
 
 def test_what_status_knows_is_no_good_rehearsal_either():
     """The keys differ: each port is open, and a reload would disconnect the nodes."""
-    ports = cluster(dead=())
-    ports.sim.harm("pve2", "the key is another one")
-    report, _wrong = probe(ports)
+    backend = cluster(dead=())
+    backend.sim.harm("pve2", "the key is another one")
+    report, _wrong = probe(backend)
     assert report["result"] == "failed" and "authkey" in report["summary"]
 
 
@@ -64,18 +66,18 @@ def test_a_layout_that_adds_no_link_is_rehearsed_too():
     """Both networks have a link: a failover moves only the names, and replication with them."""
     given = pillar()
     given["layouts"]["nominal"]["links"] = given["layouts"]["degraded"]["links"]
-    ports = SimulatedCluster(Request(given, "degraded"), Sim({0: "public", 1: "vrack"}, NODES))
-    for daemon in ports.sim.daemons.values():
+    backend = SimulatedCluster(Request(given, "degraded"), Sim({0: "public", 1: "vrack"}, NODES))
+    for daemon in backend.sim.daemons.values():
         daemon.published = given["nodes"][f"pve{daemon.nodeid}"]["addresses"]["vrack"]
-    ports.no_ssh.add("pve2")
-    assert probe(ports)[1] == ["ssh-refused"]
+    backend.no_ssh.add("pve2")
+    assert probe(backend)[1] == ["ssh-refused"]
 
 
 def test_a_layout_whose_plan_is_refused_does_not_pass():
     """Without steps there are no files to check. Here the port of the vRack's present link is filtered."""
-    ports = SimulatedCluster(Request(pillar()), Sim({0: "public", 1: "vrack"}, NODES))
-    ports.sim.blocked = {5406}
-    report, wrong = probe(ports)
+    backend = SimulatedCluster(Request(pillar()), Sim({0: "public", 1: "vrack"}, NODES))
+    backend.sim.blocked = {5406}
+    report, wrong = probe(backend)
     assert (report["result"], wrong) == ("failed", ["goal-cannot-carry"])
 
 
@@ -86,69 +88,69 @@ def test_a_test_during_the_repair_is_no_rehearsal_of_the_next_failover(layout):
     run(failover)
     for name, daemon in failover.sim.daemons.items():
         daemon.published = failover.request.layout.primary_addresses[name]
-    ports = SimulatedCluster(Request(pillar(), layout), failover.sim)
-    assert probe(ports)[0]["result"] == "failed" and not ports.rehearsed
-    assert journal.last_test([past(ports)], failover.request.layout) is None
+    backend = SimulatedCluster(Request(pillar(), layout), failover.sim)
+    assert probe(backend)[0]["result"] == "failed" and not backend.rehearsed
+    assert journal.find_last_test([past(backend)], failover.request.layout) is None
 
 
 @pytest.mark.parametrize("change", ["nothing", "port", "address"])
 def test_a_rehearsal_proves_nothing_of_a_layout_that_was_changed_since(change):
-    ports = cluster(dead=())
-    assert probe(ports)[0]["result"] == "done"
+    backend = cluster(dead=())
+    assert probe(backend)[0]["result"] == "done"
     given = pillar()
     if change == "port":
         given["layouts"]["degraded"]["links"][0]["port"] = 5410
     elif change == "address":
         given["nodes"]["pve2"]["addresses"]["public"] = "203.0.113.99"
-    test = journal.last_test([past(ports)], Request(given, "degraded").layout)
+    test = journal.find_last_test([past(backend)], Request(given, "degraded").layout)
     assert bool(test) == (change == "nothing")
 
 
-def probe_failovers(ports):
-    return rehearsal.probe_failovers(Request(ports.request.pillar), ports)
+def probe_failovers(backend):
+    return rehearsal.probe_failovers(Request(backend.request.pillar), backend)
 
 
 def test_without_a_layout_the_failover_is_rehearsed():
-    ports = cluster(dead=())
-    report = probe_failovers(ports)
+    backend = cluster(dead=())
+    report = probe_failovers(backend)
     assert (report["result"], report["layouts"]) == ("done", ["degraded"])
-    ports.shut.add(("0 public", "pve1", "pve2"))
-    report = probe_failovers(ports)
+    backend.shut.add(("0 public", "pve1", "pve2"))
+    report = probe_failovers(backend)
     assert (report["retcode"], report["layout"]) == (1, "degraded")
     assert "port-filtered" in [item["code"] for item in report["findings"]]
 
 
 def test_without_a_layout_the_failover_of_each_network_is_rehearsed():
     with build_site(DESIGNS["rented"], 2, "bare") as site:
-        report = probe_failovers(site.ports)
+        report = probe_failovers(site.backend)
         names = ["avoid-private-via-public", "avoid-public-via-private"]
         assert (report["result"], report["layouts"]) == ("done", names), report
         for name in names:
-            assert journal.last_test([past(site.ports)], Request(site.pillar, name).layout)["ok"]
+            assert journal.find_last_test([past(site.backend)], Request(site.pillar, name).layout)["ok"]
 
 
 def test_the_first_rehearsal_that_fails_is_the_last():
     with build_site(DESIGNS["rented"], 2, "bare") as site:
-        site.ports.no_ssh.add("pve2")
-        report = probe_failovers(site.ports)
+        site.backend.no_ssh.add("pve2")
+        report = probe_failovers(site.backend)
         assert (report["retcode"], report["layouts"]) == (1, ["avoid-private-via-public"])
         assert report["next"][-1] == "not rehearsed yet: avoid-public-via-private"
-        assert not site.ports.rehearsed["pve1"]["ok"]
+        assert not site.backend.rehearsed["pve1"]["ok"]
 
 
 def test_a_cluster_without_any_failover_does_not_pass():
     with build_site(DESIGNS["guide"], 2, "bare") as site:
         for node in site.pillar["nodes"].values():
             del node["addresses"]["public"]
-        report = probe_failovers(site.ports)
+        report = probe_failovers(site.backend)
         assert (report["retcode"], report["layouts"]) == (1, ["nominal"])
         assert "if private fails" in report["summary"]
 
 
 def test_after_a_failover_the_failback_is_tested():
-    ports = cluster()
-    run(ports)
-    report = probe_failovers(ports)
+    backend = cluster()
+    run(backend)
+    report = probe_failovers(backend)
     assert (report["result"], report["layouts"]) == ("failed", ["nominal"])
 
 
@@ -157,8 +159,8 @@ def test_after_a_failover_the_failback_is_tested():
     [(2222, "open TCP 2222 for"), (22, "add 198.51.100.2 to the Host line with 'Port 2222'")],
 )
 def test_the_remedy_for_ssh_goes_by_the_port_that_ssh_would_use(port, remedy):
-    ports = cluster(dead=())
-    ports.no_ssh.add("pve2")
-    ports.pvesr_find_ssh_ports = lambda *_name, **_call: {"port": port, "current": 2222}
-    (refused,) = [row for row in probe(ports)[0]["findings"] if row["code"] == "ssh-refused"]
+    backend = cluster(dead=())
+    backend.no_ssh.add("pve2")
+    backend.pvesr_find_ssh_ports = lambda *_name, **_call: {"port": port, "current": 2222}
+    (refused,) = [row for row in probe(backend)[0]["findings"] if row["code"] == "ssh-refused"]
     assert remedy in refused["remedy"]

@@ -19,45 +19,45 @@ def outcome(ok, error=""):
 
 def nodes(answers):
     """Nodes with these answers alone: ``{(node, function): value}``."""
-    ports = cluster(dead=())
+    backend = cluster(dead=())
     for function in ("corosync.step", "corosync.outcome"):
-        ports.returns |= {(function, name): answers.get((name, function), ...) for name in NODES}
-    return ports
+        backend.returns |= {(function, name): answers.get((name, function), ...) for name in NODES}
+    return backend
 
 
 def trip(answers, act):
-    ports = nodes(answers)
-    return carried_out(ports, act), ports.clock
+    backend = nodes(answers)
+    return carried_out(backend, act), backend.clock
 
 
-def carried_out(ports, act, phase=""):
+def carried_out(backend, act, phase=""):
     step = Step(act, 6, "", "x", number=2)
-    return Run(ports.request, ports, "run1").step(step, "pve1", phase, NODES)[0]
+    return Run(backend.request, backend, "run1").step(step, "pve1", phase, NODES)[0]
 
 
 @pytest.mark.parametrize(("act", "phase", "takes"), [("local", "", 2.4), ("restart", "restart", 7.0)])
 def test_a_step_that_takes_as_long_as_such_a_step_does_is_no_lost_call(act, phase, takes):
     done = outcome(True) | {"phase": phase}
-    ports = nodes({(name, "corosync.step"): done for name in NODES})
-    ports.takes = {"corosync.step": takes}
-    assert set(carried_out(ports, act, phase)) == {"pve1", "pve2"}
-    assert ports.clock == takes and [call[0] for call in ports.calls] == ["corosync.step"]
-    assert "no answer" not in " ".join(ports.said)
+    backend = nodes({(name, "corosync.step"): done for name in NODES})
+    backend.takes = {"corosync.step": takes}
+    assert set(carried_out(backend, act, phase)) == {"pve1", "pve2"}
+    assert backend.clock == takes and [call[0] for call in backend.calls] == ["corosync.step"]
+    assert "no answer" not in " ".join(backend.said)
 
 
 def test_once_the_last_outcome_is_there_nothing_is_waited_for():
-    ports = nodes({("pve1", "corosync.step"): outcome(True), ("pve2", "corosync.outcome"): outcome(True)})
-    carried_out(ports, "local")
-    assert ports.clock == SILENCE_S + 0.3
+    backend = nodes({("pve1", "corosync.step"): outcome(True), ("pve2", "corosync.outcome"): outcome(True)})
+    carried_out(backend, "local")
+    assert backend.clock == SILENCE_S + 0.3
 
 
 def test_a_node_that_is_still_at_work_is_said_to_be():
     """To say that it does not answer would send someone to look for a broken network."""
-    ports = nodes(
+    backend = nodes(
         {("pve1", "corosync.step"): outcome(True), ("pve2", "corosync.outcome"): {"under_way": True}}
     )
-    carried_out(ports, "local")
-    told = [line.strip() for line in ports.said if "pve2" in line]
+    carried_out(backend, "local")
+    told = [line.strip() for line in backend.said if "pve2" in line]
     assert told == [
         format_message("no-answer-yet", nodes="pve2"),
         format_message("still-at-work", nodes="pve2"),
@@ -91,8 +91,8 @@ def test_a_node_that_works_on_its_own_is_waited_for(act, ok):
 
 
 def value_of(value):
-    ports = types.SimpleNamespace(jid="1", settings={}, ask=lambda *_, **__: {"pve1": {"return": value}})
-    return Procedure("rebuild", Request(pillar()), ports).value("pve1", "x.y")
+    backend = types.SimpleNamespace(jid="1", settings={}, ask=lambda *_, **__: {"pve1": {"return": value}})
+    return Procedure("rebuild", Request(pillar()), backend).query_node("pve1", "x.y")
 
 
 def test_what_a_node_returns_has_no_control_characters():

@@ -14,8 +14,8 @@ THREE = ["pve1", "pve2", "pve3"]
 def run(sim, skip=("pve3",), away=()):
     """A failover without nodes that the operator skips, or the pillar."""
     request = Request(pillar(THREE) | {"skip": [*away]}, "degraded", skip=skip)
-    ports = SimulatedCluster(request, sim)
-    return ports, apply(request, ports, by="root")
+    backend = SimulatedCluster(request, sim)
+    return backend, apply(request, backend, by="root")
 
 
 def cut(*faults):
@@ -36,18 +36,18 @@ def older(report):
 def test_a_skipped_node_that_answers_gets_the_new_file_without_a_reload(fault):
     """A daemon that starts with an older file than its peers exits, and can hang /etc/pve everywhere."""
     sim = cut(fault)
-    ports, report = run(sim)
+    backend, report = run(sim)
     assert report["result"] == "reached", report
     assert sim.daemons["pve3"].local == sim.daemons["pve1"].local and sim.daemons["pve3"].version == 5
-    assert older(report) == [] and not ports.locks
+    assert older(report) == [] and not backend.locks
     assert report["done"][-1]["text"] == format_message("write-file")
 
 
 @pytest.mark.parametrize("fault", ["the disk is full", "the key is missing"])
 def test_a_node_that_does_not_take_the_file_is_named(fault):
     sim = cut(fault)
-    ports, report = run(sim)
-    assert report["result"] == "reached" and older(report) == ["pve3"] and not ports.locks
+    backend, report = run(sim)
+    assert report["result"] == "reached" and older(report) == ["pve3"] and not backend.locks
     assert version_of(sim.daemons["pve3"].local) == 5
 
 
@@ -78,6 +78,6 @@ def test_the_file_of_another_cluster_stays():
 def test_a_node_that_the_pillar_skips_is_not_asked():
     """It is away for weeks, and nobody waits for it at the end of each run."""
     sim = cut("the minion is silent")
-    ports, report = run(sim, skip=(), away=["pve3"])
+    backend, report = run(sim, skip=(), away=["pve3"])
     assert report["result"] == "reached" and older(report) == ["pve3"]
-    assert all("pve3" not in call[1] for call in ports.calls)
+    assert all("pve3" not in call[1] for call in backend.calls)

@@ -20,17 +20,17 @@ def failed_over(**how):
 
 def homeward(cuts=(), back=True):
     """A return from degraded to nominal; ``cuts`` are steps in which the vRack dies."""
-    ports = failed_over()
-    ports.cuts = dict.fromkeys(cuts, "vrack")
-    return ports, apply(ports.request, ports, back=back)
+    backend = failed_over()
+    backend.cuts = dict.fromkeys(cuts, "vrack")
+    return backend, apply(backend.request, backend, back=back)
 
 
-def in_force(ports):
-    return as_cluster(ports.sim.observed()).in_force(ports.request.layouts())
+def in_force(backend):
+    return as_cluster(backend.sim.observed()).in_force(backend.request.layouts())
 
 
-def quorate(ports):
-    return all(ports.sim.quorate(group) for group in ports.sim.partitions())
+def quorate(backend):
+    return all(backend.sim.quorate(group) for group in backend.sim.partitions())
 
 
 def test_a_return_whose_network_dies_goes_back_by_itself_and_fails():
@@ -38,38 +38,38 @@ def test_a_return_whose_network_dies_goes_back_by_itself_and_fails():
     steps = len(homeward()[1]["steps"])
     went_back = 0
     for number in range(1, steps + 1):
-        ports, report = homeward([number])
+        backend, report = homeward([number])
         assert (report["result"], report["retcode"]) == ("failed", 1), (number, report["summary"])
-        assert quorate(ports), (number, report)
-        assert not ports.locks
+        assert quorate(backend), (number, report)
+        assert not backend.locks
         if "back" in report:
             went_back += 1
-            assert in_force(ports) == ["degraded"] and report["back"]["layout"] == "degraded"
+            assert in_force(backend) == ["degraded"] and report["back"]["layout"] == "degraded"
             assert "went-back" in [item["code"] for item in report["findings"]]
-            assert "going back" in [row["event"] for row in ports.notes]
+            assert "going back" in [row["event"] for row in backend.notes]
             assert all(row["quorate"] for row in report["state"])
     assert went_back, "there is a step in which the quorum is lost"
 
 
 def test_a_run_leaves_the_cluster_where_it_is_if_it_is_told_so():
     lost = [n for n in range(1, 6) if "back" in homeward([n])[1]]
-    ports, report = homeward(lost[:1], back=False)
-    assert "back" not in report and not quorate(ports)
+    backend, report = homeward(lost[:1], back=False)
+    assert "back" not in report and not quorate(backend)
     assert "go back: salt-run corosync.apply degraded" in report["next"]
 
 
 def test_a_way_back_that_is_refused_says_so():
     lost = [n for n in range(1, 6) if "back" in homeward([n])[1]]
-    ports = failed_over()
-    ports.cuts = {lost[0]: "vrack"}
-    give_back = ports.corosync_finish
+    backend = failed_over()
+    backend.cuts = {lost[0]: "vrack"}
+    give_back = backend.corosync_finish
 
     def finish(name, txn, **more):
-        ports.stage_says = {"pve1": "disk full"}
+        backend.stage_says = {"pve1": "disk full"}
         return give_back(name, txn, **more)
 
-    ports.corosync_finish = finish
-    report = run(ports)
+    backend.corosync_finish = finish
+    report = run(backend)
     assert report["result"] == "failed" and report["back"]["result"] == "failed"
     (item,) = [item for item in report["findings"] if item["code"] == "back-failed"]
     assert item["remedy"].endswith(" salt-run corosync.apply degraded")
@@ -87,76 +87,76 @@ MIXED = {
 def test_a_planned_failover_goes_on_without_a_network_that_nothing_depends_on(kind):
     """The vRack dies when the public link carries already: the run plans again, without it."""
     for number in (1, 2, 3, 4):
-        ports = cluster("degraded", dead=(), nodes=THREE if kind in MIXED else NODES)
-        ports.cuts = {number: MIXED.get(kind, "vrack")}
-        report = run(ports)
+        backend = cluster("degraded", dead=(), nodes=THREE if kind in MIXED else NODES)
+        backend.cuts = {number: MIXED.get(kind, "vrack")}
+        report = run(backend)
         assert report["result"] == "reached", (number, report["summary"], report["findings"])
-        assert in_force(ports) == ["degraded"] and quorate(ports)
+        assert in_force(backend) == ["degraded"] and quorate(backend)
 
 
 @pytest.mark.parametrize("kind", MIXED)
 def test_a_return_whose_network_a_part_loses_ends_with_quorum_and_names_where_it_came_from(kind):
     for number in (1, 2, 3):
-        ports = failed_over(nodes=THREE)
-        ports.cuts = {number: MIXED[kind]}
-        report = run(ports)
-        assert report["result"] == "failed" and quorate(ports), (number, report["summary"])
+        backend = failed_over(nodes=THREE)
+        backend.cuts = {number: MIXED[kind]}
+        report = run(backend)
+        assert report["result"] == "failed" and quorate(backend), (number, report["summary"])
         assert all(row["quorate"] for row in report["state"]), (number, report["summary"])
-        home = in_force(ports) == ["degraded"] and "back" in report
+        home = in_force(backend) == ["degraded"] and "back" in report
         named = "go back: salt-run corosync.apply degraded" in report["next"]
         assert home or named, (number, report)
 
 
 def test_a_second_plan_that_is_refused_does_not_hide_the_steps_of_the_first():
     """The vRack dies in step 1; then the port test finds a firewall on the other network."""
-    ports = cluster("degraded", dead=())
-    ports.cuts, note = {1: "vrack"}, ports.note
+    backend = cluster("degraded", dead=())
+    backend.cuts, note = {1: "vrack"}, backend.write_journal
 
     def noted(event, tag="run", **data):
         if event == "planning again":
-            ports.shut = {("0 public", *pair) for pair in (NODES, NODES[::-1])}
+            backend.shut = {("0 public", *pair) for pair in (NODES, NODES[::-1])}
         note(event, tag, **data)
 
-    ports.note = noted
-    report = run(ports)
+    backend.write_journal = noted
+    report = run(backend)
     assert (report["result"], report["summary"]) == ("failed", report["first"]["summary"])
     assert "port-filtered" in [item["code"] for item in report["findings"]] and report["next"]
 
 
 def test_where_a_run_came_from_is_not_lost_in_a_second_attempt():
-    ports = cluster("degraded", dead=())
-    ports.dies_in_step = "vrack"  # every step fails, the first attempt and the second
-    report = run(ports)
+    backend = cluster("degraded", dead=())
+    backend.dies_in_step = "vrack"  # every step fails, the first attempt and the second
+    report = run(backend)
     assert report["result"] == "failed" and "first" in report
     assert "go back: salt-run corosync.apply nominal" in report["next"]
 
 
 def test_a_run_that_goes_on_half_way_knows_from_the_journal_where_the_cluster_came_from():
-    ports = cluster("nominal", dead=(), links={1: "vrack", 2: "public"})
-    assert in_force(ports) == []
-    ports.began_with, ports.fails = ["degraded"], {("pve1", 1): "disk full"}
-    report = run(ports)
+    backend = cluster("nominal", dead=(), links={1: "vrack", 2: "public"})
+    assert in_force(backend) == []
+    backend.began_with, backend.fails = ["degraded"], {("pve1", 1): "disk full"}
+    report = run(backend)
     assert "go back: salt-run corosync.apply degraded" in report["next"]
 
 
 def test_a_node_that_works_on_a_step_is_not_called_again():
-    ports = cluster()
-    outcome, asked = ports.corosync_outcome, []
+    backend = cluster()
+    outcome, asked = backend.corosync_outcome, []
 
     def slow(name, txn, number, phase, wait=0):
         asked.append(name)
         return {"under_way": True} if len(asked) < 4 else outcome(name, txn, number, phase)
 
-    ports.corosync_outcome = slow
-    ports.lost_answers.add(("pve1", 1, ""))
-    report = run(ports)
+    backend.corosync_outcome = slow
+    backend.lost_answers.add(("pve1", 1, ""))
+    report = run(backend)
     assert report["result"] == "reached" and asked == ["pve1"] * 4
-    assert len([call for call in step_calls(ports) if call[2]["step"]["number"] == 1]) == 1
+    assert len([call for call in step_calls(backend) if call[2]["step"]["number"] == 1]) == 1
 
 
 def test_a_step_whose_time_was_over_for_a_node_counts_if_it_is_true_at_the_end():
-    ports = cluster()
-    take = ports.carry_out
+    backend = cluster()
+    take = backend.carry_out
 
     def late(name, step, writer, phase):
         outcome = take(name, step, writer, phase)
@@ -169,8 +169,8 @@ def test_a_step_whose_time_was_over_for_a_node_counts_if_it_is_true_at_the_end()
             }
         return outcome
 
-    ports.carry_out = late
-    report = run(ports)
+    backend.carry_out = late
+    report = run(backend)
     assert report["result"] == "reached", report
     assert report["done"][0]["ok"] and "not quorate" in report["done"][0]["late"]["pve1"]
 
@@ -178,68 +178,72 @@ def test_a_step_whose_time_was_over_for_a_node_counts_if_it_is_true_at_the_end()
 @pytest.mark.parametrize(("takes", "result"), [(3.5, "reached"), (0.3, "failed")])
 def test_a_link_that_comes_late_is_waited_for_where_nodes_answer_late(takes, result):
     """At a high load all takes longer; on quick nodes a dead link stays one."""
-    ports = cluster()
-    ports.takes["corosync.step"], ports.cuts = takes, {1: "public"}
-    gather, looks = ports.gather, []
+    backend = cluster()
+    backend.takes["corosync.step"], backend.cuts = takes, {1: "public"}
+    gather, looks = backend.gather, []
 
     def comes_late():
-        looks.append(len(step_calls(ports)))
+        looks.append(len(step_calls(backend)))
         if looks.count(1) == 3:
-            ports.sim.dead.discard("public")
+            backend.sim.dead.discard("public")
         return gather()
 
-    ports.gather = comes_late
-    assert run(ports)["result"] == result
+    backend.gather = comes_late
+    assert run(backend)["result"] == result
 
 
 # ---- a master that is lost, and a run that is to be confirmed
 
 
 def test_the_nodes_keep_a_way_back_ready_while_a_run_can_lose_quorum():
-    ports, report = homeward()
-    staged = [kwarg for function, _nodes, kwarg in ports.calls if function == "corosync.stage"]
+    backend, report = homeward()
+    staged = [kwarg for function, _nodes, kwarg in backend.calls if function == "corosync.stage"]
     (way,) = [kwarg["back"] for kwarg in staged]
     assert (way["layout"], way["confirm"], way["pillar"]) == ("degraded", False, pillar() | {"skip": []})
     longest = max(step["deadline_s"] for step in report["steps"]) + SETTINGS["step_margin"]
     assert way["quiet"] > longest + SETTINGS["outcome_patience"], "the runner is not overtaken"
-    assert report["result"] == "reached" and ports.ready == {"pve1": None, "pve2": None}
+    assert report["result"] == "reached" and backend.ready == {"pve1": None, "pve2": None}
 
 
 def test_a_failover_without_quorum_has_nothing_to_go_back_to():
-    ports = cluster()
-    run(ports)
-    assert all("back" not in kwarg for function, _nodes, kwarg in ports.calls if function == "corosync.stage")
+    backend = cluster()
+    run(backend)
+    assert all(
+        "back" not in kwarg for function, _nodes, kwarg in backend.calls if function == "corosync.stage"
+    )
 
 
 def test_a_quorum_whose_network_is_dead_already_is_nothing_to_go_back_to():
     """Within 6 s of a cut the daemons still say quorate; a failover then must not lead back to it."""
-    ports = cluster()
-    gather, before = ports.gather, cluster(dead=()).sim.observed()["nodes"]
+    backend = cluster()
+    gather, before = backend.gather, cluster(dead=()).sim.observed()["nodes"]
 
     def early():
         observed, findings = gather()[0].to_dict(), []
-        for name, facts in observed["nodes"].items() if not ports.calls else ():
+        for name, facts in observed["nodes"].items() if not backend.calls else ():
             facts["quorum"], facts["pmxcfs"] = before[name]["quorum"], before[name]["pmxcfs"]
         return as_cluster(observed), findings
 
-    ports.gather = early
-    ports.fails = dict.fromkeys([(name, 1) for name in ("pve1", "pve2")], "disk full")
-    report = run(ports)
+    backend.gather = early
+    backend.fails = dict.fromkeys([(name, 1) for name in ("pve1", "pve2")], "disk full")
+    report = run(backend)
     assert report["result"] == "failed" and "back" not in report, report["findings"]
-    assert all("back" not in kwarg for function, _nodes, kwarg in ports.calls if function == "corosync.stage")
+    assert all(
+        "back" not in kwarg for function, _nodes, kwarg in backend.calls if function == "corosync.stage"
+    )
 
 
 def returned(nodes=NODES, prepare=None, **how):
     """A return from degraded to nominal that is to be confirmed within two minutes."""
-    ports = failed_over(nodes=nodes, **how)
+    backend = failed_over(nodes=nodes, **how)
     if prepare:
-        prepare(ports)
-    return ports, apply(ports.request, ports, confirm=120)
+        prepare(backend)
+    return backend, apply(backend.request, backend, confirm=120)
 
 
 def test_a_run_that_is_to_be_confirmed_leaves_the_way_back_ready_and_ends_with_how_to_keep_it():
-    ports, report = returned()
-    assert report["result"] == "reached" and {row["due"] for row in ports.ready.values()} == {120}
+    backend, report = returned()
+    assert report["result"] == "reached" and {row["due"] for row in backend.ready.values()} == {120}
     assert report["confirm"] == {"seconds": 120, "layout": "degraded", "command": "salt-run corosync.confirm"}
     assert render.format_report(report | {"do": "apply"})[-2:] == [
         "The nodes go back to degraded 120 s after the last step, unless:",
@@ -248,18 +252,18 @@ def test_a_run_that_is_to_be_confirmed_leaves_the_way_back_ready_and_ends_with_h
 
 
 def test_the_nodes_go_back_without_those_that_the_run_went_without():
-    ports, report = returned(THREE, skip=["pve3"], silent=["pve3"])
-    (stage,) = [kwarg for function, _nodes, kwarg in ports.calls if function == "corosync.stage"]
+    backend, report = returned(THREE, skip=["pve3"], silent=["pve3"])
+    (stage,) = [kwarg for function, _nodes, kwarg in backend.calls if function == "corosync.stage"]
     for given, refused in ((pillar(THREE), True), (stage["back"]["pillar"], False)):
         request = on_node.NodeRequest(given, "pve1", "pve1", "degraded")
-        assert bool(errors(request.plan(as_cluster(ports.sim.observed())).findings)) is refused, given
+        assert bool(errors(request.plan(as_cluster(backend.sim.observed())).findings)) is refused, given
     assert report["confirm"]["command"] == "salt-run corosync.confirm skip=pve3"
 
 
 def test_a_node_that_cannot_wait_for_the_confirmation_is_named():
-    def full(ports):
-        finish = ports.corosync_finish
-        ports.corosync_finish = lambda name, txn, confirm=0, **more: (
+    def full(backend):
+        finish = backend.corosync_finish
+        backend.corosync_finish = lambda name, txn, confirm=0, **more: (
             "no space left on device" if confirm and name == "pve2" else finish(name, txn, confirm)
         )
 
@@ -271,32 +275,32 @@ def test_a_node_that_cannot_wait_for_the_confirmation_is_named():
 
 
 def test_a_run_that_nothing_could_go_back_from_is_not_begun_to_be_confirmed():
-    ports = cluster("nominal", dead=(), links={1: "vrack", 2: "public"})
-    assert in_force(ports) == [] and ports.came_from() == []
-    report = apply(ports.request, ports, confirm=120)
-    assert (report["result"], report["retcode"]) == ("refused", 1) and step_calls(ports) == []
+    backend = cluster("nominal", dead=(), links={1: "vrack", 2: "public"})
+    assert in_force(backend) == [] and backend.read_origin_layouts() == []
+    report = apply(backend.request, backend, confirm=120)
+    assert (report["result"], report["retcode"]) == ("refused", 1) and step_calls(backend) == []
     assert report["findings"][0]["remedy"].endswith(": salt-run corosync.apply nominal")
 
 
 def test_a_run_that_went_back_asks_for_no_confirmation():
-    def dies(ports):
-        finish = ports.corosync_finish
+    def dies(backend):
+        finish = backend.corosync_finish
 
         def cut(name, txn, confirm=0, **more):
-            ports.sim.dead |= {"vrack"} if confirm else set()
+            backend.sim.dead |= {"vrack"} if confirm else set()
             return finish(name, txn, confirm)
 
-        ports.corosync_finish = cut
+        backend.corosync_finish = cut
 
-    ports, report = returned(prepare=dies)
-    assert report["back"]["result"] == "reached" and ports.ready == {"pve1": None, "pve2": None}
+    backend, report = returned(prepare=dies)
+    assert report["back"]["result"] == "reached" and backend.ready == {"pve1": None, "pve2": None}
     assert "confirm" not in report
 
 
 def test_no_node_takes_a_run_for_lost_while_ha_is_released_or_put_in_service():
-    ports = cluster("degraded", dead=(), strategy="restart")
-    ports.ha = dict.fromkeys(ports.sim.daemons, dict(ARMED))
-    observed = ports.sim.observed
+    backend = cluster("degraded", dead=(), strategy="restart")
+    backend.ha = dict.fromkeys(backend.sim.daemons, dict(ARMED))
+    observed = backend.sim.observed
 
     def armed():
         seen = observed()
@@ -304,30 +308,30 @@ def test_no_node_takes_a_run_for_lost_while_ha_is_released_or_put_in_service():
             facts["ha"] = {"armed": True}
         return seen
 
-    ports.sim.observed = armed
-    apply(ports.request, ports, confirm=120)
-    assert ports.ha_done, "HA was released"
-    stage = next(kwarg for function, _nodes, kwarg in ports.calls if function == "corosync.stage")
+    backend.sim.observed = armed
+    apply(backend.request, backend, confirm=120)
+    assert backend.ha_done, "HA was released"
+    stage = next(kwarg for function, _nodes, kwarg in backend.calls if function == "corosync.stage")
     assert stage["back"]["quiet"] > SETTINGS["ha_timeout"]
 
 
 def test_a_run_that_is_to_be_confirmed_needs_a_way_back_on_every_node():
-    ports = failed_over()
-    ports.back_says["pve2"] = "systemd-run: no such file"
-    report = apply(ports.request, ports, confirm=120)
-    assert report["result"] == "failed" and step_calls(ports) == []
+    backend = failed_over()
+    backend.back_says["pve2"] = "systemd-run: no such file"
+    report = apply(backend.request, backend, confirm=120)
+    assert report["result"] == "failed" and step_calls(backend) == []
     assert [item["code"] for item in report["findings"] if item["severity"] == "error"] == ["back-not-ready"]
-    ports = failed_over()
-    ports.back_says["pve2"] = "systemd-run: no such file"
-    assert run(ports)["result"] == "reached", "without confirm it is a warning"
+    backend = failed_over()
+    backend.back_says["pve2"] = "systemd-run: no such file"
+    assert run(backend)["result"] == "reached", "without confirm it is a warning"
 
 
 @pytest.mark.parametrize("said", [[1], {"x": "y"}, 5])
 def test_what_is_no_text_about_the_way_back_stops_the_run_before_anything_is_done(said):
-    ports = failed_over()
-    ports.back_says["pve2"] = said
-    report = run(ports)
-    assert report["result"] == "failed" and step_calls(ports) == []
+    backend = failed_over()
+    backend.back_says["pve2"] = said
+    report = run(backend)
+    assert report["result"] == "failed" and step_calls(backend) == []
     (item,) = [item for item in report["findings"] if item["severity"] == "error"]
     assert item["code"] == "stage-failed" and item["text"].startswith("pve2: its answer cannot be used: back")
 
@@ -352,7 +356,7 @@ RUN = {"txn": "r1", "until": 1900.0, "ttl": 900.0}  # renewed at 1000
     ],
 )
 def test_a_node_goes_back_for_a_reason_only(record, now, holder, quorate, verdict):
-    assert rollback.decide(record, now, holder, quorate) == verdict
+    assert rollback.decide_rollback(record, now, holder, quorate) == verdict
 
 
 # ---- the master is killed and the network cut, in each step
@@ -364,8 +368,8 @@ class Killed(BaseException):
 
 def killed(number, after):
     """What a return to nominal leaves whose master and vRack die in a step, before or after the call."""
-    ports = failed_over()
-    ask, dead = ports.ask, []
+    backend = failed_over()
+    ask, dead = backend.call_nodes, []
 
     def asked(nodes, function, kwarg, *rest, **more):
         ours = function == "corosync.step" and kwarg["step"]["number"] == number
@@ -376,54 +380,57 @@ def killed(number, after):
             raise Killed
         return ask(nodes, function, kwarg, *rest, **more)
 
-    ports.ask = asked
+    backend.call_nodes = asked
     with pytest.raises(Killed):
-        apply(ports.request, ports, jid="r1")
-    ports.sim.dead.add("vrack")
-    return ports
+        apply(backend.request, backend, jid="r1")
+    backend.sim.dead.add("vrack")
+    return backend
 
 
-def node_goes_back(ports, name):
+def node_goes_back(backend, name):
     """What ``corosync.go_back`` has a node do: its own share, then what the cluster can do together."""
-    seen = ports.sim.observed()
-    request = on_node.NodeRequest(pillar(), name, name, ports.ready[name]["layout"])
-    if ports.sim.quorate(next(group for group in ports.sim.partitions() if name in group)):
+    seen = backend.sim.observed()
+    request = on_node.NodeRequest(pillar(), name, name, backend.ready[name]["layout"])
+    if backend.sim.quorate(next(group for group in backend.sim.partitions() if name in group)):
         made = request.plan(as_cluster(seen))
         assert not errors(made.findings), made.findings
         for step in made.steps:
-            ports.sim.take(step)
+            backend.sim.take(step)
     else:
-        part = local_step.local_share(request, as_cluster(seen))
+        part = local_step.plan_local_step(request, as_cluster(seen))
         assert not errors(part.findings), part
         if part.step:
-            ports.sim.take(replace(part.step, nodes=[name]))
+            backend.sim.take(replace(part.step, nodes=[name]))
 
 
 @pytest.mark.parametrize("after", [False, True])
 def test_master_and_network_die_in_each_step_and_the_nodes_have_quorum_again(after):
     went_back = 0
     for number in range(1, len(homeward()[1]["steps"]) + 1):
-        ports = killed(number, after)
-        assert set(ports.locks) == set(ports.sim.daemons), "nobody gave the locks back"
+        backend = killed(number, after)
+        assert set(backend.locks) == set(backend.sim.daemons), "nobody gave the locks back"
         verdicts = set()
-        for name in ports.sim.daemons:
-            way = ports.ready[name]
+        for name in backend.sim.daemons:
+            way = backend.ready[name]
             record = RECORD | {"layout": way["layout"], "quiet": way["quiet"]}
-            own = ports.sim.quorate(next(group for group in ports.sim.partitions() if name in group))
-            before = rollback.decide(record, 1000 + way["quiet"] - 1, RUN, own)
+            own = backend.sim.quorate(next(group for group in backend.sim.partitions() if name in group))
+            before = rollback.decide_rollback(record, 1000 + way["quiet"] - 1, RUN, own)
             assert before == "wait", "no node goes while the run may be alive"
-            verdicts.add(rollback.decide(record, 1000 + way["quiet"] + 1, RUN, own))
-        assert verdicts == ({"wait"} if quorate(ports) else {"go"}), "all of them, or none"
+            verdicts.add(rollback.decide_rollback(record, 1000 + way["quiet"] + 1, RUN, own))
+        assert verdicts == ({"wait"} if quorate(backend) else {"go"}), "all of them, or none"
         if verdicts == {"go"}:
             went_back += 1
             for _turn in range(2):
-                for name in ports.sim.daemons:
-                    node_goes_back(ports, name)
-        assert quorate(ports), (number, after, in_force(ports))
+                for name in backend.sim.daemons:
+                    node_goes_back(backend, name)
+        assert quorate(backend), (number, after, in_force(backend))
         if verdicts == {"go"}:
-            assert in_force(ports) == ["degraded"], number
+            assert in_force(backend) == ["degraded"], number
         # and the master that is back can go on from there, to the layout that carries
-        ports.ask, ports.over = type(ports).ask.__get__(ports), frozenset({"r1"})
-        ports.request = ports.request.with_layout("degraded")
-        assert apply(ports.request, ports, jid="r2")["result"] in ("reached", "already")
+        backend.call_nodes, backend.finished_runs = (
+            type(backend).call_nodes.__get__(backend),
+            frozenset({"r1"}),
+        )
+        backend.request = backend.request.with_layout("degraded")
+        assert apply(backend.request, backend, jid="r2")["result"] in ("reached", "already")
     assert went_back, "there is a step in which the quorum is lost"

@@ -6,7 +6,9 @@ import pytest
 
 pytest.importorskip("salt")
 
-from pve_corosync import api
+from pve_corosync.api import arguments
+from pve_corosync.api.errors import RunError
+from pve_corosync.api.public_function import PublicFunction
 from salt.exceptions import SaltInvocationError
 
 from tests.support.public_functions import functions
@@ -54,7 +56,7 @@ FUNCTIONS = [row for row in functions() if set(inspect.signature(row[1]).paramet
 def kinds(function):
     """``{argument: (kind, whether None is allowed)}``"""
     rows = {name: row for name, row in function.__annotations__.items() if name != "return"}
-    return {name: api.kind_of(row) for name, row in rows.items()}
+    return {name: arguments.get_argument_type(row) for name, row in rows.items()}
 
 
 def values(kind):
@@ -99,13 +101,16 @@ def test_there_are_functions():
 
 
 def example(
-    layout: api.Name | None = None, test: api.Flag = False, skip: api.SomeNames | None = None, *more: api.Line
+    layout: arguments.Name | None = None,
+    test: arguments.Flag = False,
+    skip: arguments.SomeNames | None = None,
+    *more: arguments.Line,
 ):
     return layout, test, skip, more
 
 
 def test_a_function_gets_what_it_was_given_in_one_form():
-    read = api.Function(example).read
+    read = PublicFunction(example).parse_arguments
     assert read((7, 1, "a, b", "x"), {}).args == ("7", True, ["a", "b"], "x")
     assert read((), {"skip": [7, "a", "a"]}).args[2] == ["7", "a"]
     assert read((), {"skip": "", "test": 0}).args == read((), {"skip": []}).args == (None, False, [])
@@ -113,11 +118,11 @@ def test_a_function_gets_what_it_was_given_in_one_form():
 
 
 def test_all_that_is_wrong_is_told_at_once():
-    with pytest.raises(api.RunError) as caught:
-        api.Function(example).read(([], "x", ""), {})
+    with pytest.raises(RunError) as caught:
+        PublicFunction(example).parse_arguments(([], "x", ""), {})
     assert [item["data"]["argument"] for item in caught.value.findings] == ["layout", "test"]
 
 
 def test_an_argument_without_a_kind_is_a_defect():
     with pytest.raises(TypeError, match="no kind of argument"):
-        api.Function(refusal)
+        PublicFunction(refusal)

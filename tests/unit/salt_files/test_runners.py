@@ -113,15 +113,15 @@ class Site:
     def __init__(self, observed, findings=()):
         self.observed, self.findings = observed, list(findings)
 
-    def see(self):
+    def gather_unlocked(self):
         return as_cluster(self.observed), self.findings
 
-    def ask(self, names, fun, kwarg, wait):
+    def call_nodes(self, names, fun, kwarg, wait):
         return {}
 
 
 def verified(observed, layout=None, findings=(), **how):
-    report = {"do": "verify"} | checks.exit_checklist(
+    report = {"do": "verify"} | checks.verify_layout(
         Request(pillar(), layout, **how), Site(observed, findings)
     )
     return report, render.format_report(report)

@@ -197,7 +197,7 @@ class Day:
 
     def kept(self):
         """The state as the disk has it."""
-        return State.read(json.loads(json.dumps(self.state.to_dict())))
+        return State.from_dict(json.loads(json.dumps(self.state.to_dict())))
 
     def look(self, life):
         if life != self.life:

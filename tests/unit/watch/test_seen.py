@@ -4,7 +4,7 @@ import copy
 
 import pytest
 from pve_corosync.cluster import answers
-from pve_corosync.diagnosis import situation
+from pve_corosync.cluster.responses import decode_cluster
 from pve_corosync.watch import snapshot, watch
 from pve_corosync.watch.state import State
 
@@ -40,16 +40,16 @@ GOOD = told()
 def look(rows):
     """Do what the watch does with answers; return what it decides on."""
     events = {name: {"return": row} for name, row in rows.items()}
-    known, facts = snapshot.read(MINIONS, events)
-    cluster = situation.observe(MINIONS, facts)[0]
-    seen = snapshot.observe(LAYOUTS, ["nominal"], list(NODES), cluster).now(known)
+    known, facts = snapshot.parse_responses(MINIONS, events)
+    cluster = decode_cluster(MINIONS, facts)[0]
+    seen = snapshot.build_snapshot(LAYOUTS, ["nominal"], list(NODES), cluster).with_status(known)
     watch.decide(seen, POLICY, LAYOUTS, "nominal", State(), 1_800_000_000.0)
     good = {name: {"return": row["look"]} for name, row in GOOD.items()}
-    snapshot.renewed(MINIONS, known, good)
+    snapshot.refresh_status(MINIONS, known, good)
     bad = {name: {"return": row.get("look") if isinstance(row, dict) else row} for name, row in rows.items()}
-    made = snapshot.renewed(MINIONS, GOOD, bad)
+    made = snapshot.refresh_status(MINIONS, GOOD, bad)
     if made is not None:
-        seen.now(made)
+        seen.with_status(made)
     return seen
 
 
@@ -74,7 +74,7 @@ def test_a_node_with_bad_facts_gave_no_answer_and_says_why(bad):
     seen = look(rows)
     assert seen.nodes == good.nodes | {"pve2": None} and seen.layout == good.layout
     events = {name: {"return": row} for name, row in rows.items()}
-    observed, found = situation.observe(MINIONS, snapshot.read(MINIONS, events)[1])
+    observed, found = decode_cluster(MINIONS, snapshot.parse_responses(MINIONS, events)[1])
     assert observed.silent == ["pve2"] and next(iter(bad)) in found[0]["text"], found
 
 
@@ -83,7 +83,7 @@ def test_a_bad_look_is_told_as_such():
     rows["pve2"]["look"]["links"] = {"pve1": {"9": True}}
     assert look(rows).nodes["pve2"] is None
     events = {name: {"return": row} for name, row in rows.items()}
-    _, found = situation.observe(MINIONS, snapshot.read(MINIONS, events)[1])
+    _, found = decode_cluster(MINIONS, snapshot.parse_responses(MINIONS, events)[1])
     (item,) = found
     assert item["text"] == (
         "pve2: its answer cannot be used: look.links.pve1: 9; allowed: a whole number, 0 to 7"

@@ -341,8 +341,8 @@ def test_home_may_be_asked_for_with_the_command():
     decision = made.look(seen(layout="degraded"), 600)
     assert (decision["do"], decision["code"]) == ("nothing", "watch-home-ready")
     assert decision["remedy"] == "salt-run corosync.failback"
-    kept = State.read(made.state | {"said": decision | {"time": 7}})
-    told = summary.shown(made.policy, kept, 10)["last_check"]
+    kept = State.from_dict(made.state | {"said": decision | {"time": 7}})
+    told = summary.build_watch_status(made.policy, kept, 10)["last_check"]
     assert told.endswith(f"{decision['text']} -> salt-run corosync.failback"), told
 
 
@@ -522,7 +522,7 @@ def kept(*ages, **state):
 def status_of(known, world=None, policy=POLICY):
     given = pillar() | {"watch": policy}
     cluster = as_cluster(world or observed())
-    report = summary.with_watch(status.judge("prod", given, cluster, []), given, known, cluster)
+    report = summary.add_watch_status(status.judge("prod", given, cluster, []), given, known, cluster)
     found = {item["code"]: item for item in report["findings"]}
     return report, found.get("watch-unheard")
 

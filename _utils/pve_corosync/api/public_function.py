@@ -1,0 +1,124 @@
+"""A function that Salt exposes, whose arguments are validated before any work starts.
+
+Such functions are decorated with ``public`` from ``adapters.salt_master`` (runners) or
+``adapters.salt_module`` (execution modules), or with the latter's ``state``. All three use
+:class:`PublicFunction`, and differ in how they report an error.
+"""
+
+from __future__ import annotations
+
+import functools
+import inspect
+import types
+from collections.abc import Callable, Mapping
+from typing import Any
+
+from pve_corosync.api.arguments import ArgumentType, get_argument_type
+from pve_corosync.api.errors import RunError, bad_argument
+
+#: the first line of the help of functions that are not promised.
+INTERNAL = "Internal: this project's own commands call it."
+
+
+class PublicFunction:
+    """A public function. Each parameter is annotated with its argument type, plus ``| None`` if optional."""
+
+    def __init__(self, function: Callable):
+        self.function = function
+        self.name = function.__name__.rstrip("_")
+        self.signature = inspect.signature(function)
+        self.argument_types = {
+            name: get_argument_type(parameter.annotation)
+            for name, parameter in self.signature.parameters.items()
+            if parameter.kind is not parameter.VAR_KEYWORD
+        }
+
+    def translate_order(self, args: tuple, kwargs: dict) -> tuple[tuple, dict]:
+        """Return the arguments of a call in the signature's order; see :func:`inserted_argument`."""
+        inserted = getattr(self.function, "inserted_argument", None)
+        if inserted is None:
+            return args, kwargs
+        names = list(self.signature.parameters)
+        position = names.index(inserted)
+        if len(args) <= position or _is_valid(args[position], self.argument_types[inserted][0]):
+            return args, kwargs
+        named = dict(zip(names[position + 1 :], args[position:]))
+        if len(args) >= len(names) or named.keys() & kwargs.keys():  # wrong in either order
+            return args, kwargs
+        return args[:position], named | kwargs
+
+    def parse_arguments(self, args: tuple, kwargs: Mapping) -> inspect.BoundArguments:
+        """Validate and convert the arguments of a call.
+
+        :raises RunError: with one finding for each invalid argument.
+        :raises TypeError: for unknown or missing arguments, like any function.
+        """
+        bound = self.signature.bind(*args, **kwargs)
+        problems = []
+        bound.apply_defaults()  # required arguments default to None too
+        for name, value in bound.arguments.items():
+            argument_type, optional = self.argument_types.get(name, (None, True))  # none: **kwargs
+            if argument_type is None or (value is None and optional):
+                continue
+            is_list = self.signature.parameters[name].kind is inspect.Parameter.VAR_POSITIONAL
+            try:
+                bound.arguments[name] = (
+                    tuple(map(argument_type.parse, value)) if is_list else argument_type.parse(value)
+                )
+            except (TypeError, ValueError):
+                problems.append(bad_argument(name, value, f"; allowed: {argument_type.allowed}"))
+        if problems:
+            raise RunError(problems)
+        return bound
+
+    def wrap(self, handler: Callable, accepts_unknown: bool = False) -> Callable:
+        """Return the wrapper that Salt loads in place of the function; it calls ``handler``.
+
+        :param accepts_unknown: make Salt pass unknown arguments too.
+        """
+
+        def call(*args: Any, **kwargs: Any) -> Any:
+            return handler(*args, **kwargs)
+
+        # Salt writes __jid__, __user__ and __low__ into the globals of what it calls
+        function = types.FunctionType(call.__code__, self.function.__globals__, closure=call.__closure__)
+        functools.update_wrapper(function, self.function)
+        del function.__wrapped__  # type: ignore[attr-defined]  # Salt would inspect the wrapped signature
+        parameters = [
+            parameter.replace(annotation=parameter.empty) for parameter in self.signature.parameters.values()
+        ]
+        if accepts_unknown:
+            parameters.append(inspect.Parameter("kwargs", inspect.Parameter.VAR_KEYWORD))
+        function.__signature__ = inspect.Signature(parameters)  # type: ignore[attr-defined]
+        return function
+
+
+def inserted_argument(name: str) -> Callable[[Callable], Callable]:
+    """Mark a runner function that was released both with and without an argument in the middle of the others.
+
+    If the value in that position is invalid for the argument, it and all later values shift by one parameter.
+    """
+
+    def mark(function: Callable) -> Callable:
+        function.inserted_argument = name  # type: ignore[attr-defined]
+        return function
+
+    return mark
+
+
+def _is_valid(value: Any, argument_type: ArgumentType) -> bool:
+    try:
+        argument_type.parse(value)
+    except (TypeError, ValueError):
+        return False
+    return True
+
+
+def internal(function: Callable) -> Callable:
+    """Mark a Salt function that only this project's own commands should call, and start its help with that.
+
+    All others are promised (docs/promise.md). If a run needs more of a node, prefer a new argument of an
+    existing function to a new function.
+    """
+    function.__doc__ = f"\n    {INTERNAL}\n    {function.__doc__}"
+    return function

@@ -1,0 +1,63 @@
+"""The master's settings, ``pve_corosync`` in its configuration, and the timeouts that follow from them."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any
+
+from pve_corosync.api.errors import RunError
+from pve_corosync.findings import found
+
+#: Master config ``pve_corosync`` with its defaults. All times are seconds.
+SETTINGS = {
+    "minions": "*",  # glob over the accepted keys that can be nodes of a cluster
+    "gather_timeout": 5,  # how long each check waits for an unresponsive node
+    "stage_timeout": 15,  # how long the nodes may take to check the files of all steps
+    "step_margin": 3,  # how long an answer may take beyond the deadline of its step
+    "answer_grace": 5,  # how long a step waits for the last answers after the others, before it asks again
+    "outcome_patience": 30,  # how long a node that lost the master in a step is asked for its outcome
+    "verify_timeout": 10,  # how long the exit checklist may take to pass
+    "exit_timeout": 45,  # how long the nodes may gather the rest of the exit checklist, including SSH
+    "phase_timeout": 20,  # how long the nodes may take for one call in the phases after the links
+    "certs_timeout": 100,  # how long the nodes may take to make certificates
+    "services_timeout": 120,  # how long the nodes may take to reload their services
+    "replication_timeout": 150,  # how long one replication job is waited for; it is left running then
+    "replication_budget": 580,  # how long all replication jobs of a node together may take
+    "ha_timeout": 200,  # how long HA may take to be released, or to be in service again
+}
+
+#: how long a node's tools may take to report its facts, in seconds, and the margin to gather_timeout: Salt
+#: must start a process for the call, and the response must reach the master.
+FACTS_S = 3.0
+FACTS_MARGIN_S = 2.0
+#: how long a node that takes over a dead run's lock waits for a step of that run to end, in seconds.
+TAKE_OVER_S = 60.0
+
+
+def compute_facts_timeout(gather_timeout: float) -> float:
+    """Return the timeout for a node's tools, given how long the master waits for its facts."""
+    return min(FACTS_S, max(gather_timeout / 2, gather_timeout - FACTS_MARGIN_S))
+
+
+def parse_settings(raw: Any) -> dict:
+    """Return the settings of the master, defaults filled in.
+
+    :param raw: the value of the master config key ``pve_corosync``, or None.
+    :raises RunError: unknown keys or bad values, all at once.
+    """
+    raw = {} if raw is None else raw
+    problems = []
+    known = {"known": list(SETTINGS)}
+    if not isinstance(raw, Mapping):
+        raise RunError(found("setting-bad", "no-mapping", words=known | {"given": repr(raw)}))
+    for key, value in raw.items():
+        details = known | {"key": key, "given": repr(value)}
+        if key not in SETTINGS:
+            problems.append(found("setting-bad", "no-key", words=details))
+        elif key == "minions" and not (isinstance(value, str) and value):
+            problems.append(found("setting-bad", "minions", words=details))
+        elif key != "minions" and not (type(value) in (int, float) and 0 < value <= 600):
+            problems.append(found("setting-bad", words=details))
+    if problems:
+        raise RunError(problems)
+    return SETTINGS | dict(raw)

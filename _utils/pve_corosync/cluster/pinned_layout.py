@@ -1,0 +1,94 @@
+"""The layout that highstate enforces: a failover stays pinned until a failback. Pure.
+
+``loaded`` is the result of ``schema.load``.
+"""
+
+from __future__ import annotations
+
+from typing import Any
+
+from pve_corosync import timespec
+from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.cluster.layout_record import FORMAT, LayoutRecord
+from pve_corosync.pillar import schema
+
+#: the fields of a layout record that describe a planned failover.
+PLANNED = ("layout", "until", "offset", "why")
+
+
+def find_newest_record(loaded: dict, cluster: Cluster) -> LayoutRecord | None:
+    """Return the newest layout record of all reachable nodes."""
+    return cluster.find_newest_note(loaded["cluster_name"])
+
+
+def find_pin(loaded: dict, cluster: Cluster) -> LayoutRecord | None:
+    """Return the record of the run that left the pillar's layout; None if no other layout is pinned.
+
+    Changing ``layout`` in the pillar ends the pin. So does a failback that left no record, by hand or by a
+    master with older code: another layout is active then.
+    """
+    record = find_newest_record(loaded, cluster)
+    wanted = loaded["layout"]
+    if not record or record.wanted != wanted or record.layout == wanted:
+        return None
+    layouts = schema.resolve_all(loaded)
+    if not layouts.has(record.layout):
+        return None
+    active = cluster.in_force(layouts)
+    return record if record.layout in active or not active else None
+
+
+def is_record_outdated(loaded: dict, cluster: Cluster, named: str | None = None) -> bool:
+    """Return whether the record's configured layout differs from the one configured now.
+
+    The record is then renewed, even if that layout is already active. Otherwise a later change back to the
+    recorded layout would go unnoticed.
+
+    :param named: the layout that a state names; defaults to the pillar's.
+    """
+    record = find_newest_record(loaded, cluster)
+    return record is not None and record.wanted != (named or loaded["layout"])
+
+
+def get_planned_failover(loaded: dict, cluster: Cluster) -> dict[str, Any] | None:
+    """Return the :data:`PLANNED` fields of a planned failover, even an expired one; else None."""
+    record = find_pin(loaded, cluster)
+    return {key: getattr(record, key) for key in PLANNED} if record and record.until else None
+
+
+def get_enforced_layout(loaded: dict, cluster: Cluster) -> str:
+    """Return the name of the layout that highstate enforces."""
+    record = find_pin(loaded, cluster)
+    return record.layout if record else loaded["layout"]
+
+
+def build_record(
+    loaded: dict,
+    layout: str,
+    version: int,
+    by: str,
+    run: str,
+    before: LayoutRecord | None,
+    wanted: str | None = None,
+    planned: dict[str, Any] | None = None,
+) -> dict[str, Any]:
+    """Return the layout record for the nodes to store once a layout is reached; they add the time.
+
+    :param before: the newest record before the run. If it has the same layout, its when, who and why are
+        kept.
+    :param wanted: the configured layout; defaults to the pillar's.
+    :param planned: ``until`` and ``why``, if the run was given them.
+    """
+    origin: dict[str, Any] = {"since": None, "by": by, "run": run, "why": None, "until": None, "offset": None}
+    if before and before.layout == layout:
+        origin = {key: value for key, value in before.to_dict().items() if key in origin}
+    origin |= planned or {}
+    if planned and planned.get("until"):
+        origin["offset"] = timespec.get_utc_offset(planned["until"])
+    return origin | {
+        "format": FORMAT,
+        "cluster": loaded["cluster_name"],
+        "layout": layout,
+        "wanted": wanted or loaded["layout"],
+        "version": version,
+    }

@@ -1,0 +1,38 @@
+"""The locks that other runs hold, dead or alive. Pure."""
+
+from __future__ import annotations
+
+import json
+import time
+from collections.abc import Collection
+
+from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.findings import Finding, found
+
+
+def drop_dead_locks(cluster: Cluster, over: Collection[str]) -> tuple[Cluster, dict[str, str], list[Finding]]:
+    """Return the cluster without the locks of dead runs, ``{node: run}`` of those, and a finding on each run.
+
+    :param over: names of runs that are no longer alive.
+    """
+    nodes = cluster.answered
+    findings = []
+    held = {name: str(txn) for name, node in nodes.items() if (txn := node.busy.get("txn")) in over}
+    for txn in sorted(set(held.values())):
+        where = sorted(name for name in held if held[name] == txn)
+        findings.append(found("run-dead", txn=txn, words={"nodes": where}))
+    return cluster.with_nodes(*(nodes[name].with_facts(busy=None) for name in held)), held, findings
+
+
+def describe_held_lock(text: str) -> Finding:
+    """Return the finding on a lock that another run holds.
+
+    :param text: what that run wrote into the lock file: ``{"jid", "pid", "start"}`` as JSON.
+    """
+    try:
+        held = json.loads(text)
+        data = {"jid": str(held["jid"]), "pid": held["pid"], "start": held["start"]}
+        since = time.strftime("%Y-%m-%d %H:%M:%S", time.localtime(held["start"]))
+    except (ValueError, KeyError, TypeError):
+        return found("run-under-way", "just-begun")
+    return found("run-under-way", words={"since": since}, **data)

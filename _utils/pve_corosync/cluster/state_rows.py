@@ -1,0 +1,84 @@
+"""The state of nodes, links and networks, as rows of a report. Pure."""
+
+from __future__ import annotations
+
+import itertools
+from collections.abc import Collection
+
+from pve_corosync.addresses import canonical
+from pve_corosync.cluster import reach
+from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.cluster.usage import find_usage
+
+
+def has_unhealthy_node(state: list[dict], skip: Collection[str] = ()) -> bool:
+    """Tell by :func:`list_node_states` whether a node does not answer, has no quorum, or no writable
+    /etc/pve."""
+    rows = [row for row in state if row["node"] not in skip]
+    return not all(row["answers"] and row["quorate"] and row["writable"] for row in rows)
+
+
+def list_node_states(cluster: Cluster) -> list[dict]:
+    """Return one row a node that says what the cluster is in now; None is what could not be read."""
+    refusals = cluster.refusals
+    rows = []
+    for name in sorted([*cluster.answered, *cluster.without_facts]):
+        node = cluster.node(name)
+        row = {
+            "node": name,
+            "answers": name in cluster.answered,
+            "corosync": node.corosync.get("state"),
+            "quorate": node.quorum.get("quorate"),
+            "total": node.quorum.get("total"),
+            "expected": node.quorum.get("expected"),
+            "runtime": node.runtime.get("version"),
+            "reload": node.runtime.get("reload_status"),
+            "writable": node.pmxcfs.get("writable"),
+            "ha": node.ha.get("armed"),
+            "local": node.copies["local"].version,
+            "cluster_file": node.copies["cluster_file"].version,
+        }
+        rows.append(row | ({"error": refusals[name]} if name in refusals else {}))
+    return rows
+
+
+def build_link_matrix(cluster: Cluster) -> dict[str, dict[str, dict[int, str]] | None]:
+    """Return the links between every two nodes, as each end sees them.
+
+    :returns: ``{from: {to: {link: "connected" | "down" | "disabled"}}}``; a silent node has None.
+    """
+    names = sorted({*cluster.answered, *cluster.without_facts})
+    return {name: cluster.node(name).states for name in names}
+
+
+def list_network_states(cluster: Cluster) -> dict[str, dict[str, str]]:
+    """Return ``{node: {network: state}}`` of the nodes that answer and the pillar's networks.
+
+    The state is ``up`` or ``DOWN`` if links use the network, ``ready`` if they could, ``NO ADDRESS`` if the
+    node lacks its own there, ``?`` if it did not report its addresses, ``-`` if the pillar has none.
+    Without a link it is ``DOWN`` if its pings reach no other node, ``NO PORT`` on a bridge without one.
+
+    :param cluster: seen from a layout.
+    """
+    usage = find_usage(cluster) if any(node.pings for node in cluster.members.values()) else {}
+    states: dict[str, dict[str, str]] = {name: {} for name in cluster.members}
+    for name, node in cluster.members.items():
+        for network, addresses in cluster.layout.networks.items():
+            address = canonical(addresses.get(name, ""))
+            numbers = {number for number, rows in node.running.items() if rows.get(name) == address}
+            if numbers:
+                peers = filter(cluster.may_run, node.links)
+                down = any(node.seen(*link) is False for link in itertools.product(peers, numbers))
+                state = "DOWN" if down else "up"
+            elif not address:
+                state = "-"
+            elif name in reach.find_portless(cluster, network):
+                state = "NO PORT"
+            elif usage and not node.lacks(address) and reach.is_cut_off(cluster, usage[network], name):
+                state = "DOWN"
+            elif node.own:
+                state = "NO ADDRESS" if node.lacks(address) else "ready"
+            else:
+                state = "?"
+            states[name][network] = state
+    return states

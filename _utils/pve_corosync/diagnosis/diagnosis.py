@@ -1,0 +1,250 @@
+"""The diagnosis of one cluster: which nodes are present, what is down, and the commands to suggest. Pure."""
+
+from __future__ import annotations
+
+import shlex
+import time
+from collections.abc import Iterable
+from typing import Any
+
+from pve_corosync import commands, timespec
+from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.cluster.node import Presence
+from pve_corosync.cluster.topology import Topology
+from pve_corosync.commands import Console
+from pve_corosync.diagnosis import rejoin
+from pve_corosync.diagnosis.failover_search import Failover, search_failover
+from pve_corosync.diagnosis.pillar_edit import PillarEdit
+from pve_corosync.findings import Finding
+from pve_corosync.messages import format_message
+from pve_corosync.pillar.derived_layouts import Layouts
+from pve_corosync.pillar.layout import Layout
+from pve_corosync.texts import lasting, on_purpose
+
+#: the result of one verdict rule: kind, text, command; None if the rule does not apply.
+RuleResult = tuple[str, str, str] | None
+
+
+def summarize_findings(findings: list[Finding]) -> str:
+    """Return the text of the first finding, and how many more there are."""
+    text = findings[0]["text"]
+    others = len(findings) - 1
+    return format_message("more", text=text, count=others) if others else text
+
+
+def list_remedy(item: Finding) -> list[str]:
+    """Return the remedy of a finding that has no command."""
+    return [item["remedy"]] if item["remedy"] and not item.get("command") else []
+
+
+class Diagnosis:
+    """The diagnosis of one cluster; the parameters are those of ``diagnosis.verdict.verdict``."""
+
+    def __init__(
+        self,
+        observed: Cluster,
+        layouts: dict[str, Layout],
+        wanted: str,
+        *,
+        skip: Iterable[str] = (),
+        findings: Iterable[Finding] = (),
+        past: Iterable[dict] = (),
+        fast: Any = None,
+        now: float | None = None,
+        on_node: Console | None = None,
+        planned: dict[str, Any] | None = None,
+        away: Iterable[str] = (),
+        edit: PillarEdit | None = None,
+        may_derive: bool = True,
+    ) -> None:
+        self.observed = observed
+        self.layouts = Layouts(layouts, wanted)
+        self.wanted = wanted
+        self.skip = list(skip)
+        self.findings = list(findings)
+        self.past_runs = list(past)
+        self.fast_ping = fast
+        self.now = time.time() if now is None else now
+        self.on_node = on_node
+        self.edit = edit
+        self.may_derive = may_derive  #: whether a failover may go to a derived layout
+        #: until when and why the cluster is on another layout, if that is planned.
+        self.planned_text = ""
+        if planned and self.now < planned["until"]:
+            self.planned_text = on_purpose(planned, self.now)
+        #: the other nodes on whose consoles the command is typed.
+        self.consoles: list[str] = []
+        self.notes: list[str] = []
+        self.next_outage: Any = None  #: the result of ``next_outage.predict_outage``, once computed
+        self.failovers: dict[str, dict] = {}  # command of orch.failover -> its pillar
+        self.active_layouts = observed.in_force(self.layouts)
+        #: the active layout, if it is not the pillar's.
+        self.active_layout = (
+            self.active_layouts[0] if self.active_layouts and wanted not in self.active_layouts else ""
+        )
+        self.layout = self.layouts[self.active_layout or (edit.layout if edit else wanted)]
+        self.name = self.layout.cluster_name
+        removed = [item["data"]["node"] for item in self.findings if item["code"] == "node-not-in-cluster"]
+        self.members = [node for node in self.layout.nodes if node not in (*self.skip, *removed, *away)]
+        self.unreachable = [node for node in self.members if node in observed.silent]
+        self.topology = Topology(observed.toward(self.layout, self.skip))
+        self.nodes = self.topology.cluster.answered
+        self.without_code = self.list_nodes(Presence.NO_CODE)
+        keyless = {item["data"]["node"] for item in self.findings if item["code"] == "key-missing"}
+        self.unanswered = self.list_nodes(Presence.NO_ANSWER, Presence.OFF)
+        self.keyless = [node for node in self.unanswered if node in keyless]
+        self.offline = [node for node in self.list_nodes(Presence.OFF) if node not in keyless]
+        stopped = self.list_nodes(Presence.STOPPED)
+        #: nodes on which corosync is stopped, and nodes on which it does not respond.
+        self.stopped_on = [node for node in stopped if self.nodes[node].state != "active"]
+        self.hung = [node for node in stopped if node not in self.stopped_on]
+        self.with_quorum = observed.with_quorum
+        self.quorate = bool(self.with_quorum)
+        self.down_networks = self.topology.dead(filter(self.topology.cluster.may_run, self.unreachable))
+        #: nodes without quorum that only need the file of the nodes with quorum.
+        self.rejoining = rejoin.list_rejoinable(self.topology.cluster, self.topology)
+
+    def format_message(self, key: str, **data: Any) -> str:
+        """Format a message about this cluster."""
+        quorum = format_message("quorum" if self.quorate else "quorum/none")
+        return format_message(key, **{"cluster": self.name, "quorum": quorum} | data)
+
+    def list_nodes(self, *kinds: Presence) -> list[str]:
+        """Return the nodes whose presence is one of these."""
+        return [node for node in self.members if self.topology.cluster.presence(node) in kinds]
+
+    def get_finding(self, code: str) -> Finding | None:
+        return next((item for item in self.findings if item["code"] == code), None)
+
+    def list_inquorate(self) -> list[str]:
+        return [name for name in self.members if name in self.nodes and not self.nodes[name].quorate]
+
+    def describe_unreachable(self) -> str:
+        """Describe why nodes reported no facts: no response, offline, no key, no code, or an error."""
+        unresponsive = [node for node in self.unanswered if node not in (*self.offline, *self.keyless)]
+        nodes_by_reason = {
+            "unheard/ssh" if self.on_node else "unheard": unresponsive,
+            "unheard/off": self.offline,
+            "unheard/key": self.keyless,
+            "unheard/code": self.without_code,
+            "unheard/facts": self.list_nodes(Presence.REFUSES),
+        }
+        return "; ".join(format_message(key, nodes=nodes) for key, nodes in nodes_by_reason.items() if nodes)
+
+    def describe_down_networks(self) -> list[str]:
+        """Describe each network that is down, and between which nodes."""
+        return [self._describe_down_network(network, pairs) for network, pairs in self.down_networks.items()]
+
+    def _describe_down_network(self, network: str, pairs: list[tuple[str, str]]) -> str:
+        nodes = sorted(set[str]().union(*pairs))
+        common_nodes = set(pairs[0]).intersection(*pairs)
+        if len(pairs) == len(nodes) * (len(nodes) - 1) // 2:
+            return format_message("down", network=network, nodes=nodes)
+        if len(common_nodes) == 1 and len(nodes) == len(self.topology.running):
+            return format_message("down/node", network=network, node=common_nodes.pop())
+        return format_message("down/pairs", network=network, pairs=["-".join(pair) for pair in pairs])
+
+    def list_side_notes(self) -> list[str]:
+        """Describe the networks that are down, as side notes to another verdict."""
+        return [format_message("besides", what=text) for text in self.describe_down_networks()]
+
+    def describe_votes(self) -> str:
+        votes = [node.quorum for node in self.nodes.values()]
+        return ", ".join(sorted({f"{row.get('total')} of {row.get('expected')} votes" for row in votes}))
+
+    def list_up_networks(self) -> list[str]:
+        """Return the networks that are up between all nodes that have a link on them."""
+        return [network for network in self.topology.alive() if network not in self.down_networks]
+
+    def describe_uptime(self, networks: list[str]) -> str:
+        """Describe the minimum uptime of these networks; "" unless every node's beacon reports it."""
+        uptimes = []
+        for network, (one, two), number in self.topology.networks():
+            if network in networks:
+                uptimes.append(self.nodes[one].alive_for.get(two, {}).get(number))
+                uptimes.append(self.nodes[two].alive_for.get(one, {}).get(number))
+        known = [time for time in uptimes if time is not None]
+        return (
+            format_message("away/time", time=lasting(min(known)))
+            if known and len(known) == len(uptimes)
+            else ""
+        )
+
+    def describe_active_layout(self) -> str:
+        """Describe the active layout and since when it is active; "" if it is the pillar's."""
+        if not self.active_layout:
+            return ""
+        last_run = next((row for row in self.past_runs if row["result"] == "reached"), {})
+        since = self.format_since(
+            last_run.get("ended_at") if last_run.get("layout") == self.active_layout else None
+        )
+        return format_message("place", layout=self.active_layout, since=since)
+
+    def format_since(self, at: float | None) -> str:
+        return format_message("since", time=self.format_time(at)) if at else ""
+
+    def format_time(self, at: float) -> str:
+        return timespec.format_short(at, self.now)
+
+    def search(self, layouts: dict[str, Layout], first: str, force: Iterable[str] = ()) -> Failover:
+        """Search for a failover to one of these layouts; see ``failover.search_failover``."""
+        return search_failover(
+            layouts, self.observed, first, skip=self.skip, force=list(force), fast=self.fast_ping
+        )
+
+    def search_to(self, layout: str, without: Iterable[str] = ()) -> Failover:
+        """Return the failover to this layout, with more nodes skipped."""
+        only = {layout: self.layouts[layout]}
+        return search_failover(only, self.observed, layout, skip=[*self.skip, *without], fast=self.fast_ping)
+
+    def list_networks(self, layout: str) -> list[str]:
+        return [link.network for link in self.layouts[layout].links.values()]
+
+    def masterless_command(self, layout: str) -> str:
+        """Return the command for a masterless failover, which each node runs for itself."""
+        call = f"{commands.call('apply', layout)} degraded=True"
+        return (self.on_node or Console()).command(call, self.members)
+
+    def expand_parse_errors(self, findings: list[Finding]) -> list[Finding]:
+        """Return the findings, with the specific parse errors in place of "no file can be read"."""
+        parse_errors = [item for item in self.findings if item["code"] == "conf-unparsable"]
+        if not parse_errors or findings[0]["code"] != "conf-none" or findings[0]["data"].get("silent"):
+            return findings
+        return [*parse_errors, *findings[1:]]
+
+    def pick_command(self, findings: list[Finding]) -> str:
+        """Return the first finding's command. If it has none, add its remedy to ``also``."""
+        self.notes += list_remedy(findings[0])
+        return findings[0].get("command", "")
+
+    def layout_command(self, layout: str, skip: Iterable[str] | None = None, start: bool = False) -> str:
+        if self.on_node and self.quorate:
+            return self.on_node.command(commands.call("apply", layout))
+        skipped = self.skip if skip is None else list(skip)
+        command = commands.to_layout(layout, self.wanted, start, skip=skipped)
+        if not start and (layout == commands.FAILOVER or layout != self.wanted):
+            pillar = {"layout": layout} if layout not in (self.wanted, commands.FAILOVER) else {}
+            self.failovers[command] = pillar | ({"skip": list(skipped)} if skipped else {})
+        return command
+
+    def apply_command(self) -> str:
+        """Return the command that updates the files from the pillar and keeps the active layout."""
+        if self.on_node:
+            return self.on_node.command(commands.call("apply", self.active_layout))
+        return commands.command("apply", self.active_layout)
+
+    def sync_command(self) -> str:
+        """Return the command that syncs this project's code to the nodes that lack it."""
+        return self.node_command(self.without_code, "saltutil.sync_all")
+
+    def accept_key_command(self) -> str:
+        """Return the command that accepts a minion's key, and note that the minion may have been renamed."""
+        self.notes.append(format_message("accept", node=self.keyless[0]))
+        return f"salt-key -a {shlex.quote(self.layout.minion(self.keyless[0]))}"
+
+    def node_command(self, nodes: list[str], call: str) -> str:
+        """Return the command that calls a function on nodes, in the form for the master or the console."""
+        if self.on_node:
+            self.consoles = self.on_node.list_consoles(nodes)
+            return self.on_node.command(call, nodes)
+        return commands.salt(map(self.layout.minion, nodes), call)

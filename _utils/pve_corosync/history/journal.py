@@ -1,0 +1,161 @@
+"""Summary of a run's journal: its phases, result and times. Pure."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Iterable
+from typing import Any
+
+from pve_corosync.pillar.layout import Layout
+from pve_corosync.plan import phases
+from pve_corosync.results import BROKEN_OFF, UNDER_WAY, UNFINISHED, UNSUCCESSFUL
+
+#: result, in older journals, of links that the watch staged but did not need; other phases take precedence
+WITHDRAWN = "withdrawn"
+#: the last and the first phase of an orchestration to a layout, and the phase of a quorum device.
+LAST_PHASE = phases.PHASES["verify"]
+LINKS_PHASE = phases.PHASES["apply"]
+DEVICE_PHASE = "quorum device"
+#: single-phase operations on members; the journal's first line has the node names.
+MEMBER_OPERATIONS = ("rebuild", "remove", "reboot")
+#: ``{(phase, result): passed}`` of the phases that test whether a layout's links connect.
+LINK_TESTS = {("probe", "done"): True, ("probe", "failed"): False, (LINKS_PHASE, "reached"): True}
+#: the event that marks a test of the active layout, which proves nothing about a later change to it.
+ACTIVE = "the layout is active"
+#: seconds within which a run can continue the previous one: the watch retries after 10 minutes at most.
+MAX_RETRY_GAP_S = 660
+#: seconds after which the same command starts anew instead of resuming.
+RESUME_WINDOW_S = 4 * 3600
+
+
+def summarize_run(lines: list[dict], has_ended: bool) -> dict:
+    """Return the summary of one run.
+
+    :param lines: the journal of the run, in order; not empty.
+    :param has_ended: whether the run is no longer running; a journal without an end then means an
+    interruption.
+    :returns: ``{"jid", "cluster", "layout", "by", "command", "result", "seconds", "begun", "begun_at",
+        "ended_at", "codes", "summary", "phases", "does", "node"}``; times in seconds, ``begun`` as text.
+        ``by`` and ``command`` are "" if the journal lacks them, as in earlier releases.
+        ``does`` is the runner function that repeats the run, ``apply`` for a run to a layout.
+    """
+    first = lines[0]
+    rows = [_summarize_phase(part) for part in split_phases(lines)]
+    rows = [row for row in rows if row["result"] != WITHDRAWN] or rows[-1:]
+    failures = [row for row in rows if row["result"] in UNSUCCESSFUL]
+    seconds = sum(row["seconds"] or 0 for row in rows)
+    last = (failures or rows)[-1]
+    result = last["result"] or BROKEN_OFF
+    if not has_ended and not (rows[-1]["result"] and rows[-1]["phase"] == LAST_PHASE):
+        result = UNDER_WAY
+    elif not failures and last["result"]:  # the first phase shows whether the links were moved
+        result = rows[0]["result"]
+    elif failures and last is not rows[0] and result == "refused":
+        result = "failed"  # the earlier phases were carried out, so the run is half done
+    operation, node = _find_operation(first)
+    codes = []
+    for row in rows:
+        codes += row["codes"]
+    return {
+        "does": operation,
+        "node": node,
+        "jid": str(first["jid"]),
+        "cluster": first["cluster"],
+        "layout": first.get("layout", "?"),
+        "by": str(first.get("user") or first.get("by") or ""),
+        "command": str(first.get("command") or ""),
+        "result": result,
+        "seconds": round(seconds, 2) or None,
+        "begun": time.strftime("%Y-%m-%d %H:%M:%S", time.localtime(first["time"])),
+        "begun_at": first["time"],
+        "ended_at": rows[-1]["ended_at"],
+        "codes": list(dict.fromkeys(codes)),
+        "summary": last["summary"],
+        "phases": rows,
+    }
+
+
+def find_unfinished_run(past: Iterable[dict], now: float) -> dict | None:
+    """Return the last run that changed something, if it did not succeed.
+
+    :param past: runs as :func:`summarize_run` returns them, the newest first. :param now: seconds of the
+    epoch.
+    """
+    for run in past:
+        phases_of_run = {row["phase"] for row in run.get("phases") or ()}
+        if run["result"] == "refused" or phases_of_run in ({"probe"}, {LAST_PHASE}):
+            continue  # it changed nothing
+        expired = run.get("does") == "reboot" and now - run["begun_at"] > RESUME_WINDOW_S
+        return run if run["result"] in UNFINISHED and not expired else None
+    return None
+
+
+def find_last_test(past: Iterable[dict], layout: Layout) -> dict[str, Any] | None:
+    """Return ``{"at", "ok", "summary", "codes"}`` of the last test of a layout; None without one.
+
+    A test that passed proves nothing if the layout has other addresses or ports now. One that failed counts
+    until it is repeated.
+
+    :param past: runs as :func:`summarize_run` returns them, the newest first.
+    """
+    for run in past:
+        for phase in reversed(run.get("phases") or ()):
+            ok = LINK_TESTS.get((phase["phase"], phase.get("result")))
+            if (phase.get("layout") or run["layout"]) != layout.name or ok is None or phase.get("active"):
+                continue
+            if ok and phase.get("fingerprint") != layout.fingerprint:
+                return None
+            details = {"summary": phase.get("summary") or "", "codes": phase.get("codes") or []}
+            return details | {"at": run["begun_at"], "ok": ok}
+    return None
+
+
+def is_continuation(lines: list[dict], previous: list[dict]) -> bool:
+    """Return whether a run continues the previous run of its cluster, during the same outage.
+
+    A failover that stopped is retried. The watch of earlier releases moved the links in one run, and did the
+    rest in another.
+    """
+    first = lines[0]
+    last = previous[-1]
+    rows = [_summarize_phase(part) for part in split_phases(previous)]
+    to_layout = {rows[0]["phase"], _summarize_phase(split_phases(lines)[0])["phase"]} == {LINKS_PHASE}
+    finished = rows[-1]["phase"] == LAST_PHASE and not any(row["result"] in UNSUCCESSFUL for row in rows)
+    same_layout = first.get("layout") == previous[0].get("layout")
+    return to_layout and same_layout and not finished and 0 <= first["time"] - last["time"] < MAX_RETRY_GAP_S
+
+
+def _find_operation(first: dict) -> tuple[str, str | None]:
+    """Return a run's operation and its target node, from the first line of its journal."""
+    for operation in MEMBER_OPERATIONS:
+        if operation in first:
+            return operation, first[operation]
+    if first.get("phase") == DEVICE_PHASE:
+        return "device", None
+    return ("restart" if first.get("strategy") == "restart" else "apply"), None
+
+
+def split_phases(lines: list[dict]) -> list[list[dict]]:
+    """Return the journal lines grouped by phase; each phase starts at its "begun" line."""
+    grouped: list[list[dict]] = []
+    for line in lines:
+        if line["event"] == "begun" or not grouped:
+            grouped.append([])
+        grouped[-1].append(line)
+    return grouped
+
+
+def _summarize_phase(lines: list[dict]) -> dict:
+    end = next((line for line in lines if line["event"] == "ended"), {})
+    return {
+        "phase": lines[0].get("phase")
+        or next((operation for operation in MEMBER_OPERATIONS if operation in lines[0]), LINKS_PHASE),
+        "layout": lines[0].get("layout") or "",
+        "result": end.get("result") or "",
+        "seconds": (end.get("seconds") or {}).get("total"),
+        "ended_at": end.get("time"),
+        "codes": end.get("codes") or [],
+        "summary": end.get("summary") or "",
+        "active": any(line["event"] == ACTIVE for line in lines),
+        "fingerprint": lines[0].get("fingerprint") or "",
+    }

@@ -1,0 +1,411 @@
+"""Adopting a living cluster: from the facts of its nodes to a pillar, if they are all of it, and only it."""
+
+from __future__ import annotations
+
+import itertools
+import re
+import shlex
+from collections.abc import Iterator
+from dataclasses import replace
+from typing import Any
+
+from pve_corosync import addresses as ip
+from pve_corosync.api import exit_codes
+from pve_corosync.api.errors import RunError
+from pve_corosync.cluster import reach
+from pve_corosync.cluster.answers import FACTS, checked
+from pve_corosync.cluster.cluster import Cluster, components
+from pve_corosync.cluster.node import Node
+from pve_corosync.cluster.responses import shorten_error
+from pve_corosync.cluster.topology import Topology
+from pve_corosync.commands import FAILOVER
+from pve_corosync.conf.links import PRECISION
+from pve_corosync.findings import Finding, errors, found
+from pve_corosync.messages import format_message
+from pve_corosync.pillar import link_options, schema
+from pve_corosync.pillar.layout import Link
+from pve_corosync.pillar.validation import NETWORK_NAME
+from pve_corosync.plan import planner
+from pve_corosync.render import tables
+from pve_corosync.rules import links
+
+_PLACE = re.compile(r"corosync(?::[\w.-]+)+")
+#: the layout that adoption finds in force.
+LAYOUT = "nominal"
+_OF_THE_PILLAR = ("corosync", "nodes", "layouts", LAYOUT, "links")
+#: of a link in the pillar: what does not go along to another number.
+OF_A_NUMBER = ("network", "priority", "port")
+#: findings on two links that are one, and on two that fail together.
+NO_SECOND = {"address-duplicate", "address-shared"}
+TOGETHER = {"same-card", "subnet-overlap"}
+
+
+def adopt(answers: dict, target: str) -> tuple[dict, list[str]]:
+    """Return the value of the pillar key ``corosync`` for the cluster whose nodes answered, and what is to
+    stand above it: lines of comment, the first plan among them.
+
+    :param answers: ``{minion id: what corosync.facts returned there, or an error's text}``.
+    :raises RunError: what is in the way, all at once.
+    :raises schema.LayoutError: what is in force breaks the schema.
+    """
+    nodes, wrong = _read(answers)
+    if not nodes:
+        wrong.append(found("adopt-none", words={"target": target, "minions": shlex.quote(target)}))
+    for node in sorted(nodes.values(), key=lambda node: node.name):
+        if not node.runs:
+            wrong.append(found("adopt-stopped", "fresh" if node.fresh else "", node=node.name))
+    wrong += _clusters({minion: node for minion, node in nodes.items() if node.runs})
+    if wrong:
+        raise RunError(wrong, exit_codes.FAILED)
+    cluster = Cluster({node.name: node for node in nodes.values()})
+    notes: list[str] = []
+    try:
+        exported = export(cluster, notes)
+    except schema.LayoutError as exc:
+        raise schema.LayoutError([_of_the_file(item, cluster) for item in exc.findings]) from exc
+    words = {"cluster": exported["cluster_name"], "layout": exported["layout"]}
+    silent = [node for node in exported["nodes"] if node not in cluster.answered]
+    if silent:
+        raise RunError([found("adopt-silent", node=node, words=words) for node in silent], exit_codes.FAILED)
+    nominal = cluster.toward(schema.resolve(schema.load(exported)))
+    texts = [
+        format_message("adopted", **words),
+        format_message("adopted-layout", **words),
+        *_first_plan(nominal),
+        _add_failover(exported, nominal),
+        *_down(nominal),
+        *notes,
+    ]
+    head = []
+    with tables.limit_width(100):
+        for text in texts:
+            head += [f"# {line}" for line in tables.wrap_text(text)]
+    return exported, head
+
+
+def _read(answers: dict) -> tuple[dict[str, Node], list[Finding]]:
+    """Return the nodes by minion, and a finding on each minion that gave no facts."""
+    nodes = {}
+    refused = []
+    for minion, answer in sorted(answers.items()):
+        facts, error = (None, answer) if isinstance(answer, str) else checked(answer, FACTS)
+        if facts and (name := Node("", facts).called):
+            nodes[minion] = Node(name, facts)
+            continue
+        words = {"error": shorten_error(error or "")}
+        refused.append(found("adopt-error", "" if error else "nameless", minion=minion, words=words))
+    return nodes, refused
+
+
+def _of_the_file(item: Finding, cluster: Cluster) -> Finding:
+    """Return what is wrong in the pillar that would be made as what is wrong in corosync.conf."""
+    if "place" not in item["data"]:
+        return item
+
+    def in_words(place: re.Match) -> str:
+        """``corosync:nodes:pve2:nodeid`` is ``pve2 nodeid``."""
+        return " ".join(w for w in place[0].split(":") if w not in _OF_THE_PILLAR) or "corosync.conf"
+
+    version = cluster.highest + 1
+    remedy = format_message("adopt-correct", version=version)
+    return item | {"text": _PLACE.sub(in_words, item["text"]), "remedy": remedy}
+
+
+def _first_plan(nominal: Cluster) -> list[str]:
+    """What a plan says of the pillar that was made: nothing, if it has all that is in force."""
+    plan = planner.plan(nominal)
+    texts = [item["text"] for item in plan.findings]
+    if errors(plan.findings):
+        return [format_message("first-plan/refused"), *texts]
+    if not plan.steps:
+        return [format_message("first-plan/empty")]
+    return [format_message("first-plan", steps=[step.text for step in plan.steps]), *texts]
+
+
+def _add_failover(exported: dict, nominal: Cluster) -> str:
+    """Add the layout to fail over to, if there is a second network; return what is to be known of it.
+
+    The first network stays in it as a backup link: it shows when that network is repaired. With equal
+    priorities the lowest link number has the traffic, so the backup has none until the failback.
+    """
+    active = exported["layouts"][LAYOUT]
+    of_links = {link["network"]: link for _number, link in sorted(active["links"].items())}
+    first = next(iter(of_links))
+    others, cards = _second_networks(nominal, first)
+    if not others:
+        return format_message("adopted-failover/none", first=first)
+    second, *more = others
+    order: list[dict] = [{"network": second}, {"network": first}]
+    order += [{"network": name} for name in of_links if name not in (first, second)]
+    for link in order:
+        options = of_links.get(link["network"], {})
+        link |= {key: value for key, value in options.items() if key not in OF_A_NUMBER}
+    primary = second if active["primary"] == first else active["primary"]  # names stay on a healthy network
+    exported["layouts"][FAILOVER] = {"links": dict(enumerate(order)), "primary": primary}
+    words = {"layout": FAILOVER, "first": first, "second": second, "more": more, "cards": cards}
+    if cards:
+        return format_message("adopted-failover/together", **words)
+    return format_message("adopted-failover/more" if more else "adopted-failover", **words)
+
+
+def _down(nominal: Cluster) -> Iterator[str]:
+    """Yield a note on each link that is down beside another one: it may be meant to be."""
+    alive = Topology(nominal).alive()
+    for number, link in sorted(nominal.links.items()):
+        if alive and link.network not in alive:
+            yield format_message("note-down", link=number, network=link.network)
+
+
+def _second_networks(nominal: Cluster, first: str) -> tuple[list[str], list[str]]:
+    """Return the other networks with an address on every node, the best one first, and the cards that it
+    shares with the first network.
+
+    One that fails together with the first network comes last, after one that is down. What the cluster uses
+    already is known to connect the nodes; and over a public network the master is likely to reach them.
+    """
+    layout = nominal.layout
+    used = {link.network for link in layout.links.values()}
+    down = Topology(nominal).dead()
+    cards: dict[str, set[str]] = {}
+    ranks = {}
+    for name, addresses in layout.networks.items():
+        if name == first or addresses.keys() != layout.nodes.keys():
+            continue
+        if not reach.can_replace(nominal, name, first):
+            continue
+        both = {number: Link(net, layout.networks[net]) for number, net in enumerate((name, first))}
+        goal = nominal.toward(replace(layout, links=both))
+        codes = set()
+        cards[name] = set()
+        for rule in links.RULES:
+            for item in rule(goal):
+                if item["severity"] != "info":
+                    codes.add(item["code"])
+                    cards[name].update(item["data"].get("cards", ()))
+        if codes & NO_SECOND:
+            continue
+        inside = all(map(ip.private, addresses.values()))
+        worse = (bool(codes & TOGETHER), name in down, name not in used)
+        ranks[name] = (*worse, name != layout.primary, inside, name)
+    if not ranks:
+        return [], []
+    order = sorted(ranks, key=lambda name: ranks[name])
+    return order, sorted(cards[order[0]])
+
+
+def _clusters(nodes: dict[str, Node]) -> list[Finding]:
+    """Return what is wrong if the minions are not those of one cluster, each once."""
+    groups = components(sorted(nodes), lambda one, two: _together(nodes[one], nodes[two]))
+    findings = []
+    for group in groups:
+        for name in dict.fromkeys(nodes[minion].name for minion in group):
+            same = [minion for minion in group if nodes[minion].name == name]
+            if len(same) > 1:
+                findings.append(found("adopt-twice", node=name, words={"minions": same}))
+    if len(groups) < 2:
+        return findings
+    names = [nodes[group[0]].cluster_name for group in groups]
+    which = [
+        format_message("adopt-cluster", cluster=name, minions=group) for name, group in zip(names, groups)
+    ]
+    words = {"which": which, "minions": ",".join(groups[0])}
+    case = "alike" if len(set(names)) < len(names) else ""
+    return [*findings, found("adopt-several", case, clusters=sorted(map(str, names)), words=words)]
+
+
+def _together(one: Node, two: Node) -> bool:
+    """Whether two nodes are of one cluster: one knows the other's addresses, and key or ring is the same."""
+    if one.cluster_name != two.cluster_name:
+        return False
+    if not (_knows(one, two) or _knows(two, one)):
+        return False
+    return len({one.key, two.key} - {None}) < 2 or one.ring_id == two.ring_id
+
+
+def _knows(one: Node, two: Node) -> bool:
+    own = {rows.get(two.name) for rows in two.running.values()}
+    return any(own.intersection(rows.values()) for rows in one.running.values())
+
+
+def export(cluster: Cluster, notes: list[str] | None = None) -> dict:
+    """Return the value of the pillar key ``corosync`` that describes the cluster as it is.
+
+    A network is named after the interface that carries it, if that is the same on all nodes that answer, else
+    ``netN`` after its link. Networks beside the links, on which every node has an address, are those that no
+    layout uses; of several addresses there the first counts that is no host address (/32), and a note tells
+    it.
+
+    :param notes: takes a text for each thing that the pillar does not express: options in force, addresses.
+    :returns: the pillar, plain types, valid: nominal has the links and options now in force, and the primary
+        network is the one of the names' addresses, so that a plan on it is empty, or does what is left.
+    :raises schema.LayoutError: no copy of corosync.conf parses, or what is in force breaks the
+        schema; with every problem.
+    """
+    if not cluster.view:
+        raise schema.LayoutError([found("conf-none", "adopt")])
+    pillar = _Export(cluster, [] if notes is None else notes).pillar()
+    schema.load(pillar)
+    return pillar
+
+
+class _Export:
+    """The parts of the pillar; ``networks`` are those that were found: ``{name: {node: address}}``."""
+
+    def __init__(self, world: Cluster, notes: list[str]) -> None:
+        self.world = world
+        self.notes = notes
+        self.networks: dict[str, dict[str, str]] = {}
+        # the id with which a node runs counts where the file has lost it
+        runs: dict[str, int | None] = {}
+        for node in world.nodes.values():
+            runs |= {name: row.get("nodeid") for name, row in node.nodelist.items()}
+        rows = {row["name"] or f"node{row['nodeid']}": row for row in world.view.nodes}
+        self.rows: dict[str, dict[str, Any]] = {
+            name: row | {"nodeid": row["nodeid"] or runs.get(name) or 0} for name, row in rows.items()
+        }
+
+    def pillar(self) -> dict[str, Any]:
+        links = {}
+        for number, addresses in sorted(self.links().items()):
+            network = self.named(addresses, f"net{number}")
+            links[number] = {"network": network} | self.options(number)
+        if links and 0 not in links:
+            first = min(links)
+            self.notes.append(format_message("note-no-link-0", link=first))
+            links = {0: links.pop(first)} | links
+        primary = self.primary()
+        self.further()
+        nodes = {}
+        for name, row in self.rows.items():
+            addresses = {network: rows[name] for network, rows in self.networks.items() if name in rows}
+            nodes[name] = {"nodeid": row["nodeid"], "addresses": addresses}
+            minion = self.world.nodes[name].minion if name in self.world.nodes else ""
+            if minion not in ("", name):
+                nodes[name] |= {"minion": minion}
+        return {
+            "cluster_name": self.world.view.cluster_name,
+            "nodes": nodes,
+            "layouts": {LAYOUT: {"links": links, "primary": primary}},
+            "layout": LAYOUT,
+        } | self.device()
+
+    def device(self) -> dict[str, Any]:
+        """The quorum device of the file, where it is one with an arbiter."""
+        conf = self.world.view.device
+        host = conf.get("net.host", "")
+        if not conf:
+            return {}
+        if ip.parse(host) is None or ip.unusable(host):
+            self.notes.append(format_message("note-device/host" if host else "note-device/unset", host=host))
+            return {}
+        self.notes.append(format_message("note-device"))
+        ids = {row["nodeid"]: name for name, row in self.rows.items()}
+        chosen = conf.get("net.tie_breaker", "lowest")
+        prefer = ids[max(ids)] if chosen == "highest" else ids.get(link_options.whole(chosen))
+        return {"device": {"host": ip.canonical(host)} | ({"prefer": prefer} if prefer else {})}
+
+    def options(self, number: int) -> dict[str, Any]:
+        """The options of a link as far as the pillar has them; the two of a ping go together."""
+        block = self.world.view.interfaces.get(number, {})
+        options = link_options.from_conf(dict(block.items() - PRECISION.items()))
+        pings = {"ping_interval", "ping_timeout"} & options.keys()
+        wrong = {name for name, value in options.items() if not link_options.in_range(name, value)}
+        if errors(link_options.check({name: options[name] for name in pings - wrong}, "")):
+            wrong |= pings
+        for name in sorted(wrong):
+            key = link_options.OPTIONS[name].conf
+            words = {"link": number, "key": key, "value": options[name], "name": name}
+            case = "note-option/pair" if name in pings else "note-option"
+            self.notes.append(format_message(case, allowed=link_options.allowed(name), **words))
+        return {name: value for name, value in options.items() if name not in wrong}
+
+    def links(self) -> dict[int, dict[str, str]]:
+        """The addresses of each link, of the newest runtime if there is one, else of the file."""
+        links: dict[int, dict[str, str]] = {}
+        running = [node for node in self.world.nodes.values() if node.runs]
+        newest = max(running, key=lambda node: node.version).nodelist if running else self.rows
+        for name, row in self.rows.items():
+            row = {"nodeid": row["nodeid"], "addresses": newest.get(name, {"addresses": {}})["addresses"]}
+            for number, text in row["addresses"].items():
+                known = (viewer.address(row, number) for viewer in self.viewers(name))
+                literal = next((address for address in known if ip.parse(address) is not None), text)
+                links.setdefault(number, {})[name] = literal
+        return links
+
+    def viewers(self, name: str) -> list[Node]:
+        """All nodes that answer: what one says of itself counts before what others know of it."""
+        return sorted(self.world.nodes.values(), key=lambda viewer: viewer.name != name)
+
+    def named(self, addresses: dict[str, str], fallback: str) -> str:
+        """Add a network, and return its name: that of the card, if all nodes have it on the same one."""
+        own = {name: node.own for name, node in self.world.nodes.items()}
+        cards = {own[node].get(a, ("", ""))[0] for node, a in addresses.items() if node in own}
+        card = cards.pop() if len(cards) == 1 else ""
+        name = card if NETWORK_NAME.fullmatch(card) and card not in self.networks else fallback
+        self.networks[name] = addresses
+        return name
+
+    def primary(self) -> str:
+        """The network of the names' addresses; a new one if they are on no link, but on interfaces."""
+        own = {node: address for node in self.rows if (address := self.name_address(node))}
+        for name, addresses in self.networks.items():
+            if own and all(addresses.get(node) == address for node, address in own.items()):
+                return name
+        nodes = self.world.nodes
+        missing = [f"{node} {a}" for node, a in own.items() if node in nodes and nodes[node].lacks(a)]
+        if missing:
+            self.notes.append(format_message("note-names", which=missing))
+        elif own.keys() == self.rows.keys():
+            return self.named(own, "primary")
+        return next(iter(self.networks), "")
+
+    def name_address(self, node: str) -> str:
+        """What PVE uses for a node: its own entry of .members, else what the nodes resolve its name to."""
+        viewers = self.viewers(node)
+        known = [viewer.published.get(node) for viewer in viewers]
+        for viewer in viewers:
+            known += filter(ip.parse, viewer.resolved(node))
+        return next(filter(None, known), "")
+
+    def further(self) -> None:
+        """Add the networks beside the links that have an address on every node."""
+        for by_node in self.candidates():
+            addresses = {node: usable[0] for node, usable in by_node.items()}
+            distinct = set(addresses.values())
+            if len(distinct) < len(self.rows):
+                continue
+            if any(distinct.intersection(rows.values()) for rows in self.networks.values()):
+                continue
+            network = self.named(addresses, self.free_name(addresses))
+            self.notes += [
+                format_message(
+                    "note-addresses", network=network, node=node, address=usable[0], others=usable[1:]
+                )
+                for node, usable in by_node.items()
+                if usable[1:]
+            ]
+
+    def candidates(self) -> list[dict[str, list[str]]]:
+        """Return ``{node: addresses}`` of all that may be one network: a subnet, then cards of one name, then
+        the cards by which the nodes' default routes leave."""
+        subnets: dict[str, dict[str, list[str]]] = {}
+        cards: dict[str, dict[str, list[str]]] = {}
+        gateways: dict[str, list[str]] = {}
+        for name in self.rows:
+            node = self.world.node(name)
+            # a failover address has a prefix of its own: it comes last
+            own = sorted(self.world.interfaces(name).items(), key=lambda item: item[1][1].endswith("/32"))
+            for address, (card, row) in own:
+                if ip.family(address) != "ipv4" or ip.unusable(address) or card in node.portless:
+                    continue
+                subnets.setdefault(ip.network(row), {}).setdefault(name, []).append(address)
+                cards.setdefault(card, {}).setdefault(name, []).append(address)
+                if card == node.gateway:
+                    gateways.setdefault(name, []).append(address)
+        return [*subnets.values(), *(cards[card] for card in sorted(cards)), gateways]
+
+    def free_name(self, addresses: dict[str, str]) -> str:
+        """Return a name for a network whose cards are called differently."""
+        kind = "lan" if all(map(ip.private, addresses.values())) else "public"
+        names = (f"{kind}{number}".removesuffix("1") for number in itertools.count(1))
+        return next(name for name in names if name not in self.networks)

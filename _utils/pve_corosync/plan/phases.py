@@ -1,0 +1,201 @@
+"""What follows the links: the primary network, certificates, services and replication, as decisions on
+plain data.
+
+Facts: PVE's own ssh goes to the address that a node's name resolved to when its pmxcfs started, so only a
+node whose own entry in ``.members`` is another one than wanted needs its pve-cluster restarted (pmxcfs.c);
+pve-firewall keeps the local network that it found at its start (PVE/Firewall.pm local_network).
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Collection
+
+from pve_corosync.cluster.answers import checked
+from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.cluster.responses import extract_error, shorten_error
+from pve_corosync.findings import Finding
+from pve_corosync.messages import format_message
+from pve_corosync.pillar.layout import Layout
+
+#: the phases after each other: function of the runner -> what it is called in a report
+PHASES = {
+    "apply": "links",
+    "move_primary": "primary network",
+    "update_certs": "certificates",
+    "reload_services": "services",
+    "replicate": "replication",
+    "verify": "exit checklist",
+}
+#: the case of a failed job's message -> the cause, with its volumes; running the job again cures none of them
+#: (PVE/Replication.pm, PVE/CLI/pvesr.pm, PVE/Storage.pm, PVE/Storage/ZFSPoolPlugin.pm).
+JOB_FAULTS = {
+    "base": re.compile(r"No common base snapshot on volume\(s\) (\S+)"),
+    "exists": re.compile(r"volume '(\S+)' already exists"),
+    "feature": re.compile(r"missing replicate feature on volume '(\S+)'"),
+    "storage": re.compile(
+        r"storage '(\S+)' (?:is not available|is disabled|is not replicatable|does not exist)"
+    ),
+    "space": re.compile(r"(out of space)"),
+    "network": re.compile(r"(?:in|for) network '(\S+)'"),
+}
+#: seconds for a restart of pve-cluster, which takes 1 to 3: an armed LRM has 60 s without its lock, and its
+#: last renewal may be 10 s old (pve-ha-manager watchdog-mux.c).
+RESTART_LIMIT_S = 40
+
+
+def values(minions: dict, nodes: list[str], answers: dict) -> tuple[dict, dict]:
+    """Return what nodes returned, as plain data, and the errors of those that returned none: ``({node:
+    value}, {node: text})``.
+
+    :param nodes: those that were asked. :param answers: ``{minion id: return event}``.
+    """
+    good = {}
+    bad = {}
+    for node in nodes:
+        answer = answers.get(minions[node])
+        if answer is None:
+            bad[node] = format_message("answer/late")
+            continue
+        value, unfit = checked(answer.get("return"))
+        if unfit or not answer.get("success", True) or answer.get("retcode") or isinstance(value, str):
+            reason = unfit or extract_error(answer) or value
+            bad[node] = shorten_error(reason).removeprefix("ERROR: ")
+        else:
+            good[node] = value
+    return good, bad
+
+
+def wanted_primary(layout: Layout, skip: Collection[str] = ()) -> dict[str, str]:
+    """Return ``{node: address}`` that the names are to have."""
+    return {name: address for name, address in layout.primary_addresses.items() if name not in skip}
+
+
+def without_etc_pve(cluster: Cluster) -> list[str]:
+    """Return the nodes whose ``/etc/pve`` is not mounted or hangs, while others have theirs.
+
+    A run does not start their pve-cluster: after a crash systemd has tried, so that it cannot start, or
+    someone has stopped it.
+    """
+    bad = [name for name, node in cluster.members.items() if not node.mounted]
+    return bad if len(bad) < len(cluster.members) else []
+
+
+def movers(cluster: Cluster) -> list[str]:
+    """Return the nodes whose own pmxcfs publishes another address than wanted, by nodeid: these need a
+    restart."""
+    layout = cluster.layout
+    wanted = wanted_primary(cluster.layout, cluster.skip)
+    nodes = {name: node for name, node in cluster.members.items() if name in wanted}
+    moved = [name for name, node in nodes.items() if node.published.get(name) != wanted[name]]
+    return sorted(moved, key=lambda name: layout.nodes[name].nodeid)
+
+
+def datacenter_findings(networks: dict[str, dict]) -> list[Finding]:
+    """Return the problems of ``{node: what pve_node.migration_network returned}`` as findings."""
+    findings = []
+    for node, row in sorted(networks.items()):
+        for item in row["problems"]:
+            text = format_message("on-node", node=node, text=item["text"])
+            findings.append(item | {"text": text, "data": {"node": node} | item["data"]})
+    return findings
+
+
+def host_key_problems(certificates: dict[str, dict]) -> dict[tuple[str, str], str]:
+    """Return where a node has another host key of a peer than the peer itself: ``{(node, peer): text}``.
+
+    :param certificates: ``{node: what pve_certs.facts returned there}``.
+    """
+    wrong = {}
+    for node, row in sorted(certificates.items()):
+        for peer, entry in sorted((row.get("known_hosts") or {}).items()):
+            if peer not in certificates:
+                continue
+            own = (certificates[peer].get("host_key") or {}).get("fingerprint")
+            if not entry.get("present"):
+                wrong[node, peer] = format_message("host-key/none", node=node, peer=peer)
+            elif own and own not in (entry.get("fingerprints") or ()):
+                wrong[node, peer] = format_message("host-key", node=node, peer=peer)
+    return wrong
+
+
+def services_due(units: dict, names_changed: float, looked: int | None = None) -> str:
+    """Return why the services that hold on to addresses must be reloaded, "" if they need not.
+
+    A restart of pve-cluster alone, as an upgrade of its package does it, changes no address.
+
+    :param units: ``{"pve-cluster": …, "pve-firewall": …}`` as ``pve_node.units`` returns them.
+    :param names_changed: when /etc/hosts was written, in microseconds since the boot.
+    :param looked: the start of pve-cluster after which pve-firewall was last reloaded; a reload leaves the
+        time of its own start as it is.
+    """
+    cluster = units.get("pve-cluster") or {}
+    firewall = units.get("pve-firewall") or {}
+    if not (cluster.get("active") and firewall.get("active")) or looked == cluster["since"]:
+        return ""
+    if firewall["since"] >= min(cluster["since"], names_changed):
+        return ""
+    return format_message("services-due")
+
+
+def job_fault(error: str, network: str | None) -> tuple[str, list[str]]:
+    """Return the case of a failed job's message, and the volumes that it names.
+
+    :param network: the one that datacenter.cfg has for replication.
+    """
+    for case, pattern in JOB_FAULTS.items():
+        if match := pattern.search(error):
+            return case, match[1].split(",")
+    if network and error.startswith("ssh: "):
+        return "network", []
+    return "", []
+
+
+def job_problems(primary: dict[str, str], job: dict) -> list[str]:
+    """Return what speaks against a replication job having gone where it should, in words.
+
+    :param primary: ``{node: address}``. :param job: what ``pvesr.run`` returned. Its test before the job took
+        the way of PVE's own ssh; the data may take a network that datacenter.cfg has for it.
+    """
+    target = job["target"]
+    way = job["path"]
+    wanted = primary.get(target)
+    arrived = _tested(job).get("to")
+    if way["address"] != wanted:
+        seen = {"address": way["address"], "source": way["source"]}
+        return [format_message("job-way", target=target, wanted=wanted, **seen)]
+    if arrived not in (None, wanted):
+        return [format_message("job-way/arrived", target=target, wanted=wanted, arrived=arrived)]
+    return []
+
+
+def _tested(job: dict) -> dict:
+    """Return the connection of the test before a job, as the target's sshd saw it."""
+    return (job["probe"] or {}).get("connection") or {}
+
+
+def job_row(node: str, name: str, job: dict) -> dict:
+    """Return one job in short: what went where, with the proof of the test before it."""
+    way = job["path"]
+    tested = _tested(job)
+    row = {key: job[key] for key in ("target", "ok", "error", "seconds")}
+    return row | {
+        "job": name,
+        "source": node,
+        "running": bool(job.get("running")),
+        "members": way["address"],
+        "network": way.get("network"),
+        "data": way.get("network") or way["address"],
+        "sockets": job["seen"]["addresses"],
+        "from": tested.get("from"),
+        "logins": len(tested) and 1,
+        "log": job["log"][-1:],
+    }
+
+
+def after(do: str) -> list[str]:
+    """Return what the phases from this one on are called."""
+    if do not in PHASES:
+        return []
+    names = list(PHASES.values())
+    return names[names.index(PHASES[do]) :]

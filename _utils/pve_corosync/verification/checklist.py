@@ -1,0 +1,503 @@
+"""The exit checklist: what is to be seen when a layout is reached, item by item.
+
+An item is a function that yields what is wrong with one node (:func:`each`), or one that must find the same
+value everywhere (:func:`alike`). Items with a ``part`` read what ``corosync.exit_facts`` returned;
+:func:`attach` puts it into the facts, and without any of it they are left out.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Iterable
+from functools import cached_property
+from typing import Any, NamedTuple, TypedDict
+
+from pve_corosync import addresses as ip
+from pve_corosync.cluster.answers import EXIT, checked
+from pve_corosync.cluster.certificates import accept_all_kept
+from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.cluster.node import Node
+from pve_corosync.cluster.responses import shorten_error
+from pve_corosync.conf.links import has_options
+from pve_corosync.findings import Finding, found
+from pve_corosync.pillar import link_options
+from pve_corosync.plan import phases
+from pve_corosync.rules import nodes, start
+
+#: the items of the links, some of which may be dead, of /etc/pve, which a node may lack, and of what a
+#: change of the pillar alone leaves open
+CONNECTED = "links connected"
+ETC_PVE = "cluster file system"
+OPTIONS = "options"
+Wrong = Callable[..., Iterable[str]]  # (world, node[, part of the exit facts]) -> what is wrong there
+
+
+class Seen(NamedTuple):
+    """What became of an item."""
+
+    ok: bool
+    seen: str
+    expected: str
+    where: Iterable[str] = ()  #: the nodes where it is not so; of links, their ends
+
+
+#: name of the item -> what is to be seen, None without its facts; in order
+ITEMS: dict[str, Callable[[World], Seen | None]] = {}
+
+
+class _Item(TypedDict):
+    item: str
+    ok: bool
+    seen: str
+    expected: str
+
+
+class Item(_Item, total=False):
+    """One row of the exit checklist, as reports have it."""
+
+    #: the nodes whose silence is all that is wrong.
+    unasked: list[str]
+    #: the check could not be made; ``seen`` says why.
+    unknown: bool
+    #: see :class:`Seen`.
+    where: list[str]
+
+
+class World:
+    """The nodes that a layout wants, and what they answered."""
+
+    def __init__(self, cluster: Cluster) -> None:
+        self.cluster = cluster
+        self.layout = cluster.layout
+        self.links = cluster.links
+        layout = cluster.layout
+        nodes = cluster.nodes
+        self.names = [name for name in layout.nodes if name not in cluster.skip]
+        self.here = [nodes[name] for name in self.names if name in nodes]
+        away = self.away = [name for name in self.names if name not in nodes]
+        #: what every item has of the nodes without facts
+        self.unread = [f"{name}: {cluster.refusals.get(name, 'no answer')}" for name in away]
+        #: those of them that did not answer at all
+        self.unasked = [name for name in away if name not in cluster.refusals]
+        self.primary = phases.wanted_primary(layout, cluster.skip)
+        unmounted = phases.without_etc_pve(cluster)
+        #: the same without nodes that lack /etc/pve: one item names these, and all that follows is open there
+        self.with_etc_pve = World(cluster.toward(layout, [*cluster.skip, *unmounted])) if unmounted else self
+
+    @cached_property
+    def not_back(self) -> dict[str, list[start.StartReason]]:
+        """Why nodes would not come back from a reboot."""
+        return start.find_rejoin_problems(self.cluster)
+
+    def reported(self, part: str) -> dict[str, Any]:
+        """Return ``{node: that part of its exit facts}`` of the nodes that have it."""
+        return {node.name: node.exit[part] for node in self.here if node.exit.get(part)}
+
+
+def checklist(cluster: Cluster, items: Collection[str] | None = None) -> list[Item]:
+    """Return the exit checklist.
+
+    :param cluster: seen from the layout that it is to have; skipped nodes are not checked.
+    :param items: names of those that are wanted, default all; what has no facts is left out.
+    """
+    world = World(accept_all_kept(cluster, True) if cluster.layout.keeps_certificates else cluster)
+    rows = {name: check(world) for name, check in ITEMS.items() if items is None or name in items}
+    silence = "; ".join(world.unread) if len(world.unasked) == len(world.unread) else None
+
+    def item(name: str, ok: object, seen: str, expected: str, where: Iterable[str]) -> Item:
+        row: Item = {"item": name, "ok": bool(ok), "seen": seen, "expected": expected}
+        if not ok:
+            row["where"] = [*where, *world.away]
+        if not ok and seen == silence:
+            row["unasked"] = world.unasked
+        return row
+
+    return [item(name, *row) for name, row in rows.items() if row]
+
+
+def accept_dead_backups(cluster: Cluster, items: list[Item]) -> tuple[list[Item], list[Finding]]:
+    """Return a checklist in which dead backup links are accepted, and the warnings on them.
+
+    A layout is for its primary network: a link on it must be connected on every pair. Any other link, or one
+    that is optional, may be dead, as the vRack is when `degraded` is wanted, where every pair has another
+    link of the layout connected. A link that was expected to live has been waited for in its step.
+
+    :param items: of :func:`checklist` for the same cluster.
+    """
+    links = cluster.links
+    down = cluster.not_connected()
+    layout = cluster.layout
+    dead: dict[int, set[str]] = {}
+    for number, one, two in down:
+        link = links[number]
+        needed = link.network == layout.primary and not link.optional
+        if needed or links.keys().isdisjoint(cluster.connected(one, two)):
+            return items, []
+        dead.setdefault(number, set()).add("-".join(sorted((one, two))))
+    if not down or set(layout.nodes) - {*cluster.members, *cluster.skip}:
+        return items, []
+    findings = []
+    for number, pairs in sorted(dead.items()):
+        network = links[number].network
+        severity = "info" if links[number].optional else "warning"
+        data: dict[str, Any] = {"link": number, "network": network, "pairs": sorted(pairs)}
+        findings.append(found("link-dead", severity=severity, **data))
+    which = ", ".join(f"link {number} {one}->{two}" for number, one, two in down)
+    seen = f"not connected, but no pair depends on it: {which}"
+    return [_accepted(item, seen) if item["item"] == CONNECTED else item for item in items], findings
+
+
+def accept_without_etc_pve(cluster: Cluster, items: list[Item]) -> tuple[list[Item], list[Finding]]:
+    """Return a checklist in which nodes without ``/etc/pve`` are accepted where others can write to theirs,
+    and the findings on them: the links are there, and pmxcfs fetches what it missed when it starts.
+
+    :param items: of :func:`checklist` for the same cluster.
+    """
+    unmounted = phases.without_etc_pve(cluster)
+    rest = cluster.toward(cluster.layout, [*cluster.skip, *unmounted])
+    if not unmounted or not passed(checklist(rest, [ETC_PVE])):
+        return items, []
+    seen = f"not on {', '.join(unmounted)}"
+    items = [_accepted(item, seen) if item["item"] == ETC_PVE else item for item in items]
+    return items, etc_pve_warnings(cluster, unmounted)
+
+
+def _accepted(item: Item, seen: str) -> Item:
+    return {**item, "ok": True, "seen": seen}
+
+
+def etc_pve_warnings(cluster: Cluster, unmounted: Collection[str]) -> list[Finding]:
+    """Return the warnings on nodes without ``/etc/pve``."""
+    return [
+        item | {"severity": "warning"} for item in nodes.pmxcfs(cluster) if item["data"]["node"] in unmounted
+    ]
+
+
+def passed(rows: list[Item]) -> bool:
+    """Tell whether a checklist holds something and all of it is ok."""
+    return bool(rows) and all(row["ok"] for row in rows)
+
+
+def attach(cluster: Cluster, returned: dict, errors: dict) -> Cluster:
+    """Return the cluster with what ``corosync.exit_facts`` returned; a bad answer is that node's error.
+
+    :param returned: ``{node: facts}``. :param errors: ``{node: text}`` of nodes that returned none.
+    """
+
+    def with_answer(node: Node) -> Node:
+        value, error = checked(returned[node.name], EXIT) if returned.get(node.name) else (None, "")
+        error = error or errors.get(node.name, "not asked")
+        return node.with_facts(exit=value or {"problems": {}, "error": error})
+
+    return cluster.with_nodes(*map(with_answer, cluster.answered.values()))
+
+
+def each(
+    name: str,
+    expected: str | Callable[[World], str],
+    part: str | None = None,
+    but: Callable[[World], str] | None = None,
+    of_etc_pve: bool = False,
+) -> Callable[[Wrong], Wrong]:
+    """Register an item that holds where nothing is wrong with any node.
+
+    :param part: of the exit facts, the function's third argument; without ``/etc/pve`` a node is left out.
+    :param but: tells what is remarkable though nothing is wrong.
+    :param of_etc_pve: a node without ``/etc/pve`` is left out without a part, too.
+    """
+
+    def register(wrong: Wrong) -> Wrong:
+        def item(world: World) -> Seen | None:
+            world = world.with_etc_pve if part or of_etc_pve else world
+            if part and not any(node.exit for node in world.here):
+                return None
+            bad: dict[str, str] = {}
+            for node in world.here:
+                why = _unread(node, part) if part else ""
+                if not why:
+                    faults = wrong(world, node, node.exit[part]) if part else wrong(world, node)
+                    why = "; ".join(faults)
+                if why:
+                    bad[node.name] = f"{node.name}: {why}"
+            seen = (
+                "; ".join([*world.unread, *bad.values()])
+                or (but and but(world))
+                or f"ok on {len(world.names)} nodes"
+            )
+            want = expected if isinstance(expected, str) else expected(world)
+            return Seen(not (bad or world.unread) and bool(world.names), seen, want, bad)
+
+        ITEMS[name] = item
+        return wrong
+
+    return register
+
+
+def _unread(node: Node, part: str) -> str:
+    """Return why a part of the exit facts is not known, "" if it is."""
+    if not node.exit or node.exit.get("error"):
+        return node.exit.get("error") or "not asked"
+    return node.exit["problems"].get(part, "not reported") if node.exit.get(part) is None else ""
+
+
+def _alike(
+    world: World, expected: str, rows: list[tuple[Any, str]], none: str, show: Callable[[Any, str], str]
+) -> Seen:
+    """Return whether there is one value, and all as text; what most have is right.
+
+    :param rows: ``(value, place)``, None for a missing one, which is shown as ``none``.
+    """
+    places: dict[Any, list[str]] = {}
+    for value, place in rows:
+        places.setdefault(value, []).append(place)
+    same = len(places) < 2 and None not in places
+    order = sorted(places, key=lambda value: (value is None, 0 if value is None else value))
+    every = "; ".join(show(none if value is None else value, ", ".join(places[value])) for value in order)
+    text = "; ".join(world.unread if world.unread and same else [every, *world.unread])
+    most = max(places, key=lambda value: len(places[value]), default=None)
+    other = [place for value, place in rows if value != most]
+    return Seen(same and bool(places) and not world.unread, text, expected, other)
+
+
+def _of_copies(world: World, what: str, *kinds: str) -> list[tuple[Any, str]]:
+    """Return ``(value, place)`` of an attribute of the copies; where /etc/pve is not there, an item of its
+    own says so."""
+    rows = []
+    for node in world.here:
+        copies = [node.copies[kind] for kind in kinds if kind != "cluster_file" or node.mounted]
+        rows += [(getattr(copy, what), f"{copy.place} of {node.name}") for copy in copies]
+    return rows
+
+
+def _join(items: Iterable) -> str:
+    return ", ".join(map(str, items))
+
+
+# ---- corosync ----------------------------------------------------------------------------------------------
+
+
+def _answers(world: World) -> Seen:
+    seen = "; ".join(world.unread) or f"{len(world.here)} answers"
+    return Seen(not world.unread and bool(world.names), seen, f"{len(world.names)} answers")
+
+
+def _links_connected(world: World) -> Seen:
+    down = [f"link {number} {one}->{two}" for number, one, two in world.cluster.not_connected()]
+    total = len(world.links) * len(world.names) * (len(world.names) - 1)
+    seen = list(world.unread)
+    if down:
+        seen.insert(0, f"not connected: {_join(down)}")
+    want = f"{total} directions connected ({len(world.links)} links)"
+    return Seen(not down and not world.unread, "; ".join(seen) or f"{total} connected", want, down)
+
+
+ITEMS |= {"answers": _answers, CONNECTED: _links_connected}
+
+
+@each("links exact", lambda world: f"links {_join(sorted(world.links))}, no other")
+def _links_exact(world: World, node: Node) -> Iterable[str]:
+    have = set(node.running)
+    seen = set[int]().union(*node.links.values())
+    lacks = sorted(set(world.links) - have)
+    if not node.runs:
+        yield "no runtime"
+    elif lacks or not have | seen <= set(world.links):
+        unlisted = f", of them {_join(lacks)} not in the nodelist" if lacks else ""
+        yield f"links {_join(sorted(have | seen)) or 'none'}{unlisted}"
+
+
+@each("addresses", "the addresses of the layout in every runtime")
+def _addresses(world: World, node: Node) -> Iterable[str]:
+    for number, link in sorted(world.links.items()):
+        for name, address in sorted(link.addresses.items()):
+            have = node.running.get(number, {}).get(name)
+            if have != address:
+                yield f"link {number} of {name} is {have or 'missing'}, not {address}"
+
+
+@each(OPTIONS, "the options of the layout in every local file")
+def _options(world: World, node: Node) -> Iterable[str]:
+    if not node.conf:
+        yield "local file missing or not readable"
+        return
+    for number, link in sorted(world.links.items()):
+        block = node.conf.interfaces.get(number, {})
+        have = {key: value for key, value in block.items() if key in link_options.PILLAR_NAMES}
+        if not has_options(have, link):
+            yield f"link {number} has {have or 'no options'}"
+    for key, value in world.layout.totem.items():
+        if node.conf.totem.get(key) != value:
+            yield f"totem.{key} is {node.conf.totem.get(key, 'not set')}, not {value or 'unset'}"
+
+
+def _ids(world: World) -> list[int]:
+    return sorted(row.nodeid for name, row in world.layout.nodes.items() if name in world.names)
+
+
+@each("quorum", lambda w: f"quorate, expected votes as in the nodelist, members {_join(_ids(w))}")
+def _quorum(world: World, node: Node) -> Iterable[str]:
+    device = node.conf.qdevice
+    votes = sum(row["votes"] for row in node.conf.nodes)
+    if not node.quorate:
+        yield "not quorate"
+    if node.conf and not device and node.quorum.get("expected") != votes:
+        yield f"expected votes {node.quorum.get('expected')}, nodelist {votes}"
+    if device and not node.quorum.get("qdevice_votes", 1):
+        yield "the quorum device gives no vote"
+    if not set(_ids(world)) <= node.members:
+        yield f"members {_join(sorted(node.members)) or 'none'}"
+
+
+def _one_ring(world: World) -> Seen:
+    rings = [(node.ring_id, node.name) for node in world.here]
+    return _alike(world, "the same ring id on all nodes", rings, "no ring id", "{} on {}".format)
+
+
+def _versions(world: World) -> Seen:
+    versions = _of_copies(world, "version", "local", "cluster_file", "runtime")
+    return _alike(world, "one version everywhere", versions, "none", "{}: {}".format)
+
+
+def _same_bytes(world: World) -> Seen:
+    digests = _of_copies(world, "sha256", "local", "cluster_file")
+    return _alike(world, "one sha256 everywhere", digests, "missing", lambda sha, at: f"{sha[:8]}: {at}")
+
+
+ITEMS |= {"one ring": _one_ring, "versions": _versions, "same bytes": _same_bytes}
+
+
+@each(ETC_PVE, "/etc/pve mounted and writable")
+def _cluster_file_system(_: World, node: Node) -> Iterable[str]:
+    if not node.mounted:
+        yield "not mounted"
+    if not node.writable:
+        yield "not writable"
+
+
+@each("primary", lambda world: f"primary network {world.layout.primary} in .members", of_etc_pve=True)
+def _primary(world: World, node: Node) -> Iterable[str]:
+    for name, address in sorted(world.primary.items()):
+        if node.published.get(name) != address:
+            yield f"{name} is {node.published.get(name) or 'missing'}, not {address}"
+
+
+#: the items of the links alone, required before the primary network is moved
+LINK_ITEMS = tuple(name for name in ITEMS if name != "primary")
+
+
+@each("next start", "each node would come back from a reboot")
+def _next_start(world: World, node: Node) -> Iterable[str]:
+    return (reason.text for reason in world.not_back.get(node.name, ()) if reason.known)
+
+
+# ---- beyond corosync ---------------------------------------------------------------------------------------
+
+
+@each("names", lambda world: f"names resolve to {world.layout.primary}", "resolved")
+def _names(world: World, node: Node, resolved: Any) -> Iterable[str]:
+    for name, address in sorted(world.primary.items()):
+        if name != node.name and node.published.get(name):
+            continue  # PVE asks .members first
+        addresses = [ip.canonical(text) for text in resolved.get(name) or ()]
+        if [text for text in addresses if ip.unusable(text) != "loopback"][:1] != [address]:
+            yield f"{name} is {', '.join(addresses) or 'unknown'}, not {address}"
+
+
+@each("PVE's ssh", lambda world: f"PVE's ssh arrives on {world.layout.primary}", "ssh")
+def _ssh(world: World, node: Node, peers: Any) -> Iterable[str]:
+    for peer in (name for name in world.names if name != node.name):
+        row = peers.get(peer) or {"ok": False, "error": "not reported"}
+        arrived = (row.get("connection") or {}).get("to")
+        if not row["ok"]:
+            yield f"to {peer}: {row.get('error') or 'not reported'}"
+        elif arrived != world.primary[peer]:
+            yield f"to {peer} arrives at {arrived}, not at {world.primary[peer]}"
+
+
+def _remarkable_jobs(world: World) -> str:
+    """Return which jobs are still running or new, and which go to a node that left the cluster: those never
+    run."""
+    busy = []
+    new = []
+    lost = []
+    for name, jobs in sorted(world.reported("jobs").items()):
+        for job, row in sorted(jobs.items()):
+            where = f"job {job} from {name} to {row['target']}"
+            if _lost(world, row):
+                remedy = f"on {name}: pvesr delete {job} --force 1"
+                lost.append(f"job {job} goes to {row['target']}, which is not in the cluster: {remedy}")
+            elif row["enabled"] and row["state"] == "SYNCING":
+                busy.append(where)
+            elif row["enabled"] and row["last_sync"] is None:
+                new.append(where)
+    rows = {"still running": busy, "waiting for the first run": new}
+    return "; ".join([f"{text}: {', '.join(names)}" for text, names in rows.items() if names] + lost)
+
+
+def _lost(world: World, job: dict[str, Any]) -> bool:
+    target = job["target"]
+    return target not in world.layout.nodes and not any(target in node.nodelist for node in world.here)
+
+
+@each("replication", "every enabled job ran well", "jobs", _remarkable_jobs)
+def _replication(world: World, _node: Node, jobs: Any) -> Iterable[str]:
+    for job, row in sorted((job, row) for job, row in jobs.items() if row["enabled"]):
+        if _lost(world, row):
+            continue
+        state = row["state"]
+        failed = row["fail_count"]
+        where = f"job {job} to {row['target']}"
+        if state == "SYNCING" and failed:
+            yield f"{where} is still running, after {failed} failures: look again when it has ended"
+        elif state not in ("OK", "SYNCING"):
+            cause, _, _advice = state.partition("\n")
+            yield f"{where}: {shorten_error(cause)[:200]}"
+        elif failed:
+            yield f"{where} failed {failed} times"
+
+
+@each("certificates", "each certificate covers name and primary address", "certificates")
+def _certificates(_world: World, _node: Node, certificates: Any) -> Iterable[str]:
+    return certificates["faults"]
+
+
+@each("known hosts", "each node has the host key of each node", "certificates")
+def _known_hosts(world: World, node: Node, certificates: Any) -> Iterable[str]:
+    rows = sorted(certificates["known_hosts"].items())
+    wrong = [row["why"] for peer, row in rows if peer in world.names and not row["ok"]]
+    differing = phases.host_key_problems(world.reported("certificates"))
+    return dict.fromkeys(wrong + [text for (name, _), text in differing.items() if name == node.name])
+
+
+@each("HA", "HA in service where it has resources", "ha")
+def _ha(_world: World, _node: Node, ha: Any) -> Iterable[str]:
+    state = ha["facts"]
+    fencing = (ha["status"] or {}).get("fencing")
+    units = {"pve-ha-lrm": state["lrm"], "pve-ha-crm": state["crm"]}
+    wrong = [f"{unit} {state}" for unit, state in units.items() if state != "active"]
+    if fencing in ("disarmed", "disarming"):
+        wrong += [f"fencing {fencing}"]
+    if state["configured"] is None:
+        yield state["state"]
+    elif state["configured"] and wrong:
+        yield ", ".join(wrong)
+
+
+def _elsewhere(world: World) -> str:
+    off = set()
+    for name, migration in world.reported("migration").items():
+        for network, row in migration["networks"].items():
+            if row["addresses"] and row["addresses"] != [world.primary.get(name)]:
+                off.add(f"{network} leads {name} to {', '.join(row['addresses'])}")
+    text = "; ".join(sorted(off))
+    return f"off the primary network, as datacenter.cfg wants: {text}" if text else ""
+
+
+@each("migration network", "datacenter.cfg: no network, or one address on each node", "migration", _elsewhere)
+def _migration_network(_world: World, _node: Node, networks: Any) -> Iterable[str]:
+    return (row["text"] for row in networks["problems"])
+
+
+@each("services", "services looked since pve-cluster's last start", "services")
+def _services(_world: World, _node: Node, due: Any) -> Iterable[str]:
+    if due:
+        yield due

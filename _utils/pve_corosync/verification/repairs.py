@@ -1,0 +1,84 @@
+"""Which failed checks of the exit checklist no run repairs, and what a person does about them.
+
+Such a check stays failed, and fails ``corosync.verify``. To a run it is a warning: the run has done all that
+it can, and repeating it would change nothing. All other checks prove the run's own work. So do ssh and
+replication, whatever stops them: they alone show that the node names lead onto a network that works.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.cluster.node import Node
+from pve_corosync.findings import Finding, found
+from pve_corosync.messages import format_message
+from pve_corosync.rules import start
+from pve_corosync.rules.copies import in_file
+from pve_corosync.verification.checklist import Item, World
+
+
+def _advise_on_next_start(world: World, node: Node) -> list[str]:
+    """A run writes corosync.conf, but leaves the settings in it that the layout does not name."""
+    wanted = world.cluster.wanted_file
+    lasting_reasons = start.check_file(wanted.text, node.encrypts) if wanted else []
+    remedies = []
+    for reason in world.not_back.get(node.name, ()):
+        if reason in lasting_reasons:
+            remedies.append(format_message("by-hand/key", key=reason.key, in_file=in_file(world.cluster)))
+        elif reason.known:
+            remedies.append(reason.remedy)
+    return remedies
+
+
+def _advise_on_ha(world: World, node: Node) -> list[str]:
+    """A run arms only the HA that a run has disarmed, and that has left a note."""
+    ha = node.exit.get("ha")
+    if not ha or ha["facts"]["configured"] is None or any(other.undo for other in world.here):
+        return []
+    minion = world.layout.minion(node.name)
+    stopped = [f"pve-ha-{name}" for name in ("lrm", "crm") if ha["facts"][name] != "active"]
+    if stopped:
+        return [format_message("by-hand/ha-unit", minion=minion, unit=unit) for unit in stopped]
+    return [format_message("by-hand/ha-arm", minion=world.layout.minion(world.here[0].name))]
+
+
+def _advise_on_migration(_world: World, node: Node) -> list[str]:
+    """A run takes a network that it leaves out of datacenter.cfg, and corrects no other."""
+    return [format_message("by-hand/migration")] if node.exit.get("migration") else []
+
+
+#: check -> the remedies for a node on which it fails; none, or an empty one, where a run may repair it.
+ADVISERS: dict[str, Callable[[World, Node], list[str]]] = {
+    "next start": _advise_on_next_start,
+    "HA": _advise_on_ha,
+    "migration network": _advise_on_migration,
+}
+
+
+def find_manual_repairs(cluster: Cluster, items: list[Item]) -> list[Finding]:
+    """Return a warning for each failed check if no run repairs any of them, and otherwise nothing.
+
+    :param cluster: seen from the layout that it is to have.
+    :param items: the exit checklist of that cluster.
+    """
+    world = World(cluster)
+    warnings = []
+    for item in (row for row in items if not row["ok"]):
+        advise = ADVISERS.get(item["item"])
+        if not advise or world.away:
+            return []
+        remedies = []
+        for name in item["where"]:
+            remedies += advise(world, cluster.nodes[name]) or [""]
+        if not remedies or not all(remedies):
+            return []
+        remedy = "; ".join(dict.fromkeys(remedies))
+        warnings.append(found("check-by-hand", remedy=remedy, item=item["item"], seen=item["seen"]))
+    return warnings
+
+
+def summarize(items: list[Item]) -> str:
+    """Return the summary of an exit checklist whose failed checks are left to the operator."""
+    failed = [item["item"] for item in items if not item["ok"]]
+    return format_message("checks/by-hand", good=len(items) - len(failed), count=len(items), items=failed)

@@ -1,0 +1,179 @@
+"""diagnosis.failover: which layout brings the quorum back, and without whom; what a typed run says of it."""
+
+import pytest
+from pve_corosync.diagnosis import failover_search
+from pve_corosync.masterless import node_run, on_node
+from pve_corosync.messages import format_message
+from pve_corosync.run.apply import apply
+from pve_corosync.run.request import Request
+
+from tests.support.clusters import as_cluster, layouts_of
+from tests.support.random_outages import Site, play
+from tests.support.simulated_cluster import SimulatedCluster, pillar
+from tests.support.simulation import OTHER_KEY, version_of
+
+THREE = ["pve1", "pve2", "pve3"]
+FIVE = ["pve1", "pve2", "pve3", "pve4", "pve5"]
+
+
+def cut(nodes=THREE, links=None, dead=("vrack",), **fault):
+    """The vRack is down, and the last node has a fault of its own."""
+    site = Site(nodes, links, dead=dead)
+    vars(site.sim.daemons[nodes[-1]]).update(fault)
+    return site
+
+
+def search(site, observed=None):
+    return failover_search.search_failover(
+        layouts_of(site.pillar), as_cluster(observed or site.sim), "nominal"
+    )
+
+
+def quorate(sim):
+    return [group for group in sim.partitions() if sim.quorate(group)]
+
+
+# ---- a fault of one node is a price ------------------------------------------------------------------------
+
+
+@pytest.mark.parametrize(
+    ("fault", "code"),
+    [
+        ("corosync is stopped", "corosync-stopped"),
+        ("corosync has failed", "corosync-stopped"),
+        ("corosync hangs", "runtime-unreadable"),
+        ("the key is missing", "authkey-missing"),
+        ("the key is another one", "authkey-differs"),
+        ("the disk is full", "disk-full"),
+        ("the minion is silent", "node-silent"),
+        ("it is off", "node-silent"),
+        ("no address on the second network", "address-absent"),
+    ],
+)
+def test_the_others_fail_over_without_a_node_that_has_a_fault_of_its_own(fault, code):
+    site = cut()
+    site.sim.harm("pve3", fault)
+    found = search(site)
+    assert (found.layout, found.strategy, found.skip) == ("degraded", "live", ("pve3",))
+    assert found.skip_reasons["pve3"].code == code
+    verdict = site.verdict()
+    assert verdict["command"] == "salt-run corosync.failover skip=pve3"
+    play(site, verdict["command"])
+    assert quorate(site.sim) == [["pve1", "pve2"]]
+
+
+@pytest.mark.parametrize("fault", ["/etc/pve is not mounted", "/etc/pve hangs"])
+def test_a_node_whose_etc_pve_is_away_takes_part(fault):
+    """Without quorum the local files are written first; its cluster file follows."""
+    site = cut()
+    site.sim.harm("pve3", fault)
+    assert search(site).skip == ()
+    play(site, site.verdict()["command"])
+    assert quorate(site.sim) == [THREE]
+
+
+def test_a_restart_of_all_daemons_is_no_way_where_a_reload_is_one():
+    assert search(cut(runs=False)).strategy == "live"
+    all_stopped = cut(dead=())
+    for daemon in all_stopped.sim.daemons.values():
+        daemon.runs = False
+    assert search(all_stopped).strategy == "restart"
+
+
+def test_who_skips_fewer_nodes_wins():
+    site = cut(FIVE, key=OTHER_KEY)
+    site.sim.silent.add("pve1")
+    found = search(site)
+    assert sorted(found.skip) == ["pve1", "pve5"]
+    assert {node: reason.code for node, reason in found.skip_reasons.items()} == {
+        "pve1": "node-silent",
+        "pve5": "authkey-differs",
+    }
+
+
+def test_without_votes_there_is_no_way_and_the_reason_is_a_code():
+    found = search(cut(nodes=THREE[:2], key=None))
+    assert (found.layout, found.skip, found.skip_reasons) == ("", (), {})
+    assert [reason.code for reason in found.reasons["degraded"]] == ["authkey-missing"]
+    found = search(cut(links={0: "vrack", 1: "public"}, dead=("vrack", "public")))
+    assert {reason.code for reason in found.reasons["degraded"]} == {"nothing-to-add"}
+
+
+def test_an_error_of_the_pillar_that_keeps_a_node_away_is_named():
+    """The card of pve3 is gone, and its other address is wrong."""
+    site = cut(dead=card("pve3"))
+    site.pillar["nodes"]["pve3"]["addresses"]["public"] = "198.51.100.99"
+    verdict = site.verdict()
+    assert "198.51.100.99" in verdict["text"] and "corosync:nodes:pve3:addresses" in verdict["also"][0]
+
+
+def card(name):
+    """What is dead if a node has lost its card on the vRack."""
+    return [("vrack", name, other) for other in THREE if other != name]
+
+
+# ---- never quorum on two sides -----------------------------------------------------------------------------
+
+
+@pytest.mark.parametrize("key", ["two_node: 1", "expected_votes: 2", "last_man_standing: 1"])
+def test_nobody_is_skipped_where_a_minority_can_have_quorum(key):
+    site = cut(key=None)
+    for daemon in site.sim.daemons.values():
+        text = daemon.local.replace(
+            "provider: corosync_votequorum\n", f"provider: corosync_votequorum\n  {key}\n"
+        )
+        daemon.local = daemon.cluster = daemon.text = text
+    assert search(site).skip == () and not search(site).layout
+
+
+def test_nobody_is_skipped_after_pvecm_expected():
+    site = cut(key=None)
+    seen = site.sim.observed()
+    seen["nodes"]["pve1"]["quorum"]["expected"] = 1
+    assert not search(site, seen).layout
+
+
+def test_a_node_that_has_quorum_is_never_skipped():
+    """pve1 and pve2 have it, and pve2 takes no reload: without it pve1 would change sides for a moment."""
+    site = cut(dead={("vrack", "pve3", "pve1"), ("vrack", "pve3", "pve2")})
+    site.sim.daemons["pve2"].key = None
+    assert quorate(site.sim) == [["pve1", "pve2"]]
+    found = search(site)
+    assert not found.layout
+    assert [reason.code for reason in found.reasons["degraded"]] == ["authkey-missing"]
+
+
+def test_nobody_is_left_between_two_others():
+    """pve5 has a full disk, and meets pve1 on the vRack: beside it no membership of all others is stable."""
+    pairs = {("vrack", one, two) for one in FIVE for two in FIVE if one < two} - {("vrack", "pve1", "pve5")}
+    site = cut(FIVE, dead=pairs, full=True)
+    assert sorted(search(site).skip) == ["pve1", "pve5"]
+    play(site, site.verdict()["command"])
+    assert quorate(site.sim) == [["pve2", "pve3", "pve4"]]
+
+
+# ---- what is typed -----------------------------------------------------------------------------------------
+
+
+def test_a_failover_typed_without_skip_writes_nothing_and_names_the_command_that_works():
+    site = cut(key=None)
+    request = Request(pillar(THREE), "degraded")
+    backend = SimulatedCluster(request, site.sim)
+    before = {name: daemon.local for name, daemon in site.sim.daemons.items()}
+    report = apply(request, backend, by="root")
+    assert (report["result"], report["retcode"]) == ("refused", 1)
+    assert {name: daemon.local for name, daemon in site.sim.daemons.items()} == before and not backend.locks
+    assert report["verdict"]["command"] == site.verdict()["command"]
+    price = format_message("price", node="pve3", why=format_message("price/authkey-missing"))
+    assert price in report["verdict"]["text"]
+    assert report["verdict"]["also"] == [format_message("failover/price", nodes=["pve3"])]
+
+
+def test_each_node_does_its_part_of_the_same_failover():
+    site = cut(key=None)
+    request = on_node.NodeRequest(pillar(THREE), "pve1", "pve1", "nominal")
+    report = node_run.apply(request, SimulatedCluster(request, site.sim))
+    assert report["verdict"]["command"] == "salt-call --local corosync.apply degraded degraded=True"
+    play(site, report["verdict"]["command"])
+    assert quorate(site.sim) == [["pve1", "pve2"]]
+    assert version_of(site.sim.daemons["pve3"].local) == 5

@@ -1,0 +1,102 @@
+"""A check that a run cannot repair does not fail that run, and does not have that run as its remedy."""
+
+import pytest
+from pve_corosync import render
+from pve_corosync.diagnosis import verdict
+from pve_corosync.history import journal
+from pve_corosync.run import checks, failover
+from pve_corosync.run.screen import Screen
+from pve_corosync.verification import checklist, repairs
+
+from tests.support.simulated_cluster import cluster
+
+COMMAND = "salt-run corosync.failover"
+#: the checks that prove what the phases of a run have done
+PROOFS = {
+    *checklist.LINK_ITEMS,
+    *("primary", "names", "PVE's ssh", "replication", "certificates", "known hosts", "services"),
+}
+
+
+def disable_unit(backend):
+    units = {"corosync": "disabled", "pve-cluster": "enabled", "networking": "enabled"}
+    backend.sim.daemons["pve2"].next_boot = {"units": units}
+
+
+def lose_addresses(backend):
+    own = backend.gather()[0].nodes["pve2"].own
+    lost = {"fate": "lost", "cause": "absent", "names": []}
+    backend.sim.daemons["pve2"].next_boot = {"addresses": dict.fromkeys(own, lost)}
+
+
+def report_on_pve2(**parts):
+    def break_it(backend):
+        real = backend.corosync_exit_facts
+        backend.corosync_exit_facts = lambda name, primary: (
+            real(name, primary) | (parts if name == "pve2" else {})
+        )
+
+    return break_it
+
+
+def ha(lrm="active", fencing="armed"):
+    facts = {"configured": True, "lrm": lrm, "crm": "active", "state": "armed"}
+    return {"facts": facts, "status": {"fencing": fencing}}
+
+
+NO_ADDRESS = {"set": {}, "networks": {}, "problems": [{"code": "datacenter-network-none", "text": "none"}]}
+BY_HAND = [
+    ("next start", disable_unit, "salt pve2 service.enable corosync"),
+    ("next start", lose_addresses, "on pve2: correct"),
+    ("HA", report_on_pve2(ha=ha(lrm="inactive")), "salt pve2 service.start pve-ha-lrm"),
+    ("HA", report_on_pve2(ha=ha(fencing="disarmed")), "salt pve1 ha_manager.arm"),
+    ("migration network", report_on_pve2(migration=NO_ADDRESS), "datacenter.cfg"),
+]
+
+
+def fail_over(backend):
+    screen = Screen(lambda _text: None, lambda: backend.clock)
+    return {"do": "failover"} | failover.run_failover(backend.request, backend, screen, COMMAND)
+
+
+def test_each_check_proves_the_run_or_is_left_to_a_person():
+    assert {item for item, *_ in BY_HAND} == set(repairs.ADVISERS) == set(checklist.ITEMS) - PROOFS
+
+
+@pytest.mark.parametrize(("item", "break_it", "remedy"), BY_HAND)
+def test_a_failover_succeeds_and_names_what_it_cannot_repair(item, break_it, remedy):
+    backend = cluster()
+    break_it(backend)
+    report = fail_over(backend)
+    assert (report["result"], report["retcode"]) == ("reached", 0), report["summary"]
+    assert [row["item"] for row in report["checklist"] if not row["ok"]] == [item]
+    (warning,) = [row for row in report["findings"] if row["code"] == "check-by-hand"]
+    assert warning["severity"] == "warning" and remedy in warning["remedy"]
+    screen = " ".join(" ".join(render.format_report(report)).split())
+    assert remedy in screen and COMMAND not in screen and "checks passed" not in report["summary"]
+    ends = [note["result"] for note in backend.notes if note["event"] == "ended"]
+    assert not set(ends) & set(journal.UNSUCCESSFUL)
+    assert failover.preview_failover(backend.request, backend)["retcode"] == 0
+    assert checks.verify_layout(backend.request, backend)["retcode"] == 1, "corosync.verify still fails"
+
+
+@pytest.mark.parametrize(
+    "parts",
+    [{"services": "pveproxy is older"}, {"ha": None, "problems": {"ha": "no answer in time"}}],
+    ids=["a check of its own work", "a check that could not be made"],
+)
+def test_a_run_still_fails_for_anything_else(parts):
+    backend = cluster()
+    disable_unit(backend)
+    report_on_pve2(**parts)(backend)
+    report = fail_over(backend)
+    assert (report["result"], report["failed"]) == ("failed", "exit checklist")
+
+
+def test_status_names_no_run_for_a_check_that_no_run_repairs():
+    backend = cluster("nominal", dead=())
+    daemon = backend.sim.daemons["pve2"]
+    daemon.hosts = daemon.hosts | {"pve2": "127.0.1.1"}
+    told = verdict.of_request(backend.request, backend.gather()[0])
+    assert (told["kind"], told["command"]) == ("wrong", "") and "no run can repair" in told["text"]
+    assert told["also"] == ["on pve2: set pve2 to 10.66.0.2 in /etc/hosts"]
