@@ -1,18 +1,13 @@
 import base64
-import datetime
-import ipaddress
 import pathlib
 
 import pytest
+from _certificates import KEY, certificate
 from _pve_world import World
-from cryptography import x509
-from cryptography.hazmat.primitives import hashes, serialization
-from cryptography.hazmat.primitives.asymmetric import ec
 from salt.exceptions import CommandExecutionError
 
 pytestmark = pytest.mark.slow
 
-KEY = "ssh-rsa " + base64.b64encode(b"\0\0\0\x07ssh-rsa one").decode()
 OTHER = "ssh-rsa " + base64.b64encode(b"\0\0\0\x07ssh-rsa two").decode()
 MEMBERS = """{
 "nodename": "pve1",
@@ -24,31 +19,6 @@ MEMBERS = """{
   }
 }
 """
-
-
-def certificate(*names, days=100, issuer="pve1.example"):
-    """Return the PEM text of a new certificate with these names and addresses in its SAN."""
-    key = ec.generate_private_key(ec.SECP256R1())
-    subject = x509.Name([x509.NameAttribute(x509.NameOID.COMMON_NAME, issuer)])
-    end = datetime.datetime.now(datetime.timezone.utc) + datetime.timedelta(days=days, minutes=5)
-    sans = []
-    for name in names:
-        try:
-            sans.append(x509.IPAddress(ipaddress.ip_address(name)))
-        except ValueError:
-            sans.append(x509.DNSName(name))
-    made = (
-        x509.CertificateBuilder()
-        .subject_name(subject)
-        .issuer_name(subject)
-        .public_key(key.public_key())
-        .serial_number(x509.random_serial_number())
-        .not_valid_before(end - datetime.timedelta(days=400))
-        .not_valid_after(end)
-        .add_extension(x509.SubjectAlternativeName(sans), False)
-        .sign(key, hashes.SHA256())
-    )
-    return made.public_bytes(serialization.Encoding.PEM).decode()
 
 
 @pytest.fixture

@@ -1,10 +1,10 @@
 """Names, address, certificate and services of a node, as highstate holds them."""
 
 import pytest
+from _certificates import KEY, certificate
 from _pve_world import put
 from _two_nodes import Pair, members
 from pve_corosync.plan import phases
-from test_pve_certs import KEY, certificate
 
 pytestmark = pytest.mark.releases
 

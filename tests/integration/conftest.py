@@ -149,6 +149,10 @@ class Site(Lab):
         command = ["salt", "--out=json", "--static", f"--timeout={patient(10):.0f}", target, *words]
         return Done(self.exec("master", command))
 
+    def is_in_step(self, node):
+        """Return whether a node works on a step: it has a file that its daemon has not taken yet."""
+        return world.parsed(self.world.local(node)) != self.world.read()["nodes"][node]["running"]
+
     def versions(self):
         """The versions of every file and daemon."""
         found = [world.parsed(data) for data in self.files().values()]

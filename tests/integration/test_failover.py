@@ -6,7 +6,6 @@ import subprocess
 
 import pytest
 from conftest import PUBLIC
-from test_runner import begun
 
 from lab.patience import patient
 from lab.shell import wait_for
@@ -45,7 +44,7 @@ def test_ctrl_c_says_in_one_line_what_was_under_way_and_how_to_go_on(site, words
     command = site.signalled(*words)
     pipes = {"stdout": subprocess.PIPE, "stderr": subprocess.PIPE, "text": True}
     with subprocess.Popen(command, start_new_session=True, **pipes) as running:
-        wait_for(lambda: begun(site, "pve1"), 20)
+        wait_for(lambda: site.is_in_step("pve1"), 20)
         os.killpg(running.pid, signal.SIGINT)
         out, err = running.communicate(timeout=patient(60))
     assert running.returncode != 0 and "Traceback" not in out + err, (out, err)

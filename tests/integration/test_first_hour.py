@@ -10,8 +10,8 @@ import sys
 
 import pytest
 import salt.utils.yaml
+from _gitfs import PAGE, git, gitfs_lines
 from conftest import REPO, SIM, Site
-from test_gitfs import PAGE, git, gitfs_lines
 
 from lab.shell import wait_for
 

@@ -10,12 +10,6 @@ from pve_corosync.adapters import salt_master
 
 from lab.patience import patient
 from lab.shell import wait_for
-from lab.simulated_node import world
-
-
-def begun(site, node):
-    """Tell whether a node works on a step: it has a file that its daemon has not taken yet."""
-    return world.parsed(site.world.local(node)) != site.world.read()["nodes"][node]["running"]
 
 
 def test_failover_and_return(site):
@@ -80,7 +74,7 @@ def test_a_hangup_does_not_end_a_run(site):
     site.fault("pve1", slow=2)
     command = site.signalled("corosync.apply", "degraded")
     with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE) as running:
-        wait_for(lambda: begun(site, "pve1"), 20)
+        wait_for(lambda: site.is_in_step("pve1"), 20)
         running.stderr.close()
         running.send_signal(signal.SIGHUP)
         running.stdout.read()
@@ -93,7 +87,7 @@ def test_a_run_that_was_killed_is_gone_on_with(site):
     site.fault("pve1", slow=4)
     command = site.signalled("corosync.apply", "degraded")
     killed = subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
-    wait_for(lambda: begun(site, "pve1"), 20)
+    wait_for(lambda: site.is_in_step("pve1"), 20)
     killed.kill()
     killed.wait()
     held = site.salt("pve1", "corosync.busy").data["pve1"]["txn"]

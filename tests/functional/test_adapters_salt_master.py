@@ -1,4 +1,4 @@
-"""ports.salt_master: what Salt's own code says of a master's keys, and takes of its calls."""
+"""adapters.salt_master: what Salt's own code says of a master's keys, and takes of its calls."""
 
 import json
 import pathlib

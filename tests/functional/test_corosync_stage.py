@@ -1,0 +1,170 @@
+"""``corosync.stage`` and ``corosync.finish``: the check of a run's files, and its lock on a node."""
+
+import threading
+import time
+
+import pytest
+from _corosync_world import conf, step
+from _steps import BOTH, local
+from salt.exceptions import CommandExecutionError, SaltInvocationError
+
+from lab.patience import patient
+
+pytestmark = pytest.mark.slow
+
+
+def test_stage_checks_each_file_once_and_takes_the_lock(node):
+    steps = [step(1, "local", BOTH, 6), step(2, "publish", BOTH, 6), step(3, "cluster", conf(7), 7)]
+    told = node.salt["corosync.stage"]("run1", steps, by="admin")
+    assert told["ok"] and [check["version"] for check in told["checks"]] == [6, 7]
+    assert len(node.calls("corosync -t")) == 2
+    assert node.salt["corosync.facts"]()["busy"]["txn"] == "run1"
+    assert node.salt["corosync.busy"]()["by"] == "admin"
+    assert node.local.read_text() == conf(5)
+    assert node.salt["corosync.finish"]("run1") is True
+    assert node.salt["corosync.busy"]() is None
+    assert node.salt["corosync.finish"]("run1") is False
+
+
+def test_stage_looks_at_the_daemon_where_that_is_asked_for(node):
+    told = node.salt["corosync.stage"]("run1", [local()], look=True)
+    assert told["ok"] and told["look"] == node.salt["corosync_look.look"](counts=True)
+    assert told["look"]["state"] == "stopped", "this machine's own: there is none"
+    assert "look" not in node.salt["corosync.stage"]("run1", [local()])
+
+
+def test_a_rehearsal_only_checks_the_files_and_connects(node):
+    """pve2 lets ssh in at its new address only."""
+    node.tool("pvesr", "exit 0")
+    node.tool("ssh", 'case "$*" in *@198.51.100.20*) echo "1.1.1.1 5 2.2.2.2 22" ;; *) exit 255 ;; esac')
+    nodes = '{"pve2": {"id": 2, "online": 1, "ip": "10.66.0.2"}}'
+    node.file("etc/pve/.members", f'{{"nodename": "pve1", "version": 4, "nodelist": {nodes}}}')
+    addresses = {"pve1": "198.51.100.10", "pve2": "198.51.100.20"}
+    told = node.salt["corosync.stage"]("run1", [local()], rehearsal=addresses)
+    assert told["ok"] and told["ssh"] == {"pve2": ""} and told["checks"][0]["version"] == 6
+    assert node.salt["corosync.busy"]() is None and node.local.read_text() == conf(5)
+    refused = [local(text=conf(6, extra="  x: REFUSED\n"))]
+    told = node.salt["corosync.stage"]("run1", refused, rehearsal={"pve2": "198.51.100.21"})
+    assert not told["ok"] and told["ssh"]["pve2"]
+
+
+def test_stage_takes_no_lock_for_a_file_that_corosync_refuses(node):
+    told = node.salt["corosync.stage"]("run1", [local(), local(2, conf(7, extra="  x: REFUSED\n"), 7)])
+    assert told["ok"] is False
+    assert [check["ok"] for check in told["checks"]] == [True, False]
+    assert "Missing closing brace" in told["checks"][1]["text"]
+    assert node.salt["corosync.busy"]() is None
+
+
+def test_another_run_is_refused_until_its_lock_is_void(staged):
+    with pytest.raises(CommandExecutionError, match="run run1 .by unknown, since .*corosync.finish run1"):
+        staged.salt["corosync.stage"]("run2", [local()])
+    with pytest.raises(CommandExecutionError, match="run1"):
+        staged.salt["corosync.step"]("run2", local())
+    assert staged.salt["corosync.finish"]("run2") is False
+    assert staged.salt["corosync.stage"]("run1", [local()], ttl=0.1)["ok"], "its own lock is no obstacle"
+    time.sleep(0.15)
+    assert staged.salt["corosync.stage"]("run2", [local()])["ok"]
+
+
+def test_the_lock_of_a_dead_run_is_taken_over(staged):
+    again = local(2)
+    assert staged.salt["corosync.stage"]("run2", [again], takes_over=["run1", "run0"])["ok"]
+    assert staged.salt["corosync.busy"]()["txn"] == "run2"
+    with pytest.raises(CommandExecutionError, match="run2"):
+        staged.salt["corosync.step"]("run1", local())  # a call of the dead run that comes late
+    with pytest.raises(CommandExecutionError, match="run2"):
+        staged.salt["corosync.stage"]("run3", [again], takes_over=["run1"])
+    assert staged.salt["corosync.step"]("run2", again)["ok"]
+
+
+def test_a_dead_run_is_put_an_end_to_without_a_step(staged):
+    """Its lock is taken and given back before anything is planned; its calls that come late are refused."""
+    assert staged.salt["corosync.stage"]("run2", [], takes_over=["run1"])["checks"] == []
+    assert staged.salt["corosync.finish"]("run2") is True and staged.salt["corosync.busy"]() is None
+    with pytest.raises(CommandExecutionError, match="run1"):
+        staged.salt["corosync.step"]("run1", local())
+    assert staged.local.read_text() == conf(5)
+
+
+def test_a_step_of_a_dead_run_is_waited_for_before_its_lock_is_taken(staged):
+    staged.daemon(dead_links=[2])
+    told = []
+    thread = threading.Thread(target=lambda: told.append(staged.salt["corosync.step"]("run1", local())))
+    staged.salt["corosync.busy"]()
+    thread.start()
+    while not staged.calls("corosync-cfgtool"):
+        time.sleep(0.02)
+    timer = threading.Timer(0.5, lambda: staged.daemon(dead_links=[]))
+    timer.start()
+    assert staged.salt["corosync.stage"]("run2", [local(2)], takes_over=["run1"])["ok"]
+    thread.join(patient(10))
+    timer.join(patient(10))
+    assert told and told[0]["ok"], "it ended, and wrote no more after the lock was taken"
+
+
+@pytest.mark.parametrize(
+    ("call", "words"),
+    [
+        (lambda salt: salt["corosync.stage"]("r", None), "steps=None; allowed: a list"),
+        (lambda salt: salt["corosync.stage"]("r", [local()], ttl="long"), "ttl='long'; allowed: seconds"),
+        (
+            lambda salt: salt["corosync.stage"]("r", [local()], takes_over="run1"),
+            "takes_over='run1'; allowed: a list",
+        ),
+        (
+            lambda salt: salt["corosync.step"]("r", local(deadline_s="x")),
+            "deadline_s: 'x'; allowed: a number",
+        ),
+        (lambda salt: salt["corosync.wait"](deadline="abc"), "deadline='abc'; allowed: seconds"),
+        (lambda salt: salt["corosync.wait"](gone=3), "gone=3; allowed: a list"),
+        (lambda salt: salt["corosync.reload"]("abc"), "timeout='abc'; allowed: seconds"),
+        (lambda salt: salt["corosync.facts"](timeout="abc"), "timeout='abc'; allowed: seconds"),
+        (lambda salt: salt["pmxcfs.wait_writable"]("abc"), "timeout='abc'; allowed: seconds"),
+        (lambda salt: salt["pmxcfs.write_conf"](BOTH, wait="abc"), "wait='abc'; allowed: seconds"),
+    ],
+)
+def test_bad_numbers_and_lists_are_named(node, call, words):
+    with pytest.raises(SaltInvocationError, match=words):
+        call(node.salt)
+    assert node.calls() == [] and node.local.read_text() == conf(5)
+
+
+@pytest.mark.parametrize(
+    ("txn", "entry", "words"),
+    [
+        ("../x", local(), "txn='../x'; allowed: letters"),
+        ("", local(), "txn=''; allowed"),
+        ("r", "no step", "a mapping"),
+        ("r", {"number": 1}, "act: None; allowed: a value, which is missing"),
+        ("r", local() | {"act": "format"}, "allowed: local, publish, cluster, restart"),
+        ("r", local(number="one"), "number: 'one'; allowed: a whole number"),
+        ("r", local(version=7), "version 7, but totem.config_version of its conf is 6"),
+        ("r", local(text="totem {", version=7), "of its conf is None"),
+        ("r", local(text="€"), "latin-1"),
+    ],
+)
+def test_bad_arguments_are_refused_before_anything_is_done(node, txn, entry, words):
+    for call in (
+        lambda: node.salt["corosync.stage"](txn, [entry]),
+        lambda: node.salt["corosync.step"](txn, entry),
+    ):
+        with pytest.raises(SaltInvocationError, match=words):
+            call()
+    assert node.calls() == [] and node.local.read_text() == conf(5)
+
+
+def test_stage_keeps_the_local_file_once_or_refuses(node):
+    for txn in ("run1", "run1"):
+        assert node.salt["corosync.stage"](txn, [local()])["ok"]
+    assert [backup.read_text() for backup in node.backups] == [conf(5)]
+    node.salt["corosync.finish"]("run1")
+    node.local.write_text(conf(4))
+    for backup in node.backups:
+        backup.unlink()
+    folder = node.root / "var/lib/pve-corosync/backups"
+    folder.rmdir()
+    folder.write_text("in the way")
+    with pytest.raises(CommandExecutionError, match="no backup of .* could be kept"):
+        node.salt["corosync.stage"]("run2", [local()])
+    assert node.salt["corosync.busy"]() is None

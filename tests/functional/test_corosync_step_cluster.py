@@ -1,0 +1,165 @@
+"""``corosync.step``: writing the cluster file, also after an edit by hand or with a stalled pmxcfs."""
+
+import fcntl
+import threading
+import time
+
+import pytest
+from _corosync_world import VRACK, conf, step
+from _steps import BOTH, digest, local
+from pve_corosync.api.settings import parse_settings
+from pve_corosync.node.step import GRACE_S
+
+from lab.patience import patient
+
+pytestmark = pytest.mark.slow
+
+
+def write_later(node):
+    """Let another node replace the cluster file in 0.7 s; return a function that tells when it did."""
+    times = []
+
+    def work():
+        times.append(time.time())
+        node.cluster.write_text(BOTH)
+
+    timer = threading.Timer(0.7, work)
+    timer.start()
+    return lambda: (timer.join(patient(10)), times[0])[1]
+
+
+def test_cluster_the_writer_replaces_the_cluster_file(staged):
+    done = staged.distribute(reload=True)
+    told = staged.salt["corosync.step"]("run1", step(1, "cluster", BOTH, 6, [2]), "pve1")
+    done()
+    assert told["ok"] and told["notes"] == [], told
+    assert staged.cluster.read_text() == BOTH == staged.local.read_text()
+    assert (staged.pve / "corosync.conf.bak").read_text() == conf(5)
+    assert [path.rsplit("/", 1)[1].split(".2")[0] for path in told["backups"]] == [
+        "corosync.conf.local",
+        "corosync.conf.cluster",
+    ]
+    assert (
+        not (staged.pve / "corosync.conf.new").exists()
+        and not (staged.pve / "priv/lock/file-corosync_conf").exists()
+    )
+
+
+def test_cluster_the_file_that_pmxcfs_was_faster_to_replace_is_kept(staged):
+    staged.local.write_text(BOTH)
+    staged.cluster.write_text(BOTH)
+    assert staged.salt["corosync.step"]("run1", step(1, "cluster", BOTH, 6, [2]), "pve2")["ok"]
+    assert [backup.read_text() for backup in staged.backups] == [conf(5)]
+
+
+def test_what_is_late_is_told_before_the_runner_gives_up(staged):
+    times = parse_settings(None)
+    assert GRACE_S + 14 < times["step_margin"] + times["outcome_patience"]
+
+    with open(staged.root / "var/lock/pvecm.lock", "ab") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        told = staged.salt["corosync.step"]("run1", step(1, "publish", BOTH, 6, deadline_s=1), "pve1")
+    assert told["ok"] is False and "pvecm.lock is held" in told["error"], told
+
+    staged.local.write_text(BOTH)
+    staged.tool("systemctl", 'if [ "$1" = restart ]; then exec sleep 60; fi; echo ActiveState=active')
+    told = staged.salt["corosync.step"](
+        "run1", step(2, "restart", BOTH, 6, deadline_s=1), "pve1", phase="restart"
+    )
+    assert told["ok"] is False and "did not end within 4 s, and goes on" in told["error"], told
+
+
+def test_cluster_the_others_wait_for_it(staged):
+    done = staged.distribute(reload=True)
+    written = write_later(staged)
+    told = staged.salt["corosync.step"]("run1", step(1, "cluster", BOTH, 6, [2]), "pve2")
+    done()
+    assert told["ok"] and told["started"] + told["seconds"]["version"] >= written(), told
+
+
+def test_cluster_a_reload_that_did_not_come_is_made_up_for(staged):
+    done = staged.distribute(reload=False)
+    told = staged.salt["corosync.step"]("run1", step(1, "cluster", BOTH, 6, [2], deadline_s=8), "pve1")
+    done()
+    assert told["ok"], told
+    assert told["notes"] == ["pmxcfs wrote the local file but no reload came: reloaded here"]
+    assert told["seconds"]["reload"] >= 2.5 and len(staged.calls("corosync-cfgtool")) == 1
+
+
+def test_cluster_that_never_arrives_is_told(staged):
+    told = staged.salt["corosync.step"]("run1", step(1, "cluster", BOTH, 6, [2], deadline_s=1), "pve2")
+    assert told["ok"] is False
+    assert told["missing"][0] == "runtime at version 5, version 6 wanted"
+    assert staged.local.read_text() == conf(5)
+
+
+def test_cluster_without_quorum_writes_nothing(staged):
+    staged.mount(writable=False)
+    told = staged.salt["corosync.step"]("run1", step(1, "cluster", BOTH, 6, [2], deadline_s=1), "pve1")
+    assert told["ok"] is False and "not quorate" in told["error"]
+    assert staged.cluster.read_text() == conf(5)
+
+
+def test_publish_gives_the_cluster_file_the_bytes_of_the_local_ones(staged):
+    assert staged.salt["corosync.step"]("run1", local())["ok"]
+    reloads = len(staged.calls("corosync-cfgtool"))
+    told = staged.salt["corosync.step"]("run1", step(2, "publish", BOTH, 6, [0, 2]), "pve1")
+    assert told["ok"], told
+    assert staged.cluster.read_text() == BOTH
+    assert len(staged.calls("corosync-cfgtool")) == reloads, "nothing reloads"
+
+
+def test_publish_the_others_wait_until_they_see_the_bytes(staged):
+    assert staged.salt["corosync.step"]("run1", local())["ok"]
+    written = write_later(staged)
+    told = staged.salt["corosync.step"]("run1", step(2, "publish", BOTH, 6), "pve2")
+    assert told["ok"] and told["started"] + told["seconds"]["publish"] >= written(), told
+    staged.cluster.write_text(conf(7))
+    told = staged.salt["corosync.step"]("run1", step(3, "publish", BOTH, 6, deadline_s=1), "pve2")
+    assert told["missing"] == ["/etc/pve/corosync.conf has version 7, version 6 wanted"]
+
+
+def test_a_hand_edit_between_plan_and_stage_is_found_before_anything_is_changed(node):
+    entry = local(starts_from=[digest(conf(5))])
+    node.local.write_text(conf(5) + "# by hand\n")
+    told = node.salt["corosync.stage"]("run1", [entry])
+    assert told["ok"] is False and told["checks"][-1]["code"] == "file-edited"
+    assert "changed by someone else since the plan was made" in told["checks"][-1]["text"]
+    assert node.salt["corosync.busy"]() is None
+    node.local.write_text(conf(5))
+    assert node.salt["corosync.stage"]("run1", [entry])["ok"]
+
+
+def test_a_hand_edit_between_stage_and_step_is_not_overwritten(staged):
+    entry = local(starts_from=[digest(conf(5))])
+    staged.local.write_text(conf(5) + "# by hand\n")
+    told = staged.salt["corosync.step"]("run1", entry)
+    assert told["ok"] is False and told["code"] == "file-edited" and "by hand" in staged.local.read_text()
+    staged.cluster.write_text(conf(5) + "# by hand\n")
+    entry = step(2, "publish", BOTH, 6, starts_from=[digest(conf(5))])
+    told = staged.salt["corosync.step"]("run1", entry, "pve1")
+    assert told["code"] == "file-edited" and "/etc/pve/corosync.conf was changed" in told["error"]
+    assert "by hand" in staged.cluster.read_text()
+
+
+def test_what_the_run_itself_wrote_is_no_hand_edit(staged):
+    assert staged.salt["corosync.step"]("run1", local(starts_from=[digest(conf(5))]))["ok"]
+    seven = conf(7, {0: VRACK})
+    told = staged.salt["corosync.step"]("run1", local(2, seven, 7, [0], starts_from=[digest(conf(5))]))
+    assert told["ok"], told
+
+
+def test_a_pmxcfs_that_stands_still_for_some_seconds_does_not_fail_a_step(staged, monkeypatch):
+    """Reads had 3 s, whatever time the step had."""
+    staged.before_the_program(monkeypatch, "time.sleep(4)")
+    timer = threading.Timer(5, monkeypatch.undo)  # after its first request it answers as ever
+    told = []
+    thread = threading.Thread(
+        target=lambda: told.append(staged.salt["pmxcfs.write_conf"](BOTH, wait=30, timeout=60))
+    )
+    staged.salt["corosync.busy"]()
+    thread.start()
+    timer.start()
+    thread.join(patient(30))
+    timer.join()
+    assert told and told[0]["changed"] and staged.cluster.read_text() == BOTH

@@ -1,0 +1,73 @@
+"""``corosync.step``: restarting Corosync with a new file."""
+
+import pytest
+from _corosync_world import conf, step
+from _steps import BOTH, digest
+from salt.exceptions import SaltInvocationError
+
+pytestmark = pytest.mark.slow
+
+
+def test_restart_writes_files_first_then_restarts(staged):
+    entry = step(1, "restart", BOTH, 6, [0, 2])
+    with pytest.raises(SaltInvocationError, match="phase 'files' or 'restart'"):
+        staged.salt["corosync.step"]("run1", entry, "pve1")
+    told = staged.salt["corosync.step"]("run1", entry, "pve1", phase="files")
+    assert told["ok"] and told["phase"] == "files" and told["seen"] == {"file_version": 6}
+    assert staged.local.read_text() == BOTH and staged.daemon()["version"] == 5
+    assert not any("restart" in call for call in staged.calls("systemctl"))
+    told = staged.salt["corosync.step"]("run1", entry | {"phase": "restart"}, "pve1")
+    assert told["ok"] and told["seen"]["version"] == 6, told
+    assert told["seconds"]["restart"] <= told["seconds"]["version"]
+    assert staged.salt["corosync.outcome"]("run1", 1, "files")["phase"] == "files"
+    assert staged.salt["corosync.outcome"]("run1", 1)["phase"] == "restart"
+
+
+def test_a_restart_replaces_a_file_of_the_same_version_that_the_plan_saw(staged):
+    """Somebody edited it: the node does not understand its peers. A reload could not be read back."""
+    edited = conf(6, extra="  # by hand\n")
+    staged.local.write_text(edited)
+    entry = step(1, "restart", BOTH, 6, starts_from=[digest(edited)])
+    assert staged.salt["corosync.step"]("run1", entry, "pve1", phase="files")["ok"]
+    assert staged.local.read_text() == BOTH
+    staged.local.write_text(edited)
+    entry = step(2, "restart", BOTH, 6)
+    assert not staged.salt["corosync.step"]("run1", entry, "pve1", phase="files")["ok"]
+    assert staged.local.read_text() == edited
+
+
+@pytest.mark.parametrize("enabled", [True, False])
+def test_a_restart_starts_an_enabled_quorum_device(staged, enabled):
+    """systemd leaves it stopped where corosync was stopped before."""
+    staged.daemon(device=enabled)
+    entry = step(1, "restart", BOTH, 6, [0, 2])
+    staged.salt["corosync.step"]("run1", entry, "pve1", phase="files")
+    assert staged.salt["corosync.step"]("run1", entry | {"phase": "restart"}, "pve1")["ok"]
+    assert bool(staged.calls("systemctl start --no-block corosync-qdevice")) is enabled
+
+
+def test_restart_is_refused_without_the_file(staged):
+    told = staged.salt["corosync.step"]("run1", step(1, "restart", BOTH, 6), "pve1", phase="restart")
+    assert told["ok"] is False and "run phase files on every node first" in told["error"]
+    assert not any("restart" in call for call in staged.calls("systemctl"))
+
+
+def test_a_start_that_fails_quotes_corosync(staged):
+    fails = '[ "$1" != restart ] || { echo "Job failed" >&2; exit 1; }; echo ActiveState=failed'
+    staged.tool("systemctl", fails)
+    ends = "[MAIN  ] Corosync Cluster Engine exiting with status 8 at main.c:1445."
+    staged.tool("journalctl", f"echo '[TOTEM ] error: no such address'; echo '{ends}'")
+    entry = step(1, "restart", BOTH, 6, [0, 2])
+    staged.salt["corosync.step"]("run1", entry | {"phase": "files"}, "pve1")
+    told = staged.salt["corosync.step"]("run1", entry | {"phase": "restart"}, "pve1")
+    assert told["error"].endswith("Job failed; Corosync: error: no such address")
+
+
+def test_a_daemon_that_exits_after_the_restart_is_found(staged):
+    staged.local.write_text(BOTH)
+    staged.daemon(exits=True)
+    told = staged.salt["corosync.step"](
+        "run1", step(1, "restart", BOTH, 6, deadline_s=1), "pve1", phase="restart"
+    )
+    assert told["ok"] is False and "corosync is inactive after the restart" in told["error"]
+    assert told["missing"][0] == "runtime not running, version 6 wanted"
