@@ -12,8 +12,6 @@ The layout of a cluster's links, and the files around it, as states.
 .. versionadded:: 0.1.0
 """
 
-import time
-from collections.abc import Callable
 from typing import TYPE_CHECKING
 
 from pve_corosync.node.upgrade import renew
@@ -22,8 +20,7 @@ renew(globals())
 
 from pve_corosync.adapters.salt_module import state
 from pve_corosync.api.arguments import Flag, Name, Path, Seconds, SomeNames
-from pve_corosync.cluster.node import Node
-from pve_corosync.render import states
+from pve_corosync.highstate.ring_layout import enforce_layout
 
 if TYPE_CHECKING:
     from pve_corosync.adapters.salt_globals import __opts__, __salt__
@@ -32,11 +29,6 @@ __virtualname__ = "corosync"
 
 #: seconds for a node to come back into its cluster: pvecm add takes 10 to 12, and an ssh key is made.
 REBUILD_WAIT = 240
-#: how long an unanswered question waits before it is asked again, in seconds.
-ASK_AGAIN = 15.0
-CHECK_REACTOR = "is its reactor configured (highstate.md in the manual)?"
-#: seconds for the master to answer at all: its reactor starts a runner, which looks for the pillar.
-ANSWER_WAIT = 60
 
 
 def __virtual__() -> str | tuple[bool, str]:
@@ -109,28 +101,8 @@ def ring_layout(
         links:
           corosync.ring_layout: []
     """
-    how = {"degraded": degraded, "skip": skip, "force": force, "wait": wait, "patience": patience}
-    how |= {"hold": not (layout and degraded), "home": home}  # a failover that is typed as a state stays, too
-    known = {} if degraded or skip else __salt__["corosync.proved"](layout, hold=True, home=home)
-    if known and not known["unproved"]:
-        text = f"already active (config_version {known['version']})"
-        return {"comment": "\n".join([*states.format_pinned_layout(known["away"]), text])}
-    report = __salt__["corosync.apply"](layout, test=__opts__["test"], **how)
-    if known and report["result"] == "already" and not __opts__["test"]:
-        __salt__["corosync.keep_proof"](known["note"])
-    joined, said = _rebuilt(report, rebuild)
-    if joined and not __opts__["test"]:
-        report = __salt__["corosync.apply"](layout, **how)
-    comment = [
-        states.wrap_comment(said),
-        "" if joined and __opts__["test"] else states.format_comment(report),
-    ]
-    would = __opts__["test"] and (joined or report["result"] == "test")
-    return {
-        "changes": joined | _changes(report),
-        "result": None if would else report["result"] in ("already", "reached"),
-        "comment": "\n".join(filter(None, comment)),
-    }
+    options = {"degraded": degraded, "skip": skip, "force": force, "wait": wait, "patience": patience}
+    return enforce_layout(__salt__, layout, options | {"home": home}, __opts__["test"], rebuild)
 
 
 @state
@@ -154,76 +126,3 @@ def authkey_managed(name: Path = "/etc/corosync/authkey") -> dict:
     if __opts__["test"]:
         return {"changes": changes, "result": None, "comment": f"{name} would be made private"}
     return {"changes": changes, "comment": f"{name} was made private"}
-
-
-def _rebuilt(report: dict, seconds: float) -> tuple[dict, str]:
-    """
-    Have the master bring this node back into its cluster, if it is freshly installed: ``(changes, text)``.
-    """
-    fresh = next((item for item in report["findings"] if item["code"] == "alone-not-member"), None)
-    if fresh is None or not seconds:
-        return {}, ""
-    cluster = report["cluster"]
-    node = fresh["data"]["node"]
-    tag = f"corosync/{cluster}/rebuild/{node}"
-    changes = {"rebuild": {"old": "in no cluster", "new": f"member of {cluster}"}}
-    if __opts__["test"]:
-        return changes, f"{node} is freshly installed; the master would be asked by the event {tag}"
-    since = time.time()
-    told = f"the master was asked by the event {tag}"
-
-    def ask() -> bool:
-        data = {"node": node, "cluster": cluster, "nonce": __salt__["corosync.ask_rebuild"](node)}
-        return __salt__["event.send"](tag, data)
-
-    if not ask():
-        return {}, f"{node} is freshly installed, and there is no master to bring it back"
-    why = _not_joined(node, since, seconds, ask)
-    return ({}, f"{told}, and {why}") if why else (changes, f"{told}, and {node} has joined")
-
-
-def _not_joined(node: str, since: float, seconds: float, ask: Callable) -> str:
-    """Wait until this node is a member and the master's work on it has ended, and return why not; "" if so.
-
-    A node is quorate for the first time while ``pvecm add`` is still at work on its keys.
-
-    ask
-        Asks the master again, as long as it has not answered: in a flood of events one is passed over.
-    """
-    begin = last = time.monotonic()
-    joined = False
-    while (passed := time.monotonic() - begin) < seconds:
-        own = Node(node, __salt__["corosync.facts"]())
-        joined = own.quorate and own.writable
-        answer = __salt__["corosync.rebuild_heard"](since)
-        if joined and (not answer or answer["result"] != "begun"):  # else the master is still at work here
-            return ""
-        if answer and answer["result"] in ("failed", "refused"):
-            return f"it says: {answer['result']}\n{answer['text']}"
-        if not answer and passed >= ANSWER_WAIT:
-            return f"nothing answered within {ANSWER_WAIT} s: {CHECK_REACTOR}"
-        if not answer and time.monotonic() - last >= ASK_AGAIN:
-            last = time.monotonic()
-            ask()
-        time.sleep(2.0)
-    if joined:
-        return ""
-    return (
-        f"{node} did not join within {seconds:g} s: {CHECK_REACTOR}"
-        " salt-run corosync.journal shows what it did"
-    )
-
-
-def _changes(report: dict) -> dict:
-    """Return what changed, or would: the steps, and one diff for each file. After a run the diffs are of the
-    files as they were read back, so that a step that failed and did write is among them."""
-    diffs = dict(report.get("diffs") or {})
-    if report["result"] == "test":
-        steps = [step["text"] for step in report.get("steps") or ()]
-    elif report["result"] in ("already", "refused") and not diffs:
-        steps = []
-    else:
-        done = report.get("done") or ()
-        steps = [row["text"] for row in done if row["ok"]]
-        steps += [f"{row['text']} (failed)" for row in done if diffs and not row["ok"]]
-    return {key: value for key, value in (("steps", steps), ("diff", diffs)) if value}

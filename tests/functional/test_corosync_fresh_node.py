@@ -44,11 +44,13 @@ def asked(pair, answer, test=False, answer_wait=None, again=None, **kwargs):
     functions._dict["event.send"] = send
     states = salt.loader.states(opts, functions, salt.loader.utils(opts), {})
     state = states["corosync.ring_layout"]
-    if answer_wait is not None:
-        sys.modules[state.__module__].ANSWER_WAIT = answer_wait
-    if again is not None:
-        sys.modules[state.__module__].ASK_AGAIN = again
-    return events, state("links", **kwargs)
+    rebuild_request = sys.modules["pve_corosync.highstate.rebuild_request"]  # the one that Salt has loaded
+    with pytest.MonkeyPatch.context() as patch:
+        if answer_wait is not None:
+            patch.setattr(rebuild_request, "RESPONSE_TIMEOUT_S", answer_wait)
+        if again is not None:
+            patch.setattr(rebuild_request, "RESEND_S", again)
+        return events, state("links", **kwargs)
 
 
 def join(pair):

@@ -7,6 +7,7 @@ CORE = REPO / "_utils" / "pve_corosync"
 #: what a failover does not need: the other extras that each may use. No room of the core imports one.
 EXTRAS: dict[str, set[str]] = {
     "fleet": {"watch"},
+    "highstate": {"masterless"},
     "masterless": set(),
     "members": set(),
     "watch": set(),

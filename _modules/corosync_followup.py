@@ -2,7 +2,7 @@
 Follow-up work on a node after a link change: its primary address, its services and the cluster's authkey.
 
 Part of the execution module ``corosync``. Salt loads the files of one virtual name in alphabetical order
-until it finds the function. This file sorts before ``corosync_alone.py``, which needs the whole planner.
+until it finds the function. This file must sort before those that import the planner.
 
 :depends: corosync
 

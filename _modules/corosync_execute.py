@@ -2,8 +2,8 @@
 The node's side of a run: taking the run lock, executing steps, waiting for their effect, releasing the lock.
 
 Part of the execution module ``corosync``. Salt loads the files of one virtual name in alphabetical order
-until it finds the function. This file sorts before ``corosync_alone.py``, which needs the whole planner,
-because a run waits for each of these calls.
+until it finds the function. This file must sort first, and import no planner, because a run waits for each of
+these calls.
 
 A step waits on the node for its own effect and returns the evidence, so the master needs one round trip per
 step. The outcome is stored on disk: a node that loses the master finishes the step, and the master asks for
