@@ -407,13 +407,13 @@ def test_facts_that_are_no_longer_true_are_asked_for_again(world, monkeypatch):
 def test_a_run_that_began_after_the_look_makes_it_ask_again(world, monkeypatch):
     """An operator was faster: what the look saw is of before that."""
     world.sim.dead.add("vrack")
-    orders, carry_out = [], check.carry_out
+    orders, carry_out = [], check.run_failover
 
-    def carried_out(*words, seen, **more):
-        orders.append(seen)
-        return carry_out(*words, seen=seen, **more)
+    def carried_out(*words, observation, **more):
+        orders.append(observation)
+        return carry_out(*words, observation=observation, **more)
 
-    monkeypatch.setattr(check, "carry_out", carried_out)
+    monkeypatch.setattr(check, "run_failover", carried_out)
     plan = Request.plan
 
     def planned(request, *words):
@@ -433,7 +433,7 @@ def test_a_run_that_was_killed_holds_its_nodes_and_is_gone_on_with(world):
     site, kept = world.site(), WatchStore(world, "prod")
     kept.pause(0.0)
     site.jid = "20261125"
-    site.note("begun")
+    site.write_journal("begun")
     observed = world.sim.observed
     held = {"txn": "20261125", "by": "x", "since": 0.0}
 

@@ -12,7 +12,7 @@ RUN = "from salt.scripts import salt_run; salt_run()"
 #: a function of the runner in whose work Ctrl-C is pressed.
 RUNNER = '''
 import os, signal
-from pve_corosync.api import Flag, Name
+from pve_corosync.api.arguments import Flag, Name
 from pve_corosync.adapters.salt_master import public
 from pve_corosync.run.run import at_work
 
