@@ -26,6 +26,7 @@ from pve_corosync.adapters import salt_module as shell
 from pve_corosync.adapters.salt_module import public
 from pve_corosync.api.arguments import Data, Flag, Name, Number, Rows, Seconds, Text
 from pve_corosync.api.public_function import internal
+from pve_corosync.cluster.step_outcome import StepOutcome, StillRunning
 from pve_corosync.node import daemon, files, runs, systemd_timer
 from pve_corosync.node import stage as staging
 from pve_corosync.node import step as step_executor
@@ -168,7 +169,9 @@ def busy() -> dict | None:
 
 @internal
 @public
-def outcome(txn: Txn, number: Number, phase: Phase = "", wait: Seconds = 0) -> dict | None:
+def outcome(
+    txn: Txn, number: Number, phase: Phase = "", wait: Seconds = 0
+) -> StepOutcome | StillRunning | None:
     """Return the stored outcome of a step, or None if this node has none.
 
     :param txn, number: The run and the step.
@@ -183,7 +186,7 @@ def outcome(txn: Txn, number: Number, phase: Phase = "", wait: Seconds = 0) -> d
         if stored is not None or not is_running:
             return stored
         if time.monotonic() >= end:
-            return {"under_way": True}
+            return StillRunning(under_way=True)
         time.sleep(0.1)
 
 
@@ -292,7 +295,7 @@ def _arm_timer(record: dict, delay: float) -> bool:
 
 @internal
 @public
-def step(txn: Txn, step: Data, writer: Text = "", phase: Phase = "") -> dict:
+def step(txn: Txn, step: Data, writer: Text = "", phase: Phase = "") -> StepOutcome:
     """Execute one step of a staged run on this node, wait for its effect, and return the outcome.
 
     :param txn: The run, as given to ``corosync.stage``.
@@ -305,9 +308,9 @@ def step(txn: Txn, step: Data, writer: Text = "", phase: Phase = "") -> dict:
         also be given in the step.
 
     Returns ``{"node", "txn", "number", "act", "ok", "error", "seen", "missing", "notes", "backups", "log",
-    "started", "seconds", "without_quorum_s"}``; ``seconds`` counts from the start of this call. A repeated
-    call for the same step only returns the stored outcome. Raises CommandExecutionError, before anything is
-    written, if the run is not staged here.
+    "started", "seconds", "without_quorum_s"}``; ``seconds`` counts from the start of this call. A failure
+    may have a ``code``: ``timed-out`` or ``file-edited``. A repeated call for the same step only returns the
+    stored outcome. Raises CommandExecutionError, before anything is written, if the run is not staged here.
     """
     return step_executor.execute_step(txn, step, writer, phase)
 

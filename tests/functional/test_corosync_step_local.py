@@ -155,6 +155,7 @@ def test_what_does_not_come_is_named_at_the_deadline(staged):
         "/etc/pve is read-only: this partition is not quorate",
     ]
     assert told["error"].startswith("not seen within 1 s: link 2 to pve2")
+    assert told["code"] == "timed-out"
     assert 1 <= told["seconds"]["total"] < 6
     assert "connected" not in told["seconds"] and told["seconds"]["version"] < 3
     assert staged.local.read_text() == BOTH, "the daemon runs it: it stays"

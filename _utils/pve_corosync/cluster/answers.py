@@ -303,11 +303,10 @@ LAST_PILLAR = {"node! cluster!": maybe(text), "pillar!": maybe(plain), "since!":
 STAGED = {"ok!": flag, "checks": [{"ok!": flag, "text code": text}], "back": text, "look": LOOK}
 #: what a step of a plan does.
 ACTS = ("local", "publish", "cluster", "restart")
-#: the outcome of a step, as ``corosync.step`` returns it.
-OUTCOME = {
+_OUTCOME = {
     "number!": COUNT,
     "ok!": flag,
-    "error": text,
+    "node act phase error code": text,
     "seen": {
         "version file_version": COUNT,
         "connected": {LINK: {text: flag}},
@@ -316,5 +315,7 @@ OUTCOME = {
     },
     "missing notes backups log": TEXTS,
     "seconds": {text: number},
-    "without_quorum_s": number,
+    "without_quorum_s delivery_s": number,
 }
+#: the outcome of a step, as ``corosync.step`` returns it; ``cluster.step_outcome`` decodes it.
+OUTCOME = translated(_OUTCOME, compat.convert_outcome)

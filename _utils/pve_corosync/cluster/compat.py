@@ -29,6 +29,8 @@ OPTIONAL_ARGUMENTS = {
     "corosync.outcome": {"wait": "code"},
     "corosync.finish": {"reached": "reached"},
 }
+#: the ``code`` of a step's outcome if the deadline passed before the step had its effect.
+TIMED_OUT = "timed-out"
 #: the keys that every journal line has.
 JOURNAL_KEYS = {"event", "time", "at", "jid", "cluster"}
 
@@ -105,6 +107,13 @@ def restore_keys(nodes: Iterable[dict[str, Any]]) -> None:
     unredacted = [row["text"] for row in rows if not conf.is_hidden(row["text"])]
     for row in rows:
         row["text"] = conf.restore(row["text"], unredacted)
+
+
+def convert_outcome(outcome: dict[str, Any]) -> dict[str, Any]:
+    """Return a step's outcome in the current form. Up to 39979bbb only its error text shows a timeout."""
+    if "code" not in outcome and (outcome.get("error") or "").startswith("not seen within"):
+        return outcome | {"code": TIMED_OUT}
+    return outcome
 
 
 def convert_journal(lines: list[dict[str, Any]]) -> list[dict[str, Any]]:

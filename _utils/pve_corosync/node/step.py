@@ -11,6 +11,8 @@ import os
 import time
 
 from pve_corosync import conf
+from pve_corosync.cluster.compat import TIMED_OUT
+from pve_corosync.cluster.step_outcome import StepOutcome, make_outcome
 from pve_corosync.node import children, cluster_file, daemon, files, runs, syslog, systemd_timer
 from pve_corosync.node.wait import MAX_DEADLINE, wait
 from pve_corosync.tools.corosync import OutputError
@@ -26,7 +28,7 @@ RELOAD_OVERDUE = 2.5
 GRACE_S = 15.0
 
 
-def execute_step(txn: str, step: dict, writer: str, phase: str) -> dict:
+def execute_step(txn: str, step: dict, writer: str, phase: str) -> StepOutcome:
     """Execute a step of a staged run. See ``corosync.step`` for the arguments and the result."""
     runs.check_step(step)
     phase = phase or step.get("phase") or ""
@@ -79,25 +81,10 @@ class StepExecutor:
         self.end = self.start + budget
         self.node = daemon.find_own_name(step["conf"])
         self.is_writer = bool(writer) and writer == self.node
-        self.outcome = {
-            "node": self.node,
-            "txn": txn,
-            "number": int(step["number"]),
-            "act": step["act"],
-            "phase": phase,
-            "ok": False,
-            "error": "",
-            "seen": {},
-            "missing": [],
-            "notes": [],
-            "backups": [],
-            "log": [],
-            "started": time.time(),
-            "seconds": {},
-            "without_quorum_s": 0.0,
-        }
+        self.outcome = make_outcome(self.node, int(step["number"]), step["act"], phase, txn)
+        self.outcome["started"] = time.time()
 
-    def execute(self) -> dict:
+    def execute(self) -> StepOutcome:
         """Act, wait, and store and return the outcome, with any failure as its error.
 
         The outcome is returned even if it cannot be stored, because the step has been executed.
@@ -116,6 +103,8 @@ class StepExecutor:
                 result["code"] = code
             self.fail(files.why(exc))
         if result["missing"] and not result["error"]:
+            result["code"] = TIMED_OUT
+            # masters of earlier releases compare the start of this text
             self.fail(f"not seen within {self.end - self.start:g} s: " + "; ".join(result["missing"]))
         result["ok"] = not result["error"]
         self.record_time("total")
@@ -338,7 +327,8 @@ class StepExecutor:
             writable=bool(wanted.get("writable")),
             deadline=max(0.0, min(limit, self.remaining())),
         )
-        self.outcome |= {"seen": waited["seen"], "missing": waited["missing"]}
+        self.outcome["seen"] = waited["seen"]
+        self.outcome["missing"] = waited["missing"]
         self.outcome["without_quorum_s"] += waited["without_quorum_s"]
         for part, seconds in waited["seconds"].items():
             self.outcome["seconds"].setdefault(part, round(offset + seconds, 3))

@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable, Iterable, Iterator
+from typing import TypedDict
 
+from pve_corosync.cluster.step_outcome import ObservedState
 from pve_corosync.node import daemon, etc_pve_client, files
 from pve_corosync.tools import corosync, pve
 
@@ -15,6 +17,16 @@ EVIDENCE_TIMEOUT = 1.0
 #: pauses between checks, as (elapsed limit, pause): short while the effect is due, longer once it is late.
 PAUSES = ((3.0, 0.05), (10.0, 0.15), (float("inf"), 0.4))
 MAX_DEADLINE = 600.0
+
+
+class WaitResult(TypedDict):
+    """The result of :func:`wait`. Its keys mean the same as in the outcome of a step."""
+
+    ok: bool
+    seen: ObservedState
+    missing: list[str]
+    seconds: dict[str, float]
+    without_quorum_s: float
 
 
 def poll_until(find_obstacle: Callable[[], str], seconds: float, pause: float = 0.2) -> float:
@@ -39,7 +51,7 @@ def wait(
     quorate: bool = False,
     writable: bool = False,
     deadline: float = 20.0,
-) -> dict:
+) -> WaitResult:
     """Wait until all conditions hold at once. See ``corosync.wait`` for the arguments and the result."""
     try:
         connected = {int(link): list(peers) for link, peers in (connected or {}).items()}
@@ -99,7 +111,7 @@ def wait(
     }
 
 
-def _observe(with_pve: bool) -> tuple[dict, str]:
+def _observe(with_pve: bool) -> tuple[ObservedState, str]:
     """Check the daemon once; return its state, and the reason why ``/etc/pve`` is not writable.
 
     ``/etc/pve`` is checked only with ``with_pve``, because that check can use up the whole timeout.
@@ -111,12 +123,12 @@ def _observe(with_pve: bool) -> tuple[dict, str]:
     running = daemon.parse_runtime(results)
     quorum = daemon.parse_output(corosync.quorum, results["quorum"]) or {}
     state = etc_pve_client.looked(results["mount"]) if with_pve else {"writable": None}
-    connected: dict = {}
+    connected: dict[int, dict[str, bool]] = {}
     for peer, links in daemon.parse_links(results, running).items():
         for number, link in links.items():
             connected.setdefault(number, {})[peer] = bool(link["connected"])
     return {
-        "version": running and running["version"],
+        "version": running["version"] if running else None,
         "connected": connected,
         "quorate": quorum.get("quorate"),
         "ring_id": quorum.get("ring_id"),
@@ -125,7 +137,7 @@ def _observe(with_pve: bool) -> tuple[dict, str]:
 
 
 def _find_unmet(
-    observed: dict, version: int | None, connected: dict, gone: list[int], quorate: bool
+    observed: ObservedState, version: int | None, connected: dict, gone: list[int], quorate: bool
 ) -> Iterator[tuple[str, str]]:
     """Yield the unmet conditions as ``(part, text)``."""
     if version is not None and observed["version"] != version:

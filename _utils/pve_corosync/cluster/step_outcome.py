@@ -1,0 +1,135 @@
+"""The outcome of a step on one node: the record, and how it is built and decoded. Pure.
+
+The record is sent, stored and journaled as it is, and masters of other releases read it: do not rename a key.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+from typing import TypedDict, cast
+
+from pve_corosync.cluster import answers
+from pve_corosync.texts import clean
+
+
+class ObservedState(TypedDict, total=False):
+    """The state of a node at the end of a step or a wait. A key is absent if it was not checked."""
+
+    version: int | None  #: of the running daemon
+    connected: dict[int, dict[str, bool]]  #: ``{link: {peer: connected}}``
+    quorate: bool | None
+    ring_id: str | None
+    writable: bool | None
+    file_version: int | None  #: of the local file
+
+
+class _OptionalKeys(TypedDict, total=False):
+    code: str  #: the cause of ``error``, if a decision depends on it: ``timed-out`` or ``file-edited``
+    delivery_s: float  #: added by the caller: the elapsed time minus the work on the node
+    # only from a node that executed the step:
+    txn: str
+    started: float  #: in seconds since the epoch
+    without_quorum_s: float
+    notes: list[str]
+    backups: list[str]
+    log: list[str]  #: Corosync's error messages, after a failure
+
+
+class StepOutcome(_OptionalKeys):
+    """The outcome of one step on one node, as the node reports it or as its facts prove it."""
+
+    node: str
+    number: int
+    act: str
+    phase: str  #: of a restart, ``files`` or ``restart``; otherwise ""
+    ok: bool
+    error: str
+    seen: ObservedState
+    missing: list[str]  #: the unmet conditions
+    seconds: dict[str, float]  #: ``{milestone: seconds since the start of the step}``
+
+
+@dataclass(frozen=True)
+class StepError:
+    """The reason why a node gave no outcome."""
+
+    text: str
+
+
+StepResult = StepOutcome | StepError
+
+
+class StillRunning(TypedDict):
+    """The response to a poll for the outcome of a step that has not ended."""
+
+    under_way: bool
+
+
+def make_outcome(node: str, number: int, act: str, phase: str, txn: str | None = None) -> StepOutcome:
+    """Return a blank outcome, for the caller to fill.
+
+    :param txn: the run, if the node executes the step itself; None for an outcome that facts prove.
+    """
+    outcome: StepOutcome = {
+        "node": node,
+        "txn": txn or "",
+        "number": number,
+        "act": act,
+        "phase": phase,
+        "ok": False,
+        "error": "",
+        "seen": {},
+        "missing": [],
+        "notes": [],
+        "backups": [],
+        "log": [],
+        "started": 0.0,
+        "seconds": {},
+        "without_quorum_s": 0.0,
+    }
+    if txn is None:
+        del outcome["txn"], outcome["started"], outcome["without_quorum_s"]
+        del outcome["notes"], outcome["backups"], outcome["log"]
+    return outcome
+
+
+def decode_outcome(value: object) -> StepOutcome | None:
+    """Return a response or a journal's entry as an outcome with all required keys; None if it is not one."""
+    record = answers.checked(value, answers.OUTCOME)[0]
+    if record is None:
+        return None
+    defaults = make_outcome("", record["number"], "", "")
+    return cast(
+        StepOutcome, record | {key: item for key, item in defaults.items() if record.get(key) is None}
+    )
+
+
+def decode_result(value: object, number: int, phase: str) -> StepResult:
+    """Decode a node's response to a step. Anything but the outcome of that step and phase is an error."""
+    outcome = decode_outcome(value)
+    if outcome and (outcome["number"], outcome["phase"]) == (number, phase):
+        return outcome
+    return StepError(clean(str(value)))
+
+
+def is_still_running(value: object) -> bool:
+    """Return whether a node's response is :class:`StillRunning`."""
+    return isinstance(value, dict) and bool(value.get("under_way"))
+
+
+def encode_results(results: Mapping[str, StepResult]) -> dict[str, StepOutcome | str]:
+    """Return the nodes' results as plain data for a response or the journal: an error becomes its text."""
+    return {
+        name: result.text if isinstance(result, StepError) else result for name, result in results.items()
+    }
+
+
+def select_outcomes(results: Mapping[str, StepResult]) -> dict[str, StepOutcome]:
+    """Return the outcomes among the nodes' results, without the errors."""
+    return {name: result for name, result in results.items() if not isinstance(result, StepError)}
+
+
+def is_success(result: StepResult) -> bool:
+    """Return whether a node gave an outcome, and reports the step as done."""
+    return not isinstance(result, StepError) and result["ok"]
