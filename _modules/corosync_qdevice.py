@@ -14,7 +14,6 @@ certificate signing request.
 import base64
 import binascii
 import os
-import re
 import shutil
 import sys
 
@@ -28,6 +27,7 @@ from pve_corosync.api.arguments import Line, Name, Text
 from pve_corosync.api.public_function import internal
 from pve_corosync.node import children, files
 from pve_corosync.node.systemd_timer import QDEVICE_UNIT
+from pve_corosync.tools import qdevice
 from salt.exceptions import CommandExecutionError, SaltInvocationError
 
 __virtualname__ = "corosync"
@@ -84,10 +84,9 @@ def device() -> dict:
         "installed": bool(shutil.which(TOOL, path=children.environment()["PATH"])),
         "active": results["active"].rc == 0,
         "enabled": results["enabled"].rc == 0,
-        "authority": _extract_certificate(texts["authority"]),
-        "cluster": _find_group(r'Subject: "CN=(.*)"', texts["own"]),
-        "arbiter": _find_group(r"QNetd host:\s+(\S+):\d+", texts["works"]),
-        "tie_breaker": _find_group(r"(?m)^Tie-breaker:\s+Node with (?:node ID )?(\w+)", texts["works"]),
+        "authority": qdevice.extract_certificate(texts["authority"]),
+        "cluster": qdevice.parse_common_name(texts["own"]),
+        **qdevice.parse_status(texts["works"]),
         "store": os.path.isdir(files.path(FOLDER)),
     }
 
@@ -102,7 +101,7 @@ def device_request(authority: Text, cluster: Name) -> dict:
 
     An existing certificate is replaced. Returns ``{"request": base64}``.
     """
-    pem = _extract_certificate(authority)
+    pem = qdevice.extract_certificate(authority)
     if not pem:
         raise SaltInvocationError("authority: no certificate in it; needed is PEM, as in qnetd-cacert.crt")
     if os.sep in cluster:
@@ -172,17 +171,6 @@ def device_forget() -> dict:
     shutil.rmtree(files.path(os.path.dirname(FOLDER)), ignore_errors=True)
     children.run([sys.executable or "python3", "-I", "-S", "-c", _UNREGISTER])
     return device()
-
-
-def _extract_certificate(text: str) -> str:
-    """Return the PEM certificate in a text, with Unix line endings; "" if there is none."""
-    match = re.search(r"-----BEGIN CERTIFICATE-----.*?-----END CERTIFICATE-----", text, re.DOTALL)
-    return "\n".join(line.strip() for line in match[0].split("\n")) if match else ""
-
-
-def _find_group(pattern: str, text: str) -> str:
-    match = re.search(pattern, text)
-    return match[1] if match else ""
 
 
 def _write_file(name: str, data: bytes) -> str:

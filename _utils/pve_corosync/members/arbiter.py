@@ -11,6 +11,7 @@ from pve_corosync.members.device_state import get_arbiter_address
 from pve_corosync.members.procedure import WAIT, Procedure, Stopped
 from pve_corosync.messages import format_message
 from pve_corosync.texts import split_lines
+from pve_corosync.tools import qdevice
 
 #: seconds to install a package with its dependencies, and to connect to the arbiter's port.
 INSTALL_WAIT = 300
@@ -80,7 +81,7 @@ class Arbiter:
             findings.append(found("device-arbiter", nodes=unreachable, words=params))
         clients = self._run_program("corosync-qnetd-tool", "-l", "-c", cluster)
         active_services = [row for row in services.values() if row["active"]]
-        if "Client address:" in clients and not any(
+        if qdevice.has_clients(clients) and not any(
             get_arbiter_address(row) == self.host for row in active_services
         ):
             params = {"host": self.host, "cluster": cluster}

@@ -325,6 +325,22 @@ def encrypts(text: str) -> bool:
 
 
 _LOG = re.compile(r"\w{3}\s+\d+ [\d:.]+ (\w+)\s+\[(\w+)\s*\] (.*)\Z")
+#: log lines that report an error; an "exiting" line only follows the one with the reason.
+_ERROR_LINE = re.compile(
+    r"unable|not changed|cannot|can't|not valid|error|exiting|refus|different", re.IGNORECASE
+)
+_SUBSYSTEM_TAG = re.compile(r"\[\w+ *\] *")
+
+
+def list_log_errors(lines: Iterable[str]) -> list[str]:
+    """Return the last ten distinct errors among the lines of Corosync's log."""
+    return list(dict.fromkeys(line.strip() for line in lines if _ERROR_LINE.search(line)))[-10:]
+
+
+def find_exit_reason(errors: Iterable[str]) -> str:
+    """Return the logged error that made Corosync exit, without its subsystem; "" if there is none."""
+    reasons = [line for line in errors if "exiting" not in line.lower()]
+    return _SUBSYSTEM_TAG.sub("", reasons[-1], count=1) if reasons else ""
 
 
 def check_result(rc: int | None, stdout: str, stderr: str) -> dict:

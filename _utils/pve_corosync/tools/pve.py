@@ -228,6 +228,11 @@ def pvesr_list(text: str) -> dict:
     }
 
 
+def has_joined(lines: list[str], node: str) -> bool:
+    """Return whether the lines that ``pvecm add`` printed end with its report of success."""
+    return lines[-1:] == [f"successfully added node '{node}' to cluster."]
+
+
 def lock_was_held(stderr: str) -> bool:
     """Tell whether a tool of PVE gave up as another node held a lock of the cluster (PVE/Cluster.pm)."""
     return "got lock request timeout" in stderr
@@ -341,6 +346,12 @@ def ha_holders(status: dict[str, Any]) -> list[str]:
         if not kept_free and (lrm["watchdog"] == "active" if lrm["watchdog"] else active):
             holders.append(name)
     return holders
+
+
+def is_lrm_paused(status: str, has_frozen_services: bool) -> bool:
+    """Return whether an LRM with this status in :func:`ha_status` has yet to resume after HA was armed."""
+    is_running = status in ("active", "idle", "wait_for_agent_lock")
+    return status == "disarm mode" or (has_frozen_services and is_running)
 
 
 def _ha_armed(status: dict[str, Any]) -> tuple[bool, bool]:

@@ -159,3 +159,12 @@ def task(cmdline: bytes) -> str | None:
 
 def _number(text: str | None) -> int:
     return int(text) if text and text.isdigit() else 0
+
+
+def find_port_owner(text: str, address: str, port: int) -> str:
+    """Return the program that has bound a port on an address, from ``ss -Hunap``; "" if it names none."""
+    places = [f"{host}:{port}" for host in (address, f"[{address}]", "*", "0.0.0.0")]
+    for line in split_lines(text):
+        if any(place in line for place in places) and '(("' in line:
+            return line.split('(("', 1)[1].split('"', 1)[0]
+    return ""
