@@ -316,7 +316,7 @@ def reported(
     context["retcode"] = exit_codes.FAILED
     context[master.ORCHESTRATED] = run or {"command": line, "user": user}
     try:
-        report = with_reason({"do": do} | _done(work, do))
+        report: Any = with_reason({"do": do} | _done(work, do))
         if run:
             report["command"] = run["command"]
         report = states.shorten_report(report) if brief else report | {"outputter": "corosync_table"}

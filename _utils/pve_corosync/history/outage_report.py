@@ -25,6 +25,7 @@ from pve_corosync.messages import pluralize
 from pve_corosync.render.history import align_times
 from pve_corosync.render.parts import group_diffs
 from pve_corosync.render.tables import label_check
+from pve_corosync.report import ChecklistItem
 from pve_corosync.results import BROKEN_OFF, UNDER_WAY, UNSUCCESSFUL
 
 Line = dict[str, Any]
@@ -253,9 +254,9 @@ def _outcomes(note: Line) -> list[tuple[str, Line]]:
     return [(node, outcome) for node, outcome in rows if isinstance(outcome, dict)]
 
 
-def _merge_checklists(notes: list[Line]) -> list[Line]:
+def _merge_checklists(notes: list[Line]) -> list[ChecklistItem]:
     """Return the last checklist, with the checks that failed before it and were not made again."""
-    items: dict[str, Line] = {}
+    items: dict[str, ChecklistItem] = {}
     for note in notes:
         if note["event"] == "verified":
             latest = {item["item"]: item for item in note.get("items") or ()}
@@ -286,7 +287,7 @@ def _describe_failure(part: list[Line]) -> str:
     return f"{phase.title}: {phase.summary or phase.result or BROKEN_OFF}"
 
 
-def _open(notes: list[Line], items: list[Line], earlier: list[list[Line]]) -> list[str]:
+def _open(notes: list[Line], items: list[ChecklistItem], earlier: list[list[Line]]) -> list[str]:
     """Return what is left to do: what failed and was not repaired, and what the last look found.
 
     :param earlier: the phases of earlier runs that are still open.

@@ -1,22 +1,24 @@
 """Rendering reports as text that fits a terminal, with one file per kind of screen. Pure.
 
-A screen takes a :class:`.report.Report` and returns blocks: groups of lines, printed with a blank line
+A screen takes a report without None values, and returns blocks: groups of lines, printed with a blank line
 between them.
 """
 
 from __future__ import annotations
 
 import re
+from collections.abc import Callable
 from typing import Any
 
 from pve_corosync.render import about, cluster, fleet, history, members
+from pve_corosync.render.parts import Block
 from pve_corosync.render.progress import format_interruption
-from pve_corosync.render.report import Report
 from pve_corosync.render.tables import WIDTH, limit_width
+from pve_corosync.report import Report, normalize_report
 from pve_corosync.texts import clean
 
 #: runner function -> (the report key that its screen requires, the screen)
-SCREENS = {
+SCREENS: dict[str, tuple[str, Callable[[Report], list[Block]]]] = {
     "about": ("version", about.format_about),
     "status": ("state", cluster.format_status),
     "plan": ("steps", cluster.format_plan),
@@ -24,7 +26,7 @@ SCREENS = {
     "failover": ("phases", cluster.format_failover),
     "failback": ("phases", cluster.format_failover),
     "restart": ("steps", cluster.format_apply),
-    "report": ("text", lambda report: [report.text.splitlines()]),
+    "report": ("text", lambda report: [report["text"].splitlines()]),
     "watch": ("watch", cluster.format_watch),
     "fleet": ("clusters", fleet.format_fleet),
     "many": ("clusters", fleet.format_many),
@@ -41,19 +43,15 @@ COLOURS = {
 }
 
 
-def format_report(report: dict[str, Any], width: int = WIDTH) -> list[str]:
-    """Render any report of the runner as lines for a terminal."""
-    return screen(Report.read(report), width)
-
-
-def screen(report: Report, width: int = WIDTH) -> list[str]:
-    """Render a parsed report as lines."""
-    key, render_screen = SCREENS.get(report.do, ("", cluster.format_operation))
-    if key not in report.keys or "phase" in report.keys:
+def format_report(report: Any, width: int = WIDTH) -> list[str]:
+    """Render any report of the runner or of a node as lines for a terminal."""
+    report = normalize_report(report)
+    key, render_screen = SCREENS.get(report.get("do", ""), ("", cluster.format_operation))
+    if key not in report or report.get("phase"):
         render_screen = cluster.format_operation
     with limit_width(width):
-        if report.result == "interrupted" and "again" in report.keys:
-            blocks = [format_interruption(report.summary, report.again)]
+        if report.get("result") == "interrupted" and report.get("again") is not None:
+            blocks = [format_interruption(report.get("summary", ""), report["again"])]
         else:
             blocks = [block for block in render_screen(report) if block]
     lines = []

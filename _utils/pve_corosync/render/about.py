@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from pve_corosync.render.parts import Block
-from pve_corosync.render.report import Report
 from pve_corosync.render.tables import wrap_text
+from pve_corosync.report import Report
 
 #: the functions of the runner that a person types, by task.
 TASKS = {
@@ -30,26 +30,25 @@ def format_about(report: Report) -> list[Block]:
 
 
 def _format_versions(report: Report) -> Block:
-    lines = ["Versions", *_format_row("master", f"{report.version} (Salt {report.salt})")]
+    lines = ["Versions", *_format_row("master", f"{report['version']} (Salt {report.get('salt', '')})")]
     groups: dict[tuple[str, str], list[str]] = {}
-    for minion, row in report.nodes.items():
-        groups.setdefault((row["cluster"], row["version"] or PROBLEM_LABELS[row["problem"]]), []).append(
-            minion
-        )
+    for minion, row in report.get("nodes", {}).items():
+        version = row["version"] or PROBLEM_LABELS[row["problem"]]
+        groups.setdefault((row["cluster"], version), []).append(minion)
     for (cluster, version), minions in sorted(groups.items()):
         lines += _format_row(cluster, f"{', '.join(minions)}: {version}")
-    if not report.nodes:
-        lines += _format_row("nodes", f"not known: {report.summary}")
+    if not report.get("nodes"):
+        lines += _format_row("nodes", f"not known: {report.get('summary', '')}")
     return lines
 
 
 def _format_folders(report: Report) -> Block:
     folders = {
-        "manual": report.manual or "the folder docs of the Git repository",
-        "alert rules": report.alerts,
-        "example pillar": report.example,
-        "states": report.states,
-        "code": report.code,
+        "manual": report.get("manual") or "the folder docs of the Git repository",
+        "alert rules": report.get("alerts"),
+        "example pillar": report.get("example"),
+        "states": report.get("states"),
+        "code": report.get("code"),
     }
     lines = ["Files"]
     for name, path in folders.items():

@@ -3,13 +3,11 @@
 from __future__ import annotations
 
 import time
-from dataclasses import replace
 
 from pve_corosync.findings import SEVERITIES, advice
 from pve_corosync.messages import format_message
 from pve_corosync.render import parts
 from pve_corosync.render.parts import Block
-from pve_corosync.render.report import Report, Verdict, WatchRow
 from pve_corosync.render.tables import (
     format_command_lines,
     format_done_table,
@@ -20,6 +18,7 @@ from pve_corosync.render.tables import (
     format_steps_table,
     wrap_text,
 )
+from pve_corosync.report import Report, Verdict, WatchStatus
 
 #: the verdict kinds in which all links are up.
 ALL_LINKS_UP = ("healthy", "away", "no-failover")
@@ -27,21 +26,23 @@ ALL_LINKS_UP = ("healthy", "away", "no-failover")
 
 def format_status(report: Report) -> list[Block]:
     """Render a cluster's current state and the next command."""
-    verdict = report.verdict or Verdict("")
+    verdict = report.get("verdict", {})
     no_pillar = "unknown, as there is no pillar that can be read"
-    no_layout = no_pillar if verdict.kind == "pillar" else "none of the pillar's"
-    if report.state and not any(row["answers"] for row in report.state):
+    no_layout = no_pillar if verdict.get("kind") == "pillar" else "none of the pillar's"
+    if report["state"] and not any(row["answers"] for row in report["state"]):
         no_layout = "unknown"
-    overview = ["active layout: " + (", ".join(report.in_force) or no_layout)]
+    overview = ["active layout: " + (", ".join(report.get("in_force", [])) or no_layout)]
     overview += _format_traffic(report)
     overview += _format_next_outage(verdict)
-    if report.watch and report.watch.policy is not None:
-        overview += wrap_text(f"watch: {report.watch.text}", "    ") + _format_watch_history(report.watch)
-    tips = advice(report.findings)
-    findings = [item for item in report.findings if item not in tips]
-    if verdict.kind == "healthy":  # a healthy cluster needs no info findings
+    watch = report.get("watch", {})
+    if watch.get("policy") is not None:
+        overview += wrap_text(f"watch: {watch.get('text', '')}", "    ") + _format_watch_history(watch)
+    findings = report.get("findings", [])
+    tips = advice(findings)
+    findings = [item for item in findings if item not in tips]
+    if verdict.get("kind") == "healthy":  # a healthy cluster needs no info findings
         findings = [item for item in findings if item["severity"] != "info"]
-    lines = parts.format_findings(replace(report, findings=findings))
+    lines = parts.format_findings(report | {"findings": findings})
     for tip in tips:
         command = tip.get("command")
         lines += wrap_text(f"TIP {tip['text']}: {command}" if command else f"TIP {tip['remedy']}", "    ")
@@ -57,47 +58,46 @@ def format_status(report: Report) -> list[Block]:
 def _format_traffic(report: Report) -> Block:
     """Render the links that Corosync sends on, if the cluster has more than one link."""
     numbers: set[int] = set()
-    for peers in filter(None, report.matrix.values()):
+    for peers in filter(None, report.get("matrix", {}).values()):
         numbers.update(*peers.values())
-    if len(numbers) < 2 or not report.traffic:
+    if len(numbers) < 2 or not report.get("traffic"):
         return []
-    return wrap_text(
-        format_message("traffic", links=[format_message("traffic/link", **row) for row in report.traffic]),
-        "    ",
-    )
+    links = [format_message("traffic/link", **row) for row in report["traffic"]]
+    return wrap_text(format_message("traffic", links=links), "    ")
 
 
 def _format_next_outage(verdict: Verdict) -> Block:
     """Render the effect of the next failure, unless the verdict is about that or something worse."""
-    if verdict.kind not in ("healthy", "away"):
+    if verdict.get("kind") not in ("healthy", "away"):
         return []
-    return wrap_text(verdict.next.get("text", ""), "    ")
+    return wrap_text((verdict.get("next") or {}).get("text", ""), "    ")
 
 
 def _format_cluster_tables(report: Report) -> list[Block]:
     """Return one table with the networks if all links are up, else the state and the matrix of all links."""
-    if report.verdict and report.verdict.kind in ALL_LINKS_UP and report.networks:
-        return [format_state_table(report.state, report.networks)]
-    return [format_state_table(report.state), format_matrix_table(report.matrix)]
+    state = report.get("state", [])
+    if report.get("verdict", {}).get("kind") in ALL_LINKS_UP and report.get("networks"):
+        return [format_state_table(state, report["networks"])]
+    return [format_state_table(state), format_matrix_table(report.get("matrix", {}))]
 
 
 def format_watch(report: Report) -> list[Block]:
     return [
-        parts.format_headline(report) + _format_watch_history(report.watch or WatchRow()),
+        parts.format_headline(report) + _format_watch_history(report.get("watch", {})),
         parts.format_findings(report),
     ]
 
 
-def _format_watch_history(watch: WatchRow) -> Block:
+def _format_watch_history(watch: WatchStatus) -> Block:
     """Render the watch's last check and last move, or a hint if it has never run a check."""
     lines = []
-    if watch.last_check:
-        lines += wrap_text(f"last check: {watch.last_check}", "    ")
-    if last := watch.last:
+    if last_check := watch.get("last_check"):
+        lines += wrap_text(f"last check: {last_check}", "    ")
+    if last := watch.get("last"):
         when = time.strftime("%Y-%m-%d %H:%M", time.localtime(last["time"]))
         result = format_flag(last["ok"], "done", "FAILED")
         lines += wrap_text(f"last move: {last['do']} to {last['layout']}, {result} {when}", "    ")
-    if watch.policy is not None and not watch.said and watch.state != "silent":
+    if watch.get("policy") is not None and not watch.get("said") and watch.get("state") != "silent":
         text = "no check yet: it needs the beacon on the nodes and the reactor on the master"
         lines += wrap_text(text, "    ")
     return lines
@@ -108,11 +108,11 @@ def format_plan(report: Report) -> list[Block]:
     return [
         parts.format_report_verdict(report),
         parts.format_headline(report),
-        format_steps_table(report.steps),
+        format_steps_table(report.get("steps", [])),
         parts.format_ha(report),
         *parts.format_diffs(report),
         _format_later_phases(report),
-        format_matrix_table(report.matrix),
+        format_matrix_table(report.get("matrix", {})),
         parts.format_findings(report),
         parts.format_next_steps(report),
     ]
@@ -121,24 +121,24 @@ def format_plan(report: Report) -> list[Block]:
 def _format_later_phases(report: Report) -> Block:
     """Render a preview of the later phases."""
     lines = []
-    for phase, text in (report.changes.get("later") or {}).items():
+    for phase, text in (report.get("changes", {}).get("later") or {}).items():
         lines += wrap_text(f"then {phase}: {text}")
     return lines
 
 
 def format_apply(report: Report) -> list[Block]:
-    if report.result in ("refused", "test"):
+    if report.get("result") in ("refused", "test"):
         return format_plan(report)
-    if report.networks and report.verdict:
-        return _format_applied(report, report.verdict)
+    if report.get("networks") and report.get("verdict"):
+        return _format_applied(report, report["verdict"])
     blocks = [
         parts.format_report_verdict(report),
         parts.format_headline(report),
-        format_done_table(report.done),
+        format_done_table(report.get("done", [])),
     ]
-    if report.expected_loss_s:
+    if report.get("expected_loss_s"):
         blocks.append(parts.format_ha(report))
-    if report.verdict and report.verdict.kind == "waiting":
+    if report.get("verdict", {}).get("kind") == "waiting":
         # only the other nodes' commands are pending, and the layout cannot be reached without them
         blocks.append(parts.format_findings(report, ("error",)))
     else:
@@ -157,7 +157,7 @@ def _format_applied(report: Report, verdict: Verdict) -> list[Block]:
     return [
         parts.format_headline(report) + parts.format_checklist(report),
         parts.format_verdict(verdict) + _format_next_outage(verdict),
-        parts.format_ha(report) if report.expected_loss_s else [],
+        parts.format_ha(report) if report.get("expected_loss_s") else [],
         parts.format_findings(report, ("error", "warning")),
         *_format_cluster_tables(report),
         _format_confirmation(report),
@@ -165,7 +165,7 @@ def _format_applied(report: Report, verdict: Verdict) -> list[Block]:
 
 
 def _format_confirmation(report: Report) -> Block:
-    if not (confirm := report.confirm):
+    if not (confirm := report.get("confirm")):
         return []
     text = "The nodes go back to {layout} {seconds:g} s after the last step, unless:"
     return [*wrap_text(text.format_map(confirm)), *format_command_lines(confirm["command"])]
@@ -173,14 +173,16 @@ def _format_confirmation(report: Report) -> Block:
 
 def format_failover(report: Report) -> list[Block]:
     """Render the cluster's verified state after all phases, or the failure and how to resume."""
-    text = f"{report.cluster}, {report.failed}: {report.summary}"
+    failed = report.get("failed", "")
+    again = report.get("again", "")
+    text = f"{report.get('cluster', '')}, {failed}: {report.get('summary', '')}"
     blocks = [
-        parts.format_report_verdict(report, report.again) or parts.format_failure(text, report, report.again),
-        _format_next_outage(report.verdict or Verdict("")),
+        parts.format_report_verdict(report, again) or parts.format_failure(text, report, again),
+        _format_next_outage(report.get("verdict", {})),
     ]
-    if report.failed:
+    if failed:
         blocks += [
-            format_done_table(report.done),
+            format_done_table(report.get("done", [])),
             parts.format_checklist(report),
             parts.format_findings(report, ("error",)),
         ]
@@ -192,19 +194,19 @@ def format_failover(report: Report) -> list[Block]:
 def format_operation(report: Report) -> list[Block]:
     """Render any other operation on one cluster, or an early refusal, from the fields its report has."""
     blocks = [parts.format_report_verdict(report), parts.format_headline(report)]
-    if report.ways:
-        blocks.append(format_probe_table(report.ways))
-    elif report.result in ("failed", "interrupted"):
-        blocks.append(format_done_table(report.done))
-    if report.result == "test":
+    if report.get("ways"):
+        blocks.append(format_probe_table(report["ways"]))
+    elif report.get("result") in ("failed", "interrupted"):
+        blocks.append(format_done_table(report.get("done", [])))
+    if report.get("result") == "test":
         blocks += [*parts.format_diffs(report), _format_later_phases(report)]
-    severities = ("error", "warning") if "phase" in report.keys else SEVERITIES
+    severities = ("error", "warning") if report.get("phase") else SEVERITIES
     blocks += [
         parts.format_ha(report),
         parts.format_checklist(report),
         parts.format_findings(report, severities),
     ]
     blocks += parts.format_final_state(report)
-    if report.open:
-        blocks.append(["still open: " + ", ".join(report.open)])
+    if report.get("open"):
+        blocks.append(["still open: " + ", ".join(report["open"])])
     return [*blocks, parts.format_next_steps(report)]

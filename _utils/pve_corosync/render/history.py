@@ -4,12 +4,11 @@ from __future__ import annotations
 
 import re
 import time
-from dataclasses import dataclass
 from typing import Any
 
 from pve_corosync.render.parts import Block
-from pve_corosync.render.report import Part, Report, Rows
 from pve_corosync.render.tables import format_seconds, format_table, wrap_text
+from pve_corosync.report import PastRun, Report, Rows
 
 #: display labels for some results; the values themselves must stay, as programs rely on them.
 RESULT_LABELS = {
@@ -21,47 +20,21 @@ RESULT_LABELS = {
 }
 
 
-@dataclass(frozen=True)
-class PastRun(Part):
-    """A past run, as ``history.journal.summarize_run`` returns it."""
-
-    jid: str
-    cluster: str
-    layout: str
-    result: str
-    begun: str
-    seconds: float | None = None
-    by: str = ""
-    command: str = ""
-    notes: Rows | None = None  #: the run's journal, if requested
-
-    @property
-    def outcome(self) -> str:
-        """The display label of the result."""
-        return RESULT_LABELS.get(self.result, self.result)
-
-    @property
-    def in_short(self) -> str:
-        """The command in short: function and layout, or only the orchestration, which implies a layout."""
-        name = re.search(r"\borch\.\w+|(?<= corosync\.)\w+", self.command)
-        return name[0] if name and "." in name[0] else f"{name[0] if name else 'to'} {self.layout}"
-
-
 def format_journal(report: Report) -> list[Block]:
     """Render all runs with one line each, or one run in full."""
-    runs = [PastRun.read(row) for row in report.runs]
+    runs = report["runs"]
     if not runs:
         return [["no run is in the journal"]]
-    if runs[0].notes is not None:
-        return _format_run(runs[0], runs[0].notes)
+    if runs[0].get("notes") is not None:
+        return _format_run(runs[0], runs[0]["notes"])
     columns = {
-        "run": [run.jid for run in runs],
-        "cluster": [run.cluster for run in runs],
-        "begun": [run.begun.partition("-")[2][:11] or run.begun for run in runs],
-        "by": [run.by or "?" for run in runs],
-        "command": [run.in_short for run in runs],
-        "result": [run.outcome for run in runs],
-        "took": [format_seconds(run.seconds) for run in runs],
+        "run": [run["jid"] for run in runs],
+        "cluster": [run["cluster"] for run in runs],
+        "begun": [run["begun"].partition("-")[2][:11] or run["begun"] for run in runs],
+        "by": [run.get("by") or "?" for run in runs],
+        "command": [_shorten_command(run) for run in runs],
+        "result": [_label_result(run) for run in runs],
+        "took": [format_seconds(run.get("seconds")) for run in runs],
     }
     if len(set(columns["cluster"])) == 1:  # omit a constant column to save width
         columns.pop("cluster")
@@ -69,11 +42,21 @@ def format_journal(report: Report) -> list[Block]:
     return [lines, ["one run in full: salt-run corosync.journal RUN"]]
 
 
+def _label_result(run: PastRun) -> str:
+    return RESULT_LABELS.get(run["result"], run["result"])
+
+
+def _shorten_command(run: PastRun) -> str:
+    """Return the function and the layout, or only the orchestration, which implies a layout."""
+    name = re.search(r"\borch\.\w+|(?<= corosync\.)\w+", run.get("command", ""))
+    return name[0] if name and "." in name[0] else f"{name[0] if name else 'to'} {run['layout']}"
+
+
 def _format_run(run: PastRun, entries: Rows) -> list[Block]:
     """Render a run's whole journal: one line per entry, with its details below."""
-    head = f"run {run.jid} of {run.cluster} to {run.layout}: {run.outcome}, {run.begun}"
-    if run.command:
-        head += f", by {run.by}: {run.command}"
+    head = f"run {run['jid']} of {run['cluster']} to {run['layout']}: {_label_result(run)}, {run['begun']}"
+    if run.get("command"):
+        head += f", by {run.get('by', '')}: {run['command']}"
     lines = []
     for entry in align_times(entries):
         clock = time.strftime("%H:%M:%S", time.localtime(entry["time"]))

@@ -8,7 +8,6 @@ from typing import Any
 from pve_corosync import commands
 from pve_corosync.findings import errors
 from pve_corosync.render.parts import Block
-from pve_corosync.render.report import Report
 from pve_corosync.render.tables import (
     format_command_lines,
     format_done_table,
@@ -16,24 +15,24 @@ from pve_corosync.render.tables import (
     format_table,
     wrap_text,
 )
+from pve_corosync.report import Report
 
 
 def format_readiness(report: Report) -> list[Block]:
     """Render a node's reboot readiness with all checks, or one row per node if there are several."""
-    if len(report.nodes) > 1:
-        return [wrap_text(report.summary), *_format_overview(report.nodes)]
-    (node,) = report.nodes.values()
+    if len(report["nodes"]) > 1:
+        return [wrap_text(report.get("summary", "")), *_format_overview(report["nodes"])]
+    (node,) = report["nodes"].values()
     width = max(len(check["what"]) for check in node["checks"])
     indent = " " * (width + 6)
     lines = []
     for check in node["checks"]:
-        lines += wrap_text(
-            check["text"], indent, f"{format_flag(check['ok'], 'ok', 'NO')}  {check['what']:<{width}}  "
-        )
+        mark = format_flag(check["ok"], "ok", "NO")
+        lines += wrap_text(check["text"], indent, f"{mark}  {check['what']:<{width}}  ")
         if check["remedy"]:
             lines += wrap_text(f"-> {check['remedy']}", indent + "   ", indent)
-    blocks = [wrap_text(report.summary), format_done_table(report.done), lines]
-    if codes := [item["code"] for item in errors(report.findings) if item["forceable"]]:
+    blocks = [wrap_text(report.get("summary", "")), format_done_table(report.get("done", [])), lines]
+    if codes := [item["code"] for item in errors(report.get("findings", [])) if item["forceable"]]:
         blocks.append(wrap_text(f"To reboot anyway: {commands.argument('force', *codes)}"))
     if manual_steps := [f"  {number}. {line}" for number, line in enumerate(node.get("by_hand", ()), 1)]:
         blocks.append(["With HA, by hand, in this order:", *manual_steps])

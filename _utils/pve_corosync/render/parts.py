@@ -7,7 +7,6 @@ from collections.abc import Mapping, Sequence
 from pve_corosync import commands
 from pve_corosync.findings import SEVERITIES, VERDICTS, errors, refusal
 from pve_corosync.render.progress import format_overrides
-from pve_corosync.render.report import Report, Verdict
 from pve_corosync.render.tables import (
     format_checklist_table,
     format_command_lines,
@@ -15,6 +14,7 @@ from pve_corosync.render.tables import (
     format_state_table,
     wrap_text,
 )
+from pve_corosync.report import BaseVerdict, Report
 from pve_corosync.texts import split_lines
 
 #: a group of lines; blocks are separated by a blank line.
@@ -24,13 +24,13 @@ Block = list[str]
 COVERED_BY_VERDICT = ("no-quorum", "cluster-split", "redundancy-lost", "quorate-halves", *VERDICTS)
 
 
-def format_verdict(verdict: Verdict) -> Block:
+def format_verdict(verdict: BaseVerdict) -> Block:
     """Render a verdict: its sentence, its command on separate lines, and any further notes."""
-    title = f"on {', '.join(verdict.on)}: " if verdict.on else "  "
-    command = format_command_lines(verdict.command, title)
-    text = wrap_text(verdict.text)
-    lines = command + text if verdict.kind == "waiting" else text + command
-    for note in verdict.also:
+    title = f"on {', '.join(verdict['on'])}: " if verdict.get("on") else "  "
+    command = format_command_lines(verdict.get("command", ""), title)
+    text = wrap_text(verdict.get("text", ""))
+    lines = command + text if verdict.get("kind") == "waiting" else text + command
+    for note in verdict.get("also") or ():
         lines += format_command_lines(note.strip()) if note.startswith("  ") else wrap_text(note)
     return lines
 
@@ -40,44 +40,47 @@ def format_report_verdict(report: Report, again: str = "") -> Block:
 
     :param again: the command that resumes the run once the verdict's problem is fixed.
     """
-    if not (verdict := report.verdict):
+    if not (verdict := report.get("verdict")):
         return []
     lines = format_verdict(verdict)
-    if again and verdict.kind == "read-only" and again != verdict.command:
+    if again and verdict.get("kind") == "read-only" and again != verdict.get("command"):
         lines += ["Then go on:", *format_command_lines(again)]
     return lines
 
 
 def format_headline(report: Report) -> Block:
     """Render the headline: the report's subject and summary."""
-    subject = report.cluster or f"corosync.{report.do}"
-    if report.layout:
-        subject += f", layout {report.layout}"
-    subject += format_overrides(report.skip, report.force)
-    phase = f"{report.phase}: " if "phase" in report.keys else ""
+    subject = report.get("cluster") or f"corosync.{report.get('do', '')}"
+    if report.get("layout"):
+        subject += f", layout {report['layout']}"
+    subject += format_overrides(report.get("skip", []), report.get("force", []))
+    phase = f"{report['phase']}: " if report.get("phase") else ""
     return wrap_text(f"{subject}: {phase}{format_summary(report)}")
 
 
 def format_summary(report: Report) -> str:
     """Return the summary; for a refusal, omit the reason if the findings below show it."""
-    if report.summary != refusal(report.findings, report.force) or _is_only_in_head(report):
-        return report.summary
+    summary = report.get("summary", "")
+    if summary != refusal(report.get("findings", []), report.get("force", [])) or _is_only_in_head(report):
+        return summary
     return refusal([])
 
 
 def _is_only_in_head(report: Report) -> bool:
     """Return whether the headline covers the only finding, as for an error before any cluster is queried."""
-    return not report.cluster and len(report.findings) == 1 and report.findings[0]["text"] in report.summary
+    findings = report.get("findings", [])
+    summary = report.get("summary", "")
+    return not report.get("cluster") and len(findings) == 1 and findings[0]["text"] in summary
 
 
 def _find_covered_codes(report: Report) -> set[str]:
     """Return the codes of the findings that the first lines already cover."""
     codes = {"attention"}
-    if report.verdict:
+    if verdict := report.get("verdict"):
         codes.update(COVERED_BY_VERDICT)
-        if report.verdict.kind == "dead-link":
+        if verdict.get("kind") == "dead-link":
             codes.add("link-dead")
-    if report.watch and report.watch.state == "silent":
+    if report.get("watch", {}).get("state") == "silent":
         codes.add("watch-unheard")
     return codes
 
@@ -86,7 +89,7 @@ def format_findings(report: Report, severities: Sequence[str] = SEVERITIES) -> B
     """Render the findings, each with its remedy below it."""
     covered = _find_covered_codes(report)
     lines = []
-    for item in report.findings:
+    for item in report.get("findings", []):
         is_error = item["severity"] == "error"
         if item["severity"] not in severities or (item["code"] in covered and not is_error):
             continue
@@ -109,7 +112,7 @@ def format_findings(report: Report, severities: Sequence[str] = SEVERITIES) -> B
 
 def format_next_steps(report: Report) -> Block:
     lines = []
-    for text in report.next:
+    for text in report.get("next", []):
         label, _colon, rest = text.partition(":")
         title = f"{label}:{' ' * (len(rest) - len(rest.lstrip()))}"
         lines += format_command_lines(rest.strip(), title) if rest else wrap_text(text)
@@ -117,23 +120,22 @@ def format_next_steps(report: Report) -> Block:
 
 
 def format_checklist(report: Report) -> Block:
-    if "checklist" not in report.keys:
+    if report.get("checklist") is None:
         return []
-    return format_checklist_table(report.checklist, not report.full)
+    return format_checklist_table(report["checklist"], not report.get("full"))
 
 
 def format_ha(report: Report) -> Block:
-    if not report.ha.get("text"):
-        return []
-    return wrap_text(f"HA: {report.ha['text']}", "    ")
+    text = report.get("ha", {}).get("text")
+    return wrap_text(f"HA: {text}", "    ") if text else []
 
 
 def format_final_state(report: Report) -> list[Block]:
     """Render the cluster's state after a failed run."""
-    if report.result != "failed" or not report.state:
+    if report.get("result") != "failed" or not report.get("state"):
         return []
-    state = ["the cluster is in this state now:", *format_state_table(report.state)]
-    return [state, format_matrix_table(report.matrix)]
+    state = ["the cluster is in this state now:", *format_state_table(report["state"])]
+    return [state, format_matrix_table(report.get("matrix", {}))]
 
 
 def format_diffs(report: Report) -> list[Block]:
@@ -146,11 +148,12 @@ def format_diffs(report: Report) -> list[Block]:
 
 def collect_diffs(report: Report) -> dict[str, str]:
     """Return the planned or applied diffs: of the links, or else of /etc/hosts and datacenter.cfg."""
-    hosts = report.changes.get("diffs") or {}
+    changes = report.get("changes", {})
+    hosts = changes.get("diffs") or {}
     file_diffs = {f"/etc/hosts of {node}": diff for node, diff in hosts.items()}
-    if datacenter := report.changes.get("datacenter"):
+    if datacenter := changes.get("datacenter"):
         file_diffs["datacenter.cfg of the cluster"] = datacenter
-    return group_diffs(report.diffs or file_diffs)
+    return group_diffs(report.get("diffs") or file_diffs)
 
 
 def group_diffs(diffs: Mapping[str, str]) -> dict[str, str]:
@@ -168,8 +171,8 @@ def group_diffs(diffs: Mapping[str, str]) -> dict[str, str]:
 
 def format_failure(text: str, report: Report, again: str) -> Block:
     """Render a failure and the next command; for a refusal the remedy, as a retry would be refused too."""
-    item = next(iter(errors(report.findings)), None)
-    if report.result != "refused" or not item or not item["remedy"]:
+    item = next(iter(errors(report.get("findings", []))), None)
+    if report.get("result") != "refused" or not item or not item["remedy"]:
         return [*wrap_text(f"{text}. Go on:"), *format_command_lines(again)]
     if item.get("command"):
         return [*wrap_text(f"{text}. Next:"), *format_command_lines(item["command"])]

@@ -3,14 +3,13 @@
 from __future__ import annotations
 
 import time
-from dataclasses import replace
-from typing import Any
+from typing import Any, cast
 
 from pve_corosync import timespec
-from pve_corosync.render import parts, screen
+from pve_corosync.render import format_report, parts
 from pve_corosync.render.parts import Block
-from pve_corosync.render.report import Report
 from pve_corosync.render.tables import WIDTH, format_command_lines, limit_width, wrap_text
+from pve_corosync.report import BriefReport, Report, normalize_report
 from pve_corosync.texts import clean
 
 #: the width of a state comment, which Salt indents by 14 columns.
@@ -28,21 +27,22 @@ NOT_CHECKED = "a test run does not ask for it"
 # ---- highstate ---------------------------------------------------------------------------------------------
 
 
-def format_comment(row: dict[str, Any]) -> str:
+def format_comment(report: Any) -> str:
     """Return the report of ``corosync.apply`` on a node as the comment of its state."""
-    report = Report.read(row)
+    report = normalize_report(report)
+    findings = report.get("findings", [])
     with limit_width(COMMENT_WIDTH):
-        lines = parts.format_report_verdict(report) + wrap_text(report.summary)
-        problems = [item for item in report.findings if item["severity"] == "error"]
-        if report.result not in ("waiting", "failed", "refused"):
-            lines = format_pinned_layout(report.away) + lines
+        lines = parts.format_report_verdict(report) + wrap_text(report.get("summary", ""))
+        problems = [item for item in findings if item["severity"] == "error"]
+        if report.get("result") not in ("waiting", "failed", "refused"):
+            lines = format_pinned_layout(report.get("away")) + lines
         elif not problems:
-            problems = [item for item in report.findings if item["severity"] == "warning"]
+            problems = [item for item in findings if item["severity"] == "warning"]
         for item in problems:
             command = item.get("command")
             lines += wrap_text(item["text"])
             lines += format_command_lines(command, "-> ") if command else wrap_text(f"-> {item['remedy']}")
-        if report.result != "test":
+        if report.get("result") != "test":
             lines += parts.format_next_steps(report)
         return "\n".join(map(clean, lines))
 
@@ -80,26 +80,27 @@ def wrap_comment(text: str) -> str:
 # ---- an orchestration --------------------------------------------------------------------------------------
 
 
-def shorten_report(row: dict[str, Any]) -> dict[str, Any]:
+def shorten_report(report: Any) -> BriefReport:
     """Return the text of a report with its most important keys, for the output of an orchestration."""
-    report = Report.read(row)
-    short: dict[str, Any] = {key: row[key] for key in BRIEF_KEYS if key in row}
-    steps = report.done
-    if not steps and report.result == "test":
-        steps = report.steps
-    short["steps"] = [step["text"] for step in steps if step.get("ok", True) and step.get("changed", True)]
+    report = normalize_report(report)
+    short = cast(BriefReport, {key: report.get(key) for key in BRIEF_KEYS if key in report})
+    done = report.get("done", [])
+    if not done and report.get("result") == "test":
+        short["steps"] = [step["text"] for step in report.get("steps", [])]
+    else:
+        short["steps"] = [row["text"] for row in done if row.get("ok", True) and row.get("changed", True)]
     if diffs := parts.collect_diffs(report):
         short["diffs"] = diffs
-    if later := report.changes.get("later"):
+    if later := report.get("changes", {}).get("later"):
         short["later"] = later
-    if not report.command or report.result == "interrupted":  # not shown as a state comment
-        return short | {"report": "\n".join(screen(report))}
+    if not report.get("command") or report.get("result") == "interrupted":  # not shown as a state comment
+        return short | {"report": "\n".join(format_report(report))}
     # the diffs are shown in the state's changes
-    text = screen(replace(report, diffs={}, changes={}), COMMENT_WIDTH)
+    text = format_report(report | {"diffs": {}, "changes": {}}, COMMENT_WIDTH)
     return short | {"end": format_ending(report), "report": "\n".join(text)}
 
 
-def build_function_result(report: dict[str, Any], function: str) -> dict[str, Any]:
+def build_function_result(report: Any, function: str) -> dict[str, Any]:
     """Return the state result of a runner function, without ``name``.
 
     :param report: from :func:`shorten_report`.
@@ -114,7 +115,7 @@ def build_function_result(report: dict[str, Any], function: str) -> dict[str, An
     return ret
 
 
-def build_phase_result(report: dict[str, Any] | None, phase: str) -> dict[str, Any]:
+def build_phase_result(report: Any, phase: str) -> dict[str, Any]:
     """Return the state result of one failover phase, without ``name``.
 
     The full report is shown in the first phase that failed, or else in the last phase.
@@ -154,27 +155,30 @@ def format_ending(report: Report) -> list[str]:
 
     :param report: its ``command`` finishes the orchestration.
     """
-    if report.open and not report.retcode:  # shown last only if no later state runs
-        stopped = f"{report.cluster}: STOPPED HALF-WAY, not carried out: {', '.join(report.open)}"
-        return parts.format_failure(stopped, report, report.command)
-    if report.verdict:
-        return parts.format_report_verdict(report, report.command)
-    if report.result == "test":
-        return ["Nothing was changed. To do it:", *format_command_lines(report.command)]
-    name = report.cluster or "corosync"
-    text = report.summary or report.result
-    if report.retcode:
+    command = report.get("command", "")
+    cluster = report.get("cluster", "")
+    if report.get("open") and not report.get("retcode"):  # shown last only if no later state runs
+        stopped = f"{cluster}: STOPPED HALF-WAY, not carried out: {', '.join(report['open'])}"
+        return parts.format_failure(stopped, report, command)
+    if report.get("verdict"):
+        return parts.format_report_verdict(report, command)
+    if report.get("result") == "test":
+        return ["Nothing was changed. To do it:", *format_command_lines(command)]
+    name = cluster or "corosync"
+    function = report.get("do", "")
+    text = report.get("summary") or report.get("result", "")
+    if report.get("retcode"):
         phases = {"apply": "links", "verify": "exit checklist"}
-        phase = report.failed or report.phase or phases.get(report.do, report.do)
-        return parts.format_failure(f"{name}, {phase}: {text}", report, report.command)
-    if not report.checklist or report.do not in ("apply", "restart", "verify"):
+        phase = report.get("failed") or report.get("phase") or phases.get(function, function)
+        return parts.format_failure(f"{name}, {phase}: {text}", report, command)
+    checklist = report.get("checklist")
+    if not checklist or function not in ("apply", "restart", "verify"):
         return wrap_text(f"{name}: {text}.")
-    remedies = [
-        item["remedy"] for item in report.findings if item["severity"] == "warning" and item["remedy"]
-    ]
-    if all(item["ok"] for item in report.checklist):
-        text = f"all {len(report.checklist)} checks passed"
-    lines = wrap_text(f"{name} is on {report.layout}, {text}")
+    findings = report.get("findings", [])
+    remedies = [item["remedy"] for item in findings if item["severity"] == "warning" and item["remedy"]]
+    if all(item["ok"] for item in checklist):
+        text = f"all {len(checklist)} checks passed"
+    lines = wrap_text(f"{name} is on {report.get('layout', '')}, {text}")
     if remedies:
         lines += wrap_text(f"Open: {remedies[0]}")
     return lines

@@ -10,6 +10,8 @@ import textwrap
 from collections.abc import Iterable, Iterator, Sequence
 from typing import Any
 
+from pve_corosync.report import ChecklistItem, DoneRow
+
 WIDTH = 80
 _CURRENT_WIDTH = contextvars.ContextVar("room", default=WIDTH)
 #: the minimum width to which a column is shrunk.
@@ -230,8 +232,8 @@ def summarize_wait(wait: dict) -> str:
     return "; ".join(parts) or "version"
 
 
-def format_done_table(done: Iterable[dict]) -> list[str]:
-    """Return the table of executed steps, from the rows of ``run.run.Run.add_row``."""
+def format_done_table(done: Iterable[DoneRow]) -> list[str]:
+    """Return the table of executed steps."""
     rows = []
     for row in done:
         failed_nodes = ", ".join(name for name, text in sorted(row["nodes"].items()) if text != "ok")
@@ -265,12 +267,12 @@ def format_probe_table(results: Iterable[dict]) -> list[str]:
     return format_table(("link", "network", "UDP", "directions", "latency", "MTU"), rows)
 
 
-def label_check(row: dict) -> str:
+def label_check(row: ChecklistItem) -> str:
     """Return the display name of a checklist item."""
     return CHECK_LABELS.get(row["item"], row["item"])
 
 
-def format_checklist_table(items: Sequence[dict], fold_passed: bool = False) -> list[str]:
+def format_checklist_table(items: Sequence[ChecklistItem], fold_passed: bool = False) -> list[str]:
     """Return the exit checklist, failed checks first; ``fold_passed`` folds the passed ones into one line."""
     failed = [item for item in items if not item["ok"]]
     passed = [item for item in items if item["ok"]]

@@ -1,0 +1,289 @@
+"""The report that every command returns, from the run that fills it to the screen that shows it.
+
+A report is a plain dict, because Salt transmits it. Its keys are public: add new ones, and never rename one.
+Every key is optional, as it depends on the command and on the release that wrote the report.
+
+mypy checks the keys of subscripts and of ``get``, but not of ``in``. Test for a key with ``get``.
+"""
+
+from __future__ import annotations
+
+from typing import Any, TypedDict, cast
+
+from pve_corosync.findings import Finding
+
+#: the rows of a table that has no type of its own.
+Rows = list[dict[str, Any]]
+
+
+class BaseVerdict(TypedDict, total=False):
+    """The state of a cluster in one sentence, and the command to run."""
+
+    kind: str
+    ok: bool  #: False if the operator must act
+    text: str
+    command: str
+    also: list[str]  #: further notes; a line that begins with two spaces is a command
+    on: list[str]  #: the nodes on whose consoles to run the command
+
+
+class Verdict(BaseVerdict, total=False):
+    """The diagnosis of one cluster."""
+
+    next: dict[str, Any]  #: the forecast of the next outage, while there is quorum
+    failover: dict[str, Any]  #: the pillar of ``orch.failover``, if the command is a failover
+
+
+class DoneRow(TypedDict, total=False):
+    """One executed step or other action of a run."""
+
+    number: int | str
+    text: str
+    ok: bool
+    seconds: float
+    nodes: dict[str, str]  #: ``{node: "ok" or the error}``
+    changed: bool  #: False if the action only checked something
+    late: dict[str, str]  #: the former ``nodes`` of a step that completed after its timeout
+
+
+class PhaseRow(TypedDict):
+    """The result of one phase of a failover."""
+
+    phase: str
+    result: str
+    summary: str
+    seconds: float | None
+    retcode: int
+    changed: list[str]  #: the texts of the actions that changed something
+
+
+class _ChecklistItem(TypedDict):
+    item: str
+    ok: bool
+    seen: str
+    expected: str
+
+
+class ChecklistItem(_ChecklistItem, total=False):
+    """One check of the exit checklist."""
+
+    unasked: list[str]  #: the nodes that did not respond, if nothing else is wrong
+    unknown: bool  #: the check could not be made; ``seen`` has the reason
+    where: list[str]  #: the nodes on which the check fails; for a link, its ends
+
+
+class HaAction(TypedDict, total=False):
+    """The effect of a run on HA."""
+
+    action: str
+    text: str
+
+
+class Confirmation(TypedDict):
+    """The rollback that follows unless the operator confirms the run."""
+
+    seconds: float
+    layout: str
+    command: str
+
+
+class Changes(TypedDict, total=False):
+    """The changes of the phases after the links."""
+
+    hosts: list[str]  #: the nodes whose /etc/hosts changes
+    restart: list[str]  #: the nodes on which pve-cluster restarts
+    diffs: dict[str, str]  #: ``{node: diff of /etc/hosts}``
+    datacenter: str  #: the diff of datacenter.cfg
+    later: dict[str, str]  #: ``{phase: forecast}``, in a dry run
+
+
+class WatchStatus(TypedDict, total=False):
+    """The status of a cluster's watch."""
+
+    state: str  #: ``off``, ``silent``, ``paused``, ``reports``, ``armed`` or ``blocked``
+    armed: bool
+    text: str
+    last_check: str  #: the last decision as text, with its age
+    policy: dict[str, Any] | None  #: None if the pillar has no watch
+    paused_s: float
+    failovers: int  #: in the last 24 hours
+    last: dict[str, Any] | None  #: the last failover or failback
+    said: dict[str, Any] | None  #: the last reported decision
+    goal: dict[str, Any] | None
+
+
+class ClusterRow(BaseVerdict, total=False):
+    """One cluster of the fleet, with its verdict."""
+
+    cluster: str
+    answers: int  #: the number of nodes that responded
+    nodes: int
+    quorate: int
+    votes: str
+    dead: list[int]  #: the links that are down
+    in_force: list[str]
+    wanted: str | None
+    planned: dict[str, Any] | None
+    drift: bool | None  #: the config files differ from each other or from the running config
+    since: float | None
+    watch: WatchStatus | None  #: None if unknown
+    next: dict[str, Any] | None
+    failover: dict[str, Any] | None
+    advice: list[str]  #: the codes of recommendations
+
+
+class PastRun(TypedDict, total=False):
+    """The summary of a run's journal."""
+
+    does: str  #: the runner function that repeats the run; ``apply`` for a run to a layout
+    node: str | None
+    jid: str
+    cluster: str
+    layout: str
+    by: str  #: "" if the journal lacks it, as in earlier releases
+    command: str  #: "" likewise
+    result: str
+    seconds: float | None
+    begun: str  #: the local time as text
+    begun_at: float
+    ended_at: float | None
+    codes: list[str]
+    summary: str
+    phases: Rows
+    notes: Rows  #: the whole journal, if requested
+
+
+class Report(TypedDict, total=False):
+    """The report of a command. :func:`normalize_report` puts the keys of a run in this order."""
+
+    cluster: str
+    layout: str
+    jid: str
+    skip: list[str]
+    force: list[str]
+    do: str  #: the name of the Salt function
+    phase: str
+    node: str
+    result: str  #: of a run, a ``results.Result``
+    retcode: int
+    summary: str
+    findings: list[Finding]
+    done: list[DoneRow]
+    seconds: dict[str, float]
+    next: list[str]  #: the operator's next steps
+    state: Rows  #: the final state of the nodes
+    matrix: dict[str, Any]  #: the state of each link between two nodes
+    checklist: list[ChecklistItem]
+    ha: HaAction
+
+    # a plan
+    path: str
+    complete: bool
+    expected_loss_s: float
+    from_version: int | None
+    to_version: int | None
+    partitions: list[list[str]]
+    steps: Rows
+    diffs: dict[str, str]
+
+    # a run to a layout
+    first: Report | list[str]  #: the outcome of the first plan; in ``corosync.ready``, the nodes to reboot
+    before: list[Finding]  #: findings on the state before the run
+    left: int  #: the number of unfinished steps, if quorum is back anyway
+    back: dict[str, Any]  #: an excerpt of the rollback's report
+    confirm: Confirmation
+    rings: list[str]
+    without_quorum: dict[str, float]
+    away: dict[str, Any] | None  #: the pinned layout that highstate keeps, and the failback command
+    joined: list[str]
+
+    # a phase after the links, and the rehearsal
+    primary: dict[str, Any]
+    changes: Changes
+    services: dict[str, Any]
+    certificates: dict[str, Any]
+    jobs: Rows
+    links: dict[Any, Any]
+    ways: Rows  #: the link tests, one for each direction
+    untested: list[str]
+    layouts: list[str]  #: the rehearsed layouts
+
+    # membership operations
+    guests: int
+    nodes: dict[str, Any]
+
+    # the end of a run
+    verdict: Verdict
+    phases: list[PhaseRow]
+    failed: str  #: the phase that failed
+    open: list[str]  #: the remaining phases
+    again: str  #: the command that resumes the run
+    command: str  #: finishes an orchestration; for a fleet, fails over all clusters that need it
+    full: bool  #: show the passed checks, too
+    outputter: str
+
+    # corosync.status
+    in_force: list[str]  #: the active layouts
+    wanted: str
+    planned: dict[str, Any] | None  #: the planned failover
+    observed: dict[str, Any]
+    networks: dict[str, dict[str, str]]
+    traffic: Rows  #: the links that Corosync sends on
+
+    # corosync.status on a node
+    corosync: str
+    versions: dict[str, int | None]
+    quorate: bool | None
+    pve_writable: bool | None
+    busy: dict[str, Any] | None
+    problems: list[Any]
+
+    # the watch
+    watch: WatchStatus
+    decision: dict[str, Any]
+    times: dict[str, float]
+
+    # several clusters
+    clusters: list[Any]  #: a :class:`ClusterRow` each; in ``corosync.many``, the result of each run
+    needed: list[str]
+    advised: list[str]
+    unanswered: list[str]
+    orchestration: str
+
+    # past runs
+    runs: list[PastRun]
+    run: str
+    file: str
+    text: str
+
+    # corosync.about
+    version: str
+    salt: str
+    code: str
+    states: str | None
+    manual: str | None
+    alerts: str | None
+    example: str | None
+
+
+class BriefReport(TypedDict, total=False):
+    """The text of a report with its main keys, which ``brief=True`` returns to an orchestration."""
+
+    cluster: str
+    layout: str
+    jid: str
+    result: str
+    retcode: int
+    phases: list[PhaseRow]
+    open: list[str]
+    steps: list[str]  #: the texts of the steps that change something
+    diffs: dict[str, str]
+    later: dict[str, str]
+    end: list[str]  #: the last lines of the orchestration's output
+    report: str
+
+
+def normalize_report(report: Report) -> Report:
+    """Return a copy without None values, and with the keys in the order that ``--out=json`` shows."""
+    values = {key: report.get(key) for key in Report.__annotations__}
+    return cast(Report, {key: value for key, value in values.items() if value is not None})
