@@ -92,13 +92,18 @@ def said(lab, code):
 
 
 def acted(lab, act):
-    """Wait until the watch has gone a whole way, and return what it says then."""
+    """Wait until the watch has completed a failover or failback, and return its status.
 
-    def done():
-        last = _kept(lab).get("last") or {}
-        return last.get("ok") and last.get("do") == act
+    If it gives up instead, fail at once with the report of its last try.
+    """
 
-    wait_for(done, 240, every=1, what=f"the end of {act}")
+    def find_last_try():
+        state = _kept(lab)
+        last = state.get("last") or {}
+        return last.get("do") == act and (last["ok"] or not state.get("goal")) and last
+
+    last = wait_for(find_last_try, 240, every=1, what=f"the end of {act}")
+    assert last["ok"], lab.salt_run("corosync.report").stdout + lab.salt_run("corosync.verify").stdout
     return watch(lab)
 
 
