@@ -16,9 +16,10 @@ import time
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 from html import escape
-from typing import Any
+from typing import Any, Literal
 
 from pve_corosync.cluster import compat
+from pve_corosync.cluster.step_outcome import StepOutcome, decode_outcome
 from pve_corosync.findings import INFO
 from pve_corosync.history import journal
 from pve_corosync.messages import pluralize
@@ -31,9 +32,10 @@ from pve_corosync.results import BROKEN_OFF, UNDER_WAY, UNSUCCESSFUL
 Line = dict[str, Any]
 #: (from, to, state) in seconds since the start of the run; the state is None if it is not known.
 Span = tuple[float, float, bool | None]
+LaneKey = Literal["quorate", "writable"]
 
 #: what the lanes of a node show: key in the state and in the outcomes -> its name on the page.
-LANES = {"quorate": "quorum", "writable": "/etc/pve"}
+LANES: dict[LaneKey, str] = {"quorate": "quorum", "writable": "/etc/pve"}
 #: what is left to do of a run without an end.
 GO_ON = "Run salt-run corosync.status: it names the command that continues. Why: the run was interrupted"
 
@@ -220,9 +222,9 @@ def _samples(notes: list[Line]) -> dict[str, dict[str, list[tuple[float, bool | 
     measured: set[str] = set()
     for note in notes:
         for _node, outcome in _outcomes(note):
-            measured.update(_mapping(outcome.get("seconds")))
+            measured.update(outcome["seconds"])
 
-    def add(node: str, key: str, at: float, state: bool | None) -> None:
+    def add(node: str, key: LaneKey, at: float, state: bool | None) -> None:
         lane = samples.setdefault(node, {name: [] for name in LANES.values()})[LANES[key]]
         lane.append((max(at, lane[-1][0]) if lane else at, state))
 
@@ -234,9 +236,9 @@ def _samples(notes: list[Line]) -> dict[str, dict[str, list[tuple[float, bool | 
         start = note["at"] if "act" in note else start
         for node, outcome in _outcomes(note):
             for key in LANES:
-                state = _mapping(outcome.get("seen")).get(key)
-                after = _mapping(outcome.get("seconds")).get(key)
-                if state is True and isinstance(after, (int, float)):
+                state = outcome["seen"].get(key)
+                after = outcome["seconds"].get(key)
+                if state is True and after is not None:
                     # from the start of its call, which took its time to get there
                     since = min(note["at"], start + (outcome.get("delivery_s") or 0.0) + after)
                     lost = outcome.get("without_quorum_s") if key == "quorate" else None
@@ -249,9 +251,9 @@ def _samples(notes: list[Line]) -> dict[str, dict[str, list[tuple[float, bool | 
     return samples
 
 
-def _outcomes(note: Line) -> list[tuple[str, Line]]:
+def _outcomes(note: Line) -> list[tuple[str, StepOutcome]]:
     rows = _mapping(note.get("outcomes")).items()
-    return [(node, outcome) for node, outcome in rows if isinstance(outcome, dict)]
+    return [(node, outcome) for node, row in rows if (outcome := decode_outcome(row))]
 
 
 def _merge_checklists(notes: list[Line]) -> list[ChecklistItem]:

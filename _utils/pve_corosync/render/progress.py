@@ -24,18 +24,19 @@ def format_line(text: str, seconds: float, now: float | None = None) -> str:
     return "\n".join(wrap_text(text.strip(), " " * (len(head + indent) + 2), head + indent)) or head
 
 
-def format_response(name: str, outcome: Any, failures: list[str]) -> str:
-    """Format the progress line for a node's response to a step: an outcome or an error message.
+def format_step_error(name: str, text: str) -> str:
+    """Format the progress line for a node that gave an error in place of a step's outcome."""
+    lines = clean(text).strip().splitlines() or ["an empty answer"]
+    return f"  {name}: {lines[-1]}"
 
-    :param failures: descriptions of the outcome's failures; [] on success.
+
+def format_step_outcome(name: str, seconds: dict[str, float], failures: list[str]) -> str:
+    """Format the progress line for a node's outcome of a step.
+
+    :param seconds: of the outcome. :param failures: descriptions of its failures; [] on success.
     """
-    if not isinstance(outcome, dict):
-        lines = clean(str(outcome)).strip().splitlines() or ["an empty answer"]
-        return f"  {name}: {lines[-1]}"
     milestones = ("connected", "quorate", "writable", "version")
-    durations = sorted(
-        (value, key) for key, value in (outcome.get("seconds") or {}).items() if key in milestones
-    )
+    durations = sorted((value, key) for key, value in seconds.items() if key in milestones)
     times = ", ".join(f"{key} {value:.2f} s" for value, key in durations)
     result = f"FAILED: {clean('; '.join(failures))}" if failures else "ok"
     return f"  {name}: {result}" + (f" ({times})" if times else "")

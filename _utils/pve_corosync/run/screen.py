@@ -6,6 +6,7 @@ from collections.abc import Callable, Collection
 from typing import Any
 
 from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.cluster.step_outcome import StepOutcome, decode_outcome
 from pve_corosync.messages import format_message
 from pve_corosync.render import progress
 from pve_corosync.run.backend import MasterBackend, Observation
@@ -138,23 +139,21 @@ class ScreenBackend:
         grace: float | None = None,
     ) -> dict[str, dict]:
         def listen(name: str, event: dict) -> None:
-            self._tell_what_is_back(event.get("return"))
+            if outcome := decode_outcome(event.get("return")):
+                self._tell_what_is_back(outcome)
             if on_response:
                 on_response(name, event)
 
         listener = listen if function in STEP else on_response
         return self.backend.call_nodes(names, function, kwarg, wait, listener, grace=grace)
 
-    def _tell_what_is_back(self, outcome: Any) -> None:
+    def _tell_what_is_back(self, outcome: StepOutcome) -> None:
         """Announce that quorum is back and that /etc/pve is writable, as soon as one node reports it."""
-        if not isinstance(outcome, dict):
-            return
         lost = self.quorum_lost or outcome.get("without_quorum_s")
-        if lost and not self.quorum_back and (outcome.get("seen") or {}).get("quorate") is True:
+        if lost and not self.quorum_back and outcome["seen"].get("quorate") is True:
             self.quorum_back = self.screen.passed()
             self.screen.line(format_message("quorum-back", seconds=self.quorum_back))
         # rely on a step's write test: the mode bits show writable some seconds too early
-        written = (outcome.get("seconds") or {}).get("writable") is not None
-        if written and self.quorum_back and not self.writes_back:
+        if "writable" in outcome["seconds"] and self.quorum_back and not self.writes_back:
             self.writes_back = self.screen.passed()
             self.screen.line(format_message("writes-back", seconds=self.writes_back))

@@ -101,10 +101,13 @@ class StepCall:
         if isinstance(outcome, str) and isinstance(value, dict) and value.get("under_way"):
             self.running.add(name)
             return
-        missing = []
-        if isinstance(outcome, dict):
-            work_s = (outcome.get("seconds") or {}).get("total") or 0.0
-            outcome["delivery_s"] = round(max(0.0, self.backend.elapsed() - self.started - work_s), 2)
-            missing = outcomes.missing(name, self.step, outcome, self.phase)
         self.outcomes[name] = outcome
-        self.backend.report_progress(progress.format_response(name, outcome, missing))
+        if isinstance(outcome, str):
+            self.backend.report_progress(progress.format_step_error(name, outcome))
+            return
+        work_s = (outcome.get("seconds") or {}).get("total") or 0.0
+        outcome["delivery_s"] = round(max(0.0, self.backend.elapsed() - self.started - work_s), 2)
+        missing = outcomes.missing(name, self.step, outcome, self.phase)
+        self.backend.report_progress(
+            progress.format_step_outcome(name, outcome.get("seconds") or {}, missing)
+        )

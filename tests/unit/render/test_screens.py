@@ -228,11 +228,11 @@ def test_progress_and_answers():
     assert command in progress.format_line("the report is lost, it is in the journal: " + command, 1.5, now=0)
     line = progress.format_line("step 1/5", 1.234, now=0)
     assert line.endswith("   1.23s  step 1/5") and line[2] == ":"
-    good = {"seconds": {"quorate": 0.9, "version": 0.05, "write": 0.01, "total": 1.0}}
-    assert progress.format_response("pve1", good, []) == "  pve1: ok (version 0.05 s, quorate 0.90 s)"
-    assert progress.format_response("pve1", {}, ["not quorate"]) == "  pve1: FAILED: not quorate"
-    assert progress.format_response("pve1", "Traceback\nboom", []) == "  pve1: boom"
-    assert progress.format_response("pve1", "", []) == "  pve1: an empty answer"
+    seconds = {"quorate": 0.9, "version": 0.05, "write": 0.01, "total": 1.0}
+    assert progress.format_step_outcome("pve1", seconds, []) == "  pve1: ok (version 0.05 s, quorate 0.90 s)"
+    assert progress.format_step_outcome("pve1", {}, ["not quorate"]) == "  pve1: FAILED: not quorate"
+    assert progress.format_step_error("pve1", "Traceback\nboom") == "  pve1: boom"
+    assert progress.format_step_error("pve1", "") == "  pve1: an empty answer"
 
 
 def test_the_watch_shows_what_it_did_last_and_whether_it_has_looked_at_all():
@@ -313,8 +313,8 @@ def test_no_control_character_reaches_the_terminal():
             "\n"
         }
     assert progress.format_line(EVIL, 1.0, 0).endswith("  a31mb")
-    assert progress.format_response("pve1", EVIL, []) == "  pve1: a31mb"
-    lacking = progress.format_response("pve1", {"ok": False}, [EVIL])
+    assert progress.format_step_error("pve1", EVIL) == "  pve1: a31mb"
+    lacking = progress.format_step_outcome("pve1", {}, [EVIL])
     assert lacking == "  pve1: FAILED: a31mb"
 
 
