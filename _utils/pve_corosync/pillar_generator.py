@@ -28,6 +28,7 @@ from pve_corosync.pillar.validation import NETWORK_NAME
 from pve_corosync.plan import planner
 from pve_corosync.render import tables
 from pve_corosync.rules import links
+from pve_corosync.texts import parse_integer
 
 _PLACE = re.compile(r"corosync(?::[\w.-]+)+")
 #: the layout that adoption finds in force.
@@ -301,7 +302,7 @@ class _Export:
         self.notes.append(format_message("note-device"))
         ids = {row["nodeid"]: name for name, row in self.rows.items()}
         chosen = conf.get("net.tie_breaker", "lowest")
-        prefer = ids[max(ids)] if chosen == "highest" else ids.get(link_options.whole(chosen))
+        prefer = ids[max(ids)] if chosen == "highest" else ids.get(parse_integer(chosen))
         return {"device": {"host": ip.canonical(host)} | ({"prefer": prefer} if prefer else {})}
 
     def options(self, number: int) -> dict[str, Any]:

@@ -1,4 +1,4 @@
-"""Texts fit for a terminal, and parts of sentences. Pure."""
+"""Text helpers: cleaning for a terminal, lines, numbers, and parts of sentences. Pure."""
 
 from __future__ import annotations
 
@@ -28,6 +28,20 @@ def split_lines(text: str) -> list[str]:
     if not lines[-1]:
         lines.pop()
     return [line.removesuffix("\r") for line in lines]
+
+
+def parse_integer(value: Any) -> int | None:
+    """Return a whole number given as int or as digits, or None for anything else.
+
+    :param value: int or str; bool is refused, because YAML makes it of ``yes``.
+    """
+    if isinstance(value, bool):
+        return None
+    if isinstance(value, int):
+        return int(value)
+    if isinstance(value, str) and value.isascii() and value.isdigit():
+        return int(value)
+    return None
 
 
 def lasting(seconds: float) -> str:

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from pve_corosync.pillar.link_options import whole
+from pve_corosync.texts import parse_integer
 
 DEFAULT_TOKEN = 3000  # corosync >= 3.1.0
 DEFAULT_COEFFICIENT = 650  # for each node above two
@@ -18,15 +18,15 @@ MIN_PING_TIMEOUT = 200
 
 def token_timeout(totem: dict[str, Any], nodes: int) -> int:
     """Return the token timeout: the configured one plus the coefficient for each node above two."""
-    configured = whole(totem.get("token"))
-    coefficient = whole(totem.get("token_coefficient"))
+    configured = parse_integer(totem.get("token"))
+    coefficient = parse_integer(totem.get("token_coefficient"))
     base = configured or DEFAULT_TOKEN  # 0 stands for the default
     return base + (DEFAULT_COEFFICIENT if coefficient is None else coefficient) * max(0, nodes - 2)
 
 
 def consensus_timeout(totem: dict[str, Any], token: int) -> int:
     """Return the consensus timeout: the configured one, else 1.2 times the token timeout."""
-    return whole(totem.get("consensus")) or token * 6 // 5
+    return parse_integer(totem.get("consensus")) or token * 6 // 5
 
 
 def ping_timeout(options: dict[str, Any], token: int) -> int:
@@ -34,5 +34,5 @@ def ping_timeout(options: dict[str, Any], token: int) -> int:
 
     :param options: the link's options, with the keys of corosync.conf.
     """
-    pongs = whole(options.get("knet_pong_count")) or DEFAULT_PONG_COUNT
-    return whole(options.get("knet_ping_timeout")) or token // pongs
+    pongs = parse_integer(options.get("knet_pong_count")) or DEFAULT_PONG_COUNT
+    return parse_integer(options.get("knet_ping_timeout")) or token // pongs

@@ -9,7 +9,7 @@ from __future__ import annotations
 from pve_corosync.cluster import effective_layout
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.node import Node
-from pve_corosync.pillar.link_options import whole
+from pve_corosync.texts import parse_integer
 
 
 def find_traffic_links(cluster: Cluster) -> list[dict[str, object]]:
@@ -35,4 +35,4 @@ def _choose_links(node: Node, peer: str) -> list[int]:
 
 def _get_priority(node: Node, number: int) -> int:
     """Return the priority of a link; Corosync turns 0, and none, into 1."""
-    return whole(node.interfaces.get(number, {}).get("knet_link_priority")) or 1
+    return parse_integer(node.interfaces.get(number, {}).get("knet_link_priority")) or 1

@@ -8,7 +8,8 @@ from typing import NamedTuple
 from pve_corosync.addresses import canonical
 from pve_corosync.conf.document import Document
 from pve_corosync.pillar.layout import Layout, Link
-from pve_corosync.pillar.link_options import DEFAULT_PORT, whole
+from pve_corosync.pillar.link_options import DEFAULT_PORT
+from pve_corosync.texts import parse_integer
 
 
 class Addresses(tuple):
@@ -46,7 +47,7 @@ def signature(number: int, addresses: dict[str, str], options: dict[str, str]) -
     :param addresses: ``{node: address}``. :param options: keys of corosync.conf.
     """
     rows = Addresses(sorted((node, canonical(a)) for node, a in addresses.items()))
-    port = whole(options.get("mcastport"))
+    port = parse_integer(options.get("mcastport"))
     text = "" if port in (None, DEFAULT_PORT + number) else str(port)
     return Signature(rows, text, str(options.get("knet_transport") or "udp"))
 

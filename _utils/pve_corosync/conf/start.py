@@ -14,7 +14,7 @@ from typing import Any, NamedTuple
 from pve_corosync import timers
 from pve_corosync.conf import grammar
 from pve_corosync.conf.document import parse
-from pve_corosync.pillar.link_options import whole
+from pve_corosync.texts import parse_integer
 
 VOTEQUORUM = "corosync_votequorum"
 #: the quorum providers that Corosync knows; ykd counts no votes.
@@ -69,8 +69,8 @@ def _check_votequorum(quorum: dict[str, str], votes: list[int], device: dict[str
     problems = [
         Obstacle(f"quorum.{key}", "beside-device") for key in INCOMPATIBLE_WITH_DEVICE if key in enabled
     ]
-    expected = whole(quorum.get("expected_votes"))
-    device_votes = whole(device.get("votes"))
+    expected = parse_integer(quorum.get("expected_votes"))
+    device_votes = parse_integer(device.get("votes"))
     if expected and (device_votes is None or device_votes and expected - device_votes < 2):
         problems.append(Obstacle("quorum.expected_votes", "expected-votes", {"value": expected}))
     elif device_votes is None and set(votes) != {1}:
@@ -83,7 +83,9 @@ def _check_ping_timeouts(links: dict[int, dict[str, str]], token: int) -> list[O
     problems = []
     for number, options in links.items():
         if (timeout := timers.ping_timeout(options, token)) < timers.MIN_PING_TIMEOUT:
-            explicit = [key for key in ("knet_ping_timeout", "knet_pong_count") if whole(options.get(key))]
+            explicit = [
+                key for key in ("knet_ping_timeout", "knet_pong_count") if parse_integer(options.get(key))
+            ]
             if not explicit:
                 return [Obstacle("totem.token", "token", {"timeout": timeout})]
             values = {"link": number, "timeout": timeout}

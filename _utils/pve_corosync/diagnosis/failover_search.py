@@ -20,9 +20,9 @@ from pve_corosync.cluster.topology import Topology
 from pve_corosync.conf.start import list_enabled_options
 from pve_corosync.findings import Finding, errors
 from pve_corosync.pillar.layout import Layout
-from pve_corosync.pillar.link_options import whole
 from pve_corosync.plan import planner
 from pve_corosync.plan.plan import Plan
+from pve_corosync.texts import parse_integer
 
 #: errors that skipping the nodes they name does not resolve.
 CLUSTER_WIDE_ERRORS = (
@@ -114,7 +114,7 @@ def _find_skippable(cluster: Cluster) -> set[str]:
     quorum = cluster.view.quorum
     total = sum(cluster.votes().values())
     expected = [node.quorum.get("expected") for node in cluster.nodes.values()]
-    expected.append(whole(quorum.get("expected_votes")))
+    expected.append(parse_integer(quorum.get("expected_votes")))
     expects_fewer = any(votes is not None and votes < total for votes in expected)
     if expects_fewer or MINORITY_QUORUM_SWITCHES & list_enabled_options(quorum):
         return set()

@@ -10,6 +10,7 @@ from typing import Any
 
 from pve_corosync.addresses import canonical
 from pve_corosync.findings import Finding, found
+from pve_corosync.texts import parse_integer
 
 U32 = 4294967295
 
@@ -51,23 +52,9 @@ MAX_LINK = 7
 FAST_PING = {"ping_interval": 200, "ping_timeout": 400}
 
 
-def whole(value: Any) -> int | None:
-    """Return a whole number given as int or as digits, or None for anything else.
-
-    :param value: int or str; bool is refused, because YAML makes it of ``yes``.
-    """
-    if isinstance(value, bool):
-        return None
-    if isinstance(value, int):
-        return int(value)
-    if isinstance(value, str) and value.isascii() and value.isdigit():
-        return int(value)
-    return None
-
-
 def link_number(value: Any) -> int | None:
     """Return the number of a link given as int or as digits, or None if it is not 0 to 7."""
-    number = whole(value)
+    number = parse_integer(value)
     return number if number is not None and 0 <= number <= MAX_LINK else None
 
 
@@ -87,7 +74,7 @@ def allowed(name: str) -> str:
 
 def in_range(name: str, value: Any) -> bool:
     option = OPTIONS[name]
-    number = whole(value)
+    number = parse_integer(value)
     if option.values:
         return value in option.values
     return number is not None and option.low <= number <= option.high
@@ -104,7 +91,7 @@ def check(options: dict, place: str) -> list[Finding]:
         if not in_range(name, value):
             data: dict[str, Any] = {"place": f"{place}:{name}", "value": value, "allowed": allowed(name)}
             findings.append(found("option-range", words={"given": value}, **data))
-    interval, timeout = (whole(options.get(name)) for name in FAST_PING)
+    interval, timeout = (parse_integer(options.get(name)) for name in FAST_PING)
     pair = [name for name in FAST_PING if name in options]
     if len(pair) == 1:
         (missing,) = FAST_PING.keys() - {*pair}
@@ -116,12 +103,12 @@ def check(options: dict, place: str) -> list[Finding]:
         findings.append(found("option-timeout-short", place=place, words=words, **data))
     if options.get("transport") == "sctp":
         findings.append(found("option-deprecated", place=f"{place}:transport"))
-    if 0 < (whole(options.get("port")) or 0) < TESTED_FROM:
+    if 0 < (parse_integer(options.get("port")) or 0) < TESTED_FROM:
         data = {"place": f"{place}:port", "value": options["port"]}
         findings.append(
             found("option-range", "port", severity="warning", words={"least": TESTED_FROM}, **data)
         )
-    if whole(options.get("priority")) == 0:
+    if parse_integer(options.get("priority")) == 0:
         findings.append(found("option-priority-zero", place=f"{place}:priority"))
     return findings
 
@@ -132,7 +119,7 @@ def to_conf(options: dict) -> dict[str, str]:
     :returns: e.g. ``{"knet_link_priority": "10"}``.
     """
     return {
-        OPTIONS[name].conf: str(value if OPTIONS[name].values else whole(value))
+        OPTIONS[name].conf: str(value if OPTIONS[name].values else parse_integer(value))
         for name, value in options.items()
     }
 
@@ -143,12 +130,14 @@ def from_conf(options: dict) -> dict:
     :param options: corosync.conf keys to text; others are left out.
     """
     named = {PILLAR_NAMES[key]: value for key, value in options.items() if key in PILLAR_NAMES}
-    return {name: value if whole(value) is None else whole(value) for name, value in named.items()}
+    return {
+        name: value if parse_integer(value) is None else parse_integer(value) for name, value in named.items()
+    }
 
 
 def port(number: int, options: dict) -> int:
     """Return the UDP port of a link."""
-    given = whole(options.get("mcastport"))
+    given = parse_integer(options.get("mcastport"))
     return DEFAULT_PORT + number if given is None else given
 
 

@@ -15,6 +15,7 @@ from pve_corosync.findings import Finding, errors, found
 from pve_corosync.messages import format_message
 from pve_corosync.pillar import link_options
 from pve_corosync.pillar.keys import ANY_LAYOUT, DEVICE, FIREWALL, LAYOUT, LINK, NODE, TABLE, TOP, WATCH, Key
+from pve_corosync.texts import parse_integer
 
 # PVE::JSONSchema, format pve-node; a host name label has at most 63 characters.
 NODE_NAME = re.compile(r"[a-zA-Z0-9]([a-zA-Z0-9\-]{0,61}[a-zA-Z0-9])?")
@@ -167,7 +168,7 @@ class Reading:
     def _number(self, value: Any, place: str, key: Key) -> int | str | None:
         low, _, high, *unit = key.range.split()
         allowed = link_options.numbers(int(low), int(high), *unit)
-        number = link_options.whole(value)
+        number = parse_integer(value)
         if number is not None and int(low) <= number <= int(high):
             return number
         if key.default != "needed" or self.is_there(value, place, allowed, None):
@@ -432,7 +433,7 @@ class Reading:
             return {}
         self.known_keys(given, place, tuple(link_options.FAST_PING))
         options = {key: value for key, value in given.items() if key in link_options.FAST_PING}
-        return {key: link_options.whole(value) for key, value in self._good_options(options, place).items()}
+        return {key: parse_integer(value) for key, value in self._good_options(options, place).items()}
 
     def _firewall(self, given: Any, place: str, _key: Key) -> dict[str, Any]:
         good = self.cluster["firewall"]  # the defaults

@@ -7,8 +7,8 @@ from collections.abc import Iterator
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.conf.start import find_obstacles, list_enabled_options, waits_for_all
 from pve_corosync.findings import Finding, found
-from pve_corosync.pillar import link_options
 from pve_corosync.rules.copies import in_file, place
+from pve_corosync.texts import parse_integer
 
 #: below this many milliseconds, a token timeout is too short for the timers of knet.
 SHORT_TOKEN_MS = 1000
@@ -70,7 +70,7 @@ def check_idle_quorum_options(cluster: Cluster) -> Iterator[Finding]:
     window = "last_man_standing_window"
     if window in quorum and "last_man_standing" not in enabled:
         yield found("quorum-conflict", "idle-window", key=window, words=values)
-    elif link_options.whole(quorum.get(window)) == 0:
+    elif parse_integer(quorum.get(window)) == 0:
         yield found("quorum-conflict", "window-zero", key=window, words=values)
 
 

@@ -23,7 +23,7 @@ from typing import Any
 
 from pve_corosync import addresses as ip
 from pve_corosync.findings import Finding, found
-from pve_corosync.pillar import link_options
+from pve_corosync.texts import parse_integer
 from pve_corosync.tools.ssh import DEFAULT_PORT
 
 #: one port a link (corosync totemconfig.c), lowest and highest.
@@ -223,7 +223,7 @@ def options(data: bytes) -> dict[str, Any]:
     aliases = [alias[1] for line in _lines(sections, "aliases") if (alias := _ALIAS.match(line))]
     theirs = [line for line in _lines(sections, "rules") if not _MARKED.search(line)]
     return {
-        "enabled": link_options.whole(values.get("enable")) == 1,
+        "enabled": parse_integer(values.get("enable")) == 1,
         "policy_in": values.get("policy_in", "DROP").upper(),
         "ours": any(_MARKED.search(line) for line in data.decode("latin-1").split("\n")),
         "local_network": aliases[-1] if aliases else None,
