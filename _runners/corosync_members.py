@@ -20,7 +20,7 @@ from pve_corosync.members import device as device_run
 from pve_corosync.members import reboot as reboot_run
 from pve_corosync.members import rebuild as rebuild_run
 from pve_corosync.members import remove as remove_run
-from pve_corosync.run.request import Request
+from pve_corosync.run.request import build_request
 
 if TYPE_CHECKING:
     from pve_corosync.adapters.salt_globals import __context__
@@ -78,7 +78,7 @@ def rebuild(
         salt-run state.orchestrate orch.rebuild pillar='{"node": "pve2"}'
     """
     managed = master.ManagedCluster(salt_master.of(globals()), cluster)
-    request = Request(managed.pillar)
+    request = build_request(managed.pillar)
     with managed.lock(progress, gives_way=bool(__context__.get(master.ASKED))):
         return rebuild_run.rebuild(request, managed, node, test=test)
 

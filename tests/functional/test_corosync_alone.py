@@ -14,7 +14,8 @@ from _two_nodes import INTERFACES
 from pve_corosync import conf as corosync_conf
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.node import Node
-from pve_corosync.masterless import backend, local_step, on_node
+from pve_corosync.masterless import backend, local_step, node_run, on_node
+from pve_corosync.masterless.node_planning import plan_on_node
 from pve_corosync.node import etc_pve_lock
 from pve_corosync.render import tables
 from pve_corosync.verification import checklist
@@ -102,14 +103,12 @@ def test_a_file_that_another_node_could_not_check_is_not_used(pair):
 
 
 def test_a_step_that_failed_and_did_write_is_among_the_changes(pair, monkeypatch):
-    plan = on_node.NodeRequest.plan
-
-    def short(self, observed, findings):
-        made = plan(self, observed, findings)
+    def short(request, observed, findings):
+        made = plan_on_node(request, observed, findings)
         made.steps = [replace(step, deadline_s=3) for step in made.steps]
         return made
 
-    monkeypatch.setattr(on_node.NodeRequest, "plan", short)
+    monkeypatch.setattr(node_run, "plan_on_node", short)
     planned = pair.call("corosync.plan", "degraded")
     assert len(planned["steps"]) > 1
     pair.two.daemon(dead_links=[2])
@@ -410,7 +409,7 @@ def test_both_nodes_come_to_the_same_bytes_without_seeing_each_other(pair):
     facts = {"pve1": pair.call("corosync.facts"), "pve2": pair.call("corosync.observe")["nodes"]["pve2"]}
     parts = [
         local_step.plan_local_step(
-            on_node.NodeRequest(pair.pillar, name, name, "degraded"),
+            on_node.build_node_request(pair.pillar, name, name, "degraded"),
             Cluster({name: Node(name, facts[name])}, (other,)),
         )
         for name, other in (("pve1", "pve2"), ("pve2", "pve1"))

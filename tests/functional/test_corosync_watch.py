@@ -12,7 +12,7 @@ from pve_corosync.adapters import salt_master
 from pve_corosync.cluster.node import UNDER_WAY
 from pve_corosync.messages import format_finding, format_message
 from pve_corosync.run import failover
-from pve_corosync.run.request import Request
+from pve_corosync.run.planning import plan_request
 from pve_corosync.watch import check
 from pve_corosync.watch.store import WatchStore
 
@@ -414,15 +414,14 @@ def test_a_run_that_began_after_the_look_makes_it_ask_again(world, monkeypatch):
         return carry_out(*words, observation=observation, **more)
 
     monkeypatch.setattr(check, "run_failover", carried_out)
-    plan = Request.plan
 
     def planned(request, *words):
         """The journal of another run comes between the look and the run that it starts."""
         if world.waits:
             (pathlib.Path(world.site().folder) / "0.jsonl").touch()
-        return plan(request, *words)
+        return plan_request(request, *words)
 
-    monkeypatch.setattr(Request, "plan", planned)
+    monkeypatch.setattr(check, "plan_request", planned)
     runner.watch_look(minion="pve1")
     assert orders[0] is None
 

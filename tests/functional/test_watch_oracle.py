@@ -12,7 +12,7 @@ import types
 import pytest
 from _watched import POLICY, World
 from pve_corosync.adapters import base, master
-from pve_corosync.run.request import Request
+from pve_corosync.run.request import build_request
 
 from _runners import corosync_watch as runner
 from tests.support import random_outages
@@ -28,7 +28,7 @@ def fault(number, tmp_path, monkeypatch):
     sim, had = outage.sim, random_outages.majority(outage.sim)
     world = World(tmp_path / str(number), monkeypatch, nodes=tuple(outage.pillar["nodes"]))
     world.sim, world.given = sim, outage.pillar | {"watch": POLICY}
-    world.nodes = SimulatedCluster(Request(outage.pillar), sim)
+    world.nodes = SimulatedCluster(build_request(outage.pillar), sim)
     clock = {"time": lambda: world.clock, "monotonic": lambda: world.clock, "sleep": world.sleep}
     for module in (base, master):  # a run waits for what never comes true, too
         monkeypatch.setattr(module, "time", types.SimpleNamespace(**vars(time) | clock))

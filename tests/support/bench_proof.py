@@ -15,8 +15,10 @@ REPO = Path(__file__).resolve().parents[2]
 sys.path[:0] = [str(REPO), str(REPO / "_utils")]
 
 from pve_corosync.masterless import on_node, proof
+from pve_corosync.masterless.node_planning import plan_on_node
 from pve_corosync.pillar import schema  # noqa: E402
 from pve_corosync.verification import checklist  # noqa: E402
+from pve_corosync.verification.acceptance import check_layout
 
 from tests.support import simulation  # noqa: E402
 from tests.support.clusters import as_cluster  # noqa: E402
@@ -37,7 +39,7 @@ def world(size):
                 for peer, row in rows.items()
             },
         }
-    request = on_node.NodeRequest(pillar(nodes), "pve1", "pve1")
+    request = on_node.build_node_request(pillar(nodes), "pve1", "pve1")
     return request, observed, proof.note(observed["nodes"]["pve1"])
 
 
@@ -67,8 +69,8 @@ def main(runs=5, sizes=(2, 3, 8, 32)):
                 raise SystemExit(f"not proved: {found}")
 
         def look():
-            made = request.plan(as_cluster(observed))
-            if made.steps or not checklist.passed(request.checklist(as_cluster(observed))[0]):
+            made = plan_on_node(request, as_cluster(observed))
+            if made.steps or not checklist.passed(check_layout(request.view(as_cluster(observed)))[0]):
                 raise SystemExit("there is something to do")
 
         row = (middle(prove, runs), middle(look, runs))

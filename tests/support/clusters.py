@@ -7,7 +7,7 @@ from pve_corosync.cluster.node import Node
 from pve_corosync.pillar.layout import Layout, Link, Member
 from pve_corosync.plan import planner
 from pve_corosync.rules import every
-from pve_corosync.run.request import Request
+from pve_corosync.run.request import build_request
 
 from tests.support import simulation
 
@@ -36,7 +36,7 @@ def as_layout(data):
 
 def layouts_of(pillar):
     """All layouts of a pillar, resolved."""
-    return Request(pillar).layouts()
+    return build_request(pillar).layouts()
 
 
 def with_link(layout, number, **changes):

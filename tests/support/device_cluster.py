@@ -4,7 +4,7 @@ import base64
 
 from pve_corosync import conf
 from pve_corosync.members.device import device as set_up
-from pve_corosync.run.request import Request
+from pve_corosync.run.request import build_request
 
 from tests.support import simulation
 from tests.support.clusters import as_cluster
@@ -130,15 +130,15 @@ class Cluster(SimulatedCluster):
 
 def cluster(device=DEVICE, nodes=("pve1", "pve2"), **more):
     given = pillar(nodes) | ({} if device is None else {"device": device})
-    return Cluster(Request(given, **more), simulation.Sim({0: "vrack"}, nodes))
+    return Cluster(build_request(given, **more), simulation.Sim({0: "vrack"}, nodes))
 
 
 def carry_out(backend, device=..., test=False):
     """Run with the pillar as it is, or with another device in it."""
     if device is not ...:
-        backend.request = Request(backend.request.pillar | {"device": device})
+        backend.request = build_request(backend.request.pillar | {"device": device})
     backend.kept, backend.did = {}, []
-    request = Request(backend.request.pillar, force=backend.request.force)
+    request = build_request(backend.request.pillar, force=backend.request.force)
     return set_up(request, backend, test=test)
 
 

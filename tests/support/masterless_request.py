@@ -8,4 +8,4 @@ NODES = ("pve1", "pve2", "pve3")
 
 
 def request(own):
-    return on_node.NodeRequest(pillar(NODES), own, own, "degraded")
+    return on_node.build_node_request(pillar(NODES), own, own, "degraded")

@@ -9,8 +9,9 @@ from unittest import mock
 from pve_corosync import pillar_generator
 from pve_corosync.diagnosis import status, verdict
 from pve_corosync.masterless import local_step, on_node
+from pve_corosync.masterless.node_planning import select_enforced_layout
 from pve_corosync.run import failover, ping
-from pve_corosync.run.request import Request
+from pve_corosync.run.request import build_request
 from pve_corosync.run.screen import Screen
 
 from tests.support import simulation
@@ -98,7 +99,7 @@ class Site:
         for name, daemon in self.sim.daemons.items():
             daemon.hosts, daemon.published = dict(hosts), hosts[name]
         self.pillar = pillar_generator.adopt(self.sim.observed()["nodes"], "pve*")[0]
-        self.backend = SimulatedCluster(Request(self.pillar), self.sim)
+        self.backend = SimulatedCluster(build_request(self.pillar), self.sim)
         self.backend.datacenter_cfg = design.datacenter_cfg
         if pillar != "generated":
             self.pillar["layouts"].pop("degraded")
@@ -113,19 +114,19 @@ class Site:
         return {"links": dict(enumerate(links)), "primary": spare[0]}
 
     def _backend_for(self, request):
-        self.backend.request, self.backend.own = request, getattr(request, "own", None)
+        self.backend.request, self.backend.own = request, getattr(request, "node_name", None)
         self.backend.jid = str(int(self.backend.jid) + 1)  # nodes keep the outcomes of a run by its id
         self.sim.skipped = set()
         return self.backend
 
     def _node_request(self, name, layout=None):
-        return on_node.NodeRequest(self.pillar, name, name, layout)
+        return on_node.build_node_request(self.pillar, name, name, layout)
 
     # ---- what an operator types
 
     def status(self):
         """Return the report of ``corosync.status``."""
-        request = Request(self.pillar)
+        request = build_request(self.pillar)
         backend = self._backend_for(request)
         return status.judge("prod", self.pillar, ping.add_pings(request, backend, backend.gather()[0]), [])
 
@@ -145,7 +146,9 @@ class Site:
         )
         lists = {key: value.split(",") for key, value in (word.split("=") for word in words if "=" in word)}
         default = "degraded" if function == "corosync.failover" else None
-        request = Request(self.pillar, next((word for word in words if "=" not in word), default), **lists)
+        request = build_request(
+            self.pillar, next((word for word in words if "=" not in word), default), **lists
+        )
         backend = self._backend_for(request)
         return failover.run_failover(
             request, backend, Screen(lambda text: None, backend.elapsed), command, by="root"
@@ -164,7 +167,7 @@ class Site:
             request = self._node_request(name)
             backend = self._backend_for(request)
             run(backend, hold=True)
-            layout = request.with_enforced_layout(backend.gather()[0].as_seen_by(name))[0].layout
+            layout = select_enforced_layout(request, backend.gather()[0].as_seen_by(name))[0].layout
             backend.pve_node_names(name, layout.primary_addresses)
             if self.sim.daemons[name].published != layout.primary_addresses[name]:
                 backend.pve_node_restart_pve_cluster(name, layout.primary_addresses[name])

@@ -28,7 +28,7 @@ from pve_corosync.cluster import certificates
 from pve_corosync.masterless import node_run, on_node
 from pve_corosync.plan.plan import Step
 from pve_corosync.run.apply import apply
-from pve_corosync.run.request import Request
+from pve_corosync.run.request import build_request
 from pve_corosync.tools import datacenter
 
 from tests.support import simulation
@@ -69,7 +69,7 @@ def pillar(nodes=NODES):
 
 def cluster(layout="degraded", dead=("vrack",), nodes=NODES, silent=(), links=None, **how):
     """A cluster on the vRack, which is down, and the ports of a run on the master; ``how`` is for Request."""
-    request = Request(pillar(nodes), layout, **how)
+    request = build_request(pillar(nodes), layout, **how)
     return SimulatedCluster(request, simulation.Sim(links or {0: "vrack"}, nodes, dead=dead, silent=silent))
 
 
@@ -99,7 +99,7 @@ class SimulatedCluster:
 
     def __init__(self, request, sim):
         self.request, self.sim, self.clock = request, sim, 0.0
-        self.own = getattr(request, "own", None)
+        self.own = getattr(request, "node_name", None)
         for name, address in sim.names().items():  # they stay when the links move
             daemon = sim.daemons[name]
             daemon.hosts = sim.names() if daemon.hosts is None else daemon.hosts

@@ -11,7 +11,7 @@ from pve_corosync.diagnosis import status as status_of
 from pve_corosync.node import stored
 from pve_corosync.rules.stored_files import report_damaged
 from pve_corosync.run import checks, ping
-from pve_corosync.run.request import Request
+from pve_corosync.run.request import build_request
 
 #: how many past runs are read.
 MAX_PAST_RUNS = 20
@@ -28,7 +28,8 @@ def query_status(managed: master.ManagedCluster) -> tuple[dict, Cluster]:
     findings += report_damaged(stored.find_damaged(managed.folder))
     report = status_of.judge(managed.name, managed.pillar, observed, findings, **context)
     if report["in_force"]:
-        request = Request(managed.pillar, report["in_force"][0], skip=managed.skip).fitted(observed)
+        request = build_request(managed.pillar, report["in_force"][0], skip=managed.skip)
+        request = request.with_effective_layout(observed)
         detailed = ping.add_pings(request, managed, observed)
         # over a network that is down, the ssh of the exit facts would only time out
         if not report["retcode"] and not reach.is_any_used_down(

@@ -34,7 +34,7 @@ from pve_corosync.node import files
 from pve_corosync.pillar import schema
 from pve_corosync.results import SUCCESSFUL
 from pve_corosync.run.apply import AGAIN
-from pve_corosync.run.request import Request
+from pve_corosync.run.request import Request, build_request
 from pve_corosync.run.run import journal_command
 
 #: in a runner's ``__context__``: ``{"jid", "command"}`` of the orchestration that a function is a phase of.
@@ -623,7 +623,7 @@ def request(
     """Return the cluster and what is asked for; all of it is checked before anything is asked of a node."""
     managed = ManagedCluster(master, cluster, skip)
     try:
-        wanted = Request(managed.pillar, layout, strategy, managed.skip, force or (), until, why)
+        wanted = build_request(managed.pillar, layout, strategy, managed.skip, force or (), until, why)
     except schema.LayoutError as exc:
         raise schema.LayoutError([*errors(managed.findings), *exc.findings]) from exc
     managed.skip = wanted.skip

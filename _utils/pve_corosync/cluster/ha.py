@@ -14,6 +14,7 @@ import re
 from collections.abc import Iterable
 from typing import Any
 
+from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.messages import format_message
 from pve_corosync.texts import split_lines
 
@@ -24,6 +25,8 @@ SAFE_LOSS = 45
 #: seconds after which a status in /etc/pve counts as old (Status.pm).
 STALE_AFTER = 30
 DISARM_SINCE = (5, 1, 3)
+#: the assumed state of HA if only the Corosync facts are known.
+IN_SERVICE = {"lrm": "active", "crm": "active", "disarm_supported": True, "configured": None}
 
 #: a type and a name, as in ``vm: 100`` (PVE/SectionConfig.pm).
 _SECTION = re.compile(r"^([\w-]+):\s*(\S+)\s*$")
@@ -188,3 +191,38 @@ def _active(known: dict[str, dict], daemon: str) -> list[str]:
 
 def _entry(function: str, nodes: list[str], text: str, **kwargs: str) -> dict[str, Any]:
     return {"function": f"ha_manager.{function}", "nodes": nodes, "kwargs": kwargs, "text": text}
+
+
+def list_armed_nodes(cluster: Cluster, nodes: list[str]) -> list[str]:
+    """Return the nodes whose watchdog is open, according to their Corosync facts."""
+    answered = cluster.answered
+    return [name for name in nodes if name in answered and answered[name].armed]
+
+
+def decide_guard(
+    expected_loss_s: float, ha: dict, cluster: Cluster, nodes: list[str], armed: Iterable[str] = ()
+) -> dict[str, Any]:
+    """Return the decision of :func:`guard` for some nodes of a cluster, given their current quorum.
+
+    :param armed: the nodes whose watchdog is known to be open.
+    """
+    answered = [name for name in nodes if name in cluster.answered]
+    cut_off = [name for name in answered if name not in cluster.with_quorum]
+    if cut_off == answered:  # no side has quorum
+        return guard(expected_loss_s, ha, False, armed)
+    return guard(expected_loss_s, ha, not cut_off, armed, cut_off)
+
+
+def forecast_guard(expected_loss_s: float, cluster: Cluster, nodes: list[str]) -> str:
+    """Return the effect of a plan on HA, as one sentence.
+
+    It is the decision that the run makes, but from the Corosync facts alone: whether HA is disarmed or its
+    services are stopped is only known once the nodes are asked.
+    """
+    known = {name: cluster.answered[name].ha for name in nodes if name in cluster.answered}
+    assumed = {name: IN_SERVICE | row if row else None for name, row in known.items()}
+    decision = decide_guard(expected_loss_s, assumed, cluster, nodes)
+    if decision["action"] != "disarm":
+        return decision["text"]
+    armed = list_armed_nodes(cluster, nodes)
+    return format_message("ha-armed" if armed else "ha-armed/unknown", nodes=armed, seconds=expected_loss_s)

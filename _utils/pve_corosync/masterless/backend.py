@@ -64,9 +64,9 @@ class Sight:
         self._known = None  # a second look asks again
         minions = {name: self.request.minions[name] for name in self.request.nodes}
         answers = {minions[name]: {"return": facts} for name, facts in self.peers.facts(own).items()}
-        answers[minions[self.request.own]] = {"return": own}
+        answers[minions[self.request.node_name]] = {"return": own}
         observed, findings = decode_cluster(minions, answers)
-        self.request = self.request.fitted(observed)  # who has not joined is not asked again
+        self.request = self.request.with_effective_layout(observed)  # who has not joined is not asked again
         unreachable = [
             found("peer-unreachable", node=name, words={"why": text})
             for name, text in sorted(self.peers.why.items())
@@ -139,7 +139,7 @@ class LocalBackend(base.BaseBackend):
 
         :raises node_run.LockHeld: someone else works on the links.
         """
-        holder = {"node": self.request.own, "run": self.jid, "what": f"layout {layout}"}
+        holder = {"node": self.request.node_name, "run": self.jid, "what": f"layout {layout}"}
         try:
             with (
                 base.ignore_hangup(),
@@ -179,7 +179,7 @@ class LocalBackend(base.BaseBackend):
     ) -> dict[str, dict]:
         """Call a function here, have the other nodes' part of it read, and return ``{minion: return
         event}``."""
-        own = self.request.own
+        own = self.request.node_name
         answers = {}
         if function == "pve_probe.links":
             return self._test_links(
@@ -210,13 +210,13 @@ class LocalBackend(base.BaseBackend):
             heard(name, answer)
             return answer
 
-        others = [name for name in nodes if name != self.request.own]
+        others = [name for name in nodes if name != self.request.node_name]
         with ThreadPoolExecutor(max_workers=len(nodes)) as pool:
             asked = [pool.submit(peer, name) for name in others]
             answers = {}
-            if self.request.own in nodes:
-                answers[self.request.own] = self._here("pve_probe.links", kwarg)
-                heard(self.request.own, answers[self.request.own])
+            if self.request.node_name in nodes:
+                answers[self.request.node_name] = self._here("pve_probe.links", kwarg)
+                heard(self.request.node_name, answers[self.request.node_name])
             answers |= {name: answer.result() for name, answer in zip(others, asked)}
         return {self.request.minions[name]: answer for name, answer in answers.items()}
 

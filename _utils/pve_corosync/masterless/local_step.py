@@ -18,6 +18,7 @@ from pve_corosync.diagnosis.diagnosis import Diagnosis
 from pve_corosync.diagnosis.failover_choice import list_candidates
 from pve_corosync.diagnosis.rejoin import list_local_files
 from pve_corosync.findings import Finding, errors, found
+from pve_corosync.masterless.node_planning import build_waiting_verdict, list_pending_nodes
 from pve_corosync.masterless.on_node import NodeRequest
 from pve_corosync.messages import format_message
 from pve_corosync.pillar.layout import Layout
@@ -48,7 +49,7 @@ def plan_local_step(request: NodeRequest, observed: Cluster) -> LocalStep:
     every link that runs here. Otherwise the new version exceeds all versions seen.
     """
     nodes = dict(observed.answered)
-    name = request.own
+    name = request.node_name
     local_node = nodes.pop(name)
     others = [other for other in request.layout.nodes if other != name]
     plan = planner.plan(
@@ -109,7 +110,7 @@ def plan_quorate_step(request: NodeRequest, observed: Cluster, plan: Plan) -> Lo
     step = plan.first
     if not step:
         return None
-    partition = next((list(names) for names in plan.partitions if request.own in names), [])
+    partition = next((list(names) for names in plan.partitions if request.node_name in names), [])
     cut_off = [name for name in request.nodes if name not in partition]
     nodes = [observed.answered[name] for name in partition]
     needs_all_nodes = step.act != "local" or step.nodes or step.remove or step.change
@@ -149,16 +150,16 @@ def _keeps_running_links(text: str, local_node: Node, request: NodeRequest) -> b
         return False
     if doc.cluster_name != request.layout.cluster_name or set(doc.nodes()) != set(request.layout.nodes):
         return False
-    view = Topology(Cluster({request.own: local_node}).toward(request.layout))
+    view = Topology(Cluster({request.node_name: local_node}).toward(request.layout))
     file_links = signatures(doc)
-    return all(file_links.get(number) == sig for number, sig in view.current[request.own].items())
+    return all(file_links.get(number) == sig for number, sig in view.current[request.node_name].items())
 
 
 def _build_adoption_step(
     text: str, version: int, source: str, request: NodeRequest, local_node: Node
 ) -> Step:
     """Return the step that adopts another node's file."""
-    name = request.own
+    name = request.node_name
     links = conf.parse(text).links()
     networks = {
         row[name]: network for network, row in reversed(request.layout.networks.items()) if name in row
@@ -175,7 +176,7 @@ def diagnose_pending_nodes(request: NodeRequest, observed: Cluster) -> dict | No
     The step is done if the local file has a link of a layout that the cluster file, now read-only, lacks.
     """
     local_node = request.get_local_node(observed)
-    name = request.own
+    name = request.node_name
     files = [copies.Text(local_node.text(kind) or "") for kind in copies.FILES]
     if local_node.quorate or not local_node.runs or not all(file.text for file in files):
         return None
@@ -187,12 +188,11 @@ def diagnose_pending_nodes(request: NodeRequest, observed: Cluster) -> dict | No
     }
     for layout in _list_failovers(request, observed):
         if added & {link.network for link in layout.links.values()}:
-            candidate = request.with_layout(layout.name).fitted(observed)
+            candidate = request.with_layout(layout.name).with_effective_layout(observed)
             local_step = plan_local_step(candidate, observed)
             if not local_step.step and not errors(local_step.findings, request.force):
-                return candidate.build_waiting_verdict(
-                    candidate.list_pending_nodes(observed, local_step.cut_off), observed
-                )
+                pending = list_pending_nodes(candidate, observed, local_step.cut_off)
+                return build_waiting_verdict(candidate, pending, observed)
     return None
 
 

@@ -10,7 +10,7 @@ that needs every node to write its own local file is refused with the command fo
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from typing import Any
 
 from pve_corosync import commands
@@ -23,6 +23,12 @@ from pve_corosync.diagnosis import rejoin, verdict
 from pve_corosync.findings import Finding, errors, found
 from pve_corosync.masterless import start
 from pve_corosync.masterless.local_step import LocalStep, plan_local_step, plan_quorate_step
+from pve_corosync.masterless.node_planning import (
+    build_waiting_verdict,
+    list_pending_nodes,
+    plan_on_node,
+    select_enforced_layout,
+)
 from pve_corosync.masterless.on_node import NodeRequest
 from pve_corosync.messages import format_message
 from pve_corosync.plan import planner
@@ -33,9 +39,11 @@ from pve_corosync.rules.nodes import not_member
 from pve_corosync.run.backend import NodeBackend
 from pve_corosync.run.layout_run import NOT_GATHERED, LayoutRun, make_not_reached_finding
 from pve_corosync.run.merge import Merge
-from pve_corosync.run.request import without_files
+from pve_corosync.run.plan_report import describe_plan, describe_steps
+from pve_corosync.run.request_commands import format_command, format_master_command
 from pve_corosync.run.run import texts_by_node
 from pve_corosync.verification import checklist
+from pve_corosync.verification.acceptance import check_layout
 
 #: how long a started daemon may take until it can be asked.
 START_S = 20.0
@@ -73,8 +81,7 @@ class NodeRun(LayoutRun):
         rejoin: bool = False,
     ):
         super().__init__(request, backend)
-        self.own = request.own
-        self.console = request.console
+        self.own = request.node_name
         self.by = f"corosync.apply on {self.own}"
         self.degraded = degraded
         self.test = test
@@ -96,6 +103,9 @@ class NodeRun(LayoutRun):
         """This node as it was seen last."""
         return self.request.get_local_node(self.observed)
 
+    def make_plan(self, findings: Iterable[Finding] = ()) -> Plan:
+        return plan_on_node(self.request, self.observed, findings)
+
     def lacks_file(self) -> bool:
         """Tell whether this node runs, and only the file of those with quorum keeps it from them."""
         cluster = self.observed.toward(self.request.layout, self.request.skip)
@@ -111,7 +121,7 @@ class NodeRun(LayoutRun):
     def take_layout(self) -> None:
         """Take the layout that highstate holds, by what was seen last, if that is asked for."""
         if self.hold and not self.touched:
-            self.request, away = self.request.with_enforced_layout(self.observed, self.home)
+            self.request, away = select_enforced_layout(self.request, self.observed, self.home)
             self.wanted = None if away else self.request.named_layout
             self.report.away = away
             self.report.layout = self.request.layout.name
@@ -194,13 +204,13 @@ def _note_reached(run: NodeRun) -> None:
 def _through_cluster(run: NodeRun, findings: list[Finding]) -> Result:
     """The whole change through the cluster file, as the one node that holds the lock."""
     request = run.request
-    plan = request.plan(run.observed, findings)
+    plan = run.make_plan(findings)
     if run.test:
         share = _share_of_quorate(run, plan)
         if share and run.refuses(share.findings):
             return "refused"
         return _would_share(run, share) if share else _would_change(run, plan)
-    true = checklist.passed(request.checklist(run.observed)[0])
+    true = checklist.passed(check_layout(request.view(run.observed))[0])
     if not plan.steps and not errors(plan.findings, request.force) and true:
         return run.ends("already", format_message("alone-already", version=plan.from_version), *plan.findings)
     try:
@@ -208,7 +218,7 @@ def _through_cluster(run: NodeRun, findings: list[Finding]) -> Result:
             # nobody else changes anything now
             run.observed, findings = run.backend.gather_when_idle()
             run.take_layout()
-            share = _share_of_quorate(run, run.request.plan(run.observed, findings))
+            share = _share_of_quorate(run, run.make_plan(findings))
             if not share:
                 return _attempt(run, findings)
             if run.refuses(share.findings):
@@ -276,13 +286,13 @@ def _carry_out(run: NodeRun, plan: Plan, nodes: Sequence[str], parts: Merge) -> 
 
 def _would_change(run: NodeRun, plan: Plan) -> Result:
     """Report what a run would do."""
-    planned = run.request.planned(plan, run.observed, diff=True)
+    planned = describe_plan(run.request, plan, run.observed, diff=True)
     run.report.update(planned)
     if planned["retcode"]:
         return "refused"
     if plan.steps:
         return "test"
-    items, accepted = run.request.checklist(run.observed)
+    items, accepted = check_layout(run.request.view(run.observed))
     if checklist.passed(items):
         return "already"
     run.report.checklist = items
@@ -319,8 +329,8 @@ def _explain(run: NodeRun, failed: list[Finding]) -> None:
     if failed:
         run.look_and_hold()
     run.add_findings(*failed, first=True)
-    again = run.request.command_again("apply")
-    on_master = run.request.format_master_command()
+    again = format_command(run.request, "apply")
+    on_master = format_master_command(run.request)
     go_on = format_message("next-go-on", command=again)
     there = format_message("next-on-master", command=on_master)
     run.report.next = [go_on, there]
@@ -337,11 +347,10 @@ def _would_share(run: NodeRun, share: LocalStep) -> Result:
     """Report a share of the degraded path that would be done."""
     run.report.diffs = share.diffs
     if share.step:
-        run.report.steps = without_files([share.step])
+        run.report.steps = describe_steps([share.step])
         return run.ends("test", share.summary)
-    run.verdict = run.request.build_waiting_verdict(
-        run.request.list_pending_nodes(run.observed, share.cut_off), run.observed
-    )
+    pending = list_pending_nodes(run.request, run.observed, share.cut_off)
+    run.verdict = build_waiting_verdict(run.request, pending, run.observed)
     run.report.steps = []
     return run.ends("waiting", share.summary)
 
@@ -354,7 +363,7 @@ def _do_share(run: NodeRun, share: LocalStep) -> list[Finding]:
     run.txn = f"{run.jid}-part{run.acts}"
     run.touched = True
     run.before = run.observed if run.before is NOT_GATHERED else run.before
-    run.report.steps = without_files([share.step])
+    run.report.steps = describe_steps([share.step])
     return _carry_out(run, _only(run, share.step), share.step.nodes, Merge(run, share.findings))
 
 
@@ -367,15 +376,15 @@ def _after_share(run: NodeRun, share: LocalStep, failed: list[Finding]) -> Resul
 
     def look() -> tuple[list[Finding], list[Finding]]:
         findings = run.look_and_hold()
-        return findings, errors(run.request.plan(run.observed, findings).findings, run.request.force)
+        return findings, errors(run.make_plan(findings).findings, run.request.force)
 
     findings, in_the_way = run.until(0 if missing else run.patience, look, lambda seen: not seen[1])
     if not missing and "alone-needs-all" not in [item["code"] for item in in_the_way]:
         run.backend.report_progress(format_message("joined", nodes=share.cut_off))
         return _through_cluster(run, findings)
     request = run.request
-    left = request.list_pending_nodes(run.observed, share.cut_off)
-    run.verdict = request.build_waiting_verdict(left, run.observed)
+    left = list_pending_nodes(request, run.observed, share.cut_off)
+    run.verdict = build_waiting_verdict(request, left, run.observed)
     words = {"summary": share.summary, "seconds": run.patience, "missing": missing}
     words |= {"cut": left or share.cut_off}
     remedy = run.verdict["command"] if run.verdict else ""
@@ -383,7 +392,7 @@ def _after_share(run: NodeRun, share: LocalStep, failed: list[Finding]) -> Resul
         remedy = format_message("type-on", nodes=words["cut"], command=remedy)
     case = "missing" if missing else ""
     item = found("part-done", case, remedy=remedy, node=run.own, nodes=left, words=words)
-    items, accepted = request.checklist(run.observed)
+    items, accepted = check_layout(request.view(run.observed))
     _tell_own_rows(run, items)
     return run.ends("waiting", share.summary, item, *accepted)
 
@@ -419,7 +428,7 @@ def _start_corosync(run: NodeRun, findings: list[Finding]) -> Result:
         result = _is_back(run, "reached", "alone-joined")
     else:
         result = _to_layout(run, findings, started=True)
-    run.report.steps = [*without_files([step]), *(run.report.steps or [])]
+    run.report.steps = [*describe_steps([step]), *(run.report.steps or [])]
     return result
 
 
@@ -488,10 +497,10 @@ def _would_start(run: NodeRun, findings: list[Finding], step: Step) -> Result:
     then = None if run.only_rejoins else start.predict_cluster(run.request, run.observed, step)
     later: list[Step] = []
     if then:
-        plan = run.request.plan(then, findings)
+        plan = plan_on_node(run.request, then, findings)
         findings = plan.findings
         later = plan.steps
-    run.report.steps = without_files([step, *later])
+    run.report.steps = describe_steps([step, *later])
     if later:
         run.report.diffs = planner.diffs(plan.file, run.observed, run.request.skip)
     else:
@@ -516,7 +525,7 @@ def no_quorum(request: NodeRequest, observed: Cluster) -> Finding:
     command = command or request.console.command("corosync.status")
     words = {"total": votes.get("total"), "expected": votes.get("expected")}
     case = "" if votes else "stopped"
-    return found("alone-no-quorum", case, command=command, node=request.own, words=words)
+    return found("alone-no-quorum", case, command=command, node=request.node_name, words=words)
 
 
 def changed(before: Cluster, after: Cluster) -> dict[str, str]:

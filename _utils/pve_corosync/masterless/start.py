@@ -10,6 +10,7 @@ from pve_corosync.findings import Finding, found
 from pve_corosync.masterless.on_node import NodeRequest
 from pve_corosync.messages import format_message
 from pve_corosync.plan.plan import Step
+from pve_corosync.run.request_commands import format_command
 
 
 def report_unreadable(node: Node) -> Finding:
@@ -21,18 +22,18 @@ def plan_safe_start(request: NodeRequest, observed: Cluster) -> tuple[Step | Non
     """Return ``(the step that starts this node's Corosync, [])``, or ``(None, why it is not safe)``: see
     :func:`.diagnosis.rejoin.choose_start_file`."""
     file, reasons = rejoin.choose_start_file(
-        observed, request.own, request.layout.cluster_name, request.peers
+        observed, request.node_name, request.layout.cluster_name, request.peers
     )
     if file is None:
         return None, reasons
-    others = [node for name, node in observed.answered.items() if name != request.own]
+    others = [node for name, node in observed.answered.items() if name != request.node_name]
     text = format_message("start-own" if any(node.runs for node in others) else "start-own/newest")
     return Step(
         "restart",
         file.version,
         file.text,
         text,
-        nodes=[request.own],
+        nodes=[request.node_name],
         deadline_s=40,
         links=dict.fromkeys(conf.parse(file.text).links(), ""),
         cost="none",
@@ -43,7 +44,7 @@ def plan_safe_start(request: NodeRequest, observed: Cluster) -> tuple[Step | Non
 def predict_cluster(request: NodeRequest, observed: Cluster, step: Step) -> Cluster | None:
     """Return the expected cluster once this node's daemon runs; None if it would have no quorum."""
     doc = conf.parse(step.conf)
-    local_name = request.own
+    local_name = request.node_name
     answered = observed.answered
     nodes = doc.nodes()
     running = [name for name, node in answered.items() if node.runs]
@@ -81,11 +82,11 @@ def explain_unsafe_start(
 
     :param rejoin_only: no layout was requested, so the commands name none.
     """
-    local_name = request.own
+    local_name = request.node_name
     unreachable = [name for name in request.peers if name not in observed.answered]
     next_commands = []
     if unreachable:
-        retry = request.console.command(commands.REJOIN) if rejoin_only else request.command_again("apply")
+        retry = request.console.command(commands.REJOIN) if rejoin_only else format_command(request, "apply")
         next_commands.append(format_message("next-by-ssh", nodes=unreachable, command=retry))
     if any(node.runs for node in observed.answered.values()):
         next_commands.append(format_message("next-on-master", command=commands.command("status")))

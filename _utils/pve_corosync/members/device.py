@@ -35,6 +35,8 @@ from pve_corosync.plan.plan import Step
 from pve_corosync.plan.writer import choose_writer
 from pve_corosync.results import Result
 from pve_corosync.rules.nodes import busy
+from pve_corosync.run.plan_report import describe_request
+from pve_corosync.run.planning import plan_request, select_active_layout
 
 QDEVICE = "corosync-qdevice"
 #: seconds until the arbiter gives its vote: 4 were measured.
@@ -60,8 +62,8 @@ def device(run: Procedure, test: bool = False) -> Result:
         problems += check_device(view, request.layout, wanted)
     if run.refused(problems):
         return "refused"
-    request = run.request = request.for_layout_in_force(active_layouts)
-    run.report.update(request.head())
+    request = run.request = select_active_layout(request, active_layouts)
+    run.report.update(describe_request(request))
     services = run.query_nodes(request.nodes, "corosync.device")
     if wanted:
         return _set_up(run, wanted, cluster, services, test)
@@ -144,7 +146,7 @@ def set_up_on_node(run: Procedure, node: str, wanted: dict) -> None:
 def _plan_steps(run: Procedure, cluster: Cluster, settings: dict) -> list[Step]:
     """Return the steps that add or remove the device section and change nothing else."""
     request = run.request.with_settings(settings)
-    plan = request.plan(cluster)
+    plan = plan_request(request, cluster)
     if errors(plan.findings, request.force):
         raise Stopped(refusal(plan.findings, request.force))
     return plan.steps

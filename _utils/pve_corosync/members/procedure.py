@@ -16,9 +16,11 @@ from pve_corosync.plan.plan import Step
 from pve_corosync.results import Result
 from pve_corosync.run.backend import MasterBackend
 from pve_corosync.run.checks import add_exit_facts
+from pve_corosync.run.planning import select_active_layout
 from pve_corosync.run.request import Request
 from pve_corosync.run.run import Run, texts_by_node
 from pve_corosync.verification import checklist
+from pve_corosync.verification.acceptance import check_layout
 
 #: seconds for a call that takes no longer than a service restart.
 WAIT = 100
@@ -61,8 +63,8 @@ class Procedure(Run):
     def observe_active_layout(self) -> Cluster:
         """Return the observed cluster, and switch the request to the active layout and the joined nodes."""
         cluster = self.observe_cluster()
-        request = self.request.for_layout_in_force(cluster.in_force(self.request.layouts()))
-        self.request = request.fitted(cluster)
+        request = select_active_layout(self.request, cluster.in_force(self.request.layouts()))
+        self.request = request.with_effective_layout(cluster)
         return cluster
 
     def take_over_dead_runs(self, test: bool) -> Cluster:
@@ -130,11 +132,11 @@ class Procedure(Run):
         The checks that need SSH run only if the link checks pass.
         """
         cluster = self.observe_active_layout()
-        items, accepted = self.request.checklist(cluster)
+        items, accepted = check_layout(self.request.view(cluster))
         if not checklist.passed(items):
             return cluster, items, accepted
         cluster = add_exit_facts(self.request, self.backend, cluster)
-        return cluster, *self.request.checklist(cluster, full=True)
+        return cluster, *check_layout(self.request.view(cluster), full=True)
 
     def execute_steps(self, steps: list[Step], nodes: list[str], writer: str) -> None:
         """Stage steps of a plan on nodes, and carry them out; ``writer`` writes the cluster file."""

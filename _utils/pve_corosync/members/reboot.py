@@ -12,6 +12,7 @@ from typing import Any
 from pve_corosync.api.errors import RunError, bad_argument
 from pve_corosync.cluster.answers import checked
 from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.cluster.ha import list_armed_nodes
 from pve_corosync.cluster.loss import predict_loss
 from pve_corosync.diagnosis import verdict
 from pve_corosync.findings import Finding, check_force, found
@@ -24,8 +25,11 @@ from pve_corosync.results import Result
 from pve_corosync.run.backend import MasterBackend
 from pve_corosync.run.ha_guard import HaGuard
 from pve_corosync.run.ping import ping_networks
-from pve_corosync.run.request import Request, armed
+from pve_corosync.run.plan_report import describe_request
+from pve_corosync.run.planning import select_active_layout
+from pve_corosync.run.request import Request
 from pve_corosync.verification import checklist
+from pve_corosync.verification.acceptance import check_layout
 
 #: seconds for a node to report its reboot facts: up to four PVE programs at once, and ``pvesr status`` alone
 #: took 12 s on a busy node.
@@ -94,11 +98,11 @@ def report_readiness(
 ) -> dict[str, Any]:
     """Return the readiness report from :func:`gather_readiness`; ``nodes`` as for :func:`select_nodes`."""
     nodes = select_nodes(request, nodes)
-    request = request.for_layout_in_force(observed.in_force(request.layouts()))
+    request = select_active_layout(request, observed.in_force(request.layouts()))
     answers = gather_readiness(request, backend, observed, nodes)
     boots = {name: answer.boot for name, answer in answers.items()}
     last = next((name for name, boot in boots.items() if boot and boot == backend.boot), "")
-    return request.head() | ready.build_report(answers, request.force, last)
+    return describe_request(request) | ready.build_report(answers, request.force, last)
 
 
 def gather_readiness(
@@ -112,7 +116,7 @@ def gather_readiness(
 
     :param observed: the observed cluster. :param maintenance: HA moves its guests away first.
     """
-    request = request.for_layout_in_force(observed.in_force(request.layouts()))
+    request = select_active_layout(request, observed.in_force(request.layouts()))
     cluster = ping_networks(backend, observed.toward(request.layout, skip=request.skip))
     reachable = [name for name in nodes if name in cluster.answered]
     answers = backend.call_nodes(reachable, "corosync.ready_facts", {}, ASK_S) if reachable else {}
@@ -137,7 +141,7 @@ def gather_readiness(
 def _can_disarm(request: Request, backend: MasterBackend, cluster: Cluster) -> bool:
     """Return whether HA is armed and every node's pve-ha-manager supports disarming it."""
     nodes = list(cluster.members)
-    if not armed(cluster, nodes):
+    if not list_armed_nodes(cluster, nodes):
         return False
     facts = phases.values(request.minions, nodes, backend.call_nodes(nodes, "ha_manager.facts", {}, ASK_S))[0]
     return all(name in facts and facts[name]["disarm_supported"] for name in nodes)
@@ -393,7 +397,7 @@ class OutageDetector:
 def _check_links(run: Procedure, node: str) -> list[checklist.Item]:
     """Return the checklist items for links, quorum and files, and for the node's membership."""
     cluster = run.observe_active_layout()
-    return [_check_membership(cluster, node), *run.request.checklist(cluster)[0]]
+    return [_check_membership(cluster, node), *check_layout(run.request.view(cluster))[0]]
 
 
 def _check_membership(cluster: Cluster, name: str) -> checklist.Item:

@@ -23,7 +23,11 @@ from pve_corosync.messages import format_message
 from pve_corosync.plan import phases
 from pve_corosync.results import Result
 from pve_corosync.rules.nodes import busy, not_member
+from pve_corosync.run.plan_report import describe_request
+from pve_corosync.run.planning import select_active_layout
+from pve_corosync.run.request_commands import format_command
 from pve_corosync.verification import checklist, repairs
+from pve_corosync.verification.acceptance import check_layout
 
 #: seconds: pvecm add takes 10 to 12, waits for quorum itself, and generates a 4096-bit RSA key.
 JOIN_WAIT = 320
@@ -41,13 +45,13 @@ def rebuild(run: Procedure, node: str, test: bool = False) -> Result:
     request = run.request
     cluster = run.take_over_dead_runs(test)
     joinable, fresh = _ask_joinable(run, node, cluster)
-    request = run.request = request.skipping(fresh)  # they join later
+    request = run.request = request.with_skipped(fresh)  # they join later
     run.add_findings(*(not_member(name) | {"severity": "warning"} for name in fresh))
     joining = cluster.node(node)
     if (
         joining.version and joining.quorate and joining.writable
     ):  # an earlier rebuild was interrupted after the join
-        run.request = request.for_layout_in_force(cluster.in_force(request.layouts()))
+        run.request = select_active_layout(request, cluster.in_force(request.layouts()))
         if test:
             return run.ends("test", format_message("join/already", node=node))
         _set_names(run, node, [node])
@@ -61,8 +65,8 @@ def rebuild(run: Procedure, node: str, test: bool = False) -> Result:
     layouts = request.layouts()
     derived = [name for name in cluster.in_force(layouts) if name not in layouts]
     active_layouts = [name for name in derived or layouts if join.matches_layout(layouts[name])]
-    request = run.request = request.for_layout_in_force(active_layouts)
-    run.report.update(request.head() | {"links": join.links})
+    request = run.request = select_active_layout(request, active_layouts)
+    run.report.update(describe_request(request) | {"links": join.links})
     links = [f"{number}: {address}" for number, address in join.links.items()]
     params = {"node": node, "member": join.member, "host": join.host, "links": links}
     if test:
@@ -215,15 +219,15 @@ def _verify(run: Procedure, node: str, result: Result) -> Result:
         VERIFY_S, lambda: _run_checklist(run, node), lambda outcome: checklist.passed(outcome[1])
     )
     run.add_findings(*accepted)
-    run.report.update(run.request.head() | {"checklist": items})
+    run.report.update(describe_request(run.request) | {"checklist": items})
     if checklist.passed(items):
         return run.ends("failed" if errors(accepted) else result, format_message("join/true", node=node))
-    manual_repairs = repairs.find_manual_repairs(cluster.toward(run.request.layout, run.request.away), items)
+    manual_repairs = repairs.find_manual_repairs(run.request.view(cluster), items)
     if manual_repairs and not errors(accepted):
         run.add_findings(*manual_repairs)
         return run.ends(result, repairs.summarize(items))
     run.report_state(cluster)
-    verify_hint = format_message("next-look", command=run.request.command_again("verify"))
+    verify_hint = format_message("next-look", command=format_command(run.request, "verify"))
     run.report.next = [format_message("next-work", command=commands.command("rebuild", node)), verify_hint]
     return run.ends("failed", format_message("join/not-true", node=node))
 
@@ -244,7 +248,7 @@ def _run_checklist(run: Procedure, rebuilt: str) -> tuple[Cluster, list[checklis
         incoming_jobs += [job for job, row in jobs.items() if row["target"] == rebuilt]
         other_jobs = {job: row for job, row in jobs.items() if job not in incoming_jobs}
         nodes.append(node.with_facts(exit=node.exit | {"jobs": other_jobs}) if jobs else node)
-    other_items, warnings = run.request.checklist(cluster.with_nodes(*nodes), full=True)
+    other_items, warnings = check_layout(run.request.view(cluster.with_nodes(*nodes)), full=True)
     if not incoming_jobs or not checklist.passed(other_items):
         return cluster, items, accepted
     params = {"node": rebuilt, "seen": next(item["seen"] for item in items if not item["ok"])}

@@ -24,6 +24,7 @@ from pve_corosync.run.ha_guard import HaGuard
 from pve_corosync.run.layout_run import LayoutRun
 from pve_corosync.run.merge import Merge
 from pve_corosync.run.request import Request
+from pve_corosync.run.request_commands import format_command
 from pve_corosync.run.rollback import Rollback
 from pve_corosync.run.run import texts_by_node
 
@@ -76,7 +77,7 @@ def attempt(run: LayoutRun, rollback: Rollback, findings: list[Finding]) -> Resu
             return "failed"
         return run.verify(already=True)
     if rollback.confirm and not rollback.layout:
-        words = {"again": run.request.command_again("apply")}
+        words = {"again": format_command(run.request, "apply")}
         run.add_findings(found("back-not-ready", "none", severity="error", words=words), first=True)
         return run.ends("refused", format_message("no-way-back"))
     run.announce(plan)
@@ -122,10 +123,10 @@ def roll_back(run: LayoutRun, layout: str, lost: list[str]) -> None:
         run.report.confirm = None  # the nodes have given up the rollback that waited for it
     if result in SUCCESSFUL:
         run.report.summary = format_message("also-went-back", summary=run.report.summary, layout=layout)
-        item = found("went-back", words={"again": run.request.command_again("plan")}, **data)
+        item = found("went-back", words={"again": format_command(run.request, "plan")}, **data)
     else:
         run.report.summary = format_message("way-back-failed", **data)
-        again = commands.command("apply", layout, **way.request.how())
+        again = commands.command("apply", layout, **way.request.options)
         item = found("back-failed", words={"why": way.report.summary, "again": again}, **data)
     run.add_findings(item, first=True)
     _report_next(run)
@@ -163,7 +164,7 @@ def _explain(run: LayoutRun, failed: list[Finding]) -> None:
 
 def _report_next(run: LayoutRun) -> None:
     run.report_state(run.observed)
-    how = run.request.how() | run.request.purpose
+    how = run.request.options | run.request.purpose
     run.report.next = commands.next_commands(run.request.layout.name, run.layouts_before, **how)
 
 

@@ -166,7 +166,7 @@ class Phases:
         if failed:
             report |= {"failed": phases.PHASES[failed], "again": self.command}
         elif not remaining:
-            request = self.request.fitted(backend.observed)
+            request = self.request.with_effective_layout(backend.observed)
             observed = ping.add_pings(request, backend, observed)
             report["verdict"] = verdict.of_request(request, observed, findings)
         seconds = {"total": self.screen.passed()}

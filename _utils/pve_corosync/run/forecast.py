@@ -14,10 +14,10 @@ from pve_corosync.run.run import Run
 def forecast_phases(request: Request, backend: MasterBackend) -> dict[str, str]:
     """Return ``{phase: what it would do}`` for the phases after the links, in their order."""
     observed = backend.gather_unlocked()[0]
-    request = request.fitted(observed)
-    cluster = observed.toward(request.layout, request.away)
+    request = request.with_effective_layout(observed)
+    cluster = request.view(observed)
     unreachable = [name for name in request.nodes if name not in observed.answered]
-    run = Run(request.without([*unreachable, *phases.without_etc_pve(cluster)]), backend)
+    run = Run(request.without_nodes([*unreachable, *phases.without_etc_pve(cluster)]), backend)
     restarted = [name for name in phases.movers(cluster) if name in run.request.nodes]
     renewed, renewal_text = _forecast_certificates(run)
     reloaded = sorted({*restarted, *renewed})

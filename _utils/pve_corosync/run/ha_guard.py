@@ -8,10 +8,12 @@ from __future__ import annotations
 import contextlib
 from typing import Any
 
+from pve_corosync.cluster import ha
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.findings import Finding, found
 from pve_corosync.messages import format_message
-from pve_corosync.run.request import Request, armed, guard_ha, of_ha
+from pve_corosync.run.request import Request
+from pve_corosync.run.request_commands import format_command
 from pve_corosync.run.run import Run
 from pve_corosync.verification import outcomes
 
@@ -59,15 +61,16 @@ class HaGuard:
         nodes = self.request.nodes
         if expected_loss_s <= 0:
             if not self.undo:
-                run.report.ha = {"action": "none", "text": of_ha(0, observed, nodes)}
+                run.report.ha = {"action": "none", "text": ha.forecast_guard(0, observed, nodes)}
             return []
-        decision = guard_ha(expected_loss_s, self._facts(), observed, nodes, armed(observed, nodes))
+        armed = ha.list_armed_nodes(observed, nodes)
+        decision = ha.decide_guard(expected_loss_s, self._facts(), observed, nodes, armed)
         run.report.ha = {key: decision[key] for key in ("action", "text")}
         run.backend.write_journal("HA", **run.report.ha)
         run.backend.report_progress(format_message("of-ha", text=decision["text"]))
         if decision["action"] == "refuse":
             run.report.summary = format_message("ha-in-the-way")
-            words = {"why": decision["text"], "status": self.request.command_again("status")}
+            words = {"why": decision["text"], "status": format_command(self.request, "status")}
             return [found("ha-guard", "refuse", words=words)]
         undo = decision["after"]
         known = [(entry["function"], entry["nodes"]) for entry in undo]

@@ -33,7 +33,7 @@ def change_links(request: Request, backend: MasterBackend, screen: Screen, **arg
         return report
     observed = screen_backend.observed
     return report | {
-        "verdict": verdict.of_request(request.fitted(observed), observed, report["findings"]),
+        "verdict": verdict.of_request(request.with_effective_layout(observed), observed, report["findings"]),
         "state": state_rows.list_node_states(observed),
         "matrix": state_rows.build_link_matrix(observed),
         "networks": state_rows.list_network_states(observed.toward(request.layout)),

@@ -23,6 +23,7 @@ from pve_corosync.messages import format_message
 from pve_corosync.pillar import link_options
 from pve_corosync.pillar.layout import Layout
 from pve_corosync.plan.plan import Plan, Step
+from pve_corosync.run.planning import plan_request
 from pve_corosync.run.run import Run
 from pve_corosync.tools.packets import WINDOW
 from pve_corosync.verification import outcomes
@@ -353,7 +354,7 @@ def before(run: Run, plan: Plan, observed: Cluster) -> tuple[list[Finding], Clus
     request = run.request
     if plan.path != "planned" and not outcomes.lasting_quorum(observed, plan.partitions):
         return [], None
-    links = fresh(request.layout, observed, plan.steps, request.away)
+    links = fresh(request.layout, observed, plan.steps, request.excluded)
     if not links:
         return [], None
     run.backend.report_progress(format_message("probing/new", count=len(links), links=links))
@@ -363,7 +364,7 @@ def before(run: Run, plan: Plan, observed: Cluster) -> tuple[list[Finding], Clus
 
     def noticed(cluster: Cluster) -> bool:
         """While a running link is down, it is open what becomes of the membership."""
-        return _all_connected(cluster) or request.plan(cluster).path == "degraded"
+        return _all_connected(cluster) or plan_request(request, cluster).path == "degraded"
 
     if errors(verdict["findings"], request.force):
         later = run.until(NOTICE_S, lambda: run.backend.gather()[0], noticed)
@@ -399,7 +400,7 @@ def after(run: Run, numbers: set[int], observed: Cluster) -> list[Finding]:
     :param numbers: what :func:`unconnected` returned. :param observed: facts gathered after the step.
     """
     layout = run.request.layout
-    skip = run.request.away
+    skip = run.request.excluded
     findings = []
     links = {key: link for key, link in fresh(layout, observed, (), skip).items() if link.link in numbers}
     if links:

@@ -13,6 +13,7 @@ from pve_corosync.plan.plan import Plan
 from pve_corosync.results import Result
 from pve_corosync.run.backend import MasterBackend
 from pve_corosync.run.follow import Phase, phase
+from pve_corosync.run.planning import plan_request
 from pve_corosync.run.probe import LinkTest, alive, dead, fresh, judge, measure
 from pve_corosync.run.request import Request
 from pve_corosync.run.ssh_ports import ask_ssh_ports
@@ -30,10 +31,10 @@ def probe(run: Phase, needs_failover: bool = False) -> Result:
         return "refused"
     request = run.request
     layout = request.layout
-    plan = request.plan(observed)
+    plan = plan_request(request, observed)
     run.add_findings(*(item for item in plan.findings if item["code"] == "route-elsewhere"))
-    links = fresh(layout, observed, plan.steps, request.away)
-    links |= dead(layout, observed, request.away, links.values())
+    links = fresh(layout, observed, plan.steps, request.excluded)
+    links |= dead(layout, observed, request.excluded, links.values())
     run.report.links = {key: link.to_dict() for key, link in links.items()}
     active = _is_active(request, observed)
     if active:
@@ -77,9 +78,9 @@ def _choose_layouts(request: Request, observed: Cluster) -> list[str]:
     The pillar's layout is the only one if it is not active or has a link that is down, because the next
     change is then a failback or an edit, and if no outage needs a failover.
     """
-    request = request.fitted(observed)
+    request = request.with_effective_layout(observed)
     configured = request.layout.name
-    if not _is_active(request, observed) or dead(request.layout, observed, request.away):
+    if not _is_active(request, observed) or dead(request.layout, observed, request.excluded):
         return [configured]
     diagnosis = Diagnosis(
         observed, request.layouts(), configured, skip=request.skip, fast=request.loaded["fast_ping"]
@@ -102,7 +103,7 @@ def _merge_reports(reports: list[dict]) -> dict:
 
 def _is_active(request: Request, observed: Cluster) -> bool:
     """Return whether the layout's links and its primary network are active."""
-    moved = phases.movers(observed.toward(request.layout, request.away))
+    moved = phases.movers(request.view(observed))
     return not moved and request.layout.name in observed.in_force(request.layouts())
 
 
@@ -119,7 +120,7 @@ def _test_ports(run: Phase, links: dict[str, LinkTest], observed: Cluster) -> Re
 def _test_nodes(run: Phase, plan: Plan, observed: Cluster) -> Result:
     """Test the files and SSH on all nodes, then check the diagnosis of the next outage."""
     minions = run.request.minions
-    addresses = phases.wanted_primary(run.request.layout, run.request.away)
+    addresses = phases.wanted_primary(run.request.layout, run.request.excluded)
     run.backend.report_progress(format_message("rehearse"))
     staged, problems = run.stage(plan.steps, run.request.nodes, rehearsal=addresses)
     for peer, address in addresses.items():

@@ -9,13 +9,13 @@ from __future__ import annotations
 from typing import Any
 
 from pve_corosync import commands
+from pve_corosync.cluster.ha import list_armed_nodes
 from pve_corosync.findings import Finding
 from pve_corosync.messages import format_message
 from pve_corosync.plan import phases
 from pve_corosync.plan.plan import Plan
 from pve_corosync.run.ha_guard import MEMBERS_S
 from pve_corosync.run.layout_run import LayoutRun, make_not_ready_finding
-from pve_corosync.run.request import armed
 from pve_corosync.verification import outcomes
 
 #: seconds beyond the runner's time limit for one step, after which a node considers the runner dead.
@@ -56,7 +56,7 @@ class Rollback:
             return None
         silence = max(outcomes.step_wait(step, run.settings) for step in plan.steps)
         silence += run.settings["outcome_patience"] + RESERVE_S
-        if plan.expected_loss_s and armed(run.observed, run.request.nodes):
+        if plan.expected_loss_s and list_armed_nodes(run.observed, run.request.nodes):
             # HA is disarmed before the first step and rearmed after the last; no step renews the lock then
             silence += run.settings["ha_timeout"] + MEMBERS_S
         pillar = run.request.pillar | {"skip": run.request.skip}

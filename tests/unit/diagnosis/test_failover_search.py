@@ -5,7 +5,7 @@ from pve_corosync.diagnosis import failover_search
 from pve_corosync.masterless import node_run, on_node
 from pve_corosync.messages import format_message
 from pve_corosync.run.apply import apply
-from pve_corosync.run.request import Request
+from pve_corosync.run.request import build_request
 
 from tests.support.clusters import as_cluster, layouts_of
 from tests.support.random_outages import Site, play
@@ -157,7 +157,7 @@ def test_nobody_is_left_between_two_others():
 
 def test_a_failover_typed_without_skip_writes_nothing_and_names_the_command_that_works():
     site = cut(key=None)
-    request = Request(pillar(THREE), "degraded")
+    request = build_request(pillar(THREE), "degraded")
     backend = SimulatedCluster(request, site.sim)
     before = {name: daemon.local for name, daemon in site.sim.daemons.items()}
     report = apply(request, backend, by="root")
@@ -171,7 +171,7 @@ def test_a_failover_typed_without_skip_writes_nothing_and_names_the_command_that
 
 def test_each_node_does_its_part_of_the_same_failover():
     site = cut(key=None)
-    request = on_node.NodeRequest(pillar(THREE), "pve1", "pve1", "nominal")
+    request = on_node.build_node_request(pillar(THREE), "pve1", "pve1", "nominal")
     report = node_run.apply(request, SimulatedCluster(request, site.sim))
     assert report["verdict"]["command"] == "salt-call --local corosync.apply degraded degraded=True"
     play(site, report["verdict"]["command"])

@@ -10,7 +10,8 @@ import random
 import pytest
 from pve_corosync.cluster import answers
 from pve_corosync.diagnosis import status
-from pve_corosync.run.request import Request
+from pve_corosync.run.request import build_request
+from pve_corosync.verification.acceptance import check_layout
 
 from tests.support.checklist_facts import exit_facts
 from tests.support.clusters import as_cluster
@@ -47,9 +48,11 @@ def judged(seen):
     """The status, and the items that ``corosync.verify`` finds failed."""
     report = status.judge("prod", pillar(), as_cluster(copy.deepcopy(seen)), [])
     names = report["in_force"] or ["nominal"]
-    request = Request(pillar(), names[0])
-    request = request.fitted(as_cluster(seen))
-    return report, [row for row in request.checklist(as_cluster(seen), full=True)[0] if not row["ok"]]
+    request = build_request(pillar(), names[0])
+    request = request.with_effective_layout(as_cluster(seen))
+    return report, [
+        row for row in check_layout(request.view(as_cluster(seen)), full=True)[0] if not row["ok"]
+    ]
 
 
 def spoiled(number):

@@ -7,7 +7,7 @@ from pve_corosync.diagnosis import status
 from pve_corosync.members.reboot import gather_readiness
 from pve_corosync.pillar_generator import adopt
 from pve_corosync.run import checks, failover, ping
-from pve_corosync.run.request import Request
+from pve_corosync.run.request import build_request
 from pve_corosync.run.screen import Screen
 from pve_corosync.watch import snapshot, watch
 from pve_corosync.watch.state import State
@@ -26,7 +26,7 @@ def site(layout="nominal", dead=(), subnet="10.66.0"):
     sim = simulation.Sim({0: "vrack"}, NODES, dead=dead)
     sim.storage_cfg = f"nfs: nas\n\tserver {subnet}.50\n\nrbd: guests\n\tpool guests\n"
     sim.ceph_conf = f"[global]\npublic_network = {subnet}.0/24\n"
-    backend = SimulatedCluster(Request(tree, layout), sim)
+    backend = SimulatedCluster(build_request(tree, layout), sim)
     backend.datacenter_cfg = f"migration: secure,network={subnet}.0/24\n"
     return backend, tree
 
@@ -103,7 +103,7 @@ def test_the_watch_names_what_is_down_with_a_link(subnet, links, said):
     tree["layouts"]["nominal"]["links"][1] = {"network": "third"}
     for daemon in backend.sim.daemons.values():
         daemon.start(simulation.conf({0: "vrack", 1: "third"}, NODES, 5))
-    layouts = Request(tree, "nominal").layouts()
+    layouts = build_request(tree, "nominal").layouts()
     seen = snapshot.build_snapshot(layouts, ["nominal"], [*NODES], backend.gather()[0])
     seen.nodes.update(
         dict.fromkeys(NODES, snapshot.DaemonStatus("running", 600, links=dict.fromkeys(NODES, links)))

@@ -5,7 +5,7 @@ from pve_corosync import render
 from pve_corosync.messages import format_message
 from pve_corosync.run import checks, failover
 from pve_corosync.run.link_change import change_links
-from pve_corosync.run.request import Request
+from pve_corosync.run.request import build_request
 from pve_corosync.run.screen import Screen
 
 from tests.support.random_outages import Site, play
@@ -29,7 +29,7 @@ def edited(running, wanted, **more):
 def failed_over():
     """A site after a planned failover, and the cluster that its nodes report."""
     site = edited(ONE, ONE)
-    backend = SimulatedCluster(Request(site.pillar, "degraded"), site.sim)
+    backend = SimulatedCluster(build_request(site.pillar, "degraded"), site.sim)
     failover.run_failover(backend.request, backend, Screen(lambda text: None, backend.elapsed), "")
     return site, backend.gather()[0]
 
@@ -47,7 +47,7 @@ def test_status_and_plan_name_the_edit_and_apply_ends_it(running, wanted, change
     verdict = site.verdict()
     assert (verdict["kind"], verdict["ok"], verdict["command"]) == ("pillar-changed", False, APPLY)
     assert change in verdict["text"]
-    request = Request(site.pillar)
+    request = build_request(site.pillar)
     planned = checks.report_plan(request, SimulatedCluster(request, site.sim))
     assert planned["next"] == [format_message("next-do-it", command=f"{APPLY} nominal")]
     play(site, verdict["command"])
@@ -56,7 +56,7 @@ def test_status_and_plan_name_the_edit_and_apply_ends_it(running, wanted, change
 
 def test_apply_has_the_short_screen():
     site = edited(ONE, BOTH)
-    backend = SimulatedCluster(Request(site.pillar), site.sim)
+    backend = SimulatedCluster(build_request(site.pillar), site.sim)
     written = []
     report = change_links(backend.request, backend, Screen(written.append, backend.elapsed))
     assert (report["result"], report["verdict"]["kind"]) == ("reached", "healthy")

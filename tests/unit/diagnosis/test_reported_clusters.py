@@ -6,7 +6,7 @@ from pve_corosync.findings import errors
 from pve_corosync.members import reboot
 from pve_corosync.messages import format_message
 from pve_corosync.pillar import schema
-from pve_corosync.run.request import Request
+from pve_corosync.run.request import build_request
 
 from tests.support import random_outages, reported, rules_world, simulation
 from tests.support.adoption import adopted
@@ -29,7 +29,7 @@ def site():
 
 
 def against_reboot(site, node):
-    request = Request(site.pillar)
+    request = build_request(site.pillar)
     backend = SimulatedCluster(request, site.sim)
     return {
         item["code"]

@@ -15,7 +15,9 @@ from pve_corosync.history import journal
 from pve_corosync.messages import format_message
 from pve_corosync.rules import every
 from pve_corosync.run.apply import apply
-from pve_corosync.run.request import Request
+from pve_corosync.run.plan_report import describe_plan
+from pve_corosync.run.planning import plan_request
+from pve_corosync.run.request import build_request
 
 from tests.support import simulated_cluster, simulation
 from tests.support.clusters import as_cluster, layouts_of, plan_to
@@ -729,25 +731,25 @@ def test_a_command_works_where_it_is_read():
 
 
 def planned(request, seen):
-    return request.planned(request.plan(seen), seen)
+    return describe_plan(request, plan_request(request, seen), seen)
 
 
 def test_a_plan_that_does_not_help_fails_and_says_what_does():
     seen = as_cluster(sim(dead={"vrack"}).observed())
-    request = Request(pillar())
+    request = build_request(pillar())
     report = verdict.attach(planned(request, seen), request, seen)
     assert (report["retcode"], report["result"]) == (1, "refused")
     assert report["verdict"]["command"] == "salt-run corosync.failover"
     lines = render.format_report({"do": "plan"} | report)
     assert report["verdict"]["text"].startswith(lines[0]) and "nothing to do" not in "\n".join(lines)
-    request = Request(pillar(), "degraded")
+    request = build_request(pillar(), "degraded")
     report = verdict.attach(planned(request, seen), request, seen)
     assert report["retcode"] == 0 and "verdict" not in report
     assert report["next"] == [format_message("next-do-it", command="salt-run corosync.failover")]
 
 
 def test_a_run_to_a_layout_that_cannot_help_is_short_and_names_the_way():
-    request = Request(pillar())
+    request = build_request(pillar())
     world = simulated_cluster.SimulatedCluster(request, sim(dead={"vrack"}))
     report = apply(request, world, jid="1")
     assert report["retcode"] == 1 and world.clock < 5
@@ -757,6 +759,6 @@ def test_a_run_to_a_layout_that_cannot_help_is_short_and_names_the_way():
 
 def test_who_is_left_out_and_what_is_forced_stays_in_the_headline():
     world = sim(nodes=THREE, silent=("pve3",))
-    request = Request(pillar(THREE), "degraded", skip=["pve3"], force=["clock-skew"])
+    request = build_request(pillar(THREE), "degraded", skip=["pve3"], force=["clock-skew"])
     lines = render.format_report({"do": "plan"} | planned(request, as_cluster(world.observed())))
     assert lines[0].startswith("prod, layout degraded, WITHOUT pve3, forced clock-skew: ")

@@ -5,6 +5,7 @@ from dataclasses import replace
 
 import pytest
 from pve_corosync.masterless import local_step, node_run, on_node, start
+from pve_corosync.masterless.node_planning import plan_on_node
 from pve_corosync.messages import format_message
 from pve_corosync.plan import planner
 
@@ -25,11 +26,11 @@ def sim():
 
 def majority(sim, own="pve1"):
     asked, seen = request(own), sim.observed()
-    return local_step.plan_quorate_step(asked, as_cluster(seen), asked.plan(as_cluster(seen)))
+    return local_step.plan_quorate_step(asked, as_cluster(seen), plan_on_node(asked, as_cluster(seen)))
 
 
 def test_the_quorate_nodes_add_a_link_through_the_cluster_file_and_the_third_takes_it_over(sim):
-    made = request("pve1").plan(as_cluster(sim.observed()))
+    made = plan_on_node(request("pve1"), as_cluster(sim.observed()))
     assert made.steps == [] and "alone-needs-all" in [item["code"] for item in made.findings]
     part = majority(sim)
     step = part.step
@@ -56,7 +57,7 @@ def test_the_quorate_nodes_add_a_link_through_the_cluster_file_and_the_third_tak
     assert sim.partitions() == [list(NODES)] and sim.lost == []
 
     asked = request("pve1")
-    made = asked.plan(as_cluster(sim.observed()))
+    made = plan_on_node(asked, as_cluster(sim.observed()))
     assert made.steps and local_step.plan_quorate_step(asked, as_cluster(sim.observed()), made) is None
     for step in made.steps:
         sim.take(step)
@@ -168,7 +169,7 @@ def test_a_node_takes_the_file_of_the_others_and_moves_nobody(links, layout):
     assert sim.partitions()[0] == ["pve1", "pve2"]
     assert sim.daemons["pve3"].runs == (links == {0: "vrack"})
     others = {name: sim.daemons[name].local for name in ("pve1", "pve2")}
-    asked = on_node.NodeRequest(pillar(NODES), "pve3", "pve3", layout)
+    asked = on_node.build_node_request(pillar(NODES), "pve3", "pve3", layout)
     report = run(SimulatedCluster(asked, sim))
     if layout and links == {0: "vrack"}:
         assert report["result"] == "refused", "without quorum nothing is touched"
@@ -182,7 +183,7 @@ def test_a_file_of_the_same_version_is_replaced_too():
     """pve3 was edited by hand: it encrypts nothing, and understands nobody."""
     sim = late({0: "public", 1: "vrack"}, 9, crypt="none")
     sim.daemons["pve3"].local = sim.daemons["pve3"].local.replace("secauth: on", "secauth: off")
-    asked = on_node.NodeRequest(pillar(NODES), "pve3", "pve3")
+    asked = on_node.build_node_request(pillar(NODES), "pve3", "pve3")
     assert run(SimulatedCluster(asked, sim))["result"] == "reached" and sim.partitions() == [list(NODES)]
 
 
@@ -193,7 +194,7 @@ def test_a_node_that_is_off_keeps_no_other_from_its_start():
     for name in ("pve3", "pve4"):
         sim.harm(name, "it is off")
     sim.harm("pve2", "corosync has failed")
-    asked = on_node.NodeRequest(pillar(nodes), "pve2", "pve2")
+    asked = on_node.build_node_request(pillar(nodes), "pve2", "pve2")
     assert run(SimulatedCluster(asked, sim))["result"] == "waiting"
     assert sim.partitions() == [["pve1", "pve2"]] and sim.daemons["pve1"].version == 5
 
@@ -203,7 +204,7 @@ def test_the_command_for_one_node_moves_no_cluster_that_has_it_already(typed):
     """The vRack is repaired, so the pillar's layout could be reached."""
     sim = late({0: "public"}) if typed == 2 else Sim({0: "public", 1: "vrack"}, NODES, version=9)
     before = sim.daemons["pve1"].local
-    asked = on_node.NodeRequest(pillar(NODES), "pve3", "pve3")
+    asked = on_node.build_node_request(pillar(NODES), "pve3", "pve3")
     for _ in range(typed):
         report = run(SimulatedCluster(asked, sim), rejoin=True)
     assert (report["result"], report["retcode"], report["layout"]) == ("already", 0, "degraded"), report
@@ -221,7 +222,9 @@ def test_a_node_that_boots_after_another_has_done_its_share_gets_in(how):
     sim.silent.discard("pve2")
     sim.settle()
     assert not sim.daemons["pve2"].runs
-    asked = on_node.NodeRequest(pillar(NODES), "pve2", "pve2", "degraded" if "degraded" in how else None)
+    asked = on_node.build_node_request(
+        pillar(NODES), "pve2", "pve2", "degraded" if "degraded" in how else None
+    )
     run(SimulatedCluster(asked, sim), **how)
     assert sim.partitions() == [["pve1", "pve2"]] and sim.quorate(["pve1", "pve2"])
 

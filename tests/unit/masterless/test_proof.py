@@ -12,8 +12,10 @@ from hypothesis import strategies as st
 from pve_corosync.cluster import pinned_layout
 from pve_corosync.findings import errors
 from pve_corosync.masterless import on_node, proof
+from pve_corosync.masterless.node_planning import plan_on_node
 from pve_corosync.messages import format_message
 from pve_corosync.verification import checklist
+from pve_corosync.verification.acceptance import check_layout
 
 from tests.support.clusters import as_cluster
 from tests.support.rules_world import PUBLIC, VRACK, observed
@@ -39,7 +41,7 @@ def request(layout=None):
         },
         "layout": "nominal",
     }
-    return on_node.NodeRequest(pillar, "pve1", "pve1", layout)
+    return on_node.build_node_request(pillar, "pve1", "pve1", layout)
 
 
 def proved(world, layout=None, noted=KEY):
@@ -49,8 +51,9 @@ def proved(world, layout=None, noted=KEY):
 def nothing_to_do(world):
     """What ``corosync.apply`` of a node makes of a look at all nodes."""
     wanted, world = request(), as_cluster(world)
-    made = wanted.plan(world)
-    return not made.steps and not errors(made.findings) and checklist.passed(wanted.checklist(world)[0])
+    made = plan_on_node(wanted, world)
+    items = check_layout(wanted.view(world))[0]
+    return not made.steps and not errors(made.findings) and checklist.passed(items)
 
 
 def places(value, path=()):

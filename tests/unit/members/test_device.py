@@ -4,7 +4,7 @@ import pytest
 from pve_corosync import conf
 from pve_corosync.messages import format_message
 from pve_corosync.run.apply import apply
-from pve_corosync.run.request import Request
+from pve_corosync.run.request import build_request
 
 from tests.support import simulation
 from tests.support.device_cluster import (
@@ -177,6 +177,6 @@ def test_a_dead_arbiter_does_not_fail_a_failover(alive):
     backend = cluster()
     carry_out(backend)
     backend.arbiter["alive"], backend.sim.dead, backend.kept = alive, {"vrack"}, {}
-    report = apply(Request(backend.request.pillar, "degraded"), backend, jid="1")
+    report = apply(build_request(backend.request.pillar, "degraded"), backend, jid="1")
     assert (report["result"], report["retcode"]) == ("reached", 0), report
     assert [item["code"] for item in report["findings"]].count("qdevice-mute") == (not alive)

@@ -8,7 +8,7 @@ from pve_corosync.findings import errors
 from pve_corosync.messages import format_message
 from pve_corosync.pillar import schema
 from pve_corosync.rules import every
-from pve_corosync.run.request import Request
+from pve_corosync.run.request import build_request
 from pve_corosync.verification import checklist
 
 from tests.support import reported, simulation
@@ -62,10 +62,10 @@ def test_the_token_of_degraded_goes_with_it():
     backend = cluster()
     given = run_pillar()
     given["layouts"]["degraded"]["token"] = 10000
-    backend.request = Request(given, "degraded")
+    backend.request = build_request(given, "degraded")
     assert run(backend)["result"] == "reached"
     assert {conf.parse(d.local).get("totem.token") for d in backend.sim.daemons.values()} == {"10000"}
-    back = SimulatedCluster(Request(given, None), backend.sim)
+    back = SimulatedCluster(build_request(given, None), backend.sim)
     backend.sim.dead.clear()
     assert run(back)["result"] == "reached"
     assert {conf.parse(d.local).get("totem.token") for d in backend.sim.daemons.values()} == {None}

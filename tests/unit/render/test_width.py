@@ -14,7 +14,9 @@ from pve_corosync.history.journal import summarize_run as past_row
 from pve_corosync.render import states, tables
 from pve_corosync.rules import every
 from pve_corosync.run.apply import apply
-from pve_corosync.run.request import Request
+from pve_corosync.run.plan_report import describe_plan, describe_request
+from pve_corosync.run.planning import plan_request
+from pve_corosync.run.request import build_request
 
 from tests.support import simulation
 from tests.support.clusters import as_cluster
@@ -40,7 +42,7 @@ def world(count, dead, silent=()):
 @pytest.mark.parametrize("count, dead", itertools.product(SIZES, DEAD), ids=str)
 def test_status_and_plan_fit(count, dead):
     sim = world(count, dead, silent=names(count)[-1:] if count > 3 else ())
-    observed, request = sim.observed(), Request(pillar(names(count)), "degraded")
+    observed, request = sim.observed(), build_request(pillar(names(count)), "degraded")
     findings = every.check(as_cluster(observed, request.layout))
     status = {
         "do": "status",
@@ -52,7 +54,9 @@ def test_status_and_plan_fit(count, dead):
         "verdict": verdict.of_request(request, as_cluster(observed), findings),
     }
     assert wide(status) == []
-    report = request.planned(request.plan(as_cluster(observed)), as_cluster(observed), diff=True)
+    report = describe_plan(
+        request, plan_request(request, as_cluster(observed)), as_cluster(observed), diff=True
+    )
     assert wide({"do": "plan"} | report) == []
     assert wide({"do": "plan"} | verdict.attach(report, request, as_cluster(observed))) == []
 
@@ -61,7 +65,7 @@ def test_status_and_plan_fit(count, dead):
 @pytest.mark.parametrize("fails", [False, True])
 def test_a_run_and_its_journal_fit(count, fails):
     sim = world(count, {"vrack"})
-    request = Request(pillar(names(count)), "degraded")
+    request = build_request(pillar(names(count)), "degraded")
     backend = SimulatedCluster(request, sim)
     if fails:
         backend.lost_calls = {(name, 1, "") for name in names(count)}
@@ -111,8 +115,8 @@ def test_remedies_stand_as_they_are_typed_where_they_are_read():
 def test_an_orchestration_fits_behind_what_salt_puts_before_it(nodes, fails):
     """Its outputter puts 14 letters before each line of a comment."""
     sim = simulation.Sim({0: "vrack"}, nodes, dead={"vrack"})
-    request = Request(pillar(nodes), "degraded")
-    report = {"do": "apply", "command": ORCHESTRATION} | request.head()
+    request = build_request(pillar(nodes), "degraded")
+    report = {"do": "apply", "command": ORCHESTRATION} | describe_request(request)
     observed = sim.observed()
     if fails:
         report |= {"result": "failed", "summary": "stopped in step 1 of 5: " + "word " * 20, "findings": []}

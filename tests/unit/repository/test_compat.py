@@ -18,7 +18,9 @@ import record  # noqa: E402
 from pve_corosync.api import arguments
 from pve_corosync.pillar import schema
 from pve_corosync.run import probe  # noqa: E402
-from pve_corosync.run.request import Request  # noqa: E402
+from pve_corosync.run.request import (
+    build_request,
+)
 
 from tests.support import simulation  # noqa: E402
 from tests.support.simulated_cluster import pillar  # noqa: E402
@@ -152,7 +154,7 @@ def test_a_pillar_that_was_taken_is_not_refused():
     ]
     assert cluster["nodes"]["pve1"]["minion"] == "pve(1)" and "'pve(1)'" in findings[0]["remedy"]
     observed = simulation.Sim({0: "vrack"}, ("pve1", "pve2")).observed()
-    tested = probe.fresh(Request(own, "degraded").layout, as_cluster(observed))
+    tested = probe.fresh(build_request(own, "degraded").layout, as_cluster(observed))
     assert list(tested) == ["1 vrack"]
 
 

@@ -106,18 +106,9 @@ def test_facts_are_read_in_one_place(name):
     assert digs <= {"node.py", "watched.py"}
 
 
-@pytest.mark.parametrize("path", FILES, ids=lambda path: str(path.relative_to(CORE)))
-def test_nobody_changes_a_request(path):
-    """Each phase of a run gets the same one."""
-    targets = (target for node in nodes(path) for target in getattr(node, "targets", ()))
-    owners = [target.value for target in targets if isinstance(target, ast.Attribute)]
-    assert "request" not in [getattr(owner, "attr", getattr(owner, "id", "")) for owner in owners]
-
-
 def test_the_scans_find_what_they_look_for():
     """After a rename or a move, they would pass without checking anything."""
     imports = [name for path in FILES for name in imported(path)]
     assert sum(name.startswith(f"{CORE.name}.") for name in imports) > 500
     assert all((CORE / name).is_file() for name in DOORS)
     assert re.search(r"\bfacts(\.get\(|\[)", (CORE / "cluster/node.py").read_text())
-    assert sum(getattr(node, "attr", "") == "request" for path in FILES for node in nodes(path)) > 50

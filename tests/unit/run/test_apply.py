@@ -1,11 +1,14 @@
 """run.apply: whole runs against the model of a cluster; time, answers and faults are the test's."""
 
 import json
+from dataclasses import replace
 
 import pytest
 from pve_corosync.api.errors import RunError
 from pve_corosync.messages import format_message
-from pve_corosync.run.request import Request
+from pve_corosync.run.planning import select_active_layout
+from pve_corosync.run.request import build_request
+from pve_corosync.run.request_commands import format_command
 
 from tests.support import simulation
 from tests.support.clusters import as_cluster
@@ -32,7 +35,7 @@ def test_failover_reaches_and_returns():
     versions = {daemon.version for daemon in backend.sim.daemons.values()}
     assert versions == {report["to_version"]}
 
-    back = SimulatedCluster(Request(pillar(), None), backend.sim)
+    back = SimulatedCluster(build_request(pillar(), None), backend.sim)
     backend.sim.dead.clear()
     assert run(back)["result"] == "reached"
     assert as_cluster(backend.sim.observed()).in_force(back.request.layouts()) == ["nominal"]
@@ -70,9 +73,11 @@ def test_any_port_of_the_new_link_brings_the_quorum_back(port):
     """The first step adds a link of its own, and must keep off that port."""
     data = pillar()
     data["layouts"]["degraded"]["links"][0]["port"] = port
-    backend = SimulatedCluster(Request(data, "degraded"), simulation.Sim({0: "vrack"}, NODES, dead=["vrack"]))
+    backend = SimulatedCluster(
+        build_request(data, "degraded"), simulation.Sim({0: "vrack"}, NODES, dead=["vrack"])
+    )
     assert run(backend)["result"] == "reached"
-    assert {daemon.backend[0] for daemon in backend.sim.daemons.values()} == {port}
+    assert {daemon.ports[0] for daemon in backend.sim.daemons.values()} == {port}
 
 
 def test_a_refused_plan_calls_no_node():
@@ -114,7 +119,7 @@ def test_a_failing_step_stops_and_tells(number, dead):
 
     assert len([call for call in backend.calls if call[0] == "corosync.stage"]) == 1, "it is not tried again"
 
-    again = SimulatedCluster(Request(pillar(), "degraded"), backend.sim)
+    again = SimulatedCluster(build_request(pillar(), "degraded"), backend.sim)
     assert run(again)["result"] == "reached"
 
 
@@ -268,7 +273,7 @@ def test_a_restart_again_restarts_also_where_all_is_as_wanted():
     backend = cluster("nominal", dead=(), strategy="restart")
     assert run(backend)["result"] == "already"
     backend = cluster("nominal", dead=(), strategy="restart")
-    backend.request.again_all = True
+    backend.request = replace(backend.request, restart_all=True)
     report = run(backend)
     assert report["result"] == "reached" and report["to_version"] == report["from_version"] + 1, report
 
@@ -283,9 +288,9 @@ def test_the_journal_tells_the_run_in_order():
 
 
 def test_the_pillars_skip_is_added_and_shown_in_the_command():
-    request = Request(pillar(("pve1", "pve2", "pve3")) | {"skip": ["pve3"]}, "degraded")
+    request = build_request(pillar(("pve1", "pve2", "pve3")) | {"skip": ["pve3"]}, "degraded")
     assert request.nodes == ["pve1", "pve2"]
-    assert request.command_again("apply") == "salt-run corosync.apply degraded skip=pve3"
+    assert format_command(request, "apply") == "salt-run corosync.apply degraded skip=pve3"
 
 
 def test_a_network_that_dies_unnoticed_is_planned_for_again():
@@ -331,18 +336,18 @@ def test_quorum_that_was_lost_before_the_second_plan_is_told():
 
 
 def test_a_restart_keeps_the_layout_that_is_in_force():
-    request = Request(pillar(), strategy="restart")
-    request = request.for_layout_in_force(["degraded"])
+    request = build_request(pillar(), strategy="restart")
+    request = select_active_layout(request, ["degraded"])
     assert request.layout.name == "degraded"
-    request = request.for_layout_in_force(["nominal", "degraded"])
+    request = select_active_layout(request, ["nominal", "degraded"])
     assert request.layout.name == "degraded"
 
 
 def test_a_restart_where_no_layout_is_in_force_has_to_be_told_which():
     with pytest.raises(RunError, match="degraded, nominal") as caught:
-        Request(pillar(), strategy="restart").for_layout_in_force([])
+        select_active_layout(build_request(pillar(), strategy="restart"), [])
     assert caught.value.findings[0]["code"] == "layout-not-in-force"
     assert "salt-run corosync.restart nominal" in caught.value.findings[0]["remedy"]
-    live = Request(pillar())
-    live = live.for_layout_in_force([])  # who only looks goes by the pillar's
+    live = build_request(pillar())
+    live = select_active_layout(live, [])  # who only looks goes by the pillar's
     assert live.layout.name == "nominal"

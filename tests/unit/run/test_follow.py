@@ -1,12 +1,14 @@
 """run.follow: the phases after the links as sequences, against nodes that answer what the test says."""
 
+from dataclasses import replace
+
 import pytest
 from pve_corosync import render
 from pve_corosync.api.settings import parse_settings
 from pve_corosync.findings import finding
 from pve_corosync.messages import format_message
 from pve_corosync.run import checks, follow
-from pve_corosync.run.request import Request
+from pve_corosync.run.request import build_request
 
 from tests.support import simulation
 from tests.support.simulated_cluster import NODES, SimulatedCluster, cluster, pillar, run
@@ -19,7 +21,7 @@ def moved(layout="degraded", **request):
     """The ports of a phase, after the links and nothing else have moved to a layout."""
     backend = cluster(layout, dead=())
     assert run(backend)["retcode"] == 0
-    return SimulatedCluster(Request(pillar(), layout, **request), backend.sim)
+    return SimulatedCluster(build_request(pillar(), layout, **request), backend.sim)
 
 
 def names(backend):
@@ -98,12 +100,12 @@ def test_a_foreign_certificate_stays_with_a_warning_unless_a_new_one_is_asked_fo
 
 
 def test_the_pillar_keeps_certificates_and_the_exit_checklist_accepts_them():
-    backend = SimulatedCluster(Request(pillar() | {"certificates": "keep"}, "degraded"), moved().sim)
+    backend = SimulatedCluster(build_request(pillar() | {"certificates": "keep"}, "degraded"), moved().sim)
     move(backend)
     report = follow.update_certs(backend.request, backend)
     assert (report["result"], renewals(backend), backend.certified) == ("already", [], VRACK)
     assert checks.verify_layout(backend.request, backend)["retcode"] == 0
-    assert checks.verify_layout(Request(pillar(), "degraded"), backend)["retcode"] == 1
+    assert checks.verify_layout(build_request(pillar(), "degraded"), backend)["retcode"] == 1
 
 
 def test_certificates_wait_for_an_etc_pve_that_answers_again():
@@ -130,7 +132,7 @@ def test_what_was_forced_does_not_fail_the_phases_after_the_links(do, monkeypatc
     monkeypatch.setattr(backend, "gather", lambda: (seen, [*found, other]))
     refused = getattr(follow, do)(backend.request, backend)
     assert refused["result"] == "refused" and refused["retcode"]
-    backend.request.force = ["code-differs"]
+    backend.request = replace(backend.request, force=["code-differs"])
     report = getattr(follow, do)(backend.request, backend)
     assert report["retcode"] == 0, report
     assert "code-differs" in [item["code"] for item in report["findings"]], "and it stays in sight"
@@ -231,7 +233,7 @@ def test_replication_follows_from_its_network_in_datacenter_cfg_and_returns():
     assert report["summary"].endswith(leaves), report
     assert backend.datacenter_cfg == "keyboard: de\nreplication: secure\n"
     assert move(backend)["result"] == "already"
-    back = SimulatedCluster(Request(pillar()), simulation.Sim({0: "vrack"}, NODES, dead=()))
+    back = SimulatedCluster(build_request(pillar()), simulation.Sim({0: "vrack"}, NODES, dead=()))
     back.datacenter_cfg, back.replaced = backend.datacenter_cfg, backend.replaced
     report = move(back)
     assert (report["result"], back.datacenter_cfg, back.replaced) == ("done", PINNED, {}), report

@@ -3,13 +3,13 @@
 import contextlib
 import itertools
 import json
+from dataclasses import replace
 
 import pytest
 from pve_corosync.api.errors import RunError
 from pve_corosync.cluster import ha
 from pve_corosync.messages import format_message
 from pve_corosync.run import ha_guard
-from pve_corosync.run.request import of_ha
 from pve_corosync.verification import outcomes
 
 from tests.support.clusters import as_cluster
@@ -169,14 +169,16 @@ def test_what_the_plan_says_of_ha_is_what_the_run_does():
     observed = backend.sim.observed()
     for name in NODES:
         observed["nodes"][name]["ha"]["armed"] = True
-    assert of_ha(7, as_cluster(observed), NODES) == format_message("ha-armed", nodes=NODES, seconds=7)
+    assert ha.forecast_guard(7, as_cluster(observed), NODES) == format_message(
+        "ha-armed", nodes=NODES, seconds=7
+    )
     observed["nodes"]["pve2"]["quorum"]["quorate"] = False
     lost = format_message("ha-lost/cut", nodes="pve2")
     text = format_message("ha-lost-armed", lost=lost, armed=NODES, loss=7)
-    assert of_ha(7, as_cluster(observed), NODES) == text
+    assert ha.forecast_guard(7, as_cluster(observed), NODES) == text
     observed["nodes"]["pve1"]["quorum"]["quorate"] = False
-    assert of_ha(7, as_cluster(observed), NODES).startswith(format_message("ha-lost"))
-    assert of_ha(0, as_cluster(observed), NODES) == format_message(
+    assert ha.forecast_guard(7, as_cluster(observed), NODES).startswith(format_message("ha-lost"))
+    assert ha.forecast_guard(0, as_cluster(observed), NODES) == format_message(
         "ha-live", armed=NODES, fence=ha.FENCE_AFTER
     )
 
@@ -217,7 +219,7 @@ def test_what_a_killed_run_has_released_is_put_in_service_by_the_next_one(strate
     backend = killed("corosync.step")
     monkeypatch.undo()
     assert {row["undo"][0]["function"] for row in backend.undo.values()} == {"ha_manager.arm"}
-    backend.request.strategy = strategy
+    backend.request = replace(backend.request, strategy=strategy)
     (item,) = outcomes.released(backend.request.layout, as_cluster(backend.gather()[0]))
     assert item["code"] == "ha-left-released" and "arm HA again" in item["text"]
     report = run(backend)

@@ -1,5 +1,7 @@
 """Parts of a cluster that were quorate apart: refused, saved first, and what was lost is told."""
 
+from dataclasses import replace
+
 import pytest
 from pve_corosync.rules import votes
 
@@ -19,7 +21,7 @@ INDEXES = {
 def apart(force=(), unsaved=()):
     """The world of a cut vRack where `pvecm expected 1` was used on both sides."""
     backend = cluster()
-    backend.request.force = list(force)
+    backend.request = replace(backend.request, force=list(force))
     gather = backend.gather
 
     def gathered():

@@ -14,7 +14,8 @@ from pve_corosync.history import outage_report
 from pve_corosync.messages import format_message
 from pve_corosync.render import states
 from pve_corosync.run import follow
-from pve_corosync.run.request import Request
+from pve_corosync.run.request import build_request
+from pve_corosync.run.request_commands import format_command, format_master_command
 
 from tests.support.clusters import as_cluster
 from tests.support.simulated_cluster import NODES, SimulatedCluster, cluster, pillar, run
@@ -106,7 +107,7 @@ def test_what_is_no_reason_is_refused(typed):
 
 
 def planned(until=None, why=WHY, **how):
-    return Request(pillar(), "degraded", until=until or time.time() + 7200, why=why, **how)
+    return build_request(pillar(), "degraded", until=until or time.time() + 7200, why=why, **how)
 
 
 def again(backend, request):
@@ -137,13 +138,13 @@ def test_another_time_replaces_the_first_and_keeps_the_reason():
     assert run(later)["result"] == "already"
     assert later.reached["pve1"]["until"] == later.request.purpose["until"]
     assert later.reached["pve1"]["why"] == WHY
-    same = again(later, Request(pillar(), "degraded"))
+    same = again(later, build_request(pillar(), "degraded"))
     assert run(same)["result"] == "already" and same.calls == [], "the same command again changes nothing"
 
 
 def test_a_typed_failback_ends_it():
     backend, _ = failed_over()
-    home = again(backend, Request(pillar()))
+    home = again(backend, build_request(pillar()))
     assert run(home)["result"] == "reached"
     assert pinned_layout.get_planned_failover(home.request.loaded, as_cluster(home.gather()[0])) is None
     assert home.reached["pve1"]["until"] is None
@@ -151,17 +152,17 @@ def test_a_typed_failback_ends_it():
 
 def test_the_pillars_layout_needs_no_end():
     with pytest.raises(RunError, match=r"nominal is the pillar's layout") as caught:
-        Request(pillar(), "nominal", until=time.time() + 60)
+        build_request(pillar(), "nominal", until=time.time() + 60)
     assert caught.value.retcode == exit_codes.USAGE
 
 
 def test_a_command_that_goes_on_has_time_and_reason_and_the_way_back_has_not():
     request = planned(at("2026-12-23 01:30"))
     words = "until=2026-12-23T01:30 why='OVH ticket 4711'"
-    assert request.whole_job() == f"salt-run corosync.failover {words}"
-    assert request.command_again("apply") == f"salt-run corosync.apply degraded {words}"
-    assert request.command_again("plan") == "salt-run corosync.plan degraded"
-    on, _, back = commands.next_commands("degraded", ["nominal"], **request.how(), **request.purpose)
+    assert format_master_command(request) == f"salt-run corosync.failover {words}"
+    assert format_command(request, "apply") == f"salt-run corosync.apply degraded {words}"
+    assert format_command(request, "plan") == "salt-run corosync.plan degraded"
+    on, _, back = commands.next_commands("degraded", ["nominal"], **request.options, **request.purpose)
     assert words in on and back == "go back: salt-run corosync.apply nominal"
 
 

@@ -2,9 +2,9 @@
 
 import pytest
 from pve_corosync.cluster import pinned_layout
-from pve_corosync.pillar import schema
 from pve_corosync.run.apply import apply
-from pve_corosync.run.request import Request
+from pve_corosync.run.planning import plan_request
+from pve_corosync.run.request import build_request
 
 from tests.support.clusters import as_cluster
 from tests.support.simulated_cluster import SimulatedCluster, cluster, pillar, run
@@ -22,7 +22,7 @@ def active(backend):
 
 def again(backend, layout=None, **how):
     """The next run on the same cluster."""
-    after = SimulatedCluster(Request(pillar(tuple(backend.sim.daemons)), layout, **how), backend.sim)
+    after = SimulatedCluster(build_request(pillar(tuple(backend.sim.daemons)), layout, **how), backend.sim)
     after.reached = backend.reached
     return after
 
@@ -45,8 +45,7 @@ def test_a_pillar_that_names_the_failover_layout_for_a_time_is_noted():
     backend = cluster()
     run(backend)
     named = again(backend)
-    named.request.loaded["layout"] = "degraded"
-    named.request.layout = schema.resolve(named.request.loaded, "degraded")
+    named.request = build_request(named.request.pillar | {"layout": "degraded"})
     assert run(named)["result"] == "already" and named.reached["pve1"]["wanted"] == "degraded"
     assert named.reached["pve1"]["run"] == backend.jid, "it is there since that run"
     assert held(again(named)) == "nominal"
@@ -109,8 +108,8 @@ def test_a_failover_that_was_undone_leaves_none():
     """The public network dies in the last step, when it has the only link."""
     given = pillar()
     del given["layouts"]["degraded"]["links"][1]
-    backend = SimulatedCluster(Request(given, "degraded"), cluster(dead=()).sim)
-    backend.cuts = {len(backend.request.plan(backend.gather()[0]).steps): "public"}
+    backend = SimulatedCluster(build_request(given, "degraded"), cluster(dead=()).sim)
+    backend.cuts = {len(plan_request(backend.request, backend.gather()[0]).steps): "public"}
     assert run(backend)["back"]["result"] == "reached"
     assert active(backend) == ["nominal"] and held(backend) == "nominal"
 

@@ -6,7 +6,7 @@ import pytest
 from pve_corosync.members.procedure import Procedure, Stopped
 from pve_corosync.messages import format_message
 from pve_corosync.plan.plan import Step
-from pve_corosync.run.request import Request
+from pve_corosync.run.request import build_request
 from pve_corosync.run.run import Run
 from pve_corosync.run.step_call import SILENCE_S
 
@@ -91,8 +91,10 @@ def test_a_node_that_works_on_its_own_is_waited_for(act, ok):
 
 
 def value_of(value):
-    backend = types.SimpleNamespace(jid="1", settings={}, ask=lambda *_, **__: {"pve1": {"return": value}})
-    return Procedure("rebuild", Request(pillar()), backend).query_node("pve1", "x.y")
+    backend = types.SimpleNamespace(
+        jid="1", settings={}, call_nodes=lambda *_, **__: {"pve1": {"return": value}}
+    )
+    return Procedure("rebuild", build_request(pillar()), backend).query_node("pve1", "x.y")
 
 
 def test_what_a_node_returns_has_no_control_characters():

@@ -9,7 +9,7 @@ from pve_corosync import commands, render
 from pve_corosync.findings import finding
 from pve_corosync.messages import format_message
 from pve_corosync.run import checks
-from pve_corosync.run.request import Request
+from pve_corosync.run.request import build_request
 
 from tests.support import simulation
 from tests.support.clusters import as_cluster
@@ -122,7 +122,7 @@ class Site:
 
 def verified(observed, layout=None, findings=(), **how):
     report = {"do": "verify"} | checks.verify_layout(
-        Request(pillar(), layout, **how), Site(observed, findings)
+        build_request(pillar(), layout, **how), Site(observed, findings)
     )
     return report, render.format_report(report)
 
@@ -174,9 +174,9 @@ def test_many_runs_are_listed_once(tmp_path, monkeypatch):
         folder.mkdir(parents=True, exist_ok=True)
         row = {"event": "begun", "jid": str(jid), "cluster": cluster, "time": 1e9}
         (folder / f"{jid}.jsonl").write_text(json.dumps(row) + "\n")
-    listed, journals = [], module.cluster_store.journals
+    listed, journals = [], module.cluster_store.list_journals
     monkeypatch.setattr(
-        module.cluster_store, "journals", lambda folder: listed.append(folder) or journals(folder)
+        module.cluster_store, "list_journals", lambda folder: listed.append(folder) or journals(folder)
     )
     assert [run["jid"] for run in module.journal(last=3)["runs"]] == ["4", "3", "2"]
     assert len(listed) == 2

@@ -1,0 +1,84 @@
+"""Planning on one node: the layout to enforce, the steps that it can take alone, and whom it waits for."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Iterable
+from dataclasses import replace
+
+from pve_corosync.cluster import pinned_layout
+from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.findings import Finding, found, ordered
+from pve_corosync.masterless.on_node import NodeRequest
+from pve_corosync.messages import format_message
+from pve_corosync.pillar import schema
+from pve_corosync.plan.plan import Plan
+from pve_corosync.run.planning import plan_request
+from pve_corosync.run.request_commands import format_call, format_master_command
+
+
+def select_enforced_layout(
+    request: NodeRequest, observed: Cluster, home: bool = False
+) -> tuple[NodeRequest, dict | None]:
+    """Return the request for the layout that highstate enforces: the pinned or the configured one.
+
+    :param home: the state fails back automatically, as does a state that names a layout. Every highstate
+        repeats this without a new decision, so a planned failover still lasts until it expires.
+    :returns: the request, and the layout record with the failback command (None for the configured layout).
+    """
+    loaded = request.loaded
+    pinned = pinned_layout.find_pin(loaded, observed)
+    if pinned and (home or request.named_layout) and not pinned.is_planned(time.time()):
+        pinned = None
+    if not pinned:
+        return replace(request, layout=schema.resolve(loaded, request.named_layout)), None
+    failback = format_master_command(replace(request, layout=schema.resolve(loaded, None)))
+    record = pinned.to_dict() | {"command": failback}
+    return replace(request, layout=schema.resolve(loaded, pinned.layout)), record
+
+
+def plan_on_node(request: NodeRequest, observed: Cluster, findings: Iterable[Finding] = ()) -> Plan:
+    """Return the plan with this node as the writer of each step.
+
+    A plan that this node cannot execute alone has no steps; its first step is kept in ``first``.
+    """
+    plan = plan_request(request, observed, findings)
+    plan.steps = [replace(step, writers=[request.node_name]) for step in plan.steps]
+    remote_steps = [step for step in plan.steps if step.act in ("local", "restart")]
+    if not remote_steps:
+        return plan
+    plan.first = plan.steps[0]
+    plan.steps = []
+    plan.complete = False
+    plan.to_version = plan.from_version
+    step_names = [format_message("step-named", number=step.number, text=step.text) for step in remote_steps]
+    details = {"which": step_names, "command": format_master_command(request)}
+    finding = found("alone-needs-all", steps=[step.number for step in remote_steps], words=details)
+    plan.findings = ordered([*plan.findings, finding])
+    return plan
+
+
+def list_pending_nodes(request: NodeRequest, observed: Cluster, cut_off: list[str]) -> list[str]:
+    """Return the nodes of ``cut_off`` whose step is pending: they do not run this node's file yet."""
+
+    def get_file_and_version(name: str) -> tuple:
+        node = observed.node(name)
+        return node.copies["local"].raw, node.version
+
+    return [name for name in cut_off if get_file_and_version(name) != get_file_and_version(request.node_name)]
+
+
+def build_waiting_verdict(request: NodeRequest, pending: list[str], observed: Cluster) -> dict | None:
+    """Return the verdict that this node has done its step and the nodes in ``pending`` must do theirs."""
+    if not pending:
+        return None
+    finished = [name for name in request.nodes if name not in pending]
+    key = "turn-of/whole" if request.get_local_node(observed).quorate else "turn-of"
+    return {
+        "kind": "waiting",
+        "ok": False,
+        "text": format_message(key, done=finished, left=pending),
+        "command": request.console.command(f"{format_call(request, 'apply')} degraded=True", pending),
+        "also": [],
+        "on": request.console.list_consoles(pending),
+    }

@@ -1,0 +1,88 @@
+"""The report of a request and of its plan. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from pve_corosync import commands
+from pve_corosync.api import exit_codes
+from pve_corosync.cluster import ha, state_rows
+from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.findings import errors, refusal
+from pve_corosync.messages import format_message
+from pve_corosync.plan import planner
+from pve_corosync.plan.plan import Plan, Step
+from pve_corosync.run.request import Request
+from pve_corosync.run.request_commands import suggest_command
+from pve_corosync.verification import outcomes
+
+
+def describe_request(request: Request) -> dict:
+    """Return the first keys of every report; skipped nodes and overridden errors are always shown."""
+    header = {"cluster": request.layout.cluster_name, "layout": request.layout.name}
+    exceptions = {"skip": list(request.skip), "force": list(request.force)}
+    return header | {key: value for key, value in exceptions.items() if value}
+
+
+def describe_plan(request: Request, plan: Plan, observed: Cluster, diff: bool = False) -> dict:
+    """Return the report of a plan.
+
+    :param diff: include the diff of each file.
+    """
+    report = describe_request(request) | {
+        "findings": plan.findings,
+        "path": plan.path,
+        "complete": plan.complete,
+        "expected_loss_s": plan.expected_loss_s,
+        "from_version": plan.from_version,
+        "to_version": plan.to_version,
+        "partitions": plan.partitions,
+    }
+    if errors(plan.findings, request.force):
+        return report | {
+            "steps": [],
+            "summary": refusal(plan.findings, request.force),
+            "result": "refused",
+            "retcode": exit_codes.FAILED,
+            "matrix": state_rows.build_link_matrix(observed),
+        }
+    report |= {
+        "steps": describe_steps(plan.steps),
+        "summary": _summarize(plan, observed, request.nodes),
+        "result": "planned",
+        "retcode": exit_codes.OK,
+    }
+    if plan.steps:
+        command = commands.format_apply(suggest_command(request, observed))
+        report["ha"] = {"text": ha.forecast_guard(plan.expected_loss_s, observed, request.nodes)}
+        report["next"] = [format_message("next-do-it", command=command)]
+        if diff:
+            report["diffs"] = planner.diffs(plan.file, observed, plan.skip)
+    return report
+
+
+def describe_steps(steps: Iterable[Step]) -> list[dict]:
+    """Return steps as reports and journals list them: without their files."""
+    return [step.to_dict(with_file=False) for step in steps]
+
+
+def _summarize(plan: Plan, observed: Cluster, nodes: list[str]) -> str:
+    if not plan.steps:
+        return format_message("plan-in-short/empty", version=plan.from_version)
+    key = "plan-in-short" if plan.complete else "plan-in-short/part"
+    return format_message(key, count=len(plan.steps), loss=_describe_quorum_loss(plan, observed, nodes))
+
+
+def _describe_quorum_loss(plan: Plan, observed: Cluster, nodes: list[str]) -> str:
+    """Return the effect of a plan on quorum, as text.
+
+    For some seconds after a network fails its nodes still have quorum, and lose it in the middle of the run.
+    """
+    lasting = outcomes.lasting_quorum(observed, plan.partitions)
+    restoring_step = next((step.number for step in plan.steps if step.wait.quorate), None)
+    if plan.expected_loss_s or not restoring_step or lasting.issuperset(nodes):
+        return format_message("loss" if plan.expected_loss_s else "loss/none", seconds=plan.expected_loss_s)
+    key = "quorum-may-go" if outcomes.quorate(observed).issuperset(nodes) else "quorum-gone"
+    variant = "" if lasting.isdisjoint(nodes) else "/some"
+    affected = [name for name in nodes if name not in lasting]
+    return format_message(f"{key}{variant}", nodes=affected, step=restoring_step)

@@ -1,0 +1,40 @@
+"""Planning for a request: the choice of its layout, and the steps to that layout. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from dataclasses import replace
+
+from pve_corosync import commands
+from pve_corosync.api.errors import RunError
+from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.findings import Finding, found, ordered
+from pve_corosync.pillar import schema
+from pve_corosync.pillar.layout import choose_reference_layout
+from pve_corosync.plan import planner
+from pve_corosync.plan.plan import Plan
+from pve_corosync.run.request import Request
+
+
+def plan_request(request: Request, observed: Cluster, findings: Iterable[Finding] = ()) -> Plan:
+    """Return the plan that takes a cluster to the requested layout.
+
+    :param findings: findings about the nodes' responses; they are added to the plan's own.
+    """
+    cluster = observed.toward(request.layout, request.skip, request.strategy)
+    plan = planner.plan(cluster, request.force, request.loaded["fast_ping"], request.restart_all)
+    plan.findings = ordered([*findings, *plan.findings])
+    return plan
+
+
+def select_active_layout(request: Request, active: list[str]) -> Request:
+    """Return the request for the active layout, for a command that names none; the pillar's is preferred.
+
+    :param active: the names of the layouts that match what the nodes run.
+    :raises RunError: no layout is active, and a restart would move the cluster to the pillar's by surprise.
+    """
+    name = request.layout.name
+    if not active and request.strategy == "restart":
+        details = {"restart": commands.command("restart", name), "apply": commands.command("apply", name)}
+        raise RunError(found("layout-not-in-force", allowed=sorted(request.loaded["layouts"]), words=details))
+    return replace(request, layout=schema.resolve(request.loaded, choose_reference_layout(active, name)))

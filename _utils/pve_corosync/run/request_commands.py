@@ -1,0 +1,43 @@
+"""The command lines that repeat a request, in the form that works where the operator made it. Pure."""
+
+from __future__ import annotations
+
+from pve_corosync import commands
+from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.diagnosis.pillar_edit import find_pillar_edit
+from pve_corosync.run.request import Request
+
+
+def format_call(request: Request, function: str) -> str:
+    """Return a function with the request's arguments, but without the program that calls it."""
+    purpose = request.purpose if function == "apply" else {}
+    return commands.call(function, request.layout.name, **request.options, **purpose)
+
+
+def format_command(request: Request, function: str) -> str:
+    """Return the command line that calls a function with the request's arguments."""
+    call = format_call(request, function)
+    return request.console.command(call) if request.console else commands.salt_run(call)
+
+
+def format_master_command(request: Request) -> str:
+    """Return the master's command line for the whole change: the links, and the phases after them."""
+    arguments = request.options | request.purpose
+    return commands.to_layout(request.layout.name, request.loaded["layout"], request.restart_all, **arguments)
+
+
+def suggest_command(request: Request, observed: Cluster) -> str:
+    """Return the command line that executes the request's plan.
+
+    It is ``corosync.apply`` on a node, which changes only links, and after a pillar edit of only links.
+    """
+    if request.console or _is_link_edit(request, observed):
+        return format_command(request, "apply")
+    return format_master_command(request)
+
+
+def _is_link_edit(request: Request, observed: Cluster) -> bool:
+    edit = find_pillar_edit(request.loaded, observed, request.skip)
+    if not edit or request.restart_all:
+        return False
+    return edit.layout == request.layout.name and not edit.moves_names

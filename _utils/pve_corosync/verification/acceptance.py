@@ -1,0 +1,46 @@
+"""The exit checklist as a run applies it: some failures are accepted with a warning. Pure."""
+
+from __future__ import annotations
+
+from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.findings import Finding
+from pve_corosync.messages import format_message
+from pve_corosync.rules import votes
+from pve_corosync.verification import checklist
+from pve_corosync.verification.checklist import Item
+
+#: the code of the finding for a quorum device that gives no vote.
+NO_DEVICE_VOTE = "qdevice-mute"
+
+
+def check_layout(cluster: Cluster, full: bool = False) -> tuple[list[Item], list[Finding]]:
+    """Return the exit checklist, and warnings about the failures that it accepts.
+
+    It accepts links that nothing depends on, and a quorum device without a vote: the phases after the links
+    must not wait for a machine elsewhere, nor for a node without ``/etc/pve``.
+
+    :param cluster: seen from the layout to check.
+    :param full: include the items of the phases after the links; see ``checklist.attach``.
+    """
+    items = checklist.checklist(cluster, None if full else checklist.LINK_ITEMS)
+    items, warnings = checklist.accept_dead_backups(cluster, items)
+    if not full:
+        items, unmounted = checklist.accept_without_etc_pve(cluster, items)
+        warnings += unmounted
+    items, no_vote = _accept_missing_device_vote(cluster, items)
+    return items, warnings + no_vote
+
+
+def _accept_missing_device_vote(cluster: Cluster, items: list[Item]) -> tuple[list[Item], list[Finding]]:
+    """Let the quorum item pass if it lacks only the quorum device's vote."""
+    if all(item["ok"] or item["item"] != "quorum" for item in items):
+        return items, []
+    warnings = [finding for finding in votes.device(cluster) if finding["code"] == NO_DEVICE_VOTE]
+    if not warnings:
+        return items, []
+    nodes = [node.with_facts(quorum=node.quorum | {"qdevice_votes": 1}) for node in cluster.answered.values()]
+    (quorum,) = checklist.checklist(cluster.with_nodes(*nodes), ["quorum"])
+    if not quorum["ok"]:
+        return items, []
+    quorum["seen"] = format_message("quorum-without-device")
+    return [quorum if item["item"] == "quorum" else item for item in items], warnings
