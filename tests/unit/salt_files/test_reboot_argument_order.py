@@ -30,13 +30,13 @@ def reboot():
         got["cluster"] = cluster
         return SimpleNamespace(lock=lock), None
 
-    def run(_request, _ports, *nodes, patience, maintenance, **_how):
+    def run(_request, _backend, *nodes, patience, maintenance, **_how):
         return {"retcode": 0, "findings": [], "got": got | {"timeout": patience, "maintenance": maintenance}}
 
     module.__context__ = {}
     module.salt_master = SimpleNamespace(of=lambda _globals: None)
     module.master = SimpleNamespace(request=request)
-    module.reboot_run = SimpleNamespace(chosen=lambda _request, nodes: nodes, reboot=run)
+    module.reboot_run = SimpleNamespace(select_nodes=lambda _request, nodes: nodes, reboot=run)
     return module.reboot
 
 
