@@ -12,7 +12,7 @@ from pve_corosync.node.upgrade import renew
 
 renew(globals())
 
-from pve_corosync.adapters import master, salt_master
+from pve_corosync.adapters import managed_cluster, master, salt_master
 from pve_corosync.adapters.salt_master import public
 from pve_corosync.api.arguments import Flag, Name, Names, SomeNames, up_to
 from pve_corosync.api.public_function import inserted_argument
@@ -77,7 +77,7 @@ def rebuild(
         salt-run corosync.rebuild pve2
         salt-run state.orchestrate orch.rebuild pillar='{"node": "pve2"}'
     """
-    managed = master.ManagedCluster(salt_master.of(globals()), cluster)
+    managed = managed_cluster.ManagedCluster(salt_master.of(globals()), cluster)
     request = build_request(managed.pillar)
     with managed.lock(progress, gives_way=bool(__context__.get(master.ASKED))):
         return rebuild_run.rebuild(request, managed, node, test=test)
@@ -130,7 +130,7 @@ def remove(
         salt-run corosync.remove pve3
         salt-run state.orchestrate orch.remove pillar='{"node": "pve3"}'
     """
-    managed, request = master.request(salt_master.of(globals()), force=force, cluster=cluster)
+    managed, request = managed_cluster.request(salt_master.of(globals()), force=force, cluster=cluster)
     with managed.lock(progress):
         return remove_run.remove(request, managed, node, test=test)
 
@@ -177,7 +177,7 @@ def device(
         salt-run corosync.device test=True
         salt-run state.orchestrate orch.device
     """
-    managed, request = master.request(salt_master.of(globals()), force=force, cluster=cluster)
+    managed, request = managed_cluster.request(salt_master.of(globals()), force=force, cluster=cluster)
     with managed.lock(progress):
         return device_run.device(request, managed, test=test)
 
@@ -226,7 +226,7 @@ def ready(
         salt-run corosync.ready pve2
         salt-run corosync.ready pve2 --out=json | grep '"result": "ready"' && salt pve2 system.reboot
     """
-    managed, request = master.request(salt_master.of(globals()), None, skip, force, cluster)
+    managed, request = managed_cluster.request(salt_master.of(globals()), None, skip, force, cluster)
     return reboot_run.report_readiness(
         request, managed, managed.gather_unlocked()[0], [node] if node else None
     )
@@ -291,7 +291,7 @@ def reboot(
         salt-run corosync.reboot pve1,pve2
         salt-run state.orchestrate orch.reboot pillar='{"nodes": ["pve1", "pve2"]}'
     """
-    managed, request = master.request(salt_master.of(globals()), force=force, cluster=cluster)
+    managed, request = managed_cluster.request(salt_master.of(globals()), force=force, cluster=cluster)
     with managed.lock(progress, gives_way=True):
         nodes = reboot_run.select_nodes(request, nodes)
         return reboot_run.reboot(

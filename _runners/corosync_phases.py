@@ -15,7 +15,7 @@ from pve_corosync.node.upgrade import renew
 
 renew(globals())
 
-from pve_corosync.adapters import master, salt_master
+from pve_corosync.adapters import managed_cluster, salt_master
 from pve_corosync.adapters.salt_master import public
 from pve_corosync.api.arguments import Flag, Name, SomeNames, up_to
 from pve_corosync.run import follow, rehearsal
@@ -281,7 +281,7 @@ def replicate(
 
 def _run(work: Callable, progress: bool, *wanted: Any, **how: Any) -> dict:
     """Do what follows the links of the layout that is asked for."""
-    managed, request = master.request(salt_master.of(globals()), *wanted)
+    managed, request = managed_cluster.request(salt_master.of(globals()), *wanted)
     is_rehearsal = work in (rehearsal.probe, rehearsal.probe_failovers)
     with managed.lock(progress, gives_way=is_rehearsal):  # a failover waits for its end
         return work(request, managed, **how)

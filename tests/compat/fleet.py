@@ -30,7 +30,8 @@ def main(folder, tree, *nodes, force=None):
             if heard:
                 heard(minion, events[minion])
         # up to 4a41133 with the id of the job, and who was silent
-        return events if hasattr(master, "ManagedCluster") else ("1", events, [])
+        is_recent = hasattr(master, "ManagedCluster") or hasattr(master, "JobPublisher")
+        return events if is_recent else ("1", events, [])
 
     offered = {
         "accepted": lambda target, kind: names,

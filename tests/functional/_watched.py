@@ -4,7 +4,7 @@ import json
 import pathlib
 import types
 
-from pve_corosync.adapters import master, salt_master
+from pve_corosync.adapters import managed_cluster, master, salt_master
 from pve_corosync.run.request import build_request
 from pve_corosync.tools import datacenter
 from pve_corosync.watch import check, store
@@ -118,7 +118,7 @@ class World(master.Master):
         return [function for function, _nodes, _kwarg in self.nodes.calls]
 
     def site(self):
-        return master.ManagedCluster(self, "prod", None)
+        return managed_cluster.ManagedCluster(self, "prod", None)
 
     def due(self, minion="pve2"):
         """When the reactor starts a look without anything new, as it is told."""

@@ -11,7 +11,7 @@ import pytest
 from _pve_world import REPO
 from _watched import World, plain_pillar
 from pve_corosync import render
-from pve_corosync.adapters import base, master
+from pve_corosync.adapters import base, managed_cluster, master_backend
 from pve_corosync.fleet import many
 from pve_corosync.plan import phases
 from pve_corosync.render import states, tables
@@ -177,8 +177,9 @@ def cut(folder):
     with pytest.MonkeyPatch.context() as patch:
         clock = Clock()
         patch.setattr(base, "time", clock)
-        patch.setattr(master, "time", clock)
-        patch.setattr(master.ManagedCluster, "sleep", staticmethod(clock.sleep))
+        patch.setattr(managed_cluster, "time", clock)
+        patch.setattr(master_backend, "time", clock)
+        patch.setattr(managed_cluster.ManagedCluster, "sleep", staticmethod(clock.sleep))
         patch.setattr(states, "COMMENT_WIDTH", tables.WIDTH)
         for runner in (corosync, corosync_watch):
             patch.setattr(runner, "__context__", {}, raising=False)

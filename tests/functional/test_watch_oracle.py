@@ -11,7 +11,7 @@ import types
 
 import pytest
 from _watched import POLICY, World
-from pve_corosync.adapters import base, master
+from pve_corosync.adapters import base, managed_cluster, master
 from pve_corosync.run.request import build_request
 
 from _runners import corosync_watch as runner
@@ -32,7 +32,7 @@ def fault(number, tmp_path, monkeypatch):
     clock = {"time": lambda: world.clock, "monotonic": lambda: world.clock, "sleep": world.sleep}
     for module in (base, master):  # a run waits for what never comes true, too
         monkeypatch.setattr(module, "time", types.SimpleNamespace(**vars(time) | clock))
-    monkeypatch.setattr(master.ManagedCluster, "sleep", staticmethod(world.sleep))
+    monkeypatch.setattr(managed_cluster.ManagedCluster, "sleep", staticmethod(world.sleep))
     for _ in range(3):
         try:
             runner.watch_look(minion="pve1")

@@ -1,6 +1,6 @@
 """The part of a run's backend that master and masterless runs share: check retries, clock and progress.
 
-``run.backend`` defines the whole interface; ``adapters.master.ManagedCluster`` and
+``run.backend`` defines the whole interface; ``adapters.managed_cluster`` and
 ``masterless.backend.LocalBackend`` implement the rest.
 """
 

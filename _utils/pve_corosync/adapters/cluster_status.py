@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from pve_corosync.adapters import cluster_store, master
+from pve_corosync.adapters import cluster_store, managed_cluster
 from pve_corosync.cluster import reach
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.diagnosis import status as status_of
@@ -17,7 +17,7 @@ from pve_corosync.run.request import build_request
 MAX_PAST_RUNS = 20
 
 
-def query_status(managed: master.ManagedCluster) -> tuple[dict, Cluster]:
+def query_status(managed: managed_cluster.ManagedCluster) -> tuple[dict, Cluster]:
     """Query the nodes; return the report of ``corosync.status``, and the cluster that it describes."""
     observed, findings = managed.gather_unlocked()
     context: dict[str, Any] = {

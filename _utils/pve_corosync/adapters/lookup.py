@@ -14,17 +14,14 @@ import os
 import shlex
 import urllib.parse
 from collections.abc import Iterable
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
+from pve_corosync.adapters.master import Master
 from pve_corosync.api.errors import RunError
 from pve_corosync.findings import Finding, found
 from pve_corosync.messages import format_message
 from pve_corosync.node import files
 from pve_corosync.pillar import last_good, schema
-
-if TYPE_CHECKING:
-    from pve_corosync.adapters.master import Master
-
 
 log = logging.getLogger(__name__)
 

@@ -1,6 +1,6 @@
 """The watch's files on the master, and its events.
 
-The files are in the cluster's folder (``adapters.master.ManagedCluster.folder``), so they survive a restart
+The files are in the cluster's folder (``adapters.master_backend``), so they survive a restart
 of the master. The notes for the reactor are in a sibling folder, one file per minion, because the reactor
 knows only the minion of an event.
 """

@@ -1,4 +1,4 @@
-"""adapters.master: a master that ends in the middle of a question, and is started again.
+"""adapters.job_publisher: a master that ends in the middle of a question, and is started again.
 
 What is under way is lost with it, and each minion connects to the next one in its own time
 (``recon_default``, ``recon_max``). The clock moves while something is waited for.
@@ -8,7 +8,8 @@ import contextlib
 import itertools
 
 import pytest
-from pve_corosync.adapters import master as port_master
+from pve_corosync.adapters import job_publisher
+from pve_corosync.adapters.master import Master
 
 EPOCH = 1e6
 
@@ -22,8 +23,8 @@ class Restarted:
     def __init__(self, monkeypatch, gone, connected):
         self.now, (self.end, self.back), self.connected = 0.0, gone, connected
         self.events, self.called, self.questions = [], [], []
-        monkeypatch.setattr(port_master.time, "monotonic", lambda: self.now)
-        monkeypatch.setattr(port_master.time, "time", lambda: EPOCH + self.now)
+        monkeypatch.setattr(job_publisher.time, "monotonic", lambda: self.now)
+        monkeypatch.setattr(job_publisher.time, "time", lambda: EPOCH + self.now)
 
     def run_job(self, ids, fun, arg, tgt_type="list", kwarg=None, listen=False, jid="", **_more):
         if self.end <= self.now < self.back:
@@ -54,7 +55,7 @@ class Restarted:
     def publish(self, fun, wait):
         jids = map(str, itertools.count(1))
         bus = lambda: contextlib.nullcontext(self)  # noqa: E731
-        here = port_master.Master({}, self, bus, None, None, None, "9", new_jid=lambda: next(jids))
+        here = Master({}, self, bus, None, None, None, "9", new_jid=lambda: next(jids))
         here.started = lambda: EPOCH + (self.back if self.now >= self.back else -1e5)
         return here.publish(list(self.connected), fun, {}, wait)
 
@@ -84,5 +85,5 @@ def test_an_answer_to_it_that_was_lost_is_not_waited_for_longer_than_asked(monke
 def test_a_node_that_stays_silent_is_found_out(monkeypatch):
     world = Restarted(monkeypatch, (0.1, 3.0), {"pve1": 4.5, "pve2": 1e9})
     assert sorted(world.publish("corosync.watch_facts", 5)) == ["pve1"]
-    assert world.now < 3 + port_master.CONNECT_S + 2
+    assert world.now < 3 + job_publisher.CONNECT_S + 2
     assert max(world.questions) <= 5, "none after the deadline"

@@ -1,10 +1,11 @@
-"""adapters.master: a minion that has not answered is slow, or gone."""
+"""adapters.job_publisher: a minion that has not answered is slow, or gone."""
 
 import contextlib
 import itertools
 
 import pytest
-from pve_corosync.adapters import master as port_master
+from pve_corosync.adapters import job_publisher
+from pve_corosync.adapters.master import Master
 from pve_corosync.cluster.node import Presence
 from pve_corosync.cluster.responses import decode_cluster
 
@@ -25,7 +26,7 @@ class Bus:
         self.overloaded_until = 0.0
         self.called = 1e9  # when an operator's command comes that goes first
         self.events, self.questions = [], []
-        monkeypatch.setattr(port_master.time, "monotonic", lambda: self.now)
+        monkeypatch.setattr(job_publisher.time, "monotonic", lambda: self.now)
 
     def run_job(self, ids, fun, arg, tgt_type="list", kwarg=None, listen=False, timeout=None, jid=""):
         for _try in range(3):
@@ -68,9 +69,7 @@ class Bus:
 
     def publish(self, wait=WAIT, fun="pvecm.add", stuck=(), reached=frozenset(), **more):
         there, jids = contextlib.nullcontext, map(str, itertools.count(1))
-        master = port_master.Master(
-            {}, self, lambda: there(self), None, None, None, "9", new_jid=lambda: next(jids)
-        )
+        master = Master({}, self, lambda: there(self), None, None, None, "9", new_jid=lambda: next(jids))
         master.gives_way = lambda: self.now >= self.called
         master.stuck |= {*stuck}
         master.reached = reached if callable(reached) else reached.intersection
@@ -124,7 +123,7 @@ def test_the_addresses_of_a_silent_minion_are_compared_with_those_of_the_others(
 def test_a_minion_that_never_ends_is_given_up_once(monkeypatch):
     bus = Bus(monkeypatch, pve1={"ends": 1}, pve2={})
     told = bus.publish(5, "corosync.facts")
-    assert port_master.SLOW_S <= bus.now < port_master.SLOW_S + 2
+    assert job_publisher.SLOW_S <= bus.now < job_publisher.SLOW_S + 2
     observed, (finding,) = decode_cluster({"pve2": "pve2"}, told)
     assert observed.presence("pve2") is Presence.REFUSES
     assert "too slow" in finding["text"] and "loadavg" in finding["remedy"]
@@ -225,4 +224,4 @@ def test_a_master_that_is_overloaded_while_it_asks_who_is_alive_calls_nobody_sil
 def test_the_last_look_ends(monkeypatch):
     bus = Bus(monkeypatch, pve1={"ends": 1e6})
     assert bus.publish() == {}
-    assert WAIT <= bus.now <= WAIT + 2 * port_master.LAST_LOOK_S
+    assert WAIT <= bus.now <= WAIT + 2 * job_publisher.DRAIN_S

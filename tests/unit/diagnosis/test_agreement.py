@@ -3,7 +3,7 @@
 import collections
 
 import pytest
-from pve_corosync.adapters import master
+from pve_corosync.adapters import managed_cluster, master
 from pve_corosync.cluster import sync_state
 from pve_corosync.cluster.node import Presence
 from pve_corosync.cluster.responses import decode_cluster
@@ -126,7 +126,7 @@ def test_a_node_without_a_pillar_is_told():
 def test_whoever_asks_all_nodes_is_told(tmp_path):
     facts = {"node": "pve1", "runtime": None, "links": {}, "pmxcfs": {"mounted": False, "writable": False}}
     pillar = {"cluster_name": "prod", "nodes": {"pve1": {}}}
-    site = master.ManagedCluster(
+    site = managed_cluster.ManagedCluster(
         master.Master(
             {"cachedir": str(tmp_path)},
             client=None,

@@ -1,4 +1,4 @@
-"""adapters.master: the cluster's lock on the master, the journals and the progress of runs."""
+"""adapters.master_backend: the cluster's lock on the master, the journals and the progress of runs."""
 
 import fcntl
 import io
@@ -18,8 +18,8 @@ from tests.support.clusters import as_cluster
 pytest.importorskip("salt")
 
 from pve_corosync import render
-from pve_corosync.adapters import cluster_store, salt_master
-from pve_corosync.adapters import master as port_master
+from pve_corosync.adapters import cluster_store, managed_cluster, salt_master
+from pve_corosync.adapters.master import Master
 from pve_corosync.api.errors import RunError
 from pve_corosync.diagnosis import status
 from pve_corosync.findings import finding
@@ -32,12 +32,12 @@ from tests.support import simulation
 
 
 def site(path, jid="20261125"):
-    return port_master.ManagedCluster(master_of(path, jid=jid), None, None)
+    return managed_cluster.ManagedCluster(master_of(path, jid=jid), None, None)
 
 
 def master_of(path, jid="20261125", **more):
     pillar = {"corosync": {"cluster_name": "prod", "nodes": {"pve1": {}}}} | more
-    return port_master.Master(
+    return Master(
         {"cachedir": str(path)},
         client=None,
         bus=None,
@@ -53,11 +53,11 @@ def test_a_part_of_the_pillar_that_failed_is_told_first_where_the_key_is_wrong(t
     master = master_of(tmp_path, _errors=["Rendering SLS 'nodes' failed"])
     master.last_pillars = lambda minions: {}
     with pytest.raises(schema.LayoutError) as error:
-        port_master.request(master)
+        managed_cluster.request(master)
     codes = [item["code"] for item in error.value.findings]
     assert codes[0] == "pillar-render" and len(codes) > 1
     seen = {"nodes": {}, "silent": ["pve1"]}
-    found = port_master.ManagedCluster(master, None)
+    found = managed_cluster.ManagedCluster(master, None)
     report = status.judge("prod", found.pillar, as_cluster(seen), found.findings)
     assert report["verdict"]["kind"] == "pillar" and found.findings[0]["text"] in report["summary"]
     assert report["verdict"]["also"] == [found.findings[0]["remedy"]]
@@ -131,8 +131,8 @@ def answered(state="active", **facts):
 def test_a_node_whose_corosync_puts_its_answers_off_is_asked_again(tmp_path, monkeypatch, answers, asked):
     """While its membership changes it answers nobody: it is neither stopped nor without quorum."""
     one, clock, times = site(tmp_path), [0.0], []
-    monkeypatch.setattr(port_master.time, "monotonic", lambda: clock[0])
-    monkeypatch.setattr(port_master.time, "sleep", lambda seconds: clock.append(clock.pop() + seconds))
+    monkeypatch.setattr(time, "monotonic", lambda: clock[0])
+    monkeypatch.setattr(time, "sleep", lambda seconds: clock.append(clock.pop() + seconds))
     one.call_nodes = lambda *_words: times.append(1) or answers[len(times) - 1]
     one.gather()
     assert len(times) == asked
@@ -142,8 +142,8 @@ def test_a_late_answer_without_corosync_is_asked_for_again_and_slow_is_a_warning
     """At a load of 50 the answer takes 20 s, and the node's tools may miss their 3 s."""
     one, clock, warned = site(tmp_path), [0.0], []
     answers = [answered(), answered(runtime=None)]
-    monkeypatch.setattr(port_master.time, "monotonic", lambda: clock[0])
-    monkeypatch.setattr(port_master.time, "sleep", lambda seconds: None)
+    monkeypatch.setattr(time, "monotonic", lambda: clock[0])
+    monkeypatch.setattr(time, "sleep", lambda seconds: None)
 
     def publish(ids, *_call, heard, silent, **_how):
         silent(ids, True)
@@ -217,7 +217,7 @@ def test_a_journal_of_a_full_disk_lacks_the_line_that_was_cut_and_no_other(tmp_p
 def test_two_clusters_of_like_names_do_not_keep_each_other_out(tmp_path):
     def named(name):
         master = master_of(tmp_path, corosync={"cluster_name": name, "nodes": {"pve1": {}}})
-        return port_master.ManagedCluster(master, None)
+        return managed_cluster.ManagedCluster(master, None)
 
     with named("a.b").lock(), named("a_b").lock():
         pass
@@ -370,7 +370,7 @@ def test_the_first_line_of_a_run_says_who_ran_what(tmp_path):
 
 def test_a_master_without_a_pillar_says_one_sentence_and_the_command_that_writes_one(tmp_path):
     master = master_of(tmp_path, corosync=None)
-    report = salt_master.reported("status", lambda: port_master.for_status(master, None, None), {})
+    report = salt_master.reported("status", lambda: managed_cluster.for_status(master, None, None), {})
     (item,) = report["findings"]
     text = " ".join(" ".join(render.format_report(report)).split())
     assert text == f"corosync.status: {item['text']} -> {item['remedy']}" and "corosync.pillar" in text

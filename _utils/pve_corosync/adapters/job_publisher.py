@@ -1,0 +1,318 @@
+"""Publishing a Salt job to minions and collecting their answers.
+
+Salt's own timeout is no deadline, and its client neither tells a slow minion from one that is gone nor
+survives a restart of the master. This module does not import Salt: client and event bus are passed in.
+"""
+
+from __future__ import annotations
+
+import collections
+import time
+from collections.abc import Callable, Collection, Iterable
+from dataclasses import KW_ONLY, dataclass, field
+from typing import Any
+
+from pve_corosync.cluster.node import SLOW
+from pve_corosync.node import files
+
+#: a wait that is longer than this is cut short where the work gives way to an operator's.
+LONG_S = 30
+GIVES_WAY = "an operator's command goes first: this work has ended here, and can be done again"
+#: the shortest wait for an event, in seconds, as to Salt 0 is without end; and the longest.
+LEAST_S = 0.01
+MOST_S = 1.0
+#: seconds in which answers are read that came in time, from the moment at which the time is seen to be over:
+#: a process that got no processor until then has not read them.
+DRAIN_S = 0.3
+#: seconds in which minions connect to a master that was started again: each of them waits for 1 to 22 s by
+#: chance (Salt's ``recon_default`` and ``recon_max``, and what ZeroMQ adds). Until then a call may not reach
+#: them, and is repeated.
+CONNECT_S = 25.0
+REPEAT_S = 1.0
+#: functions that only read, and may be called once more
+READS = (
+    "corosync.exit_facts",
+    "corosync.facts",
+    "corosync.outcome",
+    "corosync.watch_facts",
+    "corosync_look.look",
+)
+#: seconds of silence after which minions are asked whether they still work on a call, and between two such
+#: questions; seconds after which one that said no is asked again, as its answer may be on its way.
+ALIVE_S = 10.0
+AGAIN_S = 3.0
+#: seconds from a call until a minion that is still at work on it is given up; Salt's own ``timeout``, if that
+#: is longer. HA's watchdog ends a node 60 s after it has lost quorum.
+SLOW_S = 30.0
+#: functions whose caller asks again by itself.
+POLLED = ("corosync.outcome", "corosync.step")
+#: an answer is not waited for any more after two times in a row in which the minion said no, or four in which
+#: it said nothing: what each of them counts, and how much is too much.
+DENIAL = 2
+SILENCE = 1
+GONE = 4
+
+
+@dataclass(eq=False)
+class JobPublisher:
+    """Calls functions on minions through a master's client and event bus."""
+
+    opts: dict  #: the master's configuration
+    client: Any  #: publishes jobs, as ``run_job`` of Salt's LocalClient does
+    bus: Callable  #: gives a context manager of the event bus, subscribed
+    _: KW_ONLY
+    new_jid: Callable[[], str | None] = lambda: None  #: the id of a new job
+    #: tells whether an operator waits for the lock of work that gives way
+    gives_way: Callable[[], bool] = lambda: False
+    #: ``([minion]) -> {those whose machines are up and reachable}``, by an address of their own
+    reached: Callable[[list[str]], set[str]] = lambda minions: set()
+    stuck: set[str] = field(default_factory=set)  #: minions that were given up though their machines are up
+    called: set[str] = field(default_factory=set)  #: all minions that were called so far
+
+    def started(self) -> float:
+        """Return when the master was started, in seconds of the epoch; 0 if that is not known."""
+        return files.changed(self.opts.get("pidfile") or "")
+
+    def connecting(self) -> float:
+        """Return for how many seconds more the minions may be connecting to a master that has started."""
+        passed = time.time() - self.started()
+        return CONNECT_S - passed if 0 <= passed < CONNECT_S else 0.0
+
+    def publish(
+        self,
+        ids: Collection[str],
+        fun: str,
+        kwarg: dict,
+        wait: float,
+        optional: Iterable[str] = (),
+        heard: Callable[[str, dict], None] | None = None,
+        grace: float | None = None,
+        silent: Callable[[list[str], bool], None] | None = None,
+    ) -> dict[str, dict]:
+        """Call a function on minions, once, and return ``{minion: return event}``.
+
+        Ends when all but the ``optional`` ones have answered, after ``wait`` seconds, or ``grace`` seconds
+        after the last of some answers; Salt's own timeout is no deadline. ``heard(minion, event)`` is
+        called at once for every answer.
+
+        A wait that takes long asks the minions whether they still work on the call. One that does, or whose
+        machine is up, is slow, and is waited for up to :data:`SLOW_S`. One that was restarted, or is gone, is
+        not waited for: an event of its own, with ``gone``, says so among the answers.
+        ``silent(minions, slow)`` is called whenever they are asked, and once when the time is over and some
+        are slow.
+
+        If the master is started again meanwhile, it gets the same call until the minions have had the time to
+        connect to it: their silence proves nothing before.
+        """
+        self.called.update(ids)
+        with self.bus() as bus:
+            # the bus is subscribed before the publish, so that no answer is lost
+            call = Call(self, fun, kwarg)
+            if not call.publish(ids):
+                return {}
+            # the wait begins now: a master that is overloaded takes its time to publish
+            patience = 0.0 if fun in POLLED else max(SLOW_S, float(self.opts.get("timeout") or 0))
+            deadline = Deadline(wait, patience)
+            liveness = LivenessCheck(call, min(ALIVE_S, wait / 2) if patience > wait else ALIVE_S, silent)
+            pending = set(ids)
+            got = {}
+            while missing := pending - set(optional):
+                connecting = self.connecting()
+                if connecting and time.monotonic() >= call.repeat_at:
+                    call.publish(missing)
+                left = deadline.seconds_left()
+                if fun in READS:  # what a call to do something has done is asked for otherwise
+                    left = max(left, connecting)
+                if left <= 0:
+                    if deadline.is_patient() and liveness.find_slow(missing):
+                        deadline.extend()
+                        continue
+                    if deadline.draining:
+                        break
+                    left = deadline.begin_drain()
+                tag, data = _next_event(bus, min(left, liveness.seconds_left() or MOST_S))
+                if call.answered_by(tag) and data.get("id") in pending:
+                    pending.discard(data["id"])
+                    got[data["id"]] = data
+                    if grace:
+                        deadline.shorten(grace)
+                    if heard:
+                        heard(data["id"], data)
+                liveness.handle_event(tag, data)
+                gone = {}
+                if not (deadline.draining or connecting):
+                    gone = liveness.ask(pending - set(optional))
+                if wait > LONG_S and self.gives_way():
+                    gone = dict.fromkeys(pending, GIVES_WAY)
+                got |= _make_lost_events(gone)
+                pending -= gone.keys()
+            if patience > wait:
+                got |= _make_lost_events(liveness.give_up(missing))
+        return got
+
+    def call(
+        self,
+        ids: Iterable[str],
+        fun: str,
+        arg: Iterable = (),
+        kwarg: dict | None = None,
+        jid: str | None = None,
+    ) -> str | None:
+        """Publish a call to minions; return its job id, None if Salt takes none of them.
+
+        The id is our own. A call is sent again that the master does not take in time, and Salt would give it
+        a new id each time; a minion carries out what has one id once (``Minion._handle_decoded_payload``).
+        """
+        more = {"tgt_type": "list", "kwarg": kwarg, "listen": False}
+        jid = jid or self.new_jid()
+        return (self.client.run_job(list(ids), fun, list(arg), jid=jid, **more) or {}).get("jid")
+
+
+def _next_event(bus: Any, wait: float) -> tuple[str, dict]:
+    """Return tag and data of the next event of any job, both empty if none comes in time.
+
+    One subscription serves a call and the questions about it: the bus drops what it is not asked for.
+    """
+    wait = max(LEAST_S, min(wait, MOST_S))
+    event = bus.get_event(wait=wait, tag="salt/job/", match_type="startswith", full=True)
+    return (event["tag"], event["data"]) if event else ("", {})
+
+
+def _make_lost_events(reasons: dict[str, str]) -> dict[str, dict]:
+    """Return events in place of the answers of minions, with the reasons."""
+    event = {"success": False, "retcode": 1, "gone": True}
+    return {minion: event | {"id": minion, "return": text} for minion, text in reasons.items()}
+
+
+class Deadline:
+    """Until when answers are waited for; ``wait`` and ``patience`` for slow minions count from now."""
+
+    def __init__(self, wait: float, patience: float):
+        now = time.monotonic()
+        self.end = self.latest = now + wait
+        self.slowest = now + max(wait, patience)
+        self.draining = False
+
+    def seconds_left(self) -> float:
+        return self.end - time.monotonic()
+
+    def is_patient(self) -> bool:
+        return time.monotonic() < self.slowest
+
+    def extend(self) -> None:
+        self.end = min(self.slowest, time.monotonic() + MOST_S)
+
+    def shorten(self, grace: float) -> None:
+        self.end = min(self.latest, time.monotonic() + grace)
+        self.draining = False
+
+    def begin_drain(self) -> float:
+        """Give the time to read what has come, and return it in seconds."""
+        self.draining = True
+        self.end = time.monotonic() + DRAIN_S
+        return DRAIN_S
+
+
+class Call:
+    """A call to minions, which a master that is started again gets again.
+
+    It keeps its job id, so a minion carries it out once. A function of :data:`READS` gets a new one: its
+    answer may be lost with the old master.
+    """
+
+    def __init__(self, publisher: JobPublisher, fun: str, kwarg: dict):
+        self.publisher = publisher
+        self.fun = fun
+        self.kwarg = kwarg
+        self.jids: list[str] = []
+        self.started = 0.0  #: when the master was started that has the call
+        self.repeat_at = 0.0  #: when the call may be repeated, on the monotonic clock
+
+    def publish(self, minions: Collection[str]) -> bool:
+        """Give the master the call; tell whether it takes it."""
+        before = self.started
+        self.started = self.publisher.started()
+        anew = not self.jids or (before != self.started and self.fun in READS)
+        jid = self.publisher.call(minions, self.fun, kwarg=self.kwarg, jid=None if anew else self.jids[-1])
+        if jid and jid not in self.jids:
+            self.jids.append(jid)
+        self.repeat_at = time.monotonic() + REPEAT_S
+        return bool(jid)
+
+    def answered_by(self, tag: str) -> bool:
+        return any(tag.startswith(f"salt/job/{jid}/ret/") for jid in self.jids)
+
+
+class LivenessCheck:
+    """Whether minions still work on a call, asked when it has been silent for a while.
+
+    ``saltutil.find_job`` returns the call as long as it runs, and ``{}`` when it does not.
+
+    :param first: seconds until the first question. :param silent: see :meth:`JobPublisher.publish`.
+    """
+
+    def __init__(self, call: Call, first: float, silent: Callable[[list[str], bool], None] | None):
+        self.call = call
+        self.silent = silent
+        self.due = time.monotonic() + first
+        self.question: str | None = None
+        self.unanswered: set[str] = set()  #: who was asked last, and has not answered that
+        self.responsive: set[str] = set()  #: who has answered the last question, or the one before
+        self.reported_slow = False  #: whether slow minions were reported
+        self.doubts: collections.Counter[str] = collections.Counter()
+
+    def seconds_left(self) -> float:
+        """Return the seconds until the next question."""
+        return max(0.0, self.due - time.monotonic())
+
+    def handle_event(self, tag: str, data: dict) -> None:
+        """Take an event of the bus, if it is an answer to the last question."""
+        if not self.question or not tag.startswith(f"salt/job/{self.question}/ret/"):
+            return
+        minion = data["id"]
+        self.unanswered.discard(minion)
+        self.responsive.add(minion)
+        if data.get("return") or not data.get("success", True):
+            del self.doubts[minion]
+        else:
+            self.doubts[minion] += DENIAL
+            self.due = min(self.due, time.monotonic() + AGAIN_S)
+
+    def find_slow(self, minions: Collection[str]) -> set[str]:
+        """Return those of some minions without an answer that are up: one that is overloaded needs as long to
+        say that it works on the call, but its machine takes what it is sent."""
+        left = set(minions) - self.call.publisher.stuck
+        late = self.responsive & left
+        if unanswered := left - late:
+            late |= unanswered & self.call.publisher.reached(sorted(self.call.publisher.called))
+        if late and self.silent and not self.reported_slow:
+            self.silent(sorted(late), True)
+        self.reported_slow = self.reported_slow or bool(late)
+        return late
+
+    def give_up(self, minions: Collection[str]) -> dict[str, str]:
+        """Return why the slow ones have no answer; the next call does not wait longer for them."""
+        late = self.find_slow(minions)
+        self.call.publisher.stuck |= late
+        return dict.fromkeys(late, f"its machine is up, and {SLOW} {self.call.fun}")
+
+    def ask(self, minions: Collection[str]) -> dict[str, str]:
+        """Ask those that have not answered the call, if it is time; return why some are not waited for any
+        more: ``{minion: text}``."""
+        due = not self.seconds_left()
+        if due:
+            self.doubts.update(dict.fromkeys(self.unanswered, SILENCE))
+        gone = {minion: self._explain_loss(minion) for minion in minions if self.doubts[minion] >= GONE}
+        if due and (left := sorted(set(minions) - set(gone))):
+            if self.silent and not self.reported_slow:
+                self.silent(left, False)
+            self.responsive -= self.unanswered
+            self.question = self.call.publisher.call(left, "saltutil.find_job", [self.call.jids[-1]])
+            self.unanswered = set(left)
+            self.due = time.monotonic() + ALIVE_S
+        return gone
+
+    def _explain_loss(self, minion: str) -> str:
+        if minion in self.unanswered:
+            return f"the minion is silent: it did not tell whether it still works on {self.call.fun}"
+        return f"the minion does not work on {self.call.fun} any more: it was restarted, or its job killed"

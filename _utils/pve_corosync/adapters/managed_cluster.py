@@ -1,0 +1,170 @@
+"""One cluster as its Salt master manages it: its pillar, its nodes, and calls to all of them at once."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable, Collection, Iterable
+
+from pve_corosync import commands
+from pve_corosync.adapters import base, lookup
+from pve_corosync.adapters.master import Master
+from pve_corosync.adapters.master_backend import MasterRunBackend
+from pve_corosync.api.errors import RunError
+from pve_corosync.api.settings import compute_facts_timeout, parse_settings
+from pve_corosync.cluster import compat, sync_state
+from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.cluster.responses import decode_cluster
+from pve_corosync.cluster.run_locks import drop_dead_locks
+from pve_corosync.diagnosis import status
+from pve_corosync.findings import Finding, errors, found
+from pve_corosync.messages import format_message
+from pve_corosync.node import files
+from pve_corosync.pillar import schema
+from pve_corosync.run.request import Request, build_request
+
+
+class ManagedCluster(MasterRunBackend):
+    """One cluster with its pillar and its nodes; the backend of its runs (see ``run.backend``).
+
+    :param cluster: the cluster's name; None if there is to be one only.
+    :param skip: nodes that are not waited for.
+    :param for_state: its state can be shown without a good pillar, too.
+    :raises RunError: no such cluster, unknown nodes, bad settings.
+    """
+
+    def __init__(
+        self,
+        master: Master,
+        cluster: str | None,
+        skip: Iterable[str] | None = None,
+        for_state: bool = False,
+    ):
+        self.settings = parse_settings(master.opts.get("pve_corosync"))
+        self.skip = list(skip or ())
+        known = lookup.cluster(master, self.settings["minions"], cluster, for_state)
+        name, self.pillar, self.findings = known
+        self.minions = schema.map_minions(self.pillar)
+        self.reported: dict[str, Collection[str]] = {}  #: ``{node: keys of its facts}``
+        unknown = []
+        for node in self.skip:
+            if node not in self.minions:
+                words = {"allowed": sorted(self.minions), "given": node}
+                unknown.append(found("skip-unknown", "argument", words=words))
+        if unknown:
+            raise RunError(unknown)
+        self.accepted = master.accepted(list(self.minions.values()), "list")
+        self.boot = files.boot_id()  #: of this machine
+        super().__init__(master, name)  # the run begins now
+
+    def gather(self, quick: bool = True) -> tuple[Cluster, list[Finding]]:
+        """Return what all nodes report, and the findings on how they answered and on the cluster's pillars;
+        skipped nodes are not waited for.
+
+        :param quick: no node waits for ``ifquery``; what it would say may be "not known" then.
+        """
+        return base.gather_until_settled(lambda: self._look(quick))
+
+    def _look(self, quick: bool) -> tuple[Cluster, list[Finding]]:
+        wait = self.settings["gather_timeout"]
+        call = {"timeout": compute_facts_timeout(wait), "keep_pillar": True, "quick": quick}
+        begun = time.monotonic()
+        late = dict[str, float]()
+
+        def heard(name: str, _event: dict) -> None:
+            if (passed := time.monotonic() - begun) > wait:
+                late[name] = passed
+
+        answers = self.call_nodes(list(self.minions), "corosync.facts", call, wait, heard)
+        cluster, findings = self.observe(answers)
+        if late:
+            look = commands.salt([self.minions[name] for name in sorted(late)], "status.loadavg")
+            findings.append(found("node-slow", nodes=sorted(late), seconds=max(late.values()), command=look))
+        return cluster, findings
+
+    def observe(self, answers: dict[str, dict]) -> tuple[Cluster, list[Finding]]:
+        """Return what :meth:`gather` does, from ``{minion: return event}`` of ``corosync.facts``.
+
+        From now on a node with an earlier release gets only the arguments that it takes.
+        """
+        cluster, findings = decode_cluster(self.minions, answers, self.accepted, self.master.code, self.skip)
+        nodes = cluster.answered
+        self.reported = {name: node.facts.keys() for name, node in nodes.items()}
+        findings += sync_state.check_pillar(self.minions, nodes, self.pillar, self.skip)
+        return cluster, findings + self.findings
+
+    def call_nodes(
+        self,
+        names: Collection[str],
+        fun: str,
+        kwarg: dict,
+        wait: float,
+        on_response: Callable[[str, dict], None] | None = None,
+        grace: float | None = None,
+    ) -> dict[str, dict]:
+        """Call a function on nodes at once and return ``{minion: return event}``.
+
+        :param heard, grace: as for :meth:`JobPublisher.publish`, but with the name of the node.
+        """
+        node_of = {self.minions[name]: name for name in names}
+
+        def silent(minions: list[str], slow: bool) -> None:
+            nodes = [node_of[minion] for minion in minions]
+            self.warn("  " + format_message("no-answer-yet/slow" if slow else "no-answer-yet", nodes=nodes))
+
+        answers: dict[str, dict] = {}
+        for some, taken in compat.split_call(fun, kwarg, names, self.reported):
+            if reachable := [minion for name in some if (minion := self.minions[name]) in self.accepted]:
+                answers |= self.master.publish(
+                    reachable,
+                    fun,
+                    taken,
+                    wait,
+                    optional={self.minions[name] for name in names if name in self.skip},
+                    heard=on_response and (lambda minion, event: on_response(node_of[minion], event)),
+                    grace=grace,
+                    silent=silent,
+                )
+        return answers
+
+    def call_outside_minion(self, minion: str, function: str, kwarg: dict, wait: float) -> dict | None:
+        if minion not in self.master.accepted([minion], "list"):
+            return None
+        return self.master.publish([minion], function, kwarg, wait).get(minion)
+
+    def gather_unlocked(self) -> tuple[Cluster, list[Finding]]:
+        """Return what :meth:`gather` does, without the locks of runs that are dead, for who holds no lock.
+
+        It waits for ``ifquery``, so it does not belong on the way to quorum.
+        """
+        over = self.dead_runs()
+        cluster, findings = self.gather(quick=False)
+        cluster, _held, dead = drop_dead_locks(cluster, over)
+        return cluster, findings + dead
+
+
+def for_status(here: Master, name: str | None, skip: list[str] | None) -> ManagedCluster:
+    """Return a cluster without the nodes that its pillar skips; the rest of that may be wrong."""
+    managed = ManagedCluster(here, name, skip, for_state=True)
+    loaded, _broken = status.load(managed.pillar)
+    managed.skip = list(dict.fromkeys([*managed.skip, *((loaded or {}).get("skip") or ())]))
+    return managed
+
+
+def request(
+    master: Master,
+    layout: str | None = None,
+    skip: Iterable[str] | None = None,
+    force: Iterable[str] | None = None,
+    cluster: str | None = None,
+    strategy: str = "live",
+    until: float | None = None,
+    why: str | None = None,
+) -> tuple[ManagedCluster, Request]:
+    """Return the cluster and what is asked for; all of it is checked before anything is asked of a node."""
+    managed = ManagedCluster(master, cluster, skip)
+    try:
+        wanted = build_request(managed.pillar, layout, strategy, managed.skip, force or (), until, why)
+    except schema.LayoutError as exc:
+        raise schema.LayoutError([*errors(managed.findings), *exc.findings]) from exc
+    managed.skip = wanted.skip
+    return managed, wanted

@@ -1,0 +1,135 @@
+"""The part of a run's backend that is on the master itself: the cluster's lock, the journal and events.
+
+Lock and journals are in the cluster's folder (``adapters.cluster_store``), which need not exist yet.
+``adapters.managed_cluster`` adds the calls to the nodes.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import json
+import os
+import time
+from collections.abc import Iterator
+from typing import Any
+
+from pve_corosync.adapters import base, cluster_store, lookup
+from pve_corosync.adapters.master import Master
+from pve_corosync.history.journal import RESUME_WINDOW_S
+from pve_corosync.node import files
+from pve_corosync.results import SUCCESSFUL
+from pve_corosync.run.apply import AGAIN
+from pve_corosync.run.run import journal_command
+
+
+class MasterRunBackend(base.BaseBackend):
+    """The lock and the journal of a run, and the journals of the cluster's earlier runs.
+
+    :param name: the cluster's name.
+    """
+
+    def __init__(self, master: Master, name: str):
+        super().__init__()
+        self.master = master
+        self.name = name
+        self.jid = master.jid
+        #: of lock and journals
+        self.folder = os.path.join(master.state_dir(), lookup.folder_name(name))
+        self.bus_gone = False
+
+    # -- one run at a time
+
+    @contextlib.contextmanager
+    def lock(self, progress: bool = False, gives_way: bool = False) -> Iterator[MasterRunBackend]:
+        """Hold the cluster's lock on this master for a run, which begins now.
+
+        :param progress: whether it writes what happens to standard error.
+        :param gives_way: whether it ends where an operator's command waits for the lock; other work does not.
+        :raises RunError: another run holds it.
+        """
+        with cluster_store.locked(self.folder, self.jid, gives_way) as wanted:
+            self.master.gives_way = wanted
+            self.begun = time.monotonic()
+            self.progress = progress
+            with base.ignore_hangup():
+                yield self
+
+    def is_preempted(self) -> bool:
+        return self.master.gives_way()
+
+    def dead_runs(self) -> frozenset[str]:
+        """Return :attr:`finished_runs` for who holds no lock: none is dead for sure while someone holds
+        it."""
+        if not cluster_store.is_idle(self.folder):
+            return frozenset()
+        return self.finished_runs
+
+    @property
+    def finished_runs(self) -> frozenset[str]:
+        """The names that runs with a journal here have on the nodes, this one's not among them.
+
+        For who holds the lock, or knows that nobody does: then none of them is alive any more.
+        """
+        names = set()
+        for path in self._earlier_journals():
+            jid = os.path.basename(path).removesuffix(".jsonl")
+            names |= {jid, f"{jid}{AGAIN}"}
+        return frozenset(names)
+
+    # -- its journal and its progress
+
+    @property
+    def journal(self) -> str:
+        return os.path.join(self.folder, f"{self.jid}.jsonl")
+
+    def _earlier_journals(self) -> list[str]:
+        return [path for path in cluster_store.list_journals(self.folder) if path != self.journal]
+
+    def read_origin_layouts(self) -> list[str]:
+        """Return the layouts that the last run of this master began with, if it ended half-way: where none is
+        in force, that is where the cluster came from."""
+        for rows in map(cluster_store.read_journal, self._earlier_journals()):
+            planned = [row["origin"] for row in rows if row["event"] == "planned" and "origin" in row]
+            if planned:
+                return [] if rows[-1].get("result") in SUCCESSFUL else planned[0]
+        return []
+
+    def list_active_runs(self) -> list[str]:
+        """Return the run that holds the lock of this cluster, if it is another one."""
+        jid = cluster_store.find_lock_holder(self.folder)
+        if jid is None or jid == self.jid:
+            return []
+        return [jid]
+
+    def read_unfinished_attempts(self, does: str, node: str) -> list[dict]:
+        """Return what the runs of one work noted since it was last done, those of the last hours."""
+        since = time.time() - RESUME_WINDOW_S
+        noted: list[dict] = []
+        for rows in map(cluster_store.read_journal, self._earlier_journals()):
+            if rows and rows[-1]["time"] < since:
+                break
+            if rows and rows[0].get(does) == node:
+                if rows[-1].get("result") in SUCCESSFUL and rows[-1]["result"] != "test":
+                    break
+                noted = rows + noted
+        return noted
+
+    def write_journal(self, event: str, tag: str | int = "run", **data: Any) -> None:
+        """Write one line to the journal of the run, on disk before anything goes on, and fire it as an
+        event."""
+        about = {"jid": self.jid, "cluster": self.name}
+        if event == "begun":
+            about |= {"by": self.master.user, "command": self.master.command}
+        row = {"event": event, "time": round(time.time(), 2), "at": self.elapsed()} | about | data
+        files.append_line(self.journal, json.dumps(row, default=str))
+        try:
+            self.master.fire(row, f"corosync/{self.name}/run/{self.jid}/{tag}")
+        except Exception as exc:
+            # the line is on disk; a master that was killed must not end the run in the middle
+            if not self.bus_gone:
+                self.warn(f"the master's bus cannot be reached ({exc!r}); the run goes on")
+            self.bus_gone = True
+        if event == "ended":
+            cluster_store.prune_journals(self.folder)
+            if self.bus_gone:
+                self.warn(f"the report may be lost; it is in the journal: {journal_command(self.jid)}")
