@@ -14,7 +14,7 @@ from _two_nodes import INTERFACES
 from pve_corosync import conf as corosync_conf
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.node import Node
-from pve_corosync.masterless import backend, local_step, node_run, on_node
+from pve_corosync.masterless import backend, local_step, node_request, node_run
 from pve_corosync.masterless.node_planning import plan_on_node
 from pve_corosync.node import etc_pve_lock
 from pve_corosync.render import tables
@@ -409,7 +409,7 @@ def test_both_nodes_come_to_the_same_bytes_without_seeing_each_other(pair):
     facts = {"pve1": pair.call("corosync.facts"), "pve2": pair.call("corosync.observe")["nodes"]["pve2"]}
     parts = [
         local_step.plan_local_step(
-            on_node.build_node_request(pair.pillar, name, name, "degraded"),
+            node_request.build_node_request(pair.pillar, name, name, "degraded"),
             Cluster({name: Node(name, facts[name])}, (other,)),
         )
         for name, other in (("pve1", "pve2"), ("pve2", "pve1"))

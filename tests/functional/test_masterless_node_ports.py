@@ -7,7 +7,7 @@ import signal
 import sys
 
 import pytest
-from pve_corosync.masterless import on_node
+from pve_corosync.masterless import node_request
 from pve_corosync.masterless.backend import LocalBackend
 from salt.exceptions import SaltInvocationError
 
@@ -17,7 +17,7 @@ LINKS = {"0 public": {"port": 5405, "addresses": {"pve1": "198.51.100.10", "pve2
 def test_ports_are_tested_by_all_nodes_at_once_each_with_its_own_salt(pair):
     """The node that makes the change asks the others over ssh: no master is needed."""
     pair.two.tool("salt-call", 'for last; do :; done; printf \'{"local": {"asked": "%s"}}\' "$last"')
-    request = on_node.build_node_request(pair.pillar, "pve1", "pve1", "degraded")
+    request = node_request.build_node_request(pair.pillar, "pve1", "pve1", "degraded")
     asked, heard = [], []
 
     def links(**kwarg):
@@ -44,7 +44,7 @@ def test_ports_are_tested_by_all_nodes_at_once_each_with_its_own_salt(pair):
 @pytest.mark.parametrize("says", ["exit 1", "echo 'pve_probe.answer is not available'; exit 1", "echo {}"])
 def test_a_node_that_cannot_test_says_so(pair, says):
     pair.two.tool("salt-call", says)
-    request = on_node.build_node_request(pair.pillar, "pve1", "pve1", "degraded")
+    request = node_request.build_node_request(pair.pillar, "pve1", "pve1", "degraded")
     backend = LocalBackend(request, {"corosync.facts": lambda: pair.call("corosync.facts")}, (), "run1")
     backend.gather()
     told = backend.call_nodes(["pve2"], "pve_probe.links", {"txn": "run1", "links": LINKS}, 9)

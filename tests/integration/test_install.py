@@ -234,7 +234,7 @@ def probe_synced(python, cache, folder, tools):
 
 def test_synced_from_file_roots_everything_loads(synced, tmp_path, tools):
     told, cache, run = synced
-    assert "modules.corosync_alone" in told["modules"] and "states.corosync" in told["states"]
+    assert "modules.corosync_masterless" in told["modules"] and "states.corosync" in told["states"]
     assert (
         "utils.pve_corosync.masterless.node_run" in told["utils"]
         and "output.corosync_table" in told["output"]

@@ -12,7 +12,7 @@ from lab.cluster import wait_for
 from lab.runbook import commands
 from lab.seed import MASTER, MORE_PILLAR
 
-CODE = "/var/cache/salt/minion/extmods/modules/corosync_alone.py"
+CODE = "/var/cache/salt/minion/extmods/modules/corosync_masterless.py"
 
 
 @pytest.fixture

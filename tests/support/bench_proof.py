@@ -1,6 +1,6 @@
 """How long a node thinks until it knows that nothing is to do: tests/bench highstate
 
-The proof of one node (``masterless.proof``), which asks nobody, beside the check of all nodes that it
+The proof of one node (``highstate.noop_proof``), which asks nobody, beside the check of all nodes that it
 replaces: plan and checklist of the answers of all, without the ssh to each of them. CPU time, medians of one
 process; ratios to the smallest cluster. The node's own tools come on top of both, the same for any number of
 nodes.
@@ -14,7 +14,8 @@ from pathlib import Path
 REPO = Path(__file__).resolve().parents[2]
 sys.path[:0] = [str(REPO), str(REPO / "_utils")]
 
-from pve_corosync.masterless import on_node, proof
+from pve_corosync.highstate import noop_proof
+from pve_corosync.masterless import node_request
 from pve_corosync.masterless.node_planning import plan_on_node
 from pve_corosync.pillar import schema  # noqa: E402
 from pve_corosync.verification import checklist  # noqa: E402
@@ -39,8 +40,8 @@ def world(size):
                 for peer, row in rows.items()
             },
         }
-    request = on_node.build_node_request(pillar(nodes), "pve1", "pve1")
-    return request, observed, proof.note(observed["nodes"]["pve1"])
+    request = node_request.build_node_request(pillar(nodes), "pve1", "pve1")
+    return request, observed, noop_proof.build_note(observed["nodes"]["pve1"])
 
 
 def middle(work, runs):
@@ -64,7 +65,7 @@ def main(runs=5, sizes=(2, 3, 8, 32)):
 
         def prove():
             layout = schema.resolve(request.loaded)
-            found = proof.proof(own, layout, "pve1", noted)
+            found = noop_proof.list_unproved(own, layout, "pve1", noted)
             if found:
                 raise SystemExit(f"not proved: {found}")
 

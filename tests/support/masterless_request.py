@@ -1,6 +1,6 @@
 """The request of one node in a cluster of three without a master."""
 
-from pve_corosync.masterless import on_node
+from pve_corosync.masterless import node_request
 
 from tests.support.simulated_cluster import pillar
 
@@ -8,4 +8,4 @@ NODES = ("pve1", "pve2", "pve3")
 
 
 def request(own):
-    return on_node.build_node_request(pillar(NODES), own, own, "degraded")
+    return node_request.build_node_request(pillar(NODES), own, own, "degraded")

@@ -8,8 +8,8 @@ from unittest import mock
 
 from pve_corosync import pillar_generator
 from pve_corosync.diagnosis import status, verdict
-from pve_corosync.masterless import local_step, on_node
-from pve_corosync.masterless.node_planning import select_enforced_layout
+from pve_corosync.highstate.enforced_layout import select_enforced_layout
+from pve_corosync.masterless import local_step, node_request
 from pve_corosync.run import failover, ping
 from pve_corosync.run.request import build_request
 from pve_corosync.run.screen import Screen
@@ -120,7 +120,7 @@ class Site:
         return self.backend
 
     def _node_request(self, name, layout=None):
-        return on_node.build_node_request(self.pillar, name, name, layout)
+        return node_request.build_node_request(self.pillar, name, name, layout)
 
     # ---- what an operator types
 

@@ -15,7 +15,7 @@ from dataclasses import replace
 from pve_corosync import commands
 from pve_corosync.diagnosis import status, verdict
 from pve_corosync.masterless import local_step as share
-from pve_corosync.masterless import on_node
+from pve_corosync.masterless import node_request
 from pve_corosync.run.request import build_request
 
 from tests.support import simulation
@@ -79,7 +79,7 @@ class Site:
 
     def status_on(self, name):
         """The verdict of ``corosync.status`` on a node's own console."""
-        request = on_node.build_node_request(self.pillar, name, name)
+        request = node_request.build_node_request(self.pillar, name, name)
         observed = SimulatedCluster(request, self.sim).gather()[0]
         findings = status.compare(request.layouts(), request.layout.name, observed, request.skip)[1]
         turn = share.diagnose_pending_nodes(request, observed)
@@ -284,7 +284,7 @@ def play(outage, command, consoles=None):
     for name in target if words[0] == "salt" else consoles or outage.nodes:
         if name in outage.sim.unknown or outage.sim.daemons[name].off:
             continue
-        backend = SimulatedCluster(on_node.build_node_request(pillar_, name, name, layout), outage.sim)
+        backend = SimulatedCluster(node_request.build_node_request(pillar_, name, name, layout), outage.sim)
         report = run(backend, degraded="degraded=True" in words, rejoin="rejoin=True" in words)
     return report
 

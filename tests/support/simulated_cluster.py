@@ -25,7 +25,9 @@ import json
 from pve_corosync import conf
 from pve_corosync.api.settings import parse_settings
 from pve_corosync.cluster import certificates
-from pve_corosync.masterless import node_run, on_node
+from pve_corosync.highstate.highstate_run import HighstateRun
+from pve_corosync.masterless import node_request, node_run
+from pve_corosync.masterless.apply import apply_on_node
 from pve_corosync.plan.plan import Step
 from pve_corosync.run.apply import apply
 from pve_corosync.run.request import build_request
@@ -75,8 +77,9 @@ def cluster(layout="degraded", dead=("vrack",), nodes=NODES, silent=(), links=No
 
 def run(backend, **how):
     """Take the links to the layout that is asked for, from the master or from a node."""
-    if isinstance(backend.request, on_node.NodeRequest):
-        return node_run.apply(backend.request, backend, **how)
+    if isinstance(backend.request, node_request.NodeRequest):
+        run_class = HighstateRun if how.pop("hold", False) else node_run.NodeRun
+        return apply_on_node(run_class(backend.request, backend, **how))
     return apply(backend.request, backend, by="root", **how)
 
 
@@ -90,7 +93,7 @@ class TwoSides(BaseException):
 
 
 class SimulatedCluster:
-    """The ports of a run on the master, or on a node if the request is one of ``masterless.on_node``.
+    """The ports of a run on the master, or on a node if the request is one of ``masterless.node_request``.
 
     Each function of a node is a method here, ``corosync.stage`` is ``corosync_stage``.
     """

@@ -5,7 +5,7 @@ Every published state is a release: f11903f, 74b1a18, 2ead78c, cbbb383, 4a41133,
 live elsewhere:
 
 - ``node.upgrade``: a process with old code in memory imports it by that name;
-- ``node.systemd_timer``, ``corosync_alone.go_back``, ``pve_firewall``: the commands of timers still armed;
+- ``node.systemd_timer``, ``corosync.go_back``, ``pve_firewall``: the commands of timers still armed;
 - ``node.files``: the names of temporary files left by a killed process;
 - ``history.journal``: the result ``withdrawn``, which a journal can still contain;
 - ``adapters.salt_master``: a master that was set up for f11903f;

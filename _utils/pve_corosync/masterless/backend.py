@@ -20,7 +20,7 @@ from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.responses import decode_cluster
 from pve_corosync.cluster.run_locks import drop_dead_locks
 from pve_corosync.findings import found
-from pve_corosync.masterless import node_run, on_node
+from pve_corosync.masterless import node_request, node_run
 from pve_corosync.node import children, etc_pve_client, peers, runs, syslog, systemd_timer
 from pve_corosync.plan.plan import Step
 from pve_corosync.verification import outcomes
@@ -45,7 +45,7 @@ class Sight:
     :param facts: function that returns this node's facts.
     """
 
-    def __init__(self, request: on_node.NodeRequest, facts: Callable[[], dict]):
+    def __init__(self, request: node_request.NodeRequest, facts: Callable[[], dict]):
         self.request = request
         self.own_facts = facts
         self._known: dict | None = None
@@ -87,7 +87,7 @@ class LocalBackend(base.BaseBackend):
 
     def __init__(
         self,
-        request: on_node.NodeRequest,
+        request: node_request.NodeRequest,
         functions: Mapping[str, Callable],
         failures: tuple[type[Exception], ...],
         jid: str,

@@ -19,7 +19,7 @@ from pve_corosync.diagnosis.failover_choice import list_candidates
 from pve_corosync.diagnosis.rejoin import list_local_files
 from pve_corosync.findings import Finding, errors, found
 from pve_corosync.masterless.node_planning import build_waiting_verdict, list_pending_nodes
-from pve_corosync.masterless.on_node import NodeRequest
+from pve_corosync.masterless.node_request import NodeRequest
 from pve_corosync.messages import format_message
 from pve_corosync.pillar.layout import Layout
 from pve_corosync.plan import planner, steps

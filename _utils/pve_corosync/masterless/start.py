@@ -7,7 +7,7 @@ from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.node import Node
 from pve_corosync.diagnosis import rejoin
 from pve_corosync.findings import Finding, found
-from pve_corosync.masterless.on_node import NodeRequest
+from pve_corosync.masterless.node_request import NodeRequest
 from pve_corosync.messages import format_message
 from pve_corosync.plan.plan import Step
 from pve_corosync.run.request_commands import format_command

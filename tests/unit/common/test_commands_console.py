@@ -3,7 +3,7 @@
 import pytest
 from pve_corosync.api.errors import RunError
 from pve_corosync.commands import Console
-from pve_corosync.masterless import on_node
+from pve_corosync.masterless import node_request
 from pve_corosync.messages import format_finding
 from pve_corosync.run.request_commands import format_command
 
@@ -28,11 +28,11 @@ def test_a_call_is_a_command_of_its_place(console, nodes, line, place):
 
 
 def test_every_command_of_a_node_is_for_salt_ssh_if_a_master_asks_by_it():
-    request = on_node.build_node_request(
+    request = node_request.build_node_request(
         pillar(("pve1", "pve2", "pve3")), "pve1", "pve1", "degraded", over_ssh=True
     )
     assert format_command(request, "apply") == "salt-ssh pve1 corosync.apply degraded"
     with pytest.raises(RunError) as error:
-        on_node.build_node_request(None, "pve1", "pve1", over_ssh=True)
+        node_request.build_node_request(None, "pve1", "pve1", over_ssh=True)
     (item,) = error.value.findings
     assert item["remedy"] == format_finding("pillar-none", "ssh", {"host": "pve1", "minion": "pve1"})[1]

@@ -2,7 +2,8 @@
 
 import pytest
 from pve_corosync.diagnosis import failover_search
-from pve_corosync.masterless import node_run, on_node
+from pve_corosync.masterless import node_request, node_run
+from pve_corosync.masterless.apply import apply_on_node
 from pve_corosync.messages import format_message
 from pve_corosync.run.apply import apply
 from pve_corosync.run.request import build_request
@@ -171,8 +172,8 @@ def test_a_failover_typed_without_skip_writes_nothing_and_names_the_command_that
 
 def test_each_node_does_its_part_of_the_same_failover():
     site = cut(key=None)
-    request = on_node.build_node_request(pillar(THREE), "pve1", "pve1", "nominal")
-    report = node_run.apply(request, SimulatedCluster(request, site.sim))
+    request = node_request.build_node_request(pillar(THREE), "pve1", "pve1", "nominal")
+    report = apply_on_node(node_run.NodeRun(request, SimulatedCluster(request, site.sim)))
     assert report["verdict"]["command"] == "salt-call --local corosync.apply degraded degraded=True"
     play(site, report["verdict"]["command"])
     assert quorate(site.sim) == [["pve1", "pve2"]]

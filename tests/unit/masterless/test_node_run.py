@@ -4,7 +4,8 @@ import itertools
 from dataclasses import replace
 
 import pytest
-from pve_corosync.masterless import local_step, node_run, on_node, start
+from pve_corosync.masterless import local_step, node_request, start
+from pve_corosync.masterless.apply import diff_files
 from pve_corosync.masterless.node_planning import plan_on_node
 from pve_corosync.messages import format_message
 from pve_corosync.plan import planner
@@ -88,18 +89,18 @@ def test_the_key_in_a_file_that_changed_is_not_told(sim):
     for seen, version in ((before, 5), (after, 6)):
         text = f"totem {{\n  config_version: {version}\n  key: abcdef\n}}\n"
         seen["nodes"]["pve1"]["local"] = {"version": version, "text": text, "sha256": str(version)}
-    assert "key: secret" in node_run.changed(as_cluster(before), as_cluster(after))["pve1"]
+    assert "key: secret" in diff_files(as_cluster(before), as_cluster(after))["pve1"]
 
 
 def test_a_file_that_changed_between_two_looks_is_told_as_it_is(sim):
     before = sim.observed()
     sim.take(majority(sim).step)
-    found = node_run.changed(as_cluster(before), as_cluster(sim.observed()))
+    found = diff_files(as_cluster(before), as_cluster(sim.observed()))
     assert set(found) == {"pve1", "pve2", "cluster"}
     assert found["pve1"] == majority_diff(before, sim.observed())
     del before["nodes"]["pve1"]
-    assert set(node_run.changed(as_cluster(before), as_cluster(sim.observed()))) == {"pve2", "cluster"}
-    assert node_run.changed(as_cluster(sim.observed()), as_cluster(sim.observed())) == {}
+    assert set(diff_files(as_cluster(before), as_cluster(sim.observed()))) == {"pve2", "cluster"}
+    assert diff_files(as_cluster(sim.observed()), as_cluster(sim.observed())) == {}
 
 
 def majority_diff(before, after):
@@ -169,7 +170,7 @@ def test_a_node_takes_the_file_of_the_others_and_moves_nobody(links, layout):
     assert sim.partitions()[0] == ["pve1", "pve2"]
     assert sim.daemons["pve3"].runs == (links == {0: "vrack"})
     others = {name: sim.daemons[name].local for name in ("pve1", "pve2")}
-    asked = on_node.build_node_request(pillar(NODES), "pve3", "pve3", layout)
+    asked = node_request.build_node_request(pillar(NODES), "pve3", "pve3", layout)
     report = run(SimulatedCluster(asked, sim))
     if layout and links == {0: "vrack"}:
         assert report["result"] == "refused", "without quorum nothing is touched"
@@ -183,7 +184,7 @@ def test_a_file_of_the_same_version_is_replaced_too():
     """pve3 was edited by hand: it encrypts nothing, and understands nobody."""
     sim = late({0: "public", 1: "vrack"}, 9, crypt="none")
     sim.daemons["pve3"].local = sim.daemons["pve3"].local.replace("secauth: on", "secauth: off")
-    asked = on_node.build_node_request(pillar(NODES), "pve3", "pve3")
+    asked = node_request.build_node_request(pillar(NODES), "pve3", "pve3")
     assert run(SimulatedCluster(asked, sim))["result"] == "reached" and sim.partitions() == [list(NODES)]
 
 
@@ -194,7 +195,7 @@ def test_a_node_that_is_off_keeps_no_other_from_its_start():
     for name in ("pve3", "pve4"):
         sim.harm(name, "it is off")
     sim.harm("pve2", "corosync has failed")
-    asked = on_node.build_node_request(pillar(nodes), "pve2", "pve2")
+    asked = node_request.build_node_request(pillar(nodes), "pve2", "pve2")
     assert run(SimulatedCluster(asked, sim))["result"] == "waiting"
     assert sim.partitions() == [["pve1", "pve2"]] and sim.daemons["pve1"].version == 5
 
@@ -204,7 +205,7 @@ def test_the_command_for_one_node_moves_no_cluster_that_has_it_already(typed):
     """The vRack is repaired, so the pillar's layout could be reached."""
     sim = late({0: "public"}) if typed == 2 else Sim({0: "public", 1: "vrack"}, NODES, version=9)
     before = sim.daemons["pve1"].local
-    asked = on_node.build_node_request(pillar(NODES), "pve3", "pve3")
+    asked = node_request.build_node_request(pillar(NODES), "pve3", "pve3")
     for _ in range(typed):
         report = run(SimulatedCluster(asked, sim), rejoin=True)
     assert (report["result"], report["retcode"], report["layout"]) == ("already", 0, "degraded"), report
@@ -222,7 +223,7 @@ def test_a_node_that_boots_after_another_has_done_its_share_gets_in(how):
     sim.silent.discard("pve2")
     sim.settle()
     assert not sim.daemons["pve2"].runs
-    asked = on_node.build_node_request(
+    asked = node_request.build_node_request(
         pillar(NODES), "pve2", "pve2", "degraded" if "degraded" in how else None
     )
     run(SimulatedCluster(asked, sim), **how)

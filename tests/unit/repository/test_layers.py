@@ -38,7 +38,9 @@ ALLOWED |= {room: {*ORDER, "node"} | others for room, others in EXTRAS.items()}
 DOORS = {
     "fleet/many.py",
     "fleet/overview.py",
+    "highstate/noop_check.py",
     "masterless/backend.py",
+    "masterless/rollback_timer.py",
     "watch/check.py",
     "watch/store.py",
 }

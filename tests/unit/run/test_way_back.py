@@ -5,7 +5,7 @@ from dataclasses import replace
 import pytest
 from pve_corosync import render
 from pve_corosync.findings import errors
-from pve_corosync.masterless import local_step, on_node
+from pve_corosync.masterless import local_step, node_request
 from pve_corosync.masterless.node_planning import plan_on_node
 from pve_corosync.run import rollback
 from pve_corosync.run.apply import apply
@@ -256,7 +256,7 @@ def test_the_nodes_go_back_without_those_that_the_run_went_without():
     backend, report = returned(THREE, skip=["pve3"], silent=["pve3"])
     (stage,) = [kwarg for function, _nodes, kwarg in backend.calls if function == "corosync.stage"]
     for given, refused in ((pillar(THREE), True), (stage["back"]["pillar"], False)):
-        request = on_node.build_node_request(given, "pve1", "pve1", "degraded")
+        request = node_request.build_node_request(given, "pve1", "pve1", "degraded")
         assert bool(errors(plan_on_node(request, as_cluster(backend.sim.observed())).findings)) is refused, (
             given
         )
@@ -393,7 +393,7 @@ def killed(number, after):
 def node_goes_back(backend, name):
     """What ``corosync.go_back`` has a node do: its own share, then what the cluster can do together."""
     seen = backend.sim.observed()
-    request = on_node.build_node_request(pillar(), name, name, backend.ready[name]["layout"])
+    request = node_request.build_node_request(pillar(), name, name, backend.ready[name]["layout"])
     if backend.sim.quorate(next(group for group in backend.sim.partitions() if name in group)):
         made = plan_on_node(request, as_cluster(seen))
         assert not errors(made.findings), made.findings

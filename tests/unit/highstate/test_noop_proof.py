@@ -11,7 +11,8 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 from pve_corosync.cluster import pinned_layout
 from pve_corosync.findings import errors
-from pve_corosync.masterless import on_node, proof
+from pve_corosync.highstate import noop_proof
+from pve_corosync.masterless import node_request
 from pve_corosync.masterless.node_planning import plan_on_node
 from pve_corosync.messages import format_message
 from pve_corosync.verification import checklist
@@ -41,11 +42,11 @@ def request(layout=None):
         },
         "layout": "nominal",
     }
-    return on_node.build_node_request(pillar, "pve1", "pve1", layout)
+    return node_request.build_node_request(pillar, "pve1", "pve1", layout)
 
 
 def proved(world, layout=None, noted=KEY):
-    return proof.proof(world["nodes"]["pve1"], request(layout).layout, "pve1", noted)
+    return noop_proof.list_unproved(world["nodes"]["pve1"], request(layout).layout, "pve1", noted)
 
 
 def nothing_to_do(world):
@@ -158,7 +159,7 @@ def test_the_note_of_a_look_stands_for_versions_of_the_last_membership():
     old = put(OWN, ("runtime", "joined", 2, "version"), 1)
     world = {"nodes": dict(HEALTHY["nodes"], pve1=old), "silent": []}
     assert proved(world) == [format_message("unproved-joined/version", node="pve2", version=1)]
-    noted = json.loads(json.dumps(proof.note(old)))
+    noted = json.loads(json.dumps(noop_proof.build_note(old)))
     assert proved(world, noted=noted) == []
     for path, value in (
         (("quorum", "ring_id"), "1.2a"),
@@ -174,7 +175,7 @@ def test_a_version_that_this_node_knows_of_no_run_is_looked_at(reached):
     own = OWN | {"reached": reached}
     world = {"nodes": {"pve1": own}, "silent": []}
     assert proved(world) == [format_message("unproved-run", version=5)]
-    assert proved(world, noted=json.loads(json.dumps(proof.note(own)))) == []
+    assert proved(world, noted=json.loads(json.dumps(noop_proof.build_note(own)))) == []
 
 
 def test_the_key_must_have_been_compared():

@@ -1,13 +1,13 @@
-"""What one node can prove of its cluster by itself, so that a highstate with nothing to do asks nobody. Pure.
+"""One node's proof that highstate has nothing to do, without asking the other nodes. Pure.
 
-The daemons and pmxcfs have told this node about the others already: who is a member and with which version
-of the file (``runtime.members.*``, exec/cmap.c), which links are connected, who is online in
-``/etc/pve/.members``. Two things they have not told: whether the key on the disk is that of the others, and
-which version a member runs since the last change of membership. So a look at all nodes that found nothing to
-do is noted (:func:`note`); it stands for the key as long as that is the same here, and for the versions
-as long as that membership and those files last.
+The local daemon and pmxcfs already know much about the other nodes: which are members and with which version
+of the file (``runtime.members.*``, exec/cmap.c), which links are connected, and which nodes are online in
+``/etc/pve/.members``. They do not know whether the authkey on disk matches the others', or which version a
+member has loaded since the last membership change. So a full check that found nothing to do leaves a note
+(:func:`build_note`). The note vouches for the key while it is unchanged here, and for the versions while the
+membership and the files are unchanged.
 
-What is not looked at then is what lives on the other nodes alone: see docs/highstate.md.
+The proof cannot cover what exists only on the other nodes: see docs/highstate.md.
 """
 
 from __future__ import annotations
@@ -29,27 +29,28 @@ from pve_corosync.pillar.layout import Layout
 from pve_corosync.rules import every
 from pve_corosync.verification import checklist
 
-#: ``config.reload_status`` of a daemon that has its file: no reload yet, or a good one.
+#: ``config.reload_status`` of a daemon that runs its file: no reload yet, or a successful one.
 RELOADED = (None, 1)
-#: of what :func:`note` returns.
-NOTE_FORM = {
+#: the schema of a stored note.
+NOTE_SCHEMA = {
     "authkey! sha256! ring_id!": answers.maybe(answers.text),
     "version!": answers.maybe(answers.COUNT),
     "joined": {answers.word: answers.plain},
 }
 
 
-def proof(facts: dict, layout: Layout, own: str, noted: object = None) -> list[str]:
-    """Return what this node cannot prove of a layout, in words; nothing: there is nothing to do on any node.
+def list_unproved(facts: dict, layout: Layout, node_name: str, note: object = None) -> list[str]:
+    """Return what this node cannot prove about a layout; an empty list means that no node has anything to do.
 
-    :param facts: of this node, as ``corosync.facts`` returns them. :param own: its name in the layout.
-    :param noted: what :func:`note` returned after the last look at all nodes, or None.
+    :param facts: this node's, from ``corosync.facts``.
+    :param node_name: its name in the layout.
+    :param note: from :func:`build_note` at the last full check, or None.
     """
-    node = Node(own, facts)
-    if own not in layout.nodes or node.called != own:
+    node = Node(node_name, facts)
+    if node_name not in layout.nodes or node.called != node_name:
         return [
             format_message(
-                "unproved-name" if node.called else "unproved-name/none", name=node.called, own=own
+                "unproved-name" if node.called else "unproved-name/none", name=node.called, own=node_name
             )
         ]
     if not node.runs or not node.tells_quorum:
@@ -57,30 +58,30 @@ def proof(facts: dict, layout: Layout, own: str, noted: object = None) -> list[s
     reasons = list(node.problems)
     if node.busy:
         reasons.append(format_message("unproved-busy"))
-    seen = noted == note(facts)
-    reasons += [*_links(node, layout), *_members(node, layout, seen)]
-    if not seen and not (node.reached and node.reached.version == node.version):
+    note_matches = note == build_note(facts)
+    reasons += [*_check_links(node, layout), *_check_members(node, layout, note_matches)]
+    if not note_matches and not (node.reached and node.reached.version == node.version):
         reasons.append(format_message("unproved-run", version=node.version))
-    known = noted.get("authkey") if isinstance(noted, dict) else None
-    if not node.key or node.key != known:
+    noted_key = note.get("authkey") if isinstance(note, dict) else None
+    if not node.key or node.key != noted_key:
         reasons.append(format_message("unproved-key"))
     if reasons:
         return reasons
-    # what the rules and the exit checklist of a look at all nodes say of this one
-    others = [name for name in layout.nodes if name != own]
-    cluster = Cluster({own: node}).toward(layout, others)
-    wrong = errors(every.check(cluster))
+    # apply the rules and the exit checklist of a full check to this node
+    others = [name for name in layout.nodes if name != node_name]
+    cluster = Cluster({node_name: node}).toward(layout, others)
+    problems = errors(every.check(cluster))
     items = checklist.checklist(cluster, checklist.LINK_ITEMS)
-    reasons = [item["text"] for item in wrong if item["code"] not in EXPECTED_CODES]
+    reasons = [item["text"] for item in problems if item["code"] not in EXPECTED_CODES]
     return reasons + [
         format_message("item-is", item=item["item"], seen=item["seen"]) for item in items if not item["ok"]
     ]
 
 
-def note(facts: dict) -> dict[str, Any]:
-    """Return what is to be remembered of a look at all nodes that found nothing to do.
+def build_note(facts: dict) -> dict[str, Any]:
+    """Return the note to store after a full check that found nothing to do.
 
-    :param facts: of this node, from that look.
+    :param facts: this node's, at the time of that check.
     """
     node = Node("", facts)
     return {
@@ -88,25 +89,25 @@ def note(facts: dict) -> dict[str, Any]:
         "sha256": node.copies["local"].sha256,
         "version": node.runtime.get("version"),
         "ring_id": node.ring_id,
-        "joined": _joined(node),
+        "joined": _get_joined_members(node),
     }
 
 
-def _joined(node: Node) -> dict[str, dict]:
-    """Return ``{nodeid: {"status", "version"}}`` as its daemon has it, with the keys that JSON has."""
+def _get_joined_members(node: Node) -> dict[str, dict]:
+    """Return the daemon's ``{nodeid: {"status", "version"}}``, with string keys as in JSON."""
     return {str(nodeid): row for nodeid, row in (node.runtime.get("joined") or {}).items()}
 
 
-def _links(node: Node, layout: Layout) -> Iterator[str]:
-    """What is wrong with the links: in the file, in the daemon that should have it, and as they are."""
+def _check_links(node: Node, layout: Layout) -> Iterator[str]:
+    """Yield the problems with the links: in the files, in the daemon and on the network."""
     text = node.copies["local"].raw
     if text is None or text != node.copies["cluster_file"].raw:
         yield format_message("unproved-files")
     try:
-        goal = is_goal(conf.parse(text or ""), layout)
+        has_layout = is_goal(conf.parse(text or ""), layout)
     except conf.ConfError:
-        goal = False
-    if not goal:
+        has_layout = False
+    if not has_layout:
         yield format_message("unproved-links")
     if node.runtime.get("reload_status") not in RELOADED:
         yield format_message("unproved-reload")
@@ -123,10 +124,10 @@ def _links(node: Node, layout: Layout) -> Iterator[str]:
                 yield format_message("unproved-link", link=number, node=peer)
 
 
-def _members(node: Node, layout: Layout, noted: bool) -> Iterator[str]:
-    """What is wrong with the others, by the daemon of this node and by its pmxcfs.
+def _check_members(node: Node, layout: Layout, note_matches: bool) -> Iterator[str]:
+    """Yield the problems with the other nodes, according to the local daemon and pmxcfs.
 
-    :param noted: the versions with which they joined are known from a look at all nodes.
+    :param note_matches: a full check has confirmed the members' versions.
     """
     ids = sorted(row.nodeid for row in layout.nodes.values())
     members = sorted(node.members)
@@ -135,7 +136,7 @@ def _members(node: Node, layout: Layout, noted: bool) -> Iterator[str]:
     published = node.pmxcfs.get("members") or {}
     cluster = published.get("cluster") or {}
     nodes = published.get("nodelist") or {}
-    joined = _joined(node)
+    joined = _get_joined_members(node)
     if cluster.get("name") != layout.cluster_name or not cluster.get("quorate"):
         yield format_message("unproved-cluster")
     if cluster.get("version") != node.version:
@@ -144,7 +145,7 @@ def _members(node: Node, layout: Layout, noted: bool) -> Iterator[str]:
         if not (nodes.get(name) or {}).get("online") or nodes[name].get("id") != row.nodeid:
             yield format_message("unproved-online", node=name)
         member = joined.get(str(row.nodeid)) or {}
-        if not noted and member.get("status") != "joined":
+        if not note_matches and member.get("status") != "joined":
             yield format_message("unproved-joined", node=name)
-        elif not noted and name != node.name and member.get("version") != node.version:
+        elif not note_matches and name != node.name and member.get("version") != node.version:
             yield format_message("unproved-joined/version", node=name, version=member.get("version"))

@@ -1,0 +1,75 @@
+"""
+Highstate's check on a node that nothing needs to change, without asking the other nodes.
+
+Part of the execution module ``corosync``.
+
+:depends: corosync
+
+.. versionadded:: 0.1.0
+"""
+
+from typing import TYPE_CHECKING
+
+from pve_corosync.node.upgrade import renew
+
+renew(globals())
+
+from pve_corosync.adapters import salt_module as shell
+from pve_corosync.adapters.salt_module import public
+from pve_corosync.api.arguments import Data, Flag, Name
+from pve_corosync.api.public_function import internal
+from pve_corosync.highstate import noop_check
+from pve_corosync.masterless.minion import LocalMinion
+
+if TYPE_CHECKING:
+    from pve_corosync.adapters.salt_globals import __grains__, __opts__, __pillar__, __salt__
+
+__virtualname__ = "corosync"
+
+
+def __virtual__() -> str | tuple[bool, str]:
+    return shell.virtual(__virtualname__, "corosync-cfgtool", "corosync")
+
+
+@public
+def proved(layout: Name | None = None, hold: Flag = False, home: Flag = False) -> dict:
+    """
+    Check, without asking other nodes, whether a layout is active and nothing needs to change.
+
+    Highstate uses this to avoid a full check. An invalid pillar counts as unproved, and
+    ``corosync.apply`` reports its errors.
+
+    layout
+        The name of a layout. Default: ``corosync:layout`` in the pillar.
+
+    hold
+        Without ``layout``, expect the layout of the last failover, if there was one.
+
+    home
+        With ``hold``, expect the pillar's layout, unless a planned failover is still in effect.
+
+    Returns ``{"unproved": [text], "version", "note", "away"}``. ``unproved`` is empty if nothing needs to
+    change. ``note`` is for internal use, and ``away`` is the same as in ``corosync.apply``.
+
+    CLI Example:
+
+    .. code-block:: bash
+
+        salt-call corosync.proved
+    """
+    minion = LocalMinion(__salt__, __opts__, __grains__, __pillar__)
+    return noop_check.check_noop(minion, layout, hold, home)
+
+
+#: its earlier name
+prove = proved
+
+
+@internal
+@public
+def keep_proof(note: Data) -> None:
+    """Store the note of a full check that found nothing to do, for ``corosync.proved``.
+
+    :param note: The note that ``corosync.proved`` returned before that check.
+    """
+    noop_check.save_note(note)

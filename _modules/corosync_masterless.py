@@ -1,0 +1,254 @@
+"""
+Status, plan and apply on a node, without a master.
+
+Part of the execution module ``corosync``. A quorate node makes the whole change through the cluster file,
+step by step, under a lock that only one node of the cluster can hold. It reads each step back from the other
+nodes over PVE's own SSH, with read-only commands. A node without quorum does its local step of a degraded
+change, and only on request.
+
+The layout comes from the pillar key ``corosync``. Without a master, that is read from this node's
+``/srv/pillar``. If it is missing or does not compile, the node uses the last good pillar that it has stored.
+
+.. code-block:: bash
+
+    salt-call --local corosync.status
+    salt-call --local corosync.plan degraded
+    salt-call --local corosync.apply degraded degraded=True
+
+:depends: corosync, ssh, pmxcfs (pve-cluster), systemd-run
+
+.. versionadded:: 0.1.0
+"""
+
+import time
+from typing import TYPE_CHECKING, Any
+
+from pve_corosync.node.upgrade import renew
+
+renew(globals())
+
+from pve_corosync.adapters import salt_module as shell
+from pve_corosync.adapters.salt_module import public
+from pve_corosync.api import exit_codes
+from pve_corosync.api.arguments import Document, Flag, Name, Seconds, SomeNames
+from pve_corosync.api.errors import RunError, bad_argument
+from pve_corosync.api.public_function import internal
+from pve_corosync.highstate.highstate_run import HighstateRun
+from pve_corosync.masterless import backend
+from pve_corosync.masterless.apply import apply_on_node
+from pve_corosync.masterless.minion import LocalMinion
+from pve_corosync.masterless.node_run import NodeRun
+from pve_corosync.masterless.status import build_status, observe_cluster
+from pve_corosync.node.runs import Txns
+from pve_corosync.pillar import schema
+from salt.exceptions import CommandExecutionError, SaltInvocationError
+
+if TYPE_CHECKING:
+    from pve_corosync.adapters.salt_globals import __context__, __grains__, __opts__, __pillar__, __salt__
+
+__virtualname__ = "corosync"
+
+#: seconds to wait for another node's run: a dead one holds the lock for 120 s.
+LOCK_WAIT = 300
+#: seconds to wait for quorum after this node's local step.
+PATIENCE = 30
+
+__outputter__ = dict.fromkeys(("status", "plan", "apply"), "corosync_table")
+
+
+def __virtual__() -> str | tuple[bool, str]:
+    return shell.virtual(__virtualname__, "corosync-cfgtool", "corosync")
+
+
+@internal
+def observe() -> dict:
+    """Return what this node can see of the whole cluster: its own facts, and those of the nodes that it can
+    ask.
+
+    The others are asked over PVE's own ssh, on the address in ``/etc/pve/.members``, then on their addresses
+    in the pillar. Returns ``{"nodes": {name: facts}, "silent": [name], "why": {name: text}}``. Without a
+    pillar, only this node is asked.
+    """
+    return observe_cluster(_get_minion())
+
+
+@public
+def status(pillar: Document | None = None) -> dict:
+    """
+    Show the cluster as this node sees it: quorum, versions, links, the active layout and any problems.
+
+    It needs no master, and changes nothing.
+
+    pillar
+        Data to use instead of this minion's pillar key ``corosync``. salt-ssh passes the master's pillar
+        this way.
+
+    Exit code: 0 if nothing is wrong, otherwise 1.
+
+    CLI Example:
+
+    .. code-block:: bash
+
+        salt-call --local corosync.status
+    """
+    return _set_exit_code(build_status(_get_minion(), pillar))
+
+
+@public
+def plan(
+    layout: Name | None = None,
+    degraded: Flag = False,
+    skip: SomeNames | None = None,
+    force: SomeNames | None = None,
+    pillar: Document | None = None,
+) -> dict:
+    """
+    Show what ``corosync.apply`` would do from this node, or why it is refused. Nothing is changed.
+
+    layout
+        The name of a layout. Default: ``corosync:layout`` in the pillar.
+
+    degraded
+        Plan this node's share of a failover. Use it if this node has no quorum, or other nodes are cut
+        off.
+
+    skip
+        Nodes to skip, separated by commas.
+
+    force
+        Error codes to override, separated by commas. rules.md in the manual lists them.
+
+    pillar
+        Data to use instead of this minion's pillar key ``corosync``. salt-ssh passes the master's pillar
+        this way.
+
+    CLI Example:
+
+    .. code-block:: bash
+
+        salt-call --local corosync.plan degraded
+    """
+    report = apply(layout, True, degraded, skip, force, wait=0, patience=0, pillar=pillar)
+    return report | {"do": "plan"}
+
+
+@public
+def apply(
+    layout: Name | None = None,
+    test: Flag = False,
+    degraded: Flag = False,
+    skip: SomeNames | None = None,
+    force: SomeNames | None = None,
+    wait: Seconds = LOCK_WAIT,
+    patience: Seconds = PATIENCE,
+    progress: Flag = False,
+    takes_over: Txns = (),  # type: ignore[assignment]
+    pillar: Document | None = None,
+    hold: Flag = False,
+    home: Flag = False,
+    rejoin: Flag = False,
+) -> dict:
+    """
+    Change the Corosync links to a layout from this node, and return the report. It needs no master.
+
+    layout
+        The name of a layout. Default: ``corosync:layout`` in the pillar. Without this argument, a node
+        that has no quorum acts as with ``rejoin=True``.
+
+    test
+        Show the plan and the changes to each file, and change nothing.
+
+    degraded
+        Allow a failover without quorum. Run the same command on every node. Each node adds a link to its
+        local corosync.conf, and the node that sees quorum return within ``patience`` completes the
+        change. If this node has quorum and others are cut off, it adds the link to the cluster file, and
+        the same command on the others adopts that file.
+
+    skip
+        Nodes to skip, separated by commas.
+
+    force
+        Error codes to override, separated by commas. rules.md in the manual lists them.
+
+    wait
+        Seconds to wait while another node is changing the links.
+
+    patience
+        With ``degraded``, seconds to wait for quorum after this node has added its link.
+
+    progress
+        Print each step to standard error while it runs.
+
+    takes_over
+        IDs of runs that are known to have ended. Their locks on the nodes are ignored.
+
+    pillar
+        Data to use instead of this minion's pillar key ``corosync``. salt-ssh passes the master's pillar
+        this way.
+
+    hold
+        Keep the layout of the last failover if no ``layout`` is given, as highstate does. The report's
+        ``away`` then shows when and by whom it was made, and the command to fail back. A given ``layout``
+        counts as configuration, and is kept only while the configuration names it.
+
+    home
+        With ``hold``, fail back to the pillar's layout, unless a planned failover is still in effect.
+
+    rejoin
+        Bring only this node back into the cluster. If its Corosync is stopped, or has no quorum and a
+        different corosync.conf, it starts with the file of the nodes that have quorum. If this node has
+        quorum, nothing is done.
+
+    The report's ``result`` is ``already`` (no change was needed), ``reached``, ``test``, ``waiting``
+    (this node is done, but quorum has not returned), ``refused`` or ``failed``. The last three give an
+    exit code other than 0.
+
+    CLI Example:
+
+    .. code-block:: bash
+
+        salt-call --local corosync.apply
+        salt-call --local corosync.apply degraded degraded=True progress=True
+    """
+    minion = _get_minion()
+    host = __salt__["corosync.node_name"]()
+    effective_pillar, warnings = minion.load_pillar(pillar)
+    try:
+        if rejoin and (layout or degraded or hold):
+            raise RunError(bad_argument("rejoin", rejoin, "; it goes to no layout"))
+        request = minion.build_request(
+            effective_pillar, host, layout, skip=skip or (), force=force or ()
+        ).with_findings(warnings)
+        local = backend.LocalBackend(
+            request,
+            __salt__,
+            (CommandExecutionError, SaltInvocationError),
+            jid=time.strftime("%Y%m%dT%H%M%S", time.gmtime()) + f"-{request.node_name}",
+            wait=wait,
+            progress=progress,
+            over=takes_over,
+        )
+        options: dict[str, Any] = {"degraded": degraded, "test": test, "patience": min(patience, 600.0)}
+        if hold:
+            report = apply_on_node(HighstateRun(request, local, home, **options))
+        else:
+            report = apply_on_node(NodeRun(request, local, rejoin=rejoin, **options))
+    except (RunError, schema.LayoutError) as exc:
+        report = {
+            "findings": minion.explain_refusal(exc.findings),
+            "result": "refused",
+            "summary": "refused, nothing was changed",
+            "retcode": getattr(exc, "retcode", exit_codes.USAGE),
+        } | getattr(exc, "report", {})
+    return _set_exit_code({"do": "apply", **report})
+
+
+def _get_minion() -> LocalMinion:
+    return LocalMinion(__salt__, __opts__, __grains__, __pillar__)
+
+
+def _set_exit_code(report: dict) -> dict:
+    """Make Salt exit with the report's code, and return the report."""
+    if report["retcode"]:
+        __context__["retcode"] = report["retcode"]
+    return report

@@ -1,0 +1,85 @@
+"""
+A node's metrics for Prometheus, as OpenMetrics text.
+
+Part of the execution module ``corosync``.
+
+:depends: corosync
+
+.. versionadded:: 0.1.0
+"""
+
+import time
+from typing import TYPE_CHECKING, Any
+
+from pve_corosync.node.upgrade import renew
+
+renew(globals())
+
+from pve_corosync.adapters import salt_module as shell
+from pve_corosync.adapters.salt_module import public
+from pve_corosync.api.arguments import Path
+from pve_corosync.fleet import metrics as metrics_of
+from pve_corosync.masterless.minion import LocalMinion
+from pve_corosync.node import files, runs
+from pve_corosync.pillar import schema
+from salt.exceptions import CommandExecutionError
+
+if TYPE_CHECKING:
+    from pve_corosync.adapters.salt_globals import __grains__, __opts__, __pillar__, __salt__
+
+__virtualname__ = "corosync"
+
+
+def __virtual__() -> str | tuple[bool, str]:
+    return shell.virtual(__virtualname__, "corosync-cfgtool", "corosync")
+
+
+@public
+def metrics(path: Path | None = None) -> str:
+    """
+    Return this node's metrics as OpenMetrics text, or write them to a file.
+
+    path
+        The file to write, for the textfile collector of the node exporter. It is replaced atomically, and
+        everyone can read it.
+
+    Returns the text, or the path if one is given. Raises CommandExecutionError if the file cannot be
+    written.
+
+    CLI Example:
+
+    .. code-block:: bash
+
+        salt pve1 corosync.metrics
+        salt pve1 corosync.metrics /var/lib/prometheus/node-exporter/corosync.prom
+    """
+    minion = LocalMinion(__salt__, __opts__, __grains__, __pillar__)
+    known: dict[str, Any] = {}
+    wanted = None
+    watch = None
+    try:
+        loaded = schema.load(minion.load_pillar()[0])
+        known = schema.resolve_all(loaded)
+        wanted = loaded["layout"]
+        policy = loaded["watch"]
+        watch = policy and {"armed": bool(policy["failover"]), "looked": runs.watch_looked()}
+    except schema.LayoutError:
+        known = {}  # corosync.status reports a wrong pillar; here its layouts are missing
+    text = metrics_of.text(
+        __salt__["corosync.facts"](),
+        known,
+        wanted,
+        runs.newest_outcome(),
+        time.time(),
+        watch,
+        runs.rehearsed(),
+    )
+    if path is None:
+        return text
+    try:
+        files.replace(files.path(path), text.encode("utf-8"))
+    except FileNotFoundError as exc:
+        raise CommandExecutionError(
+            f"{files.why(exc)}: is prometheus-node-exporter installed here?"
+        ) from None
+    return path

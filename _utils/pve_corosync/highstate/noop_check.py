@@ -1,0 +1,55 @@
+"""Highstate's fast path: try :mod:`.noop_proof` on this node's facts, and store the note that it needs."""
+
+from __future__ import annotations
+
+import logging
+from typing import Any
+
+from pve_corosync.api.errors import RunError
+from pve_corosync.cluster import pinned_layout
+from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.cluster.node import Node
+from pve_corosync.highstate import noop_proof
+from pve_corosync.highstate.enforced_layout import select_enforced_layout
+from pve_corosync.masterless.minion import LocalMinion
+from pve_corosync.messages import format_message
+from pve_corosync.node import files, stored
+from pve_corosync.pillar import schema
+
+log = logging.getLogger(__name__)
+
+#: the note of the last full check that found nothing to do.
+NOTE_FILE = f"{files.STATE_DIR}/proof.json"
+
+
+def check_noop(minion: LocalMinion, layout: str | None, hold: bool, home: bool) -> dict:
+    """Check whether a layout is active and nothing needs to change; see ``corosync.proved``."""
+    facts = minion.functions["corosync.facts"]()
+    note = stored.read(files.path(NOTE_FILE), noop_proof.NOTE_SCHEMA)
+    version = Node("", facts).runtime.get("version")
+    result: dict[str, Any] = {
+        "unproved": [],
+        "version": version,
+        "note": noop_proof.build_note(facts),
+        "away": None,
+    }
+    try:
+        request = minion.build_request(minion.load_pillar()[0], facts["node"], layout)
+        if hold:
+            local_view = Cluster({request.node_name: Node(request.node_name, facts)})
+            request, result["away"] = select_enforced_layout(request, local_view, home)
+            if not result["away"] and pinned_layout.is_record_outdated(request.loaded, local_view, layout):
+                return result | {"unproved": [format_message("unproved-layout")]}
+        if request.skip:
+            return result | {"unproved": [format_message("unproved-skip", nodes=request.skip)]}
+        return result | {"unproved": noop_proof.list_unproved(facts, request.layout, request.node_name, note)}
+    except (RunError, schema.LayoutError) as exc:
+        return result | {"unproved": [str(exc)]}
+
+
+def save_note(note: dict) -> None:
+    """Store the note of a full check that found nothing to do."""
+    try:
+        files.write_json(files.path(NOTE_FILE), note)
+    except OSError as exc:  # the next highstate makes a full check again
+        log.warning("%s: %s", NOTE_FILE, exc)

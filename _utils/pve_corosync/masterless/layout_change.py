@@ -1,0 +1,260 @@
+"""A layout change from one node whose Corosync is running.
+
+With quorum, the node makes the change for all nodes through the cluster file, with the same parts as a
+master's run (``run.layout_run``). Without quorum, or with nodes cut off, a degraded run first executes this
+node's local step (:mod:`.local_step`) and waits for the others to do theirs.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.diagnosis import verdict
+from pve_corosync.findings import Finding, errors, found
+from pve_corosync.masterless.local_step import LocalStep, plan_local_step, plan_quorate_step
+from pve_corosync.masterless.node_checklist import report_checklist
+from pve_corosync.masterless.node_planning import (
+    build_waiting_verdict,
+    list_pending_nodes,
+)
+from pve_corosync.masterless.node_request import NodeRequest
+from pve_corosync.masterless.node_run import LockHeld, NodeRun, build_single_step_plan
+from pve_corosync.messages import format_message
+from pve_corosync.plan.plan import Plan
+from pve_corosync.results import Result
+from pve_corosync.run.layout_run import NOT_GATHERED, make_not_reached_finding
+from pve_corosync.run.merge import Merge
+from pve_corosync.run.plan_report import describe_plan, describe_steps
+from pve_corosync.run.request_commands import format_command, format_master_command
+from pve_corosync.verification import checklist
+from pve_corosync.verification.acceptance import check_layout
+
+
+def change_layout(run: NodeRun, findings: list[Finding], started: bool = False) -> Result:
+    """Change the layout from this node, and return the result.
+
+    :param started: this run has just started the node's Corosync.
+    """
+    if run.local_node.quorate:
+        return _change_with_quorum(run, findings)
+    if run.degraded:
+        local_step = plan_local_step(run.request, run.observed)
+        if run.is_step_refused([*findings, *local_step.findings]):
+            return "refused"
+        return (
+            _preview_local_step(run, local_step)
+            if run.test
+            else _continue_after_local_step(run, local_step, _execute_local_step(run, local_step))
+        )
+    findings = [*findings, _make_no_quorum_finding(run.request, run.observed)]
+    if started:
+        return run.ends("waiting", format_message("alone-started"), *findings)
+    return run.ends("refused", format_message("alone-not-quorate"), *findings)
+
+
+def _make_no_quorum_finding(request: NodeRequest, observed: Cluster) -> Finding:
+    """Return the finding for a node that has no quorum and may change nothing."""
+    votes = request.get_local_node(observed).quorum
+    command = verdict.of_request(request, observed, on_node=request.console)["command"]
+    command = command or request.console.command("corosync.status")
+    details = {"total": votes.get("total"), "expected": votes.get("expected")}
+    variant = "" if votes else "stopped"
+    return found("alone-no-quorum", variant, command=command, node=request.node_name, words=details)
+
+
+# -- with quorum: through the cluster file -------------------------------------------------------------------
+
+
+def _change_with_quorum(run: NodeRun, findings: list[Finding]) -> Result:
+    """Make the change through the cluster file, holding the cluster's lock."""
+    request = run.request
+    plan = run.make_plan(findings)
+    if run.test:
+        local_step = _plan_quorate_step(run, plan)
+        if local_step and run.is_step_refused(local_step.findings):
+            return "refused"
+        return _preview_local_step(run, local_step) if local_step else _preview_plan(run, plan)
+    checks_pass = checklist.passed(check_layout(request.view(run.observed))[0])
+    if not plan.steps and not errors(plan.findings, request.force) and checks_pass:
+        return run.ends("already", format_message("alone-already", version=plan.from_version), *plan.findings)
+    try:
+        with run.backend.locked(run.request.layout.name):
+            # no other run can change anything now
+            run.observed, findings = run.backend.gather_when_idle()
+            run.select_layout()
+            local_step = _plan_quorate_step(run, run.make_plan(findings))
+            if not local_step:
+                return _plan_and_execute(run, findings)
+            if run.is_step_refused(local_step.findings):
+                return "refused"
+            failed = _execute_local_step(run, local_step)
+    except LockHeld as exc:
+        return run.ends("failed", format_message("nothing-changed"), *exc.findings)
+    return _continue_after_local_step(run, local_step, failed)
+
+
+def _plan_and_execute(run: NodeRun, findings: list[Finding]) -> Result:
+    """Plan from the latest facts, execute the plan and verify the layout.
+
+    These steps never cost quorum, so HA needs no protection.
+    """
+    run.txn = run.jid
+    earlier_steps = run.acts
+    plan = run.plan(findings)
+    if not plan:
+        run.report_disarmed_ha(run.observed)
+        return _end_incomplete(run) if earlier_steps else "refused"
+    if not plan.steps:
+        return _verify(run, already=True)
+    run.announce(plan)
+    if ended := run.test_ports(plan):
+        return _end_incomplete(run) if earlier_steps and ended == "refused" else ended
+    run.touched = True
+    merge = Merge(run, plan.findings)
+    failed = _stage_and_execute(run, plan, run.request.nodes, merge)
+    older: list[str] = []
+    if not failed:
+        for names in run.find_outdated_nodes(plan.steps[-1]):
+            older += names
+    run.report_quorum_loss()
+    result = "failed" if failed else _verify(run)
+    run.add_findings(*merge.lost())
+    run.report_older_files(older)
+    if failed:
+        _report_failure(run, failed)
+    return result
+
+
+def _end_incomplete(run: NodeRun) -> Result:
+    """End a run that has changed this node, but cannot continue to the layout."""
+    if run.degraded:  # its local step has raised the version
+        unreachable = [name for name in run.request.peers if name not in run.observed.answered]
+        nodes = run.request.layout.nodes
+        run.report_older_files(
+            [name for name in unreachable if nodes[name].nodeid not in run.local_node.members]
+        )
+    return run.ends(
+        "failed", format_message("own-part/quorum" if run.local_node.quorate else "own-part/alone")
+    )
+
+
+def _stage_and_execute(run: NodeRun, plan: Plan, nodes: Sequence[str], merge: Merge) -> list[Finding]:
+    """Stage and execute a plan, and return the findings of any failure.
+
+    Only this node saves its ``/etc/pve`` before a merge; the others save theirs in their own runs.
+    """
+    earlier_steps = run.acts
+    try:
+        if failed := merge.save([run.node_name]):
+            return failed
+        if failed := run.stage_plan(plan, nodes):
+            return failed
+        return run.execute_steps(plan, earlier_steps)
+    finally:
+        run.give_back(nodes)
+
+
+def _preview_plan(run: NodeRun, plan: Plan) -> Result:
+    """Report what a run would do."""
+    planned = describe_plan(run.request, plan, run.observed, diff=True)
+    run.report.update(planned)
+    if planned["retcode"]:
+        return "refused"
+    if plan.steps:
+        return "test"
+    items, accepted = check_layout(run.request.view(run.observed))
+    if checklist.passed(items):
+        return "already"
+    run.report.checklist = items
+    return run.ends("failed", format_message("alone-open"), *accepted, make_not_reached_finding(items))
+
+
+def _verify(run: NodeRun, already: bool = False) -> Result:
+    """Run the exit checklist, as far as this node can see."""
+    result = run.verify(already)
+    report_checklist(run, run.report.checklist or [])
+    if result == "failed":
+        _report_failure(run, [])
+        return run.ends(result, format_message("not-true"))
+    version = run.local_node.copies["local"].version
+    key = "alone-already" if result == "already" else "alone-reached"
+    return run.ends(result, format_message(key, version=version))
+
+
+def _report_failure(run: NodeRun, failed: list[Finding]) -> None:
+    """Report what failed, and the commands that resume the run."""
+    if failed:
+        run.refresh_and_select_layout()
+    run.add_findings(*failed, first=True)
+    retry = format_command(run.request, "apply")
+    on_master = format_master_command(run.request)
+    from_node = format_message("next-go-on", command=retry)
+    from_master = format_message("next-on-master", command=on_master)
+    run.report.next = [from_node, from_master]
+
+
+# -- the local step of a degraded change ---------------------------------------------------------------------
+
+
+def _plan_quorate_step(run: NodeRun, plan: Plan) -> LocalStep | None:
+    return plan_quorate_step(run.request, run.observed, plan) if run.degraded else None
+
+
+def _preview_local_step(run: NodeRun, local_step: LocalStep) -> Result:
+    """Report the local step that a run would execute."""
+    run.report.diffs = local_step.diffs
+    if local_step.step:
+        run.report.steps = describe_steps([local_step.step])
+        return run.ends("test", local_step.summary)
+    pending = list_pending_nodes(run.request, run.observed, local_step.cut_off)
+    run.verdict = build_waiting_verdict(run.request, pending, run.observed)
+    run.report.steps = []
+    return run.ends("waiting", local_step.summary)
+
+
+def _execute_local_step(run: NodeRun, local_step: LocalStep) -> list[Finding]:
+    """Execute this node's local step, and return the findings of any failure."""
+    if not local_step.step:
+        return []
+    # a separate ID, because the node stores outcomes by run ID and step number
+    run.txn = f"{run.jid}-part{run.acts}"
+    run.touched = True
+    run.before = run.observed if run.before is NOT_GATHERED else run.before
+    run.report.steps = describe_steps([local_step.step])
+    return _stage_and_execute(
+        run,
+        build_single_step_plan(run, local_step.step),
+        local_step.step.nodes,
+        Merge(run, local_step.findings),
+    )
+
+
+def _continue_after_local_step(run: NodeRun, local_step: LocalStep, failed: list[Finding]) -> Result:
+    """Continue to the layout if the cut-off nodes do their steps in time, or else report them."""
+    if failed:
+        run.refresh_and_select_layout()
+        return run.ends("failed", format_message("part-failed", summary=local_step.summary), *failed)
+    missing = run.wait_for(quorate=True, writable=True, deadline=run.patience)
+
+    def replan() -> tuple[list[Finding], list[Finding]]:
+        findings = run.refresh_and_select_layout()
+        return findings, errors(run.make_plan(findings).findings, run.request.force)
+
+    findings, blockers = run.until(0 if missing else run.patience, replan, lambda result: not result[1])
+    if not missing and "alone-needs-all" not in [item["code"] for item in blockers]:
+        run.backend.report_progress(format_message("joined", nodes=local_step.cut_off))
+        return _change_with_quorum(run, findings)
+    request = run.request
+    pending = list_pending_nodes(request, run.observed, local_step.cut_off)
+    run.verdict = build_waiting_verdict(request, pending, run.observed)
+    details = {"summary": local_step.summary, "seconds": run.patience, "missing": missing}
+    details |= {"cut": pending or local_step.cut_off}
+    remedy = run.verdict["command"] if run.verdict else ""
+    if run.verdict and run.verdict["on"]:
+        remedy = format_message("type-on", nodes=details["cut"], command=remedy)
+    variant = "missing" if missing else ""
+    item = found("part-done", variant, remedy=remedy, node=run.node_name, nodes=pending, words=details)
+    items, accepted = check_layout(request.view(run.observed))
+    report_checklist(run, items)
+    return run.ends("waiting", local_step.summary, item, *accepted)

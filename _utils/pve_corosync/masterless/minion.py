@@ -1,0 +1,45 @@
+"""The local minion: its Salt functions, its pillar, and the requests built from that pillar."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass
+from typing import Any
+
+from pve_corosync.adapters import salt_module as shell
+from pve_corosync.adapters import salt_pillar
+from pve_corosync.findings import Finding
+from pve_corosync.masterless import node_request
+
+
+@dataclass(frozen=True)
+class LocalMinion:
+    """The Salt globals of the current call: ``__salt__``, ``__opts__``, ``__grains__`` and ``__pillar__``."""
+
+    functions: Mapping[str, Callable]
+    opts: dict
+    grains: dict
+    pillar: dict
+
+    def load_pillar(self, override: Any = None) -> tuple[Any, list[Finding]]:
+        """Return the pillar ``corosync``, with warnings if it is the last good one instead of the current.
+
+        :param override: the caller's data, which always wins.
+        """
+        pillar = shell.pillar(self.pillar, override)
+        if override is not None:
+            return pillar, []
+        return salt_pillar.of_node(self.opts, self.grains, self.pillar, pillar)
+
+    def build_request(
+        self, pillar: dict | None, host: str, layout: str | None = None, **options: Any
+    ) -> node_request.NodeRequest:
+        """Return the request of a call on this node; see :func:`.node_request.build_node_request`."""
+        minion = self.opts.get("id")
+        return node_request.build_node_request(
+            pillar, minion, host, layout, over_ssh=shell.over_ssh(), **options
+        )
+
+    def explain_refusal(self, findings: list[Finding]) -> list[Finding]:
+        """Return the findings of a refused request, after one for each pillar file that did not compile."""
+        return salt_pillar.broken(self.opts, self.grains, self.pillar, findings)

@@ -1,0 +1,78 @@
+"""The exit checklist of a run on one node: besides the links, its names, primary address and certificate."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Any
+
+from pve_corosync import commands
+from pve_corosync.cluster import certificates
+from pve_corosync.cluster.node import Node
+from pve_corosync.findings import Finding, found
+from pve_corosync.masterless.node_request import NodeRequest
+from pve_corosync.masterless.node_run import NodeRun
+from pve_corosync.messages import format_message
+from pve_corosync.plan.phases import wanted_primary
+from pve_corosync.verification import checklist
+
+
+def report_checklist(run: NodeRun, items: list[checklist.Item]) -> None:
+    """Put the checks of the links into the report, followed by this node's own checks."""
+    arguments = {"address": run.request.layout.primary_addresses[run.node_name]}
+    values, errors_by_node = run.ask([run.node_name], "pve_certs.facts", arguments, 0)
+    if values:
+        problems = certificates.accept_kept(values[run.node_name], run.request.layout.keeps_certificates)[
+            "problems"
+        ]
+        rows, findings = _check_local_node(run.request, run.local_node, problems)
+    else:
+        rows, findings = _check_local_node(run.request, run.local_node, [], errors_by_node[run.node_name])
+    run.report.checklist = [*items, *rows]
+    run.add_findings(*findings)
+
+
+def _check_local_node(
+    request: NodeRequest, node: Node, certificate_problems: list[str], read_error: str = ""
+) -> tuple[list[checklist.Item], list[Finding]]:
+    """Return this node's own checks, and a finding if any of them fails.
+
+    :param certificate_problems: the problems with its certificate and host keys.
+    :param read_error: why these could not be read, if so.
+    """
+    wanted = wanted_primary(request.layout)
+    node_name = node.name
+
+    def list_mismatches(actual: dict[str, Any]) -> list[str]:
+        problems = []
+        for name, address in sorted(wanted.items()):
+            if actual.get(name) != address:
+                key = "name-is" if actual.get(name) else "name-is/missing"
+                problems.append(format_message(key, node=name, seen=actual.get(name), wanted=address))
+        return problems
+
+    names = {n: row[0] for n, row in node.names.items() if row}
+    network = request.layout.primary
+    items: Sequence[tuple[str, list[str], str]] = (
+        ("names", list_mismatches(names), format_message("names-wanted", network=network)),
+        ("primary", list_mismatches(node.published), format_message("names-wanted/members", network=network)),
+        ("certificate", certificate_problems, format_message("certificate-wanted")),
+    )
+    rows: list[checklist.Item] = [
+        {
+            "item": f"{item} on {node_name}",
+            "ok": not problems,
+            "seen": "; ".join(problems) or format_message("as-wanted"),
+            "expected": expected,
+        }
+        for item, problems, expected in items
+    ]
+    failed_items = [row["item"] for row in rows if not row["ok"]]
+    if read_error:
+        rows[-1].update(
+            {"ok": False, "unknown": True, "seen": format_message("certificate-unread", error=read_error)}
+        )
+    if not failed_items:
+        return rows, []
+    layout = request.layout.name
+    details = {"layout": layout, "finish": commands.to_layout(layout, request.loaded["layout"])}
+    return rows, [found("alone-to-follow", items=failed_items, words=details)]

@@ -1,0 +1,137 @@
+"""Starting this node's Corosync so that it rejoins its cluster; :mod:`.start` plans the step."""
+
+from __future__ import annotations
+
+from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.diagnosis.rejoin import is_stopped
+from pve_corosync.findings import Finding, found
+from pve_corosync.masterless import start
+from pve_corosync.masterless.layout_change import change_layout
+from pve_corosync.masterless.node_planning import (
+    plan_on_node,
+)
+from pve_corosync.masterless.node_run import NodeRun, build_single_step_plan
+from pve_corosync.messages import format_message
+from pve_corosync.plan import planner
+from pve_corosync.plan.plan import Step
+from pve_corosync.results import Result
+from pve_corosync.rules.nodes import not_member
+from pve_corosync.run.plan_report import describe_steps
+from pve_corosync.run.run import texts_by_node
+
+#: seconds until a started daemon must respond.
+START_TIMEOUT_S = 20.0
+#: how often the file is written, if the other nodes keep changing theirs before the start.
+START_ATTEMPTS = 3
+
+
+def start_corosync(run: NodeRun, findings: list[Finding]) -> Result:
+    """Start Corosync with the current file if that is safe, then change to any requested layout."""
+    if run.local_node.fresh:
+        return run.ends("refused", format_message("alone-no-cluster"), not_member(run.node_name))
+    if not run.local_node.runs and not is_stopped(run.local_node):
+        return run.ends(
+            "refused", format_message("alone-unreadable"), *findings, start.report_unreadable(run.local_node)
+        )
+    step, reasons = start.plan_safe_start(run.request, run.observed)
+    if step and run.test:
+        return _preview_start(run, findings, step)
+    failed: list[Finding] = []
+    if step:
+        run.before = run.observed
+        step, failed, reasons = _start_with_file(run, step)
+        findings = run.refresh_and_select_layout()
+    if reasons or not step:
+        run.verdict = {}
+        item, run.report.next = start.explain_unsafe_start(
+            run.request, run.observed, reasons, run.rejoin_only
+        )
+        return run.ends("refused", format_message("alone-stopped"), *findings, item)
+    if failed:
+        result = run.ends("failed", step.text, *failed)
+    elif run.rejoin_only and run.local_node.quorate:
+        run.report.joined = [run.node_name]
+        result = end_as_member(run, "reached", "alone-joined")
+    else:
+        result = change_layout(run, findings, started=True)
+    run.report.steps = [*describe_steps([step]), *(run.report.steps or [])]
+    return result
+
+
+def end_as_member(run: NodeRun, result: Result, summary: str) -> Result:
+    """End the run with this node among the quorate nodes, on whichever layout they run."""
+    active = run.observed.in_force(run.request.layouts())
+    run.joined = True
+    run.report.layout = active[0] if active else ""
+    return run.ends(result, format_message(summary, version=run.local_node.version))
+
+
+def _start_with_file(run: NodeRun, step: Step) -> tuple[Step, list[Finding], list[str]]:
+    """Write the file and start the daemon; return ``(step, findings, reasons why it was not started)``.
+
+    If a peer gets a newer file meanwhile, that one is written. A daemon that runs without quorum is
+    restarted, because it has nothing to lose.
+    """
+    nodes = [run.node_name]
+    was_running = run.local_node.runs
+    for attempt in range(START_ATTEMPTS):
+        started = run.backend.elapsed()
+        run.txn = f"{run.jid}-start{attempt}"
+        run.touched = True
+        try:
+            failed = run.stage_plan(build_single_step_plan(run, step), nodes)
+            if not failed:
+                failed = run.step(step, "", "files", nodes)[1]
+            if was_running and not failed:
+                failed = run.step(step, "", "restart", nodes)[1]
+        finally:
+            run.give_back(nodes)
+        if failed:
+            run.add_row(step.text, nodes, texts_by_node(failed), started)
+            return step, failed, []
+        if was_running:
+            run.add_row(step.text, nodes, {}, started)
+            run.wait_for(quorate=True, writable=True, deadline=run.patience)
+            return step, [], []
+        run.refresh_and_select_layout()
+        if run.local_node.runs:
+            return step, [], []  # someone else has started it
+        current_step, reasons = start.plan_safe_start(run.request, run.observed)
+        if current_step is None:
+            return step, [], reasons
+        if current_step.conf == step.conf:
+            return step, _start_daemon(run, step), []
+        step = current_step
+    return step, [], [format_message("no-start-changes")]
+
+
+def _start_daemon(run: NodeRun, step: Step) -> list[Finding]:
+    started = run.backend.elapsed()
+    error = run.backend.start()
+    missing = [error] if error else run.wait_for(version=step.version, deadline=START_TIMEOUT_S)
+    if missing:
+        failed = [
+            found("step-failed", "start", node=run.node_name, words={"text": step.text, "missing": missing})
+        ]
+        run.add_row(step.text, [run.node_name], texts_by_node(failed), started)
+        return failed
+    run.add_row(step.text, [run.node_name], {}, started)
+    run.wait_for(quorate=True, writable=True, deadline=run.patience)
+    return []
+
+
+def _preview_start(run: NodeRun, findings: list[Finding], step: Step) -> Result:
+    """Report the start that a run would make, and the steps after it."""
+    predicted = None if run.rejoin_only else start.predict_cluster(run.request, run.observed, step)
+    later_steps: list[Step] = []
+    if predicted:
+        plan = plan_on_node(run.request, predicted, findings)
+        findings = plan.findings
+        later_steps = plan.steps
+    run.report.steps = describe_steps([step, *later_steps])
+    if later_steps:
+        run.report.diffs = planner.diffs(plan.file, run.observed, run.request.skip)
+    else:
+        local_view = Cluster({run.node_name: run.local_node.with_facts(cluster_file=None)})
+        run.report.diffs = planner.diffs(step.conf, local_view)
+    return run.ends("test", ", ".join(row.text for row in [step, *later_steps]), *findings)

@@ -1,0 +1,81 @@
+"""The cluster as one node sees it: ``corosync.status`` and ``corosync.observe`` on a node."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from pve_corosync.api.errors import RunError
+from pve_corosync.cluster import state_rows
+from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.cluster.node import Node
+from pve_corosync.diagnosis import status as status_of
+from pve_corosync.diagnosis import verdict
+from pve_corosync.findings import Finding, with_reason
+from pve_corosync.masterless import backend, local_step
+from pve_corosync.masterless.minion import LocalMinion
+from pve_corosync.pillar import schema
+
+
+def build_status(minion: LocalMinion, pillar: Any = None) -> dict:
+    """Return the status report.
+
+    :param pillar: the caller's data, to use instead of the minion's pillar.
+    """
+    facts = minion.functions["corosync.facts"]()
+    report: dict[str, Any] = {"in_force": []}
+    skip: list[str] = []
+    observed = Cluster({facts["node"]: Node(facts["node"], facts)})
+    findings: list[Finding] = []
+    try:
+        effective_pillar, warnings = minion.load_pillar(pillar)
+        request = minion.build_request(effective_pillar, facts["node"]).with_findings(warnings)
+        observed, findings = backend.Sight(request, minion.functions["corosync.facts"]).gather(facts)
+        wanted = request.layout.name
+        skip = request.skip
+        in_force, differences = status_of.compare(request.layouts(), wanted, observed, skip)
+        report.update(wanted=wanted, in_force=in_force)
+        findings += differences
+        conclusion = local_step.diagnose_pending_nodes(request, observed) or verdict.of_request(
+            request, observed, findings, on_node=request.console
+        )
+    except (RunError, schema.LayoutError) as exc:
+        findings = minion.explain_refusal(exc.findings)
+        conclusion = verdict.of_pillar(facts["node"], state_rows.list_node_states(observed), findings)
+    report = _describe_local_node(facts) | report
+    report.update(state=state_rows.list_node_states(observed), matrix=state_rows.build_link_matrix(observed))
+    return with_reason(report | status_of.ending(conclusion, findings, report["state"], skip))
+
+
+def _describe_local_node(facts: dict) -> dict:
+    """Return the report's keys about this node."""
+    node = Node("", facts)
+    return {
+        "do": "status",
+        "node": facts["node"],
+        "corosync": f"{facts['corosync']['version']} {facts['corosync']['state']}",
+        "versions": {key: copy.version for key, copy in node.copies.items()},
+        "links": {
+            peer: {number: "connected" if up else "down" for number, up in rows.items()}
+            for peer, rows in sorted(node.links.items())
+        },
+        "quorate": node.quorate,
+        "pve_writable": node.writable,
+        "busy": facts["busy"],
+        "problems": facts["problems"],
+        "cluster": node.runtime.get("cluster_name") or "?",
+    }
+
+
+def observe_cluster(minion: LocalMinion) -> dict:
+    """Return the facts of this node and of the nodes that it can reach; see ``corosync.observe``."""
+    facts = minion.functions["corosync.facts"]()
+    pillar = minion.load_pillar()[0]
+    if pillar is None:
+        others = sorted(Node("", facts).nodelist)
+        return {
+            "nodes": {facts["node"]: facts},
+            "silent": [n for n in others if n != facts["node"]],
+            "why": {},
+        }
+    sight = backend.Sight(minion.build_request(pillar, facts["node"]), minion.functions["corosync.facts"])
+    return sight.gather(facts)[0].to_dict() | {"why": sight.peers.why}
