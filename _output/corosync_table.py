@@ -49,7 +49,7 @@ def output(data: Any, **kwargs: Any) -> str:
     for name, report in ({"local": data} if "do" in data else data).items():
         lines = [show_.clean(str(report))]
         if isinstance(report, dict) and "do" in report:
-            lines = show_.coloured(show_.format_report(report), colours)
+            lines = show_.add_colours(show_.format_report(report), colours)
         parts += lines if name == "local" else [show_.clean(f"{name}:"), *lines]
     return "\n".join(parts)
 

@@ -10,9 +10,9 @@ from pve_corosync import pillar_generator
 from pve_corosync.diagnosis import status, verdict
 from pve_corosync.highstate.enforced_layout import select_enforced_layout
 from pve_corosync.masterless import local_step, node_request
+from pve_corosync.render.progress_screen import ProgressScreen
 from pve_corosync.run import failover, ping
 from pve_corosync.run.request import build_request
-from pve_corosync.run.screen import Screen
 
 from tests.support import simulation
 from tests.support.simulated_cluster import SimulatedCluster, run
@@ -151,7 +151,7 @@ class Site:
         )
         backend = self._backend_for(request)
         return failover.run_failover(
-            request, backend, Screen(lambda text: None, backend.elapsed), command, by="root"
+            request, backend, ProgressScreen(lambda text: None, backend.elapsed), command, by="root"
         )
 
     def type_on(self, name, command):

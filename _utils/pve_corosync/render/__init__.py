@@ -60,7 +60,7 @@ def format_report(report: Any, width: int = WIDTH) -> list[str]:
     return [clean(line) for line in lines[1:]]  # text from a node may have control characters
 
 
-def coloured(lines: list[str], colours: dict[str, str]) -> list[str]:
+def add_colours(lines: list[str], colours: dict[str, str]) -> list[str]:
     """Return the lines with colours, for a terminal.
 
     :param colours: ``{name: escape sequence}`` from Salt's ``get_colors``; empty sequences in a pipe.

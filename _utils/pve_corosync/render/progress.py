@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import time
 from collections.abc import Sequence
-from typing import Any
 
 from pve_corosync.render.tables import wrap_text
+from pve_corosync.report import Report
 from pve_corosync.texts import clean
 
 
@@ -14,6 +14,11 @@ def format_overrides(skip: Sequence[str], force: Sequence[str]) -> str:
     """Format the skipped nodes and the forced codes, so that they stay visible."""
     without = f", WITHOUT {', '.join(skip)}" if skip else ""
     return without + (f", forced {', '.join(force)}" if force else "")
+
+
+def format_first_title(phase: str, layout: str, skip: Sequence[str], force: Sequence[str]) -> str:
+    """Format the title of a run's first phase, which also names the layout and the overrides."""
+    return f"{phase} to {layout}{format_overrides(skip, force)}"
 
 
 def format_line(text: str, seconds: float, now: float | None = None) -> str:
@@ -57,12 +62,13 @@ def summarize_plan(steps: Sequence[dict], quorum_lost: bool) -> str:
     return f"{text}; quorum returns after step {quorum_step}" if quorum_lost and quorum_step else text
 
 
-def format_phase_result(report: dict[str, Any]) -> str:
+def format_phase_result(report: Report) -> str:
     """Format the result of a phase for its progress line.
 
     A checklist reports its own failures, and steps that remain once there is quorum are not a failure.
     """
-    failed = report["retcode"] and report["result"] not in ("refused", "not true") and "left" not in report
+    is_excused = report["result"] in ("refused", "not true") or report.get("left") is not None
+    failed = report["retcode"] and not is_excused
     return ("FAILED: " if failed else "") + report["summary"]
 
 

@@ -68,7 +68,7 @@ class RunBackend(Protocol):
 class MasterBackend(RunBackend, Protocol):
     """The backend of a run on a master."""
 
-    #: writes urgent progress, such as a notice about slow nodes; ``ScreenBackend`` sets it.
+    #: writes urgent progress, such as a notice about slow nodes; ``ProgressBackend`` sets it.
     warn: Callable[[str], None]
 
     @property

@@ -17,12 +17,13 @@ from pve_corosync.diagnosis import verdict
 from pve_corosync.findings import Finding, ordered
 from pve_corosync.plan import phases
 from pve_corosync.render import progress
+from pve_corosync.render.progress_screen import ProgressScreen
 from pve_corosync.run import checks, follow, ping
 from pve_corosync.run.apply import apply
 from pve_corosync.run.backend import MasterBackend, Observation
 from pve_corosync.run.forecast import forecast_phases
+from pve_corosync.run.progress_backend import ProgressBackend
 from pve_corosync.run.request import Request
-from pve_corosync.run.screen import Screen, ScreenBackend
 
 #: report keys taken from the failed phase, or else from the last phase.
 INHERITED_KEYS = ("cluster", "layout", "skip", "force", "summary", "verdict", "checklist", "done")
@@ -37,7 +38,7 @@ RESULTS_WITH_FRESH_FACTS = ("already", "reached")
 def run_failover(
     request: Request,
     backend: MasterBackend,
-    screen: Screen,
+    screen: ProgressScreen,
     command: str,
     replication_timeout: float | None = None,
     observation: Observation | None = None,
@@ -88,7 +89,7 @@ class Phases:
         self,
         request: Request,
         backend: MasterBackend,
-        screen: Screen,
+        screen: ProgressScreen,
         command: str,
         replication_timeout: float | None = None,
         seen: Observation | None = None,
@@ -97,7 +98,7 @@ class Phases:
         self.request = request
         self.screen = screen
         self.command = command
-        self.backend = ScreenBackend(backend, screen)
+        self.backend = ProgressBackend(backend, screen)
         self.functions: dict[str, Callable[..., dict]] = {
             "apply": partial(apply, seen=seen, command=command, **journal_fields),
             "move_primary": partial(follow.move_primary, services=False),
@@ -118,7 +119,7 @@ class Phases:
         for function in phases.PHASES:
             if not self._run_phase(function) and function in ESSENTIAL_PHASES:
                 break
-            self.backend.reuses_look = self.reports[function]["result"] in RESULTS_WITH_FRESH_FACTS
+            self.backend.reuses_facts = self.reports[function]["result"] in RESULTS_WITH_FRESH_FACTS
         return self.report()
 
     def run_one(self, title: str) -> dict:
@@ -133,14 +134,14 @@ class Phases:
         title = phases.PHASES[function]
         request = self.request
         if not self.reports:  # the first line names the target layout
-            title += f" to {request.layout.name}{progress.format_overrides(request.skip, request.force)}"
+            title = progress.format_first_title(title, request.layout.name, request.skip, request.force)
         self.backend.begin_phase(title)
         try:
             report = self.reports[function] = self.functions[function](request, self.backend)
         except BaseException:
-            self.screen.end()
+            self.screen.end_line()
             raise
-        self.backend.end_phase(report)
+        self.screen.end_phase(report)
         return not report["retcode"]
 
     def report(self, remaining: Sequence[str] = ()) -> dict:
@@ -149,7 +150,7 @@ class Phases:
         :param remaining: the remaining phases; the report has no verdict while any remain.
         """
         if not remaining:
-            self.screen.write("\n")  # the report follows
+            self.screen.finish()
         backend = self.backend
         rows = list(self.reports.values())
         findings: list[Finding] = []
@@ -169,9 +170,9 @@ class Phases:
             request = self.request.with_effective_layout(backend.observed)
             observed = ping.add_pings(request, backend, observed)
             report["verdict"] = verdict.of_request(request, observed, findings)
-        seconds = {"total": self.screen.passed()}
-        if backend.quorum_back:
-            seconds["quorum"] = backend.quorum_back
+        seconds = {"total": self.screen.elapsed()}
+        if backend.quorum_after_s:
+            seconds["quorum"] = backend.quorum_after_s
         summaries = [_summarize_phase(function, row) for function, row in self.reports.items()]
         result = rows[0]["result"] if failed in ("", "apply") else "failed"
         if result == "already" and any(row["changed"] for row in summaries):

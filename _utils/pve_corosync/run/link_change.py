@@ -8,30 +8,33 @@ from pve_corosync.cluster import state_rows
 from pve_corosync.diagnosis import verdict
 from pve_corosync.plan import phases
 from pve_corosync.render import progress
+from pve_corosync.render.progress_screen import ProgressScreen
 from pve_corosync.run.apply import apply
 from pve_corosync.run.backend import MasterBackend
+from pve_corosync.run.progress_backend import ProgressBackend
 from pve_corosync.run.request import Request
-from pve_corosync.run.screen import Screen, ScreenBackend
 
 
-def change_links(request: Request, backend: MasterBackend, screen: Screen, **arguments: Any) -> dict:
+def change_links(request: Request, backend: MasterBackend, screen: ProgressScreen, **arguments: Any) -> dict:
     """Change the links to a layout's; the report of a successful run includes the cluster's new state.
 
     :param arguments: the arguments of :func:`.apply.apply`.
     """
-    screen_backend = ScreenBackend(backend, screen)
-    exceptions = progress.format_overrides(request.skip, request.force)
-    screen_backend.begin_phase(f"{phases.PHASES['apply']} to {request.layout.name}{exceptions}")
+    progress_backend = ProgressBackend(backend, screen)
+    title = progress.format_first_title(
+        phases.PHASES["apply"], request.layout.name, request.skip, request.force
+    )
+    progress_backend.begin_phase(title)
     try:
-        report = apply(request, screen_backend, **arguments)
+        report = apply(request, progress_backend, **arguments)
     except BaseException:
-        screen.end()
+        screen.end_line()
         raise
-    screen_backend.end_phase(report)
-    screen.write("\n")  # the report follows
+    screen.end_phase(report)
+    screen.finish()
     if report["retcode"]:
         return report
-    observed = screen_backend.observed
+    observed = progress_backend.observed
     return report | {
         "verdict": verdict.of_request(request.with_effective_layout(observed), observed, report["findings"]),
         "state": state_rows.list_node_states(observed),

@@ -6,9 +6,9 @@ from pve_corosync import render as show
 from pve_corosync.diagnosis import status
 from pve_corosync.members.reboot import gather_readiness
 from pve_corosync.pillar_generator import adopt
+from pve_corosync.render.progress_screen import ProgressScreen
 from pve_corosync.run import checks, failover, ping
 from pve_corosync.run.request import build_request
-from pve_corosync.run.screen import Screen
 from pve_corosync.watch import snapshot, watch
 from pve_corosync.watch.state import State
 
@@ -74,7 +74,7 @@ def test_the_preview_of_planned_work_names_what_stays():
 
 def test_a_failover_succeeds_and_warns_of_the_storage_that_is_still_down():
     backend, _tree = site("degraded", dead={"vrack"})
-    screen = Screen(lambda text: None, lambda: backend.clock)
+    screen = ProgressScreen(lambda text: None, lambda: backend.clock)
     report = failover.run_failover(backend.request, backend, screen, "salt-run corosync.failover", by="root")
     assert report["retcode"] == 0
     assert "the storage nas use vrack, which is down" in render("failover", report)

@@ -3,10 +3,10 @@
 import pytest
 from pve_corosync import render
 from pve_corosync.messages import format_message
+from pve_corosync.render.progress_screen import ProgressScreen
 from pve_corosync.run import checks, failover
 from pve_corosync.run.link_change import change_links
 from pve_corosync.run.request import build_request
-from pve_corosync.run.screen import Screen
 
 from tests.support.random_outages import Site, play
 from tests.support.simulated_cluster import SimulatedCluster
@@ -30,7 +30,7 @@ def failed_over():
     """A site after a planned failover, and the cluster that its nodes report."""
     site = edited(ONE, ONE)
     backend = SimulatedCluster(build_request(site.pillar, "degraded"), site.sim)
-    failover.run_failover(backend.request, backend, Screen(lambda text: None, backend.elapsed), "")
+    failover.run_failover(backend.request, backend, ProgressScreen(lambda text: None, backend.elapsed), "")
     return site, backend.gather()[0]
 
 
@@ -58,7 +58,7 @@ def test_apply_has_the_short_screen():
     site = edited(ONE, BOTH)
     backend = SimulatedCluster(build_request(site.pillar), site.sim)
     written = []
-    report = change_links(backend.request, backend, Screen(written.append, backend.elapsed))
+    report = change_links(backend.request, backend, ProgressScreen(written.append, backend.elapsed))
     assert (report["result"], report["verdict"]["kind"]) == ("reached", "healthy")
     lines = "".join(written).splitlines() + render.format_report(report | {"do": "apply"})
     assert "links to nominal: " in lines[0] and len(lines) <= 15, lines

@@ -321,7 +321,7 @@ def test_no_control_character_reaches_the_terminal():
 def test_colours_are_added_after_that():
     colours = {"LIGHT_RED": "\x1b[1;31m", "YELLOW": "", "GREEN": "", "CYAN": "", "ENDC": "\x1b[0m"}
     report = {"do": "x", "summary": "\x1b[32mNO QUORUM"}
-    assert render.coloured(render.format_report(report), colours) == [
+    assert render.add_colours(render.format_report(report), colours) == [
         "\x1b[1;31mcorosync.x: NO QUORUM\x1b[0m"
     ]
 

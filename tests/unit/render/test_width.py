@@ -223,8 +223,8 @@ def test_a_long_command_can_be_copied():
 def test_colours_are_salts_and_none_in_a_pipe():
     names_of = ("LIGHT_RED", "YELLOW", "GREEN", "CYAN", "ENDC")
     lines = ["prod has NO QUORUM", "", "plain", "  salt-run corosync.status"]
-    assert render.coloured(lines, dict.fromkeys(names_of, "")) == lines
-    shown = render.coloured(lines, {name: f"<{name}>" for name in names_of})
+    assert render.add_colours(lines, dict.fromkeys(names_of, "")) == lines
+    shown = render.add_colours(lines, {name: f"<{name}>" for name in names_of})
     assert shown == [
         "<LIGHT_RED>prod has NO QUORUM<ENDC>",
         "",

@@ -7,9 +7,10 @@ from pve_corosync import render
 from pve_corosync.history import journal, outage_report
 from pve_corosync.messages import format_message
 from pve_corosync.render import tables
+from pve_corosync.render.progress_screen import ProgressScreen
 from pve_corosync.run import failover
 from pve_corosync.run.apply import apply
-from pve_corosync.run.screen import Screen, ScreenBackend
+from pve_corosync.run.progress_backend import ProgressBackend
 
 from tests.support import simulation
 from tests.support.simulated_cluster import NODES, cluster
@@ -21,7 +22,7 @@ THREE = ("pve1", "pve2", "pve3")
 def run(backend, **how):
     """Return the report, and the lines that an operator saw meanwhile; Salt took 2 s to start."""
     written = []
-    screen = Screen(written.append, lambda: 2.0 + backend.clock)
+    screen = ProgressScreen(written.append, lambda: 2.0 + backend.clock)
     report = failover.run_failover(backend.request, backend, screen, AGAIN, **how)
     return {"do": "failover"} | report, "".join(written).splitlines()
 
@@ -188,9 +189,9 @@ def test_a_run_reports_as_changed_what_it_changed():
 def test_what_takes_long_shows_what_it_waits_for():
     written = []
     clock = iter(range(0, 200, 11))
-    screen = Screen(written.append, lambda: next(clock))
-    backend = ScreenBackend(cluster(), screen)
-    screen.begin("links")
+    screen = ProgressScreen(written.append, lambda: next(clock))
+    backend = ProgressBackend(cluster(), screen)
+    screen.begin_phase("links")
     backend.report_progress("  no answer yet: pve2")
     backend.report_progress("  still at work: pve2")
     backend.write_journal("ended", result="reached")

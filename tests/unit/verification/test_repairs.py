@@ -4,8 +4,8 @@ import pytest
 from pve_corosync import render
 from pve_corosync.diagnosis import verdict
 from pve_corosync.history import journal
+from pve_corosync.render.progress_screen import ProgressScreen
 from pve_corosync.run import checks, failover
-from pve_corosync.run.screen import Screen
 from pve_corosync.verification import checklist, repairs
 
 from tests.support.simulated_cluster import cluster
@@ -55,7 +55,7 @@ BY_HAND = [
 
 
 def fail_over(backend):
-    screen = Screen(lambda _text: None, lambda: backend.clock)
+    screen = ProgressScreen(lambda _text: None, lambda: backend.clock)
     return {"do": "failover"} | failover.run_failover(backend.request, backend, screen, COMMAND)
 
 

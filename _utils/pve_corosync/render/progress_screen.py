@@ -1,0 +1,91 @@
+"""The live progress of a failover: a line for each phase, and one when quorum returns."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from typing import Any
+
+from pve_corosync.messages import format_message
+from pve_corosync.render import progress
+
+#: seconds without output after which a phase's detailed progress is shown, too.
+SLOW_S = 20.0
+
+
+class ProgressScreen:
+    """A writer of progress lines, each prefixed with the seconds that ``elapsed`` returns."""
+
+    def __init__(self, write: Callable[[str], None], elapsed: Callable[[], float]):
+        self.elapsed = elapsed
+        self._write = write
+        self._last_write = 0.0
+        self._warnings: set[str] = set()
+        #: the title of the current phase, and the start of its line while that waits for the result.
+        self._title = ""
+        self._open_line = ""
+        #: whether details interrupted the phase's line, so that its result needs a new line.
+        self._has_details = False
+
+    def begin_phase(self, title: str) -> None:
+        """Start the line of a phase; its plan or its result completes the line."""
+        self.end_line()
+        self._title = title
+        self._has_details = False
+        self._open_line = f"{self._format_clock()}{title}: "
+        self._put(self._open_line)
+
+    def end_phase(self, report: Any) -> None:
+        """Show the result of a phase, unless its line shows the plan and all went as planned."""
+        if self._open_line or self._has_details or report["retcode"]:
+            self._show_result(progress.format_phase_result(report))
+
+    def end_line(self, text: str = "") -> None:
+        """Complete the open line with a text, if a line is open."""
+        if self._open_line:
+            self._put(progress.wrap_line(text, self._open_line)[len(self._open_line) :] + "\n")
+        self._open_line = ""
+
+    def finish(self) -> None:
+        """Separate the progress from the report that follows."""
+        self._write("\n")
+
+    def show_plan(self, steps: Sequence[dict], quorum_lost: bool) -> None:
+        self._show_result(progress.summarize_plan(steps, quorum_lost))
+
+    def show_warning(self, text: str) -> None:
+        """Show an urgent line, once."""
+        if text not in self._warnings:
+            self._warnings.add(text)
+            self._show_detail(text)
+
+    def show_if_slow(self, text: str) -> None:
+        """Show a line of detail if there has been no output for :data:`SLOW_S`."""
+        if self.elapsed() - self._last_write > SLOW_S:
+            self._show_detail(text)
+
+    def show_quorum_back(self, seconds: float) -> None:
+        self._show_line(format_message("quorum-back", seconds=seconds))
+
+    def show_writable(self, seconds: float) -> None:
+        self._show_line(format_message("writes-back", seconds=seconds))
+
+    def _show_detail(self, text: str) -> None:
+        self._has_details = True
+        self._show_line(text.strip())
+
+    def _show_result(self, text: str) -> None:
+        if self._open_line:
+            self.end_line(text)
+        else:
+            self._show_line(f"{self._title}: {text}")
+
+    def _show_line(self, text: str) -> None:
+        self.end_line()
+        self._put(progress.wrap_line(text, self._format_clock()) + "\n")
+
+    def _format_clock(self) -> str:
+        return f"{self.elapsed():4.0f} s  "
+
+    def _put(self, text: str) -> None:
+        self._last_write = self.elapsed()
+        self._write(text)

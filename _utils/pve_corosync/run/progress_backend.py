@@ -1,0 +1,100 @@
+"""The backend of a run in phases, which passes the run's progress to a screen."""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+from typing import Any
+
+from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.cluster.step_outcome import StepOutcome, decode_outcome
+from pve_corosync.render.progress_screen import ProgressScreen
+from pve_corosync.run.backend import MasterBackend, Observation, ResponseCallback
+
+#: the node functions that return the outcome of a step.
+STEP_FUNCTIONS = ("corosync.step", "corosync.outcome")
+
+
+class ProgressBackend:
+    """A backend wrapper that shows progress, times the phases, and shares facts between them.
+
+    Times in the journal are relative to the start of each phase.
+    """
+
+    def __init__(self, backend: MasterBackend, screen: ProgressScreen):
+        self.backend = backend
+        self.screen = screen
+        backend.warn = screen.show_warning
+        #: the start time of the current phase, and whether its end is in the journal.
+        self.phase_start = 0.0
+        self.has_phase_ended = False
+        #: the cluster as last observed.
+        self.observed = Cluster()
+        #: the last result of :meth:`gather`, and whether the next call reuses it as nothing changed.
+        self.last_observation: Observation | None = None
+        self.reuses_facts = False
+        #: whether no node had quorum at first; seconds until quorum returned and /etc/pve was writable.
+        self.quorum_lost = False
+        self.quorum_after_s = self.writable_after_s = 0.0
+
+    def __getattr__(self, name: str) -> Any:
+        return getattr(self.backend, name)
+
+    def begin_phase(self, title: str) -> None:
+        """Start a phase's timer and its progress line."""
+        self.phase_start = self.backend.elapsed()
+        self.has_phase_ended = False
+        self.screen.begin_phase(title)
+
+    def elapsed(self) -> float:
+        return round(self.backend.elapsed() - self.phase_start, 2)
+
+    def gather(self) -> Observation:
+        if self.last_observation is None or not self.reuses_facts:
+            self.last_observation = self.backend.gather()
+        self.reuses_facts = False
+        self.observed, findings = self.last_observation
+        return self.observed, list(findings)
+
+    def gather_unlocked(self) -> Observation:
+        self.observed, findings = self.backend.gather_unlocked()
+        return self.observed, findings
+
+    def write_journal(self, event: str, tag: str | int = "run", **data: Any) -> None:
+        self.backend.write_journal(event, tag, at=self.elapsed(), **data)
+        if event == "planned":
+            self.quorum_lost = not any(row["quorate"] for row in data["state"])
+            self.screen.show_plan(data["steps"], self.quorum_lost)
+        self.has_phase_ended = event == "ended"
+
+    def report_progress(self, text: str) -> None:
+        if not self.has_phase_ended:
+            self.screen.show_if_slow(text)
+
+    def call_nodes(
+        self,
+        names: Collection[str],
+        function: str,
+        kwarg: dict,
+        wait: float,
+        on_response: ResponseCallback | None = None,
+        grace: float | None = None,
+    ) -> dict[str, dict]:
+        def listen(name: str, event: dict) -> None:
+            if outcome := decode_outcome(event.get("return")):
+                self._announce_recovery(outcome)
+            if on_response:
+                on_response(name, event)
+
+        listener = listen if function in STEP_FUNCTIONS else on_response
+        return self.backend.call_nodes(names, function, kwarg, wait, listener, grace=grace)
+
+    def _announce_recovery(self, outcome: StepOutcome) -> None:
+        """Announce that quorum is back and that /etc/pve is writable, as soon as one node reports it."""
+        lost = self.quorum_lost or outcome.get("without_quorum_s")
+        if lost and not self.quorum_after_s and outcome["seen"].get("quorate") is True:
+            self.quorum_after_s = self.screen.elapsed()
+            self.screen.show_quorum_back(self.quorum_after_s)
+        # rely on a step's write test: the mode bits show writable some seconds too early
+        if "writable" in outcome["seconds"] and self.quorum_after_s and not self.writable_after_s:
+            self.writable_after_s = self.screen.elapsed()
+            self.screen.show_writable(self.writable_after_s)
