@@ -1,6 +1,5 @@
-"""The words that operators read; `GOLDEN=write pytest -k test_words` keeps new ones."""
+"""The words that operators read; `GOLDEN=write pytest -k "test_words or test_verdict"` keeps new ones."""
 
-import inspect
 import pathlib
 import re
 import time
@@ -23,8 +22,7 @@ from tests.support.probe_results import NODES, fresh, told
 from tests.support.rules_cases import every_case
 from tests.support.rules_world import changed, layout, observed
 from tests.support.simulated_cluster import cluster, run
-
-from ..diagnosis import test_verdict as verdicts
+from tests.support.verdicts import GOLDEN_FILE, format_heading
 
 WORDS = pathlib.Path(__file__).parent / "words"
 
@@ -43,17 +41,17 @@ def written(monkeypatch):
     time.tzset()
 
 
-def keep(room, found, written):
-    """Hold ``{case: [finding]}`` against the file of a room: each finding once, with its cases."""
+def keep(catalog, found, written):
+    """Hold ``{case: [finding]}`` against the file of a catalog: each finding once, with its cases."""
     cases = {}
     for case, items in sorted(found.items()):
         for item in items:
             words = f"{item['code']}, {item['severity']}\n  {item['text']}\n  -> {item['remedy']}"
             cases.setdefault(words, []).append(case)
-    name = room.__name__.rpartition(".")[2]
+    name = catalog.__name__.rpartition(".")[2]
     rows = [f"{words}\n  in {', '.join(cases[words])}\n" for words in sorted(cases)]
     golden.same(WORDS / f"{name}.txt", "\n".join(rows))
-    keys = [key for key in re.findall(r"(?m)^(\S+) \|", room.TEXT) if key.split("/")[0] in findings.CODES]
+    keys = [key for key in re.findall(r"(?m)^(\S+) \|", catalog.TEXT) if key.split("/")[0] in findings.CODES]
     missing = [text for key in keys for text in messages.MESSAGES[key] if text and text not in written]
     assert not missing, "no case shows: " + "\n".join(missing)
 
@@ -133,23 +131,9 @@ def test_findings_on_a_pillar(written):
     keep(messages.pillar, found | {"no such layout": error.value.findings}, written)
 
 
-def screen(told):
-    return [told["text"], *([f"  {told['command']}"] if told["command"] else []), *told["also"]]
-
-
-def test_verdicts(monkeypatch, written):
-    """In each situation of diagnosis/test_verdict.py, what an operator reads there: a text once."""
-    told, judge = [], verdicts.verdict.verdict
-    monkeypatch.setattr(
-        verdicts.verdict, "verdict", lambda *args, **more: told.append(judge(*args, **more)) or told[-1]
-    )
-    shown, parts = set(), []
-    for name, test in vars(verdicts).items():
-        if name.startswith("test_") and not inspect.signature(test).parameters:
-            told.clear()
-            test()
-            screens = ["\n".join(screen(row)) for row in told]
-            new = [text for text in dict.fromkeys(screens) if text not in shown]
-            shown.update(new)
-            parts += [f"# {name[5:].replace('_', ' ')}", *new] if new else []
-    golden.same(WORDS / "verdict.txt", "\n\n".join(parts) + "\n")
+def test_each_golden_verdict_has_a_test():
+    """The fixture ``golden_verdicts`` compares each section in its test; no section may outlive that test."""
+    source = "".join(path.read_text() for path in (WORDS.parents[1] / "diagnosis").glob("test_verdict*.py"))
+    headings = set(map(format_heading, re.findall(r"(?m)^def (test_\w+)\(\):", source)))
+    sections = golden.read_sections(GOLDEN_FILE)
+    golden.check_sections(GOLDEN_FILE, {name: texts for name, texts in sections.items() if name in headings})

@@ -1,0 +1,92 @@
+"""diagnosis.verdict: its command is one that a run would carry out; plans and runs name it too."""
+
+import itertools
+import shlex
+
+import pytest
+from pve_corosync import commands, render
+from pve_corosync.commands import Console
+from pve_corosync.diagnosis import verdict
+from pve_corosync.findings import errors
+from pve_corosync.messages import format_message
+from pve_corosync.rules import every
+from pve_corosync.run.apply import apply
+from pve_corosync.run.plan_report import describe_plan
+from pve_corosync.run.planning import plan_request
+from pve_corosync.run.request import build_request
+
+from tests.support import simulated_cluster
+from tests.support.clusters import as_cluster, plan_to
+from tests.support.simulated_cluster import pillar
+from tests.support.verdicts import THREE, all_layouts, judge, sim
+
+pytestmark = pytest.mark.usefixtures("golden_verdicts")
+
+
+LINKS = ({0: "vrack"}, {0: "public"}, {0: "public", 1: "vrack"}, {0: "vrack", 2: "public"})
+DEAD = [set(), {"vrack"}, {"public"}, {("vrack", "pve1", "pve2")}, {("vrack", "pve1", "pve3"), "public"}]
+
+
+@pytest.mark.parametrize("links, dead, silent", itertools.product(LINKS, DEAD, ((), ("pve3",))))
+def test_what_a_verdict_names_is_what_a_run_would_go(links, dead, silent):
+    """No quorum without a command, and no command that the plan refuses or that ends where it began."""
+    world = sim(links, THREE, dead=dead, silent=silent)
+    observed, known = world.observed(), all_layouts(THREE)
+    findings = every.check(as_cluster(observed, known["nominal"]))
+    told = judge(world, THREE, findings=findings)
+    lost = not all(row["quorum"]["quorate"] for row in observed["nodes"].values())
+    assert told["ok"] is False or not lost
+    assert all(ord(letter) < 128 for letter in told["text"]) and "None" not in told["text"]
+    if not lost or not told["command"].startswith(("salt-run corosync.fail", "salt-run corosync.restart")):
+        return
+    _, function, *words = shlex.split(told["command"])
+    given = dict(word.split("=") for word in words if "=" in word)
+    known_as = {"corosync.failover": commands.FAILOVER, "corosync.failback": "nominal"}
+    name = words[0] if words and "=" not in words[0] else known_as[function]
+    made = plan_to(known[name], observed, skip=list(filter(None, [given.get("skip")])))
+    assert made.steps and not errors(made.findings)
+
+
+def test_a_command_works_where_it_is_read():
+    told = judge(sim(dead={"vrack"}), on_node=Console())
+    assert told["command"] == "salt-call --local corosync.apply degraded degraded=True"
+    assert told["also"] == [
+        format_message("failover/master"),
+        "  salt-run corosync.failover",
+    ]
+    told = judge(sim({0: "public", 1: "vrack"}), on_node=Console())
+    assert told["command"] == "salt-call --local corosync.apply nominal"
+
+
+def planned(request, seen):
+    return describe_plan(request, plan_request(request, seen), seen)
+
+
+def test_a_plan_that_does_not_help_fails_and_says_what_does():
+    seen = as_cluster(sim(dead={"vrack"}).observed())
+    request = build_request(pillar())
+    report = verdict.attach(planned(request, seen), request, seen)
+    assert (report["retcode"], report["result"]) == (1, "refused")
+    assert report["verdict"]["command"] == "salt-run corosync.failover"
+    lines = render.format_report({"do": "plan"} | report)
+    assert report["verdict"]["text"].startswith(lines[0]) and "nothing to do" not in "\n".join(lines)
+    request = build_request(pillar(), "degraded")
+    report = verdict.attach(planned(request, seen), request, seen)
+    assert report["retcode"] == 0 and "verdict" not in report
+    assert report["next"] == [format_message("next-do-it", command="salt-run corosync.failover")]
+
+
+def test_a_run_to_a_layout_that_cannot_help_is_short_and_names_the_way():
+    request = build_request(pillar())
+    world = simulated_cluster.SimulatedCluster(request, sim(dead={"vrack"}))
+    report = apply(request, world, jid="1")
+    assert report["retcode"] == 1 and world.clock < 5
+    assert report["verdict"]["command"] == "salt-run corosync.failover"
+    assert report["verdict"]["text"].startswith(render.format_report({"do": "apply"} | report)[0])
+
+
+def test_who_is_left_out_and_what_is_forced_stays_in_the_headline():
+    world = sim(nodes=THREE, silent=("pve3",))
+    request = build_request(pillar(THREE), "degraded", skip=["pve3"], force=["clock-skew"])
+    lines = render.format_report({"do": "plan"} | planned(request, as_cluster(world.observed())))
+    assert lines[0].startswith("prod, layout degraded, WITHOUT pve3, forced clock-skew: ")

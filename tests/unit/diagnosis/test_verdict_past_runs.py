@@ -1,0 +1,134 @@
+"""diagnosis.verdict: runs that failed, were interrupted, or are in progress."""
+
+import pytest
+from pve_corosync import timespec
+from pve_corosync.history import journal
+from pve_corosync.messages import format_message
+
+from tests.support.verdicts import AT, TWO, judge, run, sim
+
+pytestmark = pytest.mark.usefixtures("golden_verdicts")
+
+
+@pytest.mark.parametrize("result", ["failed", "interrupted", "broken off"])
+def test_a_last_run_that_did_not_end_well(result):
+    told = judge(sim(), past=[run("nominal", result)])
+    assert (told["kind"], told["ok"]) == ("last-run", False)
+    assert told["command"] == "salt-run corosync.failback"
+    assert told["also"] == [format_message("run/show", show="salt-run corosync.journal 7")]
+    told = judge(sim({0: "public", 1: "vrack"}, dead={"vrack"}), past=[run("degraded", result)])
+    assert told["command"] == "salt-run corosync.failover", "names and certificates may be open"
+    assert told["also"][1] == format_message(
+        "besides", what=format_message("down", network="vrack", nodes=TWO)
+    )
+    told = judge(sim(), past=[run("gone from the pillar", result)])
+    assert told["kind"] == "healthy" and "salt-run corosync.journal 7" in told["also"][0]
+
+
+@pytest.mark.parametrize("links", [{0: "vrack", 2: "public"}, {0: "public", 1: "vrack"}])
+def test_a_run_that_was_interrupted_on_a_healthy_cluster_has_two_ways(links):
+    told = judge(sim(links), past=[run("degraded", "interrupted")])
+    assert told["command"] == "salt-run corosync.failover"
+    home = [format_message("run/home", layout="nominal"), "  salt-run corosync.failback"]
+    assert told["also"][:2] == home
+    told = judge(sim(links, dead={"vrack"}), past=[run("degraded", "interrupted")])
+    assert home[0] not in told["also"], "what is dead leads nowhere"
+    told = judge(sim(links), past=[run("nominal", "interrupted")])
+    assert told["command"] == home[1].strip() and home[0] not in told["also"]
+
+
+@pytest.mark.parametrize("result", ["failed", "interrupted", "broken off"])
+def test_a_failover_that_left_the_cluster_at_home_is_not_gone_on_with(result):
+    """A healthy cluster is not told to leave the network that carries it."""
+    told = judge(sim(), past=[run("degraded", result)])
+    assert (told["kind"], told["ok"], told["command"]) == ("healthy", True, "")
+    assert format_message("ended/apply", layout="degraded") in told["also"][0]
+    assert told["also"][0].endswith(": salt-run corosync.journal 7")
+
+
+@pytest.mark.parametrize("links", [{0: "vrack"}, {0: "public", 1: "vrack"}])
+def test_a_run_that_is_at_work_is_neither_broken_off_nor_turned_round(links):
+    """Only the links hold locks on the nodes; certificates, replication and checklist follow for minutes."""
+    told = judge(sim(links), past=[run("degraded", "under way"), run("nominal", "failed")])
+    assert (told["kind"], told["also"]) == ("busy", [])
+    since = format_message("since", time=timespec.format_short(AT - 60, AT))
+    assert told["text"] == format_message(
+        "busy", cluster="prod", quorum=format_message("quorum"), run="7", since=since
+    )
+    assert told["command"] == "salt-run corosync.journal 7"
+
+
+@pytest.mark.parametrize(
+    ("does", "node", "given"),
+    [
+        ("device", None, ""),
+        ("rebuild", "pve2", " pve2"),
+        ("remove", "pve9", " pve9"),
+        ("restart", None, " nominal"),
+    ],
+)
+def test_a_run_that_was_broken_off_is_gone_on_with_by_its_own_command(does, node, given):
+    """A run to the layout would say "healthy", and the third vote or the node would still be missing."""
+    told = judge(sim(), past=[run("nominal", "broken off", does=does, node=node)])
+    assert (told["kind"], told["command"]) == ("last-run", f"salt-run corosync.{does}{given}")
+    assert format_message("ended/broken-off") in told["text"]
+
+
+#: what an operator typed, the first line of its journal, and what runs at the time.
+TYPED = [
+    ("salt-run corosync.failover skip=pve3", {"layout": "degraded"}, {0: "public", 1: "vrack"}),
+    ("salt-run corosync.failback", {"layout": "nominal"}, None),
+    ("salt-run corosync.apply nominal confirm=60", {"layout": "nominal", "strategy": "live"}, None),
+    ("salt-run corosync.restart", {"layout": "nominal", "strategy": "restart"}, None),
+    ("salt-run corosync.replicate timeout=600", {"layout": "nominal", "phase": "replication"}, None),
+    ("salt-run corosync.rebuild pve2", {"layout": "nominal", "rebuild": "pve2"}, None),
+    ("salt-run corosync.remove pve3 force=remove-guests", {"layout": "nominal", "remove": "pve3"}, None),
+    ("salt-run corosync.device", {"layout": "nominal", "phase": "quorum device"}, None),
+    (
+        "salt-run corosync.reboot pve1,pve2 timeout=900",
+        {"layout": "nominal", "phase": "reboot", "reboot": "pve1,pve2"},
+        None,
+    ),
+    ("salt-run state.orchestrate orch.nominal", {"layout": "nominal"}, None),
+]
+
+
+@pytest.mark.parametrize(("typed", "first", "links"), TYPED)
+def test_after_ctrl_c_the_command_that_goes_on_is_the_one_that_was_typed(typed, first, links):
+    line = {"event": "begun", "jid": "7", "cluster": "prod", "time": AT - 60, "command": typed} | first
+    ended = {"event": "ended", "result": "interrupted", "time": AT - 50}
+    refused = run("nominal", "refused", does="apply", phases=[{"phase": "links"}])
+    for lines in ([line], [line, ended]):
+        past = [refused, journal.summarize_run(lines, has_ended=True)]
+        told = judge(sim(links), past=past)
+        assert (told["kind"], told["ok"], told["command"]) == ("last-run", False, typed)
+
+
+def test_a_failover_that_was_interrupted_at_home_is_a_note():
+    typed = "salt-run corosync.failover until=2h"
+    told = judge(sim(), past=[run("degraded", "interrupted", command=typed)])
+    assert (told["kind"], told["command"]) == ("healthy", "")
+    assert told["also"][1:] == [format_message("run/again"), f"  {typed}"]
+
+
+def test_a_reboot_that_stopped_waits_for_the_node_and_is_over_after_a_day():
+    stopped = run("nominal", "failed", does="reboot", node="pve2")
+    away = judge(sim(silent={"pve2"}), past=[stopped])
+    assert away["kind"] == "silent" and "salt-run corosync.journal 7" in away["also"][0]
+    assert judge(sim(), past=[stopped])["command"] == "salt-run corosync.reboot pve2"
+    assert judge(sim(), past=[stopped | {"begun_at": AT - 90000}])["kind"] == "healthy"
+
+
+def test_since_when_is_not_the_time_of_a_run_that_was_undone():
+    """A failover was gone back from; later the nodes came to the layout by other means."""
+    past = [run("nominal", "reached", 1), run("degraded", "reached", 5)]
+    told = judge(sim({0: "public", 1: "vrack"}, dead={"vrack"}), past=past)
+    assert "degraded" in told["text"] and format_message("since", time="") not in told["text"]
+
+
+def test_a_probe_or_a_checklist_that_failed_has_left_nothing_open():
+    asked = [run("degraded", "failed", phases=[{"phase": name}]) for name in ("probe", "exit checklist")]
+    told = judge(sim(), past=asked)
+    assert (told["kind"], told["also"]) == ("healthy", [])
+    told = judge(sim(), past=[*asked, run("nominal", "failed", phases=[{"phase": "links"}])])
+    assert told["kind"] == "last-run", "the run before them is what counts"

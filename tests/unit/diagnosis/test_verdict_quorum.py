@@ -1,0 +1,185 @@
+"""diagnosis.verdict: a lost quorum, a node that is cut off, and a split brain."""
+
+from unittest import mock
+
+import pytest
+from pve_corosync.commands import Console
+from pve_corosync.diagnosis import verdict
+from pve_corosync.findings import errors, finding
+from pve_corosync.messages import format_message
+from pve_corosync.rules import every
+
+from tests.support import simulation
+from tests.support.clusters import as_cluster, layouts_of, plan_to
+from tests.support.simulated_cluster import pillar
+from tests.support.verdicts import AT, THREE, TWO, all_layouts, judge, off, run, sim
+
+pytestmark = pytest.mark.usefixtures("golden_verdicts")
+
+
+def halves(names=("nominal", "degraded"), **more):
+    """The vRack is cut, and `pvecm expected 1` was typed on both sides; the pillar has these layouts."""
+    observed = sim(dead={"vrack"}).observed()
+    for facts in observed["nodes"].values():
+        facts["quorum"] |= {"quorate": True}
+    known = {name: layout for name, layout in all_layouts(TWO).items() if name in names}
+    findings = plan_to(known["nominal"], observed).findings
+    return verdict.verdict(as_cluster(observed), known, "nominal", now=AT, findings=findings, **more)
+
+
+def test_two_quorate_halves_are_not_told_to_repair_the_network():
+    """The repair is what drops one side's /etc/pve: the copies come first."""
+    told = halves()
+    assert (told["kind"], told["ok"]) == ("halves", False)
+    assert "failover" not in told  # it has to be forced: nothing for a list of clusters
+    assert told["command"] == ("""salt-run corosync.failover force=quorate-halves""")
+    assert told["also"][0] == format_message("split/repair", networks=["vrack"])
+    on_node = halves(on_node=Console())
+    assert on_node["text"].endswith(format_message("split/master")) and on_node["command"] == told["command"]
+
+
+def test_a_derived_layout_joins_two_quorate_halves():
+    told = halves(names=["nominal"])
+    assert told["command"] == "salt-run corosync.failover avoid-vrack-via-public force=quorate-halves"
+
+
+def test_two_quorate_halves_that_no_layout_joins():
+    with mock.patch.object(simulation.Sim, "interfaces", {"vrack": "eth0", "public": "eth0"}):
+        told = halves(names=["nominal"])
+    assert told["kind"] == "halves" and not told["command"]
+    assert told["text"].endswith(format_message("split/none"))
+
+
+def test_two_clusters_with_one_pillar_are_no_split_brain():
+    """Nothing is merged, and nothing under /etc/pve is lost: they have never been one."""
+    second = {"pve4": {"nodeid": 1, "addresses": {0: "10.66.0.4"}}}
+    observed = off("pve4", nodes=(*THREE, "pve4")).observed()
+    seen = sim(nodes=(*THREE, "pve4")).observed()["nodes"]
+    for name, facts in seen.items():
+        own = second if name == "pve4" else {node: facts["runtime"]["nodes"][node] for node in THREE}
+        facts["runtime"]["nodes"] = own
+    seen["pve4"]["quorum"]["members"] = [1]
+    told = judge(None, (*THREE, "pve4"), observed=observed | {"nodes": seen, "silent": []})
+    assert (told["kind"], told["ok"], told["command"]) == ("wrong", False, "")
+    assert told["text"] == format_message("two", cluster="prod", groups=[[*THREE], ["pve4"]])
+
+
+def test_no_quorum_and_the_one_command_that_brings_it_back():
+    told = judge(sim(dead={"vrack"}))
+    assert (told["kind"], told["ok"]) == ("no-quorum", False)
+    assert told["command"] == "salt-run corosync.failover"
+
+
+def test_the_way_is_the_orchestration_that_the_layout_maps_to():
+    only = {"spare": {"links": {0: {"network": "third"}}, "primary": "third"}}
+    rows = pillar()
+    for number, row in enumerate(rows["nodes"].values(), 1):
+        row["addresses"]["third"] = simulation.address("third", number)
+    rows["layouts"] = {"nominal": rows["layouts"]["nominal"]} | only
+    known = layouts_of(rows)
+    told = verdict.verdict(as_cluster(sim(dead={"vrack"}).observed()), known, "nominal")
+    assert told["command"] == "salt-run corosync.failover spare"
+
+
+def test_on_the_other_layout_the_way_out_may_be_home():
+    told = judge(sim({0: "public"}, dead={"public"}))
+    assert told["kind"] == "no-quorum"
+    assert told["command"] == "salt-run corosync.failback"
+
+
+def test_a_node_that_is_cut_off_is_named_first_and_with_whom():
+    dead = {("vrack", "pve1", "pve3"), ("vrack", "pve2", "pve3")}
+    told = judge(sim(nodes=THREE, dead=dead), THREE)
+    cause = format_message("down/node", network="vrack", node="pve3")
+    assert told["text"].startswith(
+        format_message("cut-off", cluster="prod", lost=["pve3"], have=TWO, cause=cause)
+    )
+    assert told["command"] == "salt-run corosync.failover"
+
+
+def returned(links, **more):
+    """pve3 was off while the others changed their links, and runs its old file."""
+    observed = off("pve3", links=links, version=9, **more).observed()
+    alone = off("pve1", "pve2").observed()["nodes"]["pve3"]
+    return {"nodes": observed["nodes"] | {"pve3": alone}, "silent": []}
+
+
+def test_a_node_that_missed_a_change_takes_the_file_of_the_others():
+    """Its links are alive, and nobody has them any more. The others change nothing for it."""
+    told = judge(None, THREE, observed=returned({0: "public", 1: "vrack"}))
+    assert told["text"] == format_message("behind", cluster="prod", lost=["pve3"], have=TWO)
+    assert (told["kind"], told["command"]) == ("cut-off", "salt pve3 corosync.apply rejoin=True")
+
+
+def test_the_files_of_those_with_quorum_come_first():
+    """pve3 can take no file as long as they have two."""
+    observed = returned({0: "public", 1: "vrack"})
+    text = observed["nodes"]["pve2"]["local"]["text"].replace("debug: off", "debug: on")
+    observed["nodes"]["pve2"]["local"] = simulation.file_facts(text)
+    observed["nodes"]["pve3"] |= {"runtime": None, "quorum": None, "links": {}}
+    observed["nodes"]["pve3"]["corosync"]["state"] = "inactive"
+    told = judge(None, THREE, observed=observed)
+    assert told["text"].endswith(format_message("blocked/differ", nodes=["pve1", "pve2"]))
+    assert told["command"] == "salt-run corosync.apply degraded skip=pve3"
+
+
+def test_a_daemon_that_hangs_on_one_of_two_nodes_is_restarted():
+    """One with an older file would end when it meets the other: it is stopped, and then gets that file."""
+    world = sim()
+    world.harm("pve2", "corosync hangs")
+    told = judge(world)
+    assert told["text"].endswith(format_message("hung/restart", nodes=["pve2"]))
+    assert (told["kind"], told["command"]) == ("no-quorum", "salt pve2 service.restart corosync")
+    world.daemons["pve2"].local = simulation.conf({0: "vrack"}, TWO, 4)
+    assert judge(world)["command"] == "salt pve2 service.stop corosync"
+
+
+def test_the_restart_of_a_daemon_that_still_votes_says_what_it_costs():
+    """It passes the token on, and answers nobody on its own node."""
+    for nodes, key in ((TWO, "hung/needed"), (THREE, "hung/restart")):
+        observed = sim(nodes=nodes).observed()
+        observed["nodes"]["pve2"] |= {"runtime": None, "quorum": None, "links": {}}
+        told = judge(None, nodes, observed=observed)
+        assert told["text"].endswith(format_message(key, nodes=["pve2"]))
+        assert told["command"] == "salt pve2 service.restart corosync"
+
+
+def test_who_a_node_is_comes_before_what_it_does():
+    """No run begins with a pillar that means other nodes, and a ping goes to another one."""
+    item = finding("nodeid-mismatch", "pve3 has nodeid 3 and 4", data={"node": "pve3"}, remedy="correct it")
+    told = judge(off("pve3"), THREE, findings=[item], past=[run("degraded", "failed")])
+    assert (told["kind"], told["also"]) == ("wrong", ["correct it"])
+    assert told["text"] == format_message("wrong", cluster="prod", why=item["text"])
+    observed = returned({0: "vrack"})  # it was taken out, and is back with its old files
+    assert judge(None, THREE, observed=observed, findings=[item])["also"] == ["correct it"]
+    observed["nodes"]["pve3"] |= {"runtime": None, "quorum": None, "links": {}}
+    assert judge(None, THREE, observed=observed, findings=[item])["also"] == ["correct it"]
+    rows = pillar(THREE)
+    assert judge(off("pve1", "pve2"), THREE, findings=[item])["kind"] == "no-quorum"
+    rows["nodes"]["pve2"]["nodeid"] = 4
+    known = layouts_of(rows)
+    observed = sim(nodes=THREE, dead={"vrack"}).observed()
+    findings = every.check(as_cluster(observed, known["nominal"]))
+    told = verdict.verdict(as_cluster(observed), known, "nominal", findings=findings)
+    (item,) = errors(findings)
+    assert (item["code"], item["data"]["node"]) == ("nodeid-mismatch", "pve2")
+    assert told["kind"] == "no-quorum" and told["text"].endswith(format_message("blocked", why=item["text"]))
+    assert told["also"][0] == item["remedy"]
+
+
+def test_no_quorum_and_no_way():
+    told = judge(sim(dead={"vrack", "public"}, links={0: "public", 1: "vrack"}))
+    assert told["kind"] == "no-quorum" and told["command"] == ""
+    assert told["text"].endswith(format_message("repair/one", networks=["public", "vrack"]))
+
+
+def test_a_network_is_enough_only_if_it_connects_all_nodes():
+    """An interrupted change has left them with different links."""
+    nodes = (*THREE, "pve4")
+    links = {0: "vrack", 1: "public"}
+    world = sim(links, nodes, dead={"vrack", "public", "third"})
+    world.daemons["pve1"].start(simulation.conf({0: "vrack"}, nodes, 5))
+    assert judge(world, nodes)["text"].endswith(format_message("repair", networks=["vrack"]))
+    world.daemons["pve2"].start(simulation.conf({1: "public"}, nodes, 5))
+    world.daemons["pve4"].start(simulation.conf(links | {2: "third"}, nodes, 5))
+    assert judge(world, nodes)["text"].endswith(format_message("repair", networks=["vrack", "public"]))
