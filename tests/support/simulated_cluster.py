@@ -25,6 +25,7 @@ import json
 from pve_corosync import conf
 from pve_corosync.api.settings import parse_settings
 from pve_corosync.cluster import certificates
+from pve_corosync.cluster.step_outcome import make_outcome
 from pve_corosync.highstate.highstate_run import HighstateRun
 from pve_corosync.masterless import node_request, node_run
 from pve_corosync.masterless.apply import apply_on_node
@@ -361,17 +362,9 @@ class SimulatedCluster:
 
     def carry_out(self, name, step, writer, phase):
         """Do a node's part of a step, and return its outcome."""
-        outcome = {
-            "node": name,
-            "number": step["number"],
-            "phase": phase,
-            "ok": False,
-            "missing": [],
-            "error": self.fails.get((name, step["number"]), ""),
-            "seen": {},
-            "seconds": {},
-            "without_quorum_s": self.loses.pop((name, step["number"]), 0.0),
-        }
+        outcome = make_outcome(name, step["number"], step["act"], phase)
+        outcome["error"] = self.fails.get((name, step["number"]), "")
+        outcome["without_quorum_s"] = self.loses.pop((name, step["number"]), 0.0)
         if self.dies_in_step:
             self.sim.dead = {self.dies_in_step}
             outcome["error"] = "EBUSY: corosync was restarted during the write"

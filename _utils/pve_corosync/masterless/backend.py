@@ -19,6 +19,7 @@ from pve_corosync.api.settings import parse_settings
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.responses import decode_cluster
 from pve_corosync.cluster.run_locks import drop_dead_locks
+from pve_corosync.cluster.step_outcome import StepError, StepResult, decode_result, encode_results, is_success
 from pve_corosync.findings import found
 from pve_corosync.masterless import node_request, node_run
 from pve_corosync.node import children, etc_pve_client, peers, runs, syslog, systemd_timer
@@ -191,7 +192,9 @@ class LocalBackend(base.BaseBackend):
             if function == "corosync.stage":
                 of_peers = self._check(others, [Step.read(step) for step in kwarg["steps"]])
             elif function == "corosync.step":
-                of_peers = self._watch_step(others, Step.read(kwarg["step"]), answers[own]["return"])
+                step = Step.read(kwarg["step"])
+                own_result = decode_result(answers[own]["return"], step.number, kwarg["phase"])
+                of_peers = encode_results(self._watch_step(others, step, own_result))
             else:  # corosync.finish: a peer holds nothing of a run from here
                 of_peers = dict.fromkeys(others, True)
             answers |= {name: _good(value) for name, value in of_peers.items()}
@@ -241,18 +244,18 @@ class LocalBackend(base.BaseBackend):
             for name, text in refused.items()
         }
 
-    def _watch_step(self, names: list[str], step: Step, own: Any) -> dict[str, Any]:
+    def _watch_step(self, names: list[str], step: Step, own: StepResult) -> dict[str, StepResult]:
         """Look at the peers until they show a step, or its time is over, or it failed here; return their
         outcomes, or why one did not answer."""
         peers = self.sight.peers
-        by_node: dict[str, Any] = {}
+        by_node: dict[str, StepResult] = {}
         end = time.monotonic() + float(step.deadline_s)
         while True:
             answers = peers.facts(self.functions["corosync.facts"](), names)
-            by_node |= {name: outcomes.outcome(name, step, facts) for name, facts in answers.items()}
-            by_node |= {name: peers.why[name] for name in names if name not in by_node}
-            names = [name for name in names if isinstance(by_node[name], str) or not by_node[name]["ok"]]
-            if not names or not isinstance(own, dict) or not own["ok"] or time.monotonic() >= end:
+            by_node |= {name: outcomes.derive_outcome(name, step, facts) for name, facts in answers.items()}
+            by_node |= {name: StepError(peers.why[name]) for name in names if name not in by_node}
+            names = [name for name in names if not is_success(by_node[name])]
+            if not names or not is_success(own) or time.monotonic() >= end:
                 return by_node
             time.sleep(PAUSE_S)
 

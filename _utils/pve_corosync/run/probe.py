@@ -18,6 +18,7 @@ from typing import Any
 
 from pve_corosync import addresses as ip
 from pve_corosync.cluster.cluster import Cluster, in_order
+from pve_corosync.cluster.step_outcome import StepOutcome
 from pve_corosync.findings import Finding, errors, found, ordered
 from pve_corosync.messages import format_message
 from pve_corosync.pillar import link_options
@@ -376,17 +377,16 @@ def before(run: Run, plan: Plan, observed: Cluster) -> tuple[list[Finding], Clus
     return [*verdict["findings"], found("link-probed", links=list(links), words={"summary": summary})], later
 
 
-def unconnected(step: Step, by_node: dict) -> set[int]:
+def unconnected(step: Step, by_node: dict[str, StepOutcome]) -> set[int]:
     """Return the links that a step waits for, and that a node did not see connected at its end.
 
-    :param by_node: ``{node: outcome, or an error's text}`` of the step.
+    :param by_node: the outcomes of the step.
     """
     numbers = set()
     for name, outcome in by_node.items():
-        seen = (outcome.get("seen") or {}).get("connected") if isinstance(outcome, dict) else None
-        if seen is None:
+        connected = outcome["seen"].get("connected")
+        if connected is None:
             continue
-        connected = {int(number): peers for number, peers in seen.items()}
         for number, pairs in step.wait.connected.items():
             peers = [two if one == name else one for one, two in pairs if name in (one, two)]
             if not all(connected.get(number, {}).get(peer) for peer in peers):

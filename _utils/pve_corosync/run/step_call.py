@@ -3,8 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import Any
 
+from pve_corosync.cluster.step_outcome import (
+    StepError,
+    StepResult,
+    decode_result,
+    is_still_running,
+    is_success,
+)
 from pve_corosync.messages import format_message
 from pve_corosync.plan.plan import Step
 from pve_corosync.render import progress
@@ -37,14 +43,14 @@ class StepCall:
         self.phase = phase
         self.nodes = nodes
         self.started = backend.elapsed()
-        self.outcomes: dict[str, Any] = {}
+        self.results: dict[str, StepResult] = {}
         #: from the last poll: the nodes that do not know the step, and those that are running it
         self.idle: set[str] = set()
         self.running: set[str] = set()
         self.reported: set[str] = set()
 
-    def execute(self) -> dict:
-        """Return ``{node: outcome, or an error's text}`` of the nodes that answered."""
+    def execute(self) -> dict[str, StepResult]:
+        """Return the results of the nodes that answered."""
         backend = self.backend
         settings = backend.settings
         number = self.step.number
@@ -71,7 +77,7 @@ class StepCall:
                 backend.call_nodes(lost, "corosync.step", call, SILENCE_S, on_response=self._handle_return)
             if self._list_pending() and backend.elapsed() - polled_at < 1:
                 backend.sleep(1)
-        return self.outcomes
+        return self.results
 
     def _report_once(self, key: str, names: set[str]) -> None:
         """Write a progress message about nodes, only once."""
@@ -82,13 +88,11 @@ class StepCall:
 
     def _list_pending(self) -> list[str]:
         """Return the nodes with no outcome yet; none if the writer failed to write the cluster file."""
-        pending = [n for n in self.nodes if n not in self.outcomes]
-        writer_outcome = self.outcomes.get(self.writer)
-        failed = writer_outcome is not None and not (
-            isinstance(writer_outcome, dict) and writer_outcome["ok"]
-        )
-        if failed and self.step.act in ("cluster", "publish"):
-            self.outcomes |= dict.fromkeys(pending, format_message("not-waited-for", writer=self.writer))
+        pending = [n for n in self.nodes if n not in self.results]
+        has_writer_failed = self.writer in self.results and not is_success(self.results[self.writer])
+        if has_writer_failed and self.step.act in ("cluster", "publish"):
+            error = StepError(format_message("not-waited-for", writer=self.writer))
+            self.results |= dict.fromkeys(pending, error)
             return []
         return pending
 
@@ -96,18 +100,17 @@ class StepCall:
         value = event.get("return")
         if value is None:
             self.idle.add(name)
-            return
-        outcome = outcomes.finished(value, self.step.number, self.phase)
-        if isinstance(outcome, str) and isinstance(value, dict) and value.get("under_way"):
+        elif is_still_running(value):
             self.running.add(name)
+        else:
+            self._record_result(name, decode_result(value, self.step.number, self.phase))
+
+    def _record_result(self, name: str, result: StepResult) -> None:
+        self.results[name] = result
+        if isinstance(result, StepError):
+            self.backend.report_progress(progress.format_step_error(name, result.text))
             return
-        self.outcomes[name] = outcome
-        if isinstance(outcome, str):
-            self.backend.report_progress(progress.format_step_error(name, outcome))
-            return
-        work_s = (outcome.get("seconds") or {}).get("total") or 0.0
-        outcome["delivery_s"] = round(max(0.0, self.backend.elapsed() - self.started - work_s), 2)
-        missing = outcomes.missing(name, self.step, outcome, self.phase)
-        self.backend.report_progress(
-            progress.format_step_outcome(name, outcome.get("seconds") or {}, missing)
-        )
+        work_s = result["seconds"].get("total", 0.0)
+        result["delivery_s"] = round(max(0.0, self.backend.elapsed() - self.started - work_s), 2)
+        missing = outcomes.missing(name, self.step, result, self.phase)
+        self.backend.report_progress(progress.format_step_outcome(name, result["seconds"], missing))

@@ -6,25 +6,31 @@ Pure: a run publishes the step and gathers what the nodes return.
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
 from pve_corosync import commands, conf
-from pve_corosync.cluster.answers import OUTCOME, STAGED, checked
+from pve_corosync.cluster.answers import STAGED, checked
 from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.cluster.compat import TIMED_OUT
 from pve_corosync.cluster.node import Node
 from pve_corosync.cluster.responses import extract_error, shorten_error
+from pve_corosync.cluster.step_outcome import (
+    ObservedState,
+    StepError,
+    StepOutcome,
+    StepResult,
+    make_outcome,
+    select_outcomes,
+)
 from pve_corosync.cluster.topology import Topology
 from pve_corosync.findings import Finding, found
 from pve_corosync.messages import format_message
 from pve_corosync.pillar import link_options
 from pve_corosync.pillar.layout import Layout
 from pve_corosync.plan.plan import Step
-from pve_corosync.texts import clean
 
-#: how the error of a step begins whose time was over before its effect was seen (``corosync.step``).
-LATE = "not seen within"
 #: codes that a node may give for what it refused.
 NODE_CODES = ("file-edited",)
 
@@ -36,21 +42,13 @@ class Round:
     step: Step
     phase: str  #: of a restart, ``files`` or ``restart``; else none
     begun: float  #: in seconds since the start of the run
-    outcomes: dict[str, Any]  #: ``{node: outcome, or an error's text}``
+    results: Mapping[str, StepResult]  #: by node
     failed: list[Finding] = field(default_factory=list)
 
     @property
-    def finished(self) -> dict[str, dict]:
-        """The outcomes without the errors."""
-        return {name: outcome for name, outcome in self.outcomes.items() if isinstance(outcome, dict)}
-
-
-def finished(value: object, number: int, phase: str = "") -> dict | str:
-    """Return a node's answer if it is the finished outcome of a step, and of that phase of it; else its text,
-    as an error."""
-    outcome = checked(value, OUTCOME)[0]
-    mine = outcome and outcome["number"] == number and (outcome.get("phase") or "") == phase
-    return outcome if mine else clean(str(value))
+    def outcomes(self) -> dict[str, StepOutcome]:
+        """The results without the errors."""
+        return select_outcomes(self.results)
 
 
 def rounds(step: Step, nodes: list[str]) -> list[tuple[str, list[str]]]:
@@ -95,44 +93,39 @@ def rings(before: Cluster, rounds: list[Round], after: Cluster) -> list[str]:
     """Return the ids of all memberships seen in a run, in that order; one means that it never changed."""
     ids = [node.ring_id for node in before.answered.values()]
     for one in rounds:
-        ids += [_seen(outcome).get("ring_id") for outcome in one.finished.values()]
+        ids += [outcome["seen"].get("ring_id") for outcome in one.outcomes.values()]
     ids += [node.ring_id for node in after.answered.values()]
     return list(dict.fromkeys(filter(None, ids)))
-
-
-def _seen(outcome: dict) -> dict[str, Any]:
-    """Return what the daemon of a node told after a step."""
-    return outcome.get("seen") or {}
 
 
 # ---- who has not done a step, and why ----------------------------------------------------------------------
 
 
-def missing(name: str, step: Step, outcome: dict, phase: str = "") -> list[str]:
+def missing(name: str, step: Step, outcome: StepOutcome, phase: str = "") -> list[str]:
     """Return what a step demands of a node and its outcome does not show, in words.
 
     The evidence counts, not ``ok`` alone.
 
     :param phase: ``files`` of a restart step writes only: the file's version is all there is to see.
     """
-    seen = _seen(outcome)
-    error = outcome.get("error") or ""
-    # the error of a late step has what is missing in it
-    lacks = [text for text in outcome.get("missing") or () if text not in error]
-    if error:
-        lacks.insert(0, error)
+    lacks = [outcome["error"]] if outcome["error"] else []
+    if outcome.get("code") != TIMED_OUT:  # the error of a timeout lists the unmet conditions already
+        lacks += outcome["missing"]
     if not outcome["ok"]:
         return lacks or [format_message("lacks")]
+    return list(dict.fromkeys(lacks + _find_lacking_evidence(name, step, outcome["seen"], phase)))
+
+
+def _find_lacking_evidence(name: str, step: Step, seen: ObservedState, phase: str) -> list[str]:
+    """Describe the effects of a step that a node's state does not show."""
     if phase == "files":
-        if (have := seen.get("file_version")) != step.version:
-            lacks.append(format_message("lacks/file", have=have, version=step.version))
-        return lacks
+        have = seen.get("file_version")
+        return [] if have == step.version else [format_message("lacks/file", have=have, version=step.version)]
     dead, other = _not_seen(name, step, seen)
-    lacks += [format_message("lacks/link", link=number, peer=peer) for number, peer in dead]
-    return list(dict.fromkeys(lacks + other))
+    return [format_message("lacks/link", link=number, peer=peer) for number, peer in dead] + other
 
 
-def _not_seen(name: str, step: Step, seen: dict) -> tuple[list[tuple[int, str]], list[Any]]:
+def _not_seen(name: str, step: Step, seen: ObservedState) -> tuple[list[tuple[int, str]], list[Any]]:
     """Return what a step waits for on a node and is not there: links to peers, and what else, in words."""
     wait = step.wait
     linked = seen.get("connected") or {}
@@ -150,48 +143,47 @@ def _not_seen(name: str, step: Step, seen: dict) -> tuple[list[tuple[int, str]],
     return dead, other
 
 
-def is_late(outcome: dict) -> bool:
+def is_late(outcome: StepOutcome) -> bool:
     """Tell whether a step has no other fault on a node than that its time was over before it had an effect.
 
     Where only facts prove the step, there is no error.
     """
-    return (outcome.get("error") or LATE).startswith(LATE)
+    return not outcome["error"] or outcome.get("code") == TIMED_OUT
 
 
 def judge(
-    step: Step, outcomes: dict[str, Any], expected: Iterable[str], phase: str = "", layout: str = ""
+    step: Step, results: Mapping[str, StepResult], expected: Iterable[str], phase: str = "", layout: str = ""
 ) -> list[Finding]:
     """Return the findings on a step that was carried out; none if every node shows what it demands.
 
-    :param outcomes: ``{node: outcome or an error's text}``. :param expected: the nodes that take part.
+    :param results: by node. :param expected: the nodes that take part.
     :param phase: of a restart step, ``files`` or ``restart``.
     """
     findings = []
     for name in expected:
         data: dict[str, Any] = {"node": name, "number": step.number}
         words = {"step": step.text}
-        if outcomes.get(name) is None:
+        result = results.get(name)
+        if result is None:
             findings.append(found("step-unanswered", words=words, **data))
-            continue
-        answer = finished(outcomes[name], step.number, phase)
-        if isinstance(answer, str):
-            words = {"step": step.text, "why": shorten_error(answer)}
-            findings.append(found("step-failed", words=words, **data, error=answer))
-        elif lacks := missing(name, step, answer, phase):
-            links, more = _not_seen(name, step, _seen(answer)) if is_late(answer) else ([], [])
+        elif isinstance(result, StepError):
+            words = {"step": step.text, "why": shorten_error(result.text)}
+            findings.append(found("step-failed", words=words, **data, error=result.text))
+        elif lacks := missing(name, step, result, phase):
+            links, more = _not_seen(name, step, result["seen"]) if is_late(result) else ([], [])
             dead = sorted({number for number, _ in links})
-            more += set(step.remove).intersection(_seen(answer).get("connected") or ())
+            more += set(step.remove).intersection(result["seen"].get("connected") or ())
             data |= {"missing": lacks} | ({"links": dead} if dead and not more else {})
-            code = _code(answer, "step-failed")
+            code = _code(result.get("code"), "step-failed")
             words["why"] = "; ".join(lacks)
             remedy = _probe_remedy(step, dead, layout)
             findings.append(found(code, "in-step", words=words, remedy=remedy, **data))
     return findings
 
 
-def _code(answer: dict, otherwise: str) -> str:
+def _code(code: str | None, otherwise: str) -> str:
     """Return the code that a node gives for what it refused, if it is one of those that a node may give."""
-    return answer["code"] if answer.get("code") in NODE_CODES else otherwise
+    return code if code in NODE_CODES else otherwise
 
 
 def _probe_remedy(step: Step, dead: list[int], layout: str) -> str:
@@ -224,7 +216,7 @@ def staged(answers: dict, minions: dict[str, str]) -> tuple[dict[str, dict], lis
             rows[name] = row
         if row and not row["ok"]:
             refused = [check for check in row.get("checks") or () if not check["ok"]]
-            code = next((_code(check, code) for check in refused), code)
+            code = next((_code(check.get("code"), code) for check in refused), code)
             texts = dict.fromkeys(str(check.get("text")) for check in refused)
             error = "; ".join(texts) or format_message("answer/no-reason")
         if error:
@@ -245,12 +237,12 @@ def quorum_seconds(rounds: list[Round]) -> dict[str, float]:
     """
     since: dict[str, float] = {}
     for one in rounds:
-        finished = one.finished.values()
+        finished = one.outcomes.values()
         for key in ("quorate", "writable"):
             times = [
                 round(one.begun + (outcome.get("delivery_s") or 0.0) + outcome["seconds"][key], 2)
                 for outcome in finished
-                if (outcome.get("seconds") or {}).get(key) is not None
+                if key in outcome["seconds"]
             ]
             if times and len(times) == len(finished) and (key not in since or without_quorum([one])):
                 since[key] = max(times)
@@ -261,13 +253,13 @@ def without_quorum(rounds: list[Round]) -> dict[str, float]:
     """Return how long nodes saw no quorum in their steps, in seconds, without those that always saw it."""
     seconds: dict[str, float] = {}
     for one in rounds:
-        for name, outcome in one.finished.items():
+        for name, outcome in one.outcomes.items():
             if outcome.get("without_quorum_s"):
                 seconds[name] = round(seconds.get(name, 0.0) + outcome["without_quorum_s"], 2)
     return seconds
 
 
-def outcome(name: str, step: Step, facts: dict, phase: str = "") -> dict[str, Any]:
+def derive_outcome(name: str, step: Step, facts: dict, phase: str = "") -> StepOutcome:
     """Return the outcome of a step on a node, from the facts that were read there after it.
 
     :param phase: of a restart step; its first half has no other evidence than the file.
@@ -285,7 +277,8 @@ def outcome(name: str, step: Step, facts: dict, phase: str = "") -> dict[str, An
         lacks += [
             format_message("lacks/removal", link=number) for number in step.remove if number in connected
         ]
-    seen = {
+    outcome = make_outcome(name, step.number, step.act, phase)
+    outcome["seen"] = {
         "version": node.runtime.get("version"),
         "connected": connected,
         "quorate": node.quorum.get("quorate"),
@@ -293,10 +286,11 @@ def outcome(name: str, step: Step, facts: dict, phase: str = "") -> dict[str, An
         "writable": node.pmxcfs.get("writable"),
         "file_version": node.copies["local"].version,
     }
-    row = {"node": name, "number": step.number, "act": step.act, "phase": phase, "ok": True}
-    row |= {"error": "", "seen": seen, "missing": lacks, "seconds": {}}
-    lacks = missing(name, step, row, phase)
-    return row | {"missing": lacks, "ok": not lacks}
+    outcome["missing"] = list(
+        dict.fromkeys(lacks + _find_lacking_evidence(name, step, outcome["seen"], phase))
+    )
+    outcome["ok"] = not outcome["missing"]
+    return outcome
 
 
 def quorate(cluster: Cluster) -> set[str]:
@@ -338,17 +332,16 @@ def dead_networks(layout: Layout, before: Cluster, after: Cluster) -> set[str]:
     return dead & set(Topology(before.toward(layout)).alive())
 
 
-def patience(by_node: dict[str, Any]) -> float:
+def patience(by_node: Mapping[str, StepOutcome]) -> float:
     """Return for how many seconds what a late step lacks may still come: where the answers took their time,
     the nodes are slow."""
-    rows = [row for row in by_node.values() if isinstance(row, dict)]
-    return 2 * max((row.get("delivery_s") or 0.0 for row in rows), default=0.0)
+    return 2 * max((row.get("delivery_s") or 0.0 for row in by_node.values()), default=0.0)
 
 
-def only_late(failed: list[Finding], by_node: dict[str, Any]) -> bool:
+def only_late(failed: list[Finding], by_node: Mapping[str, StepOutcome]) -> bool:
     """Tell whether nodes failed in a step only because its time was over before they saw its effect."""
     rows = [by_node.get(item["data"].get("node", "")) for item in failed]
-    return bool(failed) and all(isinstance(row, dict) and is_late(row) for row in rows)
+    return bool(failed) and all(row is not None and is_late(row) for row in rows)
 
 
 def only_links(failed: list[Finding]) -> set[int]:

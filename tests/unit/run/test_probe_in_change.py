@@ -75,8 +75,8 @@ def test_no_time_is_lost_before_quorum():
     "outcome",
     [
         "disk full",
-        {"ok": False, "error": "disk full", "seen": {}},
-        {"ok": False, "seen": {"connected": {"0": {"pve2": True}}, "quorate": False, "version": 3}},
+        {"number": 1, "ok": False, "error": "disk full", "seen": {}},
+        {"number": 1, "ok": False, "seen": {"connected": {"0": {"pve2": True}}, "quorate": False}},
     ],
 )
 def test_a_step_that_failed_for_another_reason_needs_no_test(outcome):

@@ -3,6 +3,7 @@
 import types
 
 import pytest
+from pve_corosync.cluster.step_outcome import StepError, make_outcome
 from pve_corosync.members.procedure import Procedure, Stopped
 from pve_corosync.messages import format_message
 from pve_corosync.plan.plan import Step
@@ -14,7 +15,7 @@ from tests.support.simulated_cluster import NODES, cluster, pillar
 
 
 def outcome(ok, error=""):
-    return {"number": 2, "ok": ok, "error": error, "phase": "", "seen": {}, "missing": []}
+    return make_outcome("pve1", 2, "local", "") | {"ok": ok, "error": error}
 
 
 def nodes(answers):
@@ -70,14 +71,19 @@ def test_nobody_is_waited_for_once_the_writer_has_failed(act, told):
     """The others wait for a file that does not come, up to the deadline of the step."""
     answers = {("pve1", "corosync.step"): told, ("pve2", "corosync.outcome"): {"under_way": True}}
     found, seconds = trip(answers, act)
-    assert seconds < 10 and found["pve1"] == (told if isinstance(told, str) else told | {"delivery_s": 0.3})
-    assert found["pve2"] == format_message("not-waited-for", writer="pve1")
+    assert seconds < 10 and found["pve1"] == (
+        StepError(told) if isinstance(told, str) else told | {"delivery_s": 0.3}
+    )
+    assert found["pve2"] == StepError(format_message("not-waited-for", writer="pve1"))
 
 
 @pytest.mark.parametrize("told", [outcome(False, "a\x1b[2Jb"), "a\x1b[2Jb"])
 def test_what_a_node_says_is_kept_and_told_without_control_characters(told):
     found, _ = trip({(name, "corosync.step"): told for name in NODES}, "local")
-    assert [row if isinstance(row, str) else row["error"] for row in found.values()] == ["ab", "ab"]
+    assert [row.text if isinstance(row, StepError) else row["error"] for row in found.values()] == [
+        "ab",
+        "ab",
+    ]
 
 
 @pytest.mark.parametrize(("act", "ok"), [("cluster", True), ("local", False)])

@@ -4,6 +4,7 @@ import json
 from dataclasses import replace
 
 import pytest
+from pve_corosync.cluster.step_outcome import StepError, decode_result, make_outcome
 from pve_corosync.messages import format_message
 from pve_corosync.plan.plan import Step, Wait
 from pve_corosync.verification import outcomes
@@ -22,14 +23,8 @@ STEP = Step("local", 6, CONF, "add link 2", number=2, wait=WAIT)
 
 
 def outcome(ok=True, version=6, connected=True, quorate=True, **more):
-    return {
-        "number": 2,
-        "ok": ok,
-        "error": "",
-        "missing": [],
-        "seconds": {"quorate": 0.5},
-        "seen": {"version": version, "connected": {2: {"pve2": connected}}, "quorate": quorate},
-    } | more
+    seen = {"version": version, "connected": {2: {"pve2": connected}}, "quorate": quorate}
+    return make_outcome("pve1", 2, "local", "") | {"ok": ok, "seconds": {"quorate": 0.5}, "seen": seen} | more
 
 
 def test_a_good_outcome_lacks_nothing():
@@ -76,7 +71,9 @@ def test_a_restart_writes_first_and_the_file_counts():
 
 
 def test_judge_names_nodes_without_outcome_and_with_an_error():
-    items = outcomes.judge(STEP, {"pve2": "Traceback\nCommandExecutionError: not staged"}, ["pve1", "pve2"])
+    items = outcomes.judge(
+        STEP, {"pve2": StepError("Traceback\nCommandExecutionError: not staged")}, ["pve1", "pve2"]
+    )
     assert [(item["code"], item["data"]["node"]) for item in items] == [
         ("step-unanswered", "pve1"),
         ("step-failed", "pve2"),
@@ -84,32 +81,27 @@ def test_judge_names_nodes_without_outcome_and_with_an_error():
     assert items[1]["text"].endswith("pve2: CommandExecutionError: not staged")
 
 
-@pytest.mark.parametrize(
-    "value, expected",
-    [
-        (outcome(), True),
-        (outcome(number=1), False),
-        (outcome(phase="files"), False),
-        (None, False),
-        ("x", False),
-        ({"number": 2}, False),
-    ],
-)
-def test_what_is_an_outcome_is_returned(value, expected):
-    assert outcomes.finished(value, 2) == (value if expected else str(value))
+UNMET = ["link 2 to pve2 not connected", "not quorate"]
+
+
+def test_a_timeout_is_known_by_its_code_and_names_each_condition_once():
+    late = outcome(ok=False, code="timed-out", error=f"too late: {'; '.join(UNMET)}", missing=UNMET)
+    assert outcomes.is_late(late)
+    assert outcomes.missing("pve1", STEP, late) == [late["error"]]
+
+
+def test_another_failure_is_no_timeout_and_is_followed_by_the_unmet_conditions():
+    failed = outcome(ok=False, error="corosync is failed after the restart", missing=UNMET)
+    assert not outcomes.is_late(failed)
+    assert outcomes.missing("pve1", STEP, failed) == [failed["error"], *UNMET]
 
 
 EVIL = "bad\x1b[2J\x1b]0;title\x07 word\x9b"
 
 
-def test_the_texts_of_an_outcome_are_cleaned():
-    told = outcomes.finished(outcome(ok=False, error=EVIL, missing=[EVIL], notes=[EVIL], log=[EVIL]), 2)
-    assert [told["error"], told["missing"], told["notes"], told["log"]] == ["bad word", *[["bad word"]] * 3]
-
-
 @pytest.mark.parametrize("told", [outcome(ok=False, error=EVIL), f"Traceback\n{EVIL}"])
 def test_what_failed_in_a_step_is_told_without_control_characters(told):
-    (item,) = outcomes.judge(STEP, {"pve1": told}, ["pve1"])
+    (item,) = outcomes.judge(STEP, {"pve1": decode_result(told, 2, "")}, ["pve1"])
     assert "bad word" in item["text"] and not set("\x1b\x07\x9b") & set(item["text"] + str(item["data"]))
     assert "x1b" not in repr(item)
 
@@ -196,21 +188,21 @@ def test_what_stage_says_has_no_control_characters():
 
 
 def outcome_of(delivery, **seconds):
-    return {"delivery_s": delivery, "seconds": seconds, "without_quorum_s": 0.0}
+    return outcome(delivery_s=delivery, seconds=seconds, without_quorum_s=0.0)
 
 
 def test_quorum_seconds_take_the_slowest_node_of_the_first_step_that_tells():
     """A node counts from the start of its call: what that took to get there is part of the time."""
     one = {"a": outcome_of(1.5), "b": outcome_of(1.5, quorate=0.2)}
     two = {"a": outcome_of(1.5, quorate=0.9), "b": outcome_of(2.0, quorate=0.3)}
-    three = {"a": outcome_of(0.5, quorate=0.1, writable=0.5), "b": "an error"}
+    three = {"a": outcome_of(0.5, quorate=0.1, writable=0.5), "b": StepError("an error")}
     rows = [Round(None, "", begun, row) for begun, row in ((1.0, one), (4.0, two), (8.0, three))]
     assert outcomes.quorum_seconds(rows) == {"quorate": 6.4, "writable": 9.0}
 
 
 def test_quorum_that_was_lost_on_the_way_counts_from_when_it_came_back():
     one = {"a": outcome_of(0.5, quorate=0.1), "b": outcome_of(0.5, quorate=0.1)}
-    two = {"a": outcome_of(0.5, quorate=0.8) | {"without_quorum_s": 0.7}, "b": "lost"}
+    two = {"a": outcome_of(0.5, quorate=0.8) | {"without_quorum_s": 0.7}, "b": StepError("lost")}
     rows = [Round(None, "", 1.0, one), Round(None, "", 7.5, two)]
     assert outcomes.quorum_seconds(rows) == {"quorate": 8.8}
     assert outcomes.without_quorum(rows) == {"a": 0.7}
@@ -230,7 +222,9 @@ def test_rings_in_the_order_seen():
     def seen(ring):
         return {"nodes": {"a": {"quorum": {"ring_id": ring}}, "b": {"quorum": None}}}
 
-    done = [Round(None, "", 1.0, {"a": {"seen": {"ring_id": "1.2"}}, "b": "error", "c": {"seen": {}}})]
+    done = [
+        Round(None, "", 1.0, {"a": {"seen": {"ring_id": "1.2"}}, "b": StepError("error"), "c": {"seen": {}}})
+    ]
     assert outcomes.rings(as_cluster(seen("1.1")), done, as_cluster(seen("1.2"))) == ["1.1", "1.2"]
     assert outcomes.rings(as_cluster(seen("1.2")), done, as_cluster(seen("1.2"))) == ["1.2"]
     assert format_message("reached/kept") in outcomes.reached({"verified": 1.0}, ["1.2"], {})
