@@ -22,6 +22,7 @@ from pve_corosync.fleet import metrics as metrics_of
 from pve_corosync.masterless.minion import LocalMinion
 from pve_corosync.node import files, runs
 from pve_corosync.pillar import schema
+from pve_corosync.pillar.config import load_config
 from salt.exceptions import CommandExecutionError
 
 if TYPE_CHECKING:
@@ -58,11 +59,11 @@ def metrics(path: Path | None = None) -> str:
     wanted = None
     watch = None
     try:
-        loaded = schema.load(minion.load_pillar()[0])
-        known = schema.resolve_all(loaded)
-        wanted = loaded["layout"]
-        policy = loaded["watch"]
-        watch = policy and {"armed": bool(policy["failover"]), "looked": runs.watch_looked()}
+        config = load_config(minion.load_pillar()[0])
+        known = config.layouts
+        wanted = config.default_layout
+        if config.watch:
+            watch = {"armed": bool(config.watch.failover), "looked": runs.watch_looked()}
     except schema.LayoutError:
         known = {}  # corosync.status reports a wrong pillar; here its layouts are missing
     text = metrics_of.text(

@@ -23,6 +23,7 @@ from pve_corosync.conf.links import PRECISION
 from pve_corosync.findings import Finding, errors, found
 from pve_corosync.messages import format_message
 from pve_corosync.pillar import link_options, schema
+from pve_corosync.pillar.config import load_config
 from pve_corosync.pillar.layout import Link
 from pve_corosync.pillar.validation import NETWORK_NAME
 from pve_corosync.plan import planner
@@ -68,7 +69,7 @@ def adopt(answers: dict, target: str) -> tuple[dict, list[str]]:
     silent = [node for node in exported["nodes"] if node not in cluster.answered]
     if silent:
         raise RunError([found("adopt-silent", node=node, words=words) for node in silent], exit_codes.FAILED)
-    nominal = cluster.toward(schema.resolve(schema.load(exported)))
+    nominal = cluster.toward(load_config(exported).get_layout())
     texts = [
         format_message("adopted", **words),
         format_message("adopted-layout", **words),
@@ -245,7 +246,7 @@ def export(cluster: Cluster, notes: list[str] | None = None) -> dict:
     if not cluster.view:
         raise schema.LayoutError([found("conf-none", "adopt")])
     pillar = _Export(cluster, [] if notes is None else notes).pillar()
-    schema.load(pillar)
+    load_config(pillar)
     return pillar
 
 

@@ -38,7 +38,8 @@ from pve_corosync import findings
 from pve_corosync.api.settings import SETTINGS
 from pve_corosync.fleet import metrics
 from pve_corosync.pillar import keys as pillar_keys
-from pve_corosync.pillar import link_options, schema  # noqa: E402
+from pve_corosync.pillar import link_options  # noqa: E402
+from pve_corosync.pillar.config import load_config  # noqa: E402
 
 
 def today():
@@ -85,9 +86,10 @@ def defaults():
         "layout": "nominal",
     }
     found = {f"pve_corosync:{name}": [str(value)] for name, value in SETTINGS.items()}
-    loaded = schema.load(least | {"watch": {}, "firewall": {}})
-    for part in ("fast_ping", "firewall", "watch"):
-        found |= {f"corosync:{part}:{name}": [str(value)] for name, value in loaded[part].items()}
+    config = load_config(least | {"watch": {}, "firewall": {}})
+    parts = {"fast_ping": config.fast_ping, "firewall": vars(config.firewall), "watch": vars(config.watch)}
+    for part, values in parts.items():
+        found |= {f"corosync:{part}:{name}": [str(value)] for name, value in values.items()}
     return found
 
 

@@ -1,7 +1,7 @@
 """The answers of a running cluster's minions, and the pillar that is generated from them."""
 
 from pve_corosync import pillar_generator
-from pve_corosync.pillar import schema
+from pve_corosync.pillar.config import load_config
 
 
 def answers(seen):
@@ -11,5 +11,5 @@ def answers(seen):
 def adopted(seen):
     """The pillar that is made, and what stands above it."""
     pillar, head = pillar_generator.adopt(answers(seen), "pve*")
-    schema.load(pillar)
+    load_config(pillar)
     return pillar, " ".join(line.removeprefix("# ") for line in head)

@@ -17,7 +17,6 @@ sys.path[:0] = [str(REPO), str(REPO / "_utils")]
 from pve_corosync.highstate import noop_proof
 from pve_corosync.masterless import node_request
 from pve_corosync.masterless.node_planning import plan_on_node
-from pve_corosync.pillar import schema  # noqa: E402
 from pve_corosync.verification import checklist  # noqa: E402
 from pve_corosync.verification.acceptance import check_layout
 
@@ -64,7 +63,7 @@ def main(runs=5, sizes=(2, 3, 8, 32)):
         own = observed["nodes"]["pve1"]
 
         def prove():
-            layout = schema.resolve(request.loaded)
+            layout = request.config.get_layout()
             found = noop_proof.list_unproved(own, layout, "pve1", noted)
             if found:
                 raise SystemExit(f"not proved: {found}")

@@ -4,10 +4,10 @@ import dataclasses
 
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.node import Node
+from pve_corosync.pillar.config import load_config
 from pve_corosync.pillar.layout import Layout, Link, Member
 from pve_corosync.plan import planner
 from pve_corosync.rules import every
-from pve_corosync.run.request import build_request
 
 from tests.support import simulation
 
@@ -36,7 +36,7 @@ def as_layout(data):
 
 def layouts_of(pillar):
     """All layouts of a pillar, resolved."""
-    return build_request(pillar).layouts()
+    return load_config(pillar).layouts
 
 
 def with_link(layout, number, **changes):

@@ -136,9 +136,9 @@ def cluster(device=DEVICE, nodes=("pve1", "pve2"), **more):
 def carry_out(backend, device=..., test=False):
     """Run with the pillar as it is, or with another device in it."""
     if device is not ...:
-        backend.request = build_request(backend.request.pillar | {"device": device})
+        backend.request = build_request(backend.request.config.raw_pillar | {"device": device})
     backend.kept, backend.did = {}, []
-    request = build_request(backend.request.pillar, force=backend.request.force)
+    request = build_request(backend.request.config.raw_pillar, force=backend.request.force)
     return set_up(request, backend, test=test)
 
 

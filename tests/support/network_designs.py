@@ -134,7 +134,7 @@ class Site:
         """Return the verdict of ``corosync.status`` on a node's console."""
         request = self._node_request(name)
         observed = self._backend_for(request).gather()[0]
-        findings = status.compare(request.layouts(), request.layout.name, observed, request.skip)[1]
+        findings = status.compare(request.config.layouts, request.layout.name, observed, request.skip)[1]
         turn = local_step.diagnose_pending_nodes(request, observed)
         return turn or verdict.of_request(request, observed, findings, on_node=request.console)
 
@@ -172,7 +172,7 @@ class Site:
             if self.sim.daemons[name].published != layout.primary_addresses[name]:
                 backend.pve_node_restart_pve_cluster(name, layout.primary_addresses[name])
             backend.pve_node_data_network(
-                name, layout.name, request.loaded["layout"], layout.abandoned_addresses
+                name, layout.name, request.config.default_layout, layout.abandoned_addresses
             )
 
     def reboot(self):

@@ -81,7 +81,7 @@ class Site:
         """The verdict of ``corosync.status`` on a node's own console."""
         request = node_request.build_node_request(self.pillar, name, name)
         observed = SimulatedCluster(request, self.sim).gather()[0]
-        findings = status.compare(request.layouts(), request.layout.name, observed, request.skip)[1]
+        findings = status.compare(request.config.layouts, request.layout.name, observed, request.skip)[1]
         turn = share.diagnose_pending_nodes(request, observed)
         return turn or verdict.of_request(request, observed, findings, on_node=request.console)
 

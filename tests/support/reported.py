@@ -3,7 +3,7 @@
 import pathlib
 
 from pve_corosync import conf
-from pve_corosync.pillar import schema
+from pve_corosync.pillar.config import load_config
 
 from tests.support.rules_world import facts
 
@@ -57,7 +57,7 @@ def goal(nodes, links, cluster="prod", primary=None, **options):
         },
         "layout": "wanted",
     } | options
-    return schema.resolve(schema.load(pillar))
+    return load_config(pillar).get_layout()
 
 
 def cut(seen, *numbers):

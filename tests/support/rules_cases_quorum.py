@@ -1,5 +1,7 @@
 """Faults of quorum and HA, each broken once."""
 
+from pve_corosync.pillar.layout import QuorumDevice
+
 from tests.support.rules_cases import breaks, edit, everywhere
 from tests.support.rules_world import conf, rewrite
 
@@ -173,7 +175,7 @@ def two_quorate_halves(goal, world):
 
 @breaks("warning device-differs")
 def a_device_that_the_pillar_wants(goal, world):
-    goal["device"] = {"host": "203.0.113.9", "minion": "arbiter", "prefer": ""}
+    goal["device"] = QuorumDevice("203.0.113.9", "arbiter", None)
 
 
 @breaks("info qdevice", "warning device-differs")

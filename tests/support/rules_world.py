@@ -6,6 +6,7 @@ import hashlib
 
 from pve_corosync import conf as corosync_conf
 from pve_corosync.pillar import schema
+from pve_corosync.pillar.config import load_config
 
 from tests.support import pve_form
 from tests.support.simulation import next_boot
@@ -35,7 +36,7 @@ def pillar(nodes=2):
 
 def layout(name="nominal", nodes=2):
     """A layout as plain data, so that a test can break it: clusters.as_cluster reads it."""
-    return dataclasses.asdict(schema.resolve(schema.load(pillar(nodes)), name))
+    return dataclasses.asdict(load_config(pillar(nodes)).get_layout(name))
 
 
 def conf(links=None, nodes=2, version=5, cluster_name="prod", totem=None):

@@ -4,6 +4,7 @@ import copy
 import itertools
 import json
 
+from pve_corosync.pillar.config import WatchPolicy
 from pve_corosync.watch import watch
 from pve_corosync.watch.snapshot import ClusterSnapshot, DaemonStatus
 from pve_corosync.watch.state import State
@@ -76,7 +77,7 @@ class Watch:
         self.now += after
         state = State.from_dict(json.loads(json.dumps(self.state)))
         self.decision, state = watch.decide(
-            as_watched(found), self.policy, self.layouts, self.home, state, self.now
+            as_watched(found), WatchPolicy(**self.policy), self.layouts, self.home, state, self.now
         )
         self.state = state.to_dict()
         return self.decision.to_dict()

@@ -11,6 +11,7 @@ from pve_corosync.cluster.node import Node
 from pve_corosync.node import daemon, facts, last_pillar
 from pve_corosync.pillar import last_good as decision
 from pve_corosync.pillar import schema
+from pve_corosync.pillar.config import load_config
 from pve_corosync.pillar.digest import compute_digest
 
 log = logging.getLogger(__name__)
@@ -49,8 +50,8 @@ def save_pillar(opts: Mapping, own_pillar: dict, node: Node) -> None:
         return
     pillar = salt_module.pillar(own_pillar)
     try:
-        cluster = schema.load(pillar)
-        if cluster["cluster_name"] == node.cluster_name and node.called in cluster["nodes"]:
+        config = load_config(pillar)
+        if config.cluster_name == node.cluster_name and node.called in config.nodes:
             last_pillar.save(pillar, node.pillar)
     except (schema.LayoutError, OSError) as exc:
         log.info("the pillar is not kept: %s", exc)

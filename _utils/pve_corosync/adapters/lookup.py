@@ -22,6 +22,7 @@ from pve_corosync.findings import Finding, found
 from pve_corosync.messages import format_message
 from pve_corosync.node import files
 from pve_corosync.pillar import last_good, schema
+from pve_corosync.pillar.config import parse_pillar
 
 log = logging.getLogger(__name__)
 
@@ -331,11 +332,7 @@ def _severity(own: dict) -> str:
     nothing to do with the cluster must not keep anybody from a failover. Where the key is wrong, what is
     missing in it is likely to be in the part that failed, and nothing can be planned.
     """
-    try:
-        schema.load(own)
-    except schema.LayoutError:
-        return "error"
-    return "warning"
+    return "error" if parse_pillar(own).errors else "warning"
 
 
 def _disputed(name: str, claims: dict[Nodes, list[str]], taken: str) -> Finding:

@@ -15,11 +15,11 @@ from pve_corosync.cluster import compat, sync_state
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.responses import decode_cluster
 from pve_corosync.cluster.run_locks import drop_dead_locks
-from pve_corosync.diagnosis import status
 from pve_corosync.findings import Finding, errors, found
 from pve_corosync.messages import format_message
 from pve_corosync.node import files
 from pve_corosync.pillar import schema
+from pve_corosync.pillar.config import parse_pillar
 from pve_corosync.run.request import Request, build_request
 
 
@@ -145,8 +145,8 @@ class ManagedCluster(MasterRunBackend):
 def for_status(here: Master, name: str | None, skip: list[str] | None) -> ManagedCluster:
     """Return a cluster without the nodes that its pillar skips; the rest of that may be wrong."""
     managed = ManagedCluster(here, name, skip, for_state=True)
-    loaded, _broken = status.load(managed.pillar)
-    managed.skip = list(dict.fromkeys([*managed.skip, *((loaded or {}).get("skip") or ())]))
+    if config := parse_pillar(managed.pillar).config:
+        managed.skip = list(dict.fromkeys([*managed.skip, *config.skip]))
     return managed
 
 

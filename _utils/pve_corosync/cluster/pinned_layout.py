@@ -1,7 +1,4 @@
-"""The layout that highstate enforces: a failover stays pinned until a failback. Pure.
-
-``loaded`` is the result of ``schema.load``.
-"""
+"""The layout that highstate enforces: a failover stays pinned until a failback. Pure."""
 
 from __future__ import annotations
 
@@ -10,35 +7,34 @@ from typing import Any
 from pve_corosync import timespec
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.layout_record import FORMAT, LayoutRecord
-from pve_corosync.pillar import schema
+from pve_corosync.pillar.config import ClusterConfig
 
 #: the fields of a layout record that describe a planned failover.
 PLANNED = ("layout", "until", "offset", "why")
 
 
-def find_newest_record(loaded: dict, cluster: Cluster) -> LayoutRecord | None:
+def find_newest_record(config: ClusterConfig, cluster: Cluster) -> LayoutRecord | None:
     """Return the newest layout record of all reachable nodes."""
-    return cluster.find_newest_note(loaded["cluster_name"])
+    return cluster.find_newest_note(config.cluster_name)
 
 
-def find_pin(loaded: dict, cluster: Cluster) -> LayoutRecord | None:
+def find_pin(config: ClusterConfig, cluster: Cluster) -> LayoutRecord | None:
     """Return the record of the run that left the pillar's layout; None if no other layout is pinned.
 
     Changing ``layout`` in the pillar ends the pin. So does a failback that left no record, by hand or by a
     master with older code: another layout is active then.
     """
-    record = find_newest_record(loaded, cluster)
-    wanted = loaded["layout"]
+    record = find_newest_record(config, cluster)
+    wanted = config.default_layout
     if not record or record.wanted != wanted or record.layout == wanted:
         return None
-    layouts = schema.resolve_all(loaded)
-    if not layouts.has(record.layout):
+    if not config.layouts.has(record.layout):
         return None
-    active = cluster.in_force(layouts)
+    active = cluster.in_force(config.layouts)
     return record if record.layout in active or not active else None
 
 
-def is_record_outdated(loaded: dict, cluster: Cluster, named: str | None = None) -> bool:
+def is_record_outdated(config: ClusterConfig, cluster: Cluster, named: str | None = None) -> bool:
     """Return whether the record's configured layout differs from the one configured now.
 
     The record is then renewed, even if that layout is already active. Otherwise a later change back to the
@@ -46,24 +42,24 @@ def is_record_outdated(loaded: dict, cluster: Cluster, named: str | None = None)
 
     :param named: the layout that a state names; defaults to the pillar's.
     """
-    record = find_newest_record(loaded, cluster)
-    return record is not None and record.wanted != (named or loaded["layout"])
+    record = find_newest_record(config, cluster)
+    return record is not None and record.wanted != (named or config.default_layout)
 
 
-def get_planned_failover(loaded: dict, cluster: Cluster) -> dict[str, Any] | None:
+def get_planned_failover(config: ClusterConfig, cluster: Cluster) -> dict[str, Any] | None:
     """Return the :data:`PLANNED` fields of a planned failover, even an expired one; else None."""
-    record = find_pin(loaded, cluster)
+    record = find_pin(config, cluster)
     return {key: getattr(record, key) for key in PLANNED} if record and record.until else None
 
 
-def get_enforced_layout(loaded: dict, cluster: Cluster) -> str:
+def get_enforced_layout(config: ClusterConfig, cluster: Cluster) -> str:
     """Return the name of the layout that highstate enforces."""
-    record = find_pin(loaded, cluster)
-    return record.layout if record else loaded["layout"]
+    record = find_pin(config, cluster)
+    return record.layout if record else config.default_layout
 
 
 def build_record(
-    loaded: dict,
+    config: ClusterConfig,
     layout: str,
     version: int,
     by: str,
@@ -87,8 +83,8 @@ def build_record(
         origin["offset"] = timespec.get_utc_offset(planned["until"])
     return origin | {
         "format": FORMAT,
-        "cluster": loaded["cluster_name"],
+        "cluster": config.cluster_name,
         "layout": layout,
-        "wanted": wanted or loaded["layout"],
+        "wanted": wanted or config.default_layout,
         "version": version,
     }

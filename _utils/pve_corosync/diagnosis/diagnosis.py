@@ -19,6 +19,7 @@ from pve_corosync.findings import Finding
 from pve_corosync.messages import format_message
 from pve_corosync.pillar.derived_layouts import Layouts
 from pve_corosync.pillar.layout import Layout
+from pve_corosync.pillar.link_options import FastPing
 from pve_corosync.texts import lasting, on_purpose
 
 #: the result of one verdict rule: kind, text, command; None if the rule does not apply.
@@ -49,7 +50,7 @@ class Diagnosis:
         skip: Iterable[str] = (),
         findings: Iterable[Finding] = (),
         past: Iterable[dict] = (),
-        fast: Any = None,
+        fast: FastPing | None = None,
         now: float | None = None,
         on_node: Console | None = None,
         planned: dict[str, Any] | None = None,

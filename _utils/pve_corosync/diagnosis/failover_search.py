@@ -20,6 +20,7 @@ from pve_corosync.cluster.topology import Topology
 from pve_corosync.conf.start import list_enabled_options
 from pve_corosync.findings import Finding, errors
 from pve_corosync.pillar.layout import Layout
+from pve_corosync.pillar.link_options import FastPing
 from pve_corosync.plan import planner
 from pve_corosync.plan.plan import Plan
 from pve_corosync.texts import parse_integer
@@ -66,7 +67,7 @@ def search_failover(
     *,
     skip: Sequence[str] = (),
     force: Collection[str] = (),
-    fast: dict[str, Any] | None = None,
+    fast: FastPing | None = None,
 ) -> Failover:
     """Return the best failover.
 

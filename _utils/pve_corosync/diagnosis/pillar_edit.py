@@ -12,7 +12,7 @@ from typing import Literal
 from pve_corosync.cluster import effective_layout, pinned_layout
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.messages import format_message, join_names
-from pve_corosync.pillar import schema
+from pve_corosync.pillar.config import ClusterConfig
 from pve_corosync.plan import phases
 
 
@@ -39,18 +39,16 @@ class PillarEdit:
         return join_names(format_message(f"edit/{change.action}", **vars(change)) for change in self.changes)
 
 
-def find_pillar_edit(loaded: dict, observed: Cluster, skip: Iterable[str] = ()) -> PillarEdit | None:
+def find_pillar_edit(config: ClusterConfig, observed: Cluster, skip: Iterable[str] = ()) -> PillarEdit | None:
     """Return the edit that has not been applied yet; None if a layout is active, or a node lacks quorum.
 
     If links and names both differ, and no run has recorded this layout on the nodes, someone may have failed
     over by hand. That is no edit.
-
-    :param loaded: what ``schema.load`` returned.
     """
-    layouts = schema.resolve_all(loaded)
+    layouts = config.layouts
     if observed.in_force(layouts):
         return None
-    pinned = pinned_layout.get_enforced_layout(loaded, observed)
+    pinned = pinned_layout.get_enforced_layout(config, observed)
     cluster = observed.toward(
         effective_layout.adapt_layout(observed.toward(layouts[pinned], skip), layouts[pinned]), skip
     )
@@ -58,7 +56,7 @@ def find_pillar_edit(loaded: dict, observed: Cluster, skip: Iterable[str] = ()) 
         return None
     changes = _find_link_changes(cluster)
     moves_names = bool(phases.movers(cluster))
-    record = pinned_layout.find_newest_record(loaded, observed)
+    record = pinned_layout.find_newest_record(config, observed)
     if not changes or (moves_names and not (record and record.layout == pinned)):
         return None
     return PillarEdit(pinned, changes, moves_names)

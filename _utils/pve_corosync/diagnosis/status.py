@@ -19,21 +19,13 @@ from pve_corosync.conf.start import list_enabled_options
 from pve_corosync.diagnosis import verdict
 from pve_corosync.diagnosis.pillar_edit import find_pillar_edit
 from pve_corosync.findings import Finding, alarms, errors, found, ordered
-from pve_corosync.pillar import schema
+from pve_corosync.pillar.config import parse_pillar
 from pve_corosync.pillar.derived_layouts import Layouts
 from pve_corosync.pillar.layout import Layout, Link, choose_reference_layout
 from pve_corosync.pillar.link_options import MAX_LINK
 from pve_corosync.rules import every, links
 from pve_corosync.rules.nodes import in_clear
 from pve_corosync.verification import outcomes
-
-
-def load(pillar: object) -> tuple[dict | None, list[Finding]]:
-    """Return the cluster that a pillar describes, None where it is wrong, and what is wrong."""
-    try:
-        return schema.load(pillar), []
-    except schema.LayoutError as exc:
-        return None, exc.findings
 
 
 def judge(
@@ -51,7 +43,9 @@ def judge(
     :param skip: nodes that do not count, beside those that the pillar skips.
     :param past: runs, newest first, of ``journal.summarize_run``.
     """
-    loaded, broken = load(pillar)
+    parsed = parse_pillar(pillar)
+    config = parsed.config
+    broken = parsed.errors
     findings = ordered(findings)
     failed = [item for item in errors(findings) if item["code"] == "pillar-render"]
     if failed:  # what is missing is likely to be in the part that could not be compiled
@@ -65,18 +59,18 @@ def judge(
         "observed": {"nodes": nodes, "silent": [*observed.without_facts]},
     }
     findings = ordered([*findings, *broken])
-    if loaded:
-        skip = list(dict.fromkeys([*skip, *loaded["skip"]]))
-        layouts = schema.resolve_all(loaded)
-        wanted = rows["wanted"] = loaded["layout"]
+    if config:
+        skip = list(dict.fromkeys([*skip, *config.skip]))
+        layouts = config.layouts
+        wanted = rows["wanted"] = config.default_layout
         rows["in_force"], wrong = compare(layouts, wanted, observed, skip)
         rows["networks"] = state_rows.list_network_states(observed.toward(layouts[wanted], skip))
         rows["traffic"] = find_traffic_links(observed.toward(layouts[wanted], skip))
         findings = ordered(findings + wrong)
-        planned = pinned_layout.get_planned_failover(loaded, observed)
+        planned = pinned_layout.get_planned_failover(config, observed)
         rows["planned"] = planned if planned and time.time() < planned["until"] else None
-        how = {"skip": skip, "past": past, "fast": loaded["fast_ping"], "planned": planned}
-        how["edit"] = find_pillar_edit(loaded, observed, skip)
+        how: dict[str, Any] = {"skip": skip, "past": past, "fast": config.fast_ping, "planned": planned}
+        how["edit"] = find_pillar_edit(config, observed, skip)
         judged = verdict.verdict(observed, layouts, wanted, findings=findings, **how)
         if run := verdict.at_work(observed, past):
             findings = [every.patient(item, run["txn"]) for item in findings]

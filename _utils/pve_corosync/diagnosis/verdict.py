@@ -91,15 +91,15 @@ def of_request(
     """Return the verdict on what was observed for a request: see :func:`verdict`."""
     # what the operator has forced does not stand in the way of the work, so it is not the verdict either
     findings = [item for item in findings if item["severity"] != "error" or errors([item], request.force)]
-    loaded = request.loaded
+    config = request.config
     more |= {
         "skip": request.skip,
-        "fast": loaded["fast_ping"],
-        "planned": pinned_layout.get_planned_failover(loaded, observed),
+        "fast": config.fast_ping,
+        "planned": pinned_layout.get_planned_failover(config, observed),
     }
-    more["edit"] = find_pillar_edit(loaded, observed, request.skip)
+    more["edit"] = find_pillar_edit(config, observed, request.skip)
     more["away"] = [name for name in request.minions if name not in request.layout.nodes]
-    return verdict(observed, request.layouts(), loaded["layout"], findings=findings, **more)
+    return verdict(observed, config.layouts, config.default_layout, findings=findings, **more)
 
 
 def attach(report: dict, request: Any, observed: Cluster, kinds: Iterable[str] = DIRE, **more: Any) -> dict:
@@ -372,7 +372,7 @@ def qdevice(case: Diagnosis) -> RuleResult:
         return "qdevice", text, case.node_command(idle, "service.start corosync-qdevice")
     host = case.topology.cluster.view.device.get("net.host")
     text = case.format_message("arbiter", votes=case.describe_votes(), host=f" {host}" if host else "")
-    minion = (case.layout.device or {}).get("minion")
+    minion = case.layout.device.minion if case.layout.device else None
     if case.on_node or not minion:
         return "qdevice", text, case.node_command(poor[:1], "cmd.run 'corosync-qdevice-tool -s'")
     return "qdevice", text, commands.salt([minion], "service.status corosync-qnetd")

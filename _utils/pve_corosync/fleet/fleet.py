@@ -17,6 +17,7 @@ from pve_corosync.diagnosis import status
 from pve_corosync.findings import advice, reason
 from pve_corosync.messages import pluralize
 from pve_corosync.pillar import schema
+from pve_corosync.pillar.config import parse_pillar
 from pve_corosync.pillar.digest import compute_digest
 from pve_corosync.render.fleet import label_kind
 from pve_corosync.watch import summary
@@ -106,8 +107,8 @@ def judge(
 
 def _away_since(pillar: dict, cluster: Cluster, layout: str, past: Collection[dict]) -> float | None:
     """Return when a cluster went to a layout, as its nodes noted it, or else this master."""
-    loaded = status.load(pillar)[0]
-    if loaded and (noted := pinned_layout.find_pin(loaded, cluster)):
+    config = parse_pillar(pillar).config
+    if config and (noted := pinned_layout.find_pin(config, cluster)):
         return noted.since
     return next((run.get("ended_at") for run in past if run["layout"] == layout), None)
 

@@ -8,7 +8,6 @@ from dataclasses import replace
 from pve_corosync.cluster import pinned_layout
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.masterless.node_request import NodeRequest
-from pve_corosync.pillar import schema
 from pve_corosync.run.request_commands import format_master_command
 
 
@@ -21,12 +20,12 @@ def select_enforced_layout(
         repeats this without a new decision, so a planned failover still lasts until it expires.
     :returns: the request, and the layout record with the failback command (None for the configured layout).
     """
-    loaded = request.loaded
-    pinned = pinned_layout.find_pin(loaded, observed)
+    config = request.config
+    pinned = pinned_layout.find_pin(config, observed)
     if pinned and (home or request.named_layout) and not pinned.is_planned(time.time()):
         pinned = None
     if not pinned:
-        return replace(request, layout=schema.resolve(loaded, request.named_layout)), None
-    failback = format_master_command(replace(request, layout=schema.resolve(loaded, None)))
+        return replace(request, layout=config.get_layout(request.named_layout)), None
+    failback = format_master_command(replace(request, layout=config.get_layout()))
     record = pinned.to_dict() | {"command": failback}
-    return replace(request, layout=schema.resolve(loaded, pinned.layout)), record
+    return replace(request, layout=config.get_layout(pinned.layout)), record

@@ -38,7 +38,7 @@ def check_noop(minion: LocalMinion, layout: str | None, hold: bool, home: bool) 
         if hold:
             local_view = Cluster({request.node_name: Node(request.node_name, facts)})
             request, result["away"] = select_enforced_layout(request, local_view, home)
-            if not result["away"] and pinned_layout.is_record_outdated(request.loaded, local_view, layout):
+            if not result["away"] and pinned_layout.is_record_outdated(request.config, local_view, layout):
                 return result | {"unproved": [format_message("unproved-layout")]}
         if request.skip:
             return result | {"unproved": [format_message("unproved-skip", nodes=request.skip)]}

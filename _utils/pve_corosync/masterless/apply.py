@@ -48,10 +48,10 @@ def apply_on_node(run: NodeRun) -> dict:
 def _save_layout_record(run: NodeRun) -> None:
     """Record the active layout on this node if its record differs: another node may have made the change."""
     name = run.request.layout.name
-    loaded = run.request.loaded
-    previous = pinned_layout.find_newest_record(loaded, run.observed)
+    config = run.request.config
+    previous = pinned_layout.find_newest_record(config, run.observed)
     record = pinned_layout.build_record(
-        loaded, name, run.local_node.version, run.by, run.jid, previous, run.wanted
+        config, name, run.local_node.version, run.by, run.jid, previous, run.wanted
     )
     stored = run.local_node.reached.to_dict() if run.local_node.reached else {}
     if any(stored.get(key) != record[key] for key in ("cluster", "layout", "wanted", "version")):

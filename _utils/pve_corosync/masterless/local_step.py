@@ -55,7 +55,7 @@ def plan_local_step(request: NodeRequest, observed: Cluster) -> LocalStep:
     plan = planner.plan(
         Cluster({name: local_node}, tuple(others)).toward(request.layout, others),
         force=[*request.force, "skip-no-quorum", "pve-not-mounted", "pve-hung"],
-        fast=request.loaded.get("fast_ping"),
+        fast=request.config.fast_ping,
     )
     findings = [item for item in plan.findings if item["code"] not in (*EXPECTED_CODES, "nothing-to-add")]
     local_view = Cluster({name: local_node.with_facts(cluster_file=None)})
@@ -198,6 +198,8 @@ def diagnose_pending_nodes(request: NodeRequest, observed: Cluster) -> dict | No
 
 def _list_failovers(request: NodeRequest, observed: Cluster) -> list[Layout]:
     """Return the layouts that this node may have begun a failover to, in the order used by status."""
-    wanted = request.loaded["layout"]
-    diagnosis = Diagnosis(observed, request.layouts(), wanted, skip=request.skip, on_node=request.console)
+    wanted = request.config.default_layout
+    diagnosis = Diagnosis(
+        observed, request.config.layouts, wanted, skip=request.skip, on_node=request.console
+    )
     return list_candidates(diagnosis, commands.FAILOVER)

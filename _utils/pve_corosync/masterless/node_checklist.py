@@ -74,5 +74,5 @@ def _check_local_node(
     if not failed_items:
         return rows, []
     layout = request.layout.name
-    details = {"layout": layout, "finish": commands.to_layout(layout, request.loaded["layout"])}
+    details = {"layout": layout, "finish": commands.to_layout(layout, request.config.default_layout)}
     return rows, [found("alone-to-follow", items=failed_items, words=details)]

@@ -11,7 +11,6 @@ from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.node import Node
 from pve_corosync.commands import Console
 from pve_corosync.findings import Finding, found
-from pve_corosync.pillar import schema
 from pve_corosync.pillar.layout import Layout
 from pve_corosync.run.request import Request, build_request, list_participants
 
@@ -89,9 +88,8 @@ def _adopt_minion_id(request: Request, name: str, minion: str) -> tuple[Request,
     listed = request.minions[name]
     if listed == minion:
         return request, []
-    nodes = request.loaded["nodes"]
-    loaded = request.loaded | {"nodes": nodes | {name: nodes[name] | {"minion": minion}}}
-    layout = schema.resolve(loaded, request.layout.name)
-    request = replace(request, loaded=loaded, layout=layout, minions=request.minions | {name: minion})
+    config = request.config.with_minion(name, minion)
+    layout = config.get_layout(request.layout.name)
+    request = replace(request, config=config, layout=layout, minions=request.minions | {name: minion})
     data: dict[str, Any] = {"node": name, "value": minion, "wanted": listed}
     return request, [found("minion-other", "alone", severity="warning", **data)]

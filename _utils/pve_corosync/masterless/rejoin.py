@@ -60,7 +60,7 @@ def start_corosync(run: NodeRun, findings: list[Finding]) -> Result:
 
 def end_as_member(run: NodeRun, result: Result, summary: str) -> Result:
     """End the run with this node among the quorate nodes, on whichever layout they run."""
-    active = run.observed.in_force(run.request.layouts())
+    active = run.observed.in_force(run.request.config.layouts)
     run.joined = True
     run.report.layout = active[0] if active else ""
     return run.ends(result, format_message(summary, version=run.local_node.version))

@@ -32,7 +32,7 @@ def build_status(minion: LocalMinion, pillar: Any = None) -> dict:
         observed, findings = backend.Sight(request, minion.functions["corosync.facts"]).gather(facts)
         wanted = request.layout.name
         skip = request.skip
-        in_force, differences = status_of.compare(request.layouts(), wanted, observed, skip)
+        in_force, differences = status_of.compare(request.config.layouts, wanted, observed, skip)
         report.update(wanted=wanted, in_force=in_force)
         findings += differences
         conclusion = local_step.diagnose_pending_nodes(request, observed) or verdict.of_request(

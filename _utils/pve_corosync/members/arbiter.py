@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Any
+from typing import Any, cast
 
 from pve_corosync.cluster import answers
 from pve_corosync.cluster.responses import extract_error, shorten_error
@@ -10,6 +10,7 @@ from pve_corosync.findings import Finding, found
 from pve_corosync.members.device_state import get_arbiter_address
 from pve_corosync.members.procedure import WAIT, Procedure, Stopped
 from pve_corosync.messages import format_message
+from pve_corosync.pillar.layout import QuorumDevice
 from pve_corosync.texts import split_lines
 from pve_corosync.tools import qdevice
 
@@ -29,10 +30,10 @@ class Arbiter:
     can sign (corosync-qnetd-certutil(8)). One arbiter serves many clusters, identified by name.
     """
 
-    def __init__(self, run: Procedure, wanted: dict):
+    def __init__(self, run: Procedure, wanted: QuorumDevice):
         self.run = run
-        self.minion = wanted["minion"]
-        self.host = wanted["host"]
+        self.minion = cast("str", wanted.minion)  # check_device refuses a device without one
+        self.host = wanted.host
 
     def _call(self, function: str, kwarg: dict, wait: float = WAIT) -> Any:
         event = self.run.backend.call_outside_minion(self.minion, function, kwarg, wait)

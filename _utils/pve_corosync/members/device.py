@@ -31,6 +31,7 @@ from pve_corosync.members.device_state import (
 )
 from pve_corosync.members.procedure import Procedure, Stopped, procedure
 from pve_corosync.messages import format_message
+from pve_corosync.pillar.layout import QuorumDevice
 from pve_corosync.plan.plan import Step
 from pve_corosync.plan.writer import choose_writer
 from pve_corosync.results import Result
@@ -50,12 +51,12 @@ def device(run: Procedure, test: bool = False) -> Result:
     After an interruption, the same command resumes with the remaining work.
     """
     request = run.request
-    wanted = request.loaded["device"]
+    wanted = request.config.device
     if wanted is None:
         run.refused([found("device-none")])
         return "refused"
     cluster = run.take_over_dead_runs(test)
-    active_layouts = cluster.in_force(request.layouts())
+    active_layouts = cluster.in_force(request.config.layouts)
     view = Topology(cluster.toward(request.layout, request.skip))
     problems = [*busy(cluster), *check_all_healthy(view, active_layouts)]
     if wanted:
@@ -70,7 +71,9 @@ def device(run: Procedure, test: bool = False) -> Result:
     return _remove(run, cluster, services, test)
 
 
-def _set_up(run: Procedure, wanted: dict, cluster: Cluster, services: dict[str, dict], test: bool) -> Result:
+def _set_up(
+    run: Procedure, wanted: QuorumDevice, cluster: Cluster, services: dict[str, dict], test: bool
+) -> Result:
     """Set up, change or repair the device."""
     request = run.request
     cluster_name = request.layout.cluster_name
@@ -82,7 +85,7 @@ def _set_up(run: Procedure, wanted: dict, cluster: Cluster, services: dict[str, 
     uncertified = find_uncertified(services, arbiter.read_ca_certificate() if installed else "", cluster_name)
     idle = list(services) if steps else find_stale_services(services, request.layout, wanted)
     actions = {
-        format_message("install/on", package=QNETD, node=wanted["minion"]): not installed,
+        format_message("install/on", package=QNETD, node=wanted.minion): not installed,
         format_message("device-certificates", nodes=uncertified): uncertified,
         "; ".join(step.text for step in steps): steps,
         format_message("device-start/on", service=QDEVICE, nodes=idle): idle,
@@ -103,10 +106,8 @@ def _set_up(run: Procedure, wanted: dict, cluster: Cluster, services: dict[str, 
     after = _wait_for_votes(run, lambda votes: all(votes.values()))
     no_vote = [node for node, number in get_device_votes(after).items() if not number]
     if no_vote:
-        raise Stopped(
-            format_message("device-no-vote/after", host=wanted["host"], nodes=no_vote, seconds=VOTE_S)
-        )
-    state = format_message("device-votes", cluster=cluster_name, host=wanted["host"])
+        raise Stopped(format_message("device-no-vote/after", host=wanted.host, nodes=no_vote, seconds=VOTE_S))
+    state = format_message("device-votes", cluster=cluster_name, host=wanted.host)
     return _finish(run, after, state, any(actions.values()))
 
 
@@ -133,14 +134,14 @@ def _remove(run: Procedure, cluster: Cluster, services: dict[str, dict], test: b
     return _finish(run, after, state, any(actions.values()))
 
 
-def set_up_on_node(run: Procedure, node: str, wanted: dict) -> None:
+def set_up_on_node(run: Procedure, node: str, wanted: QuorumDevice) -> None:
     """Set up the cluster's quorum device on a node that has joined."""
     services = run.query_nodes([node], "corosync.device")
     certified = _issue_certificates(run, Arbiter(run, wanted), services)
     if certified or find_stale_services(services, run.request.layout, wanted):
         run.run_on_nodes([node], format_message("device-start", service=QDEVICE), "corosync.device_start")
     if not get_device_votes(_wait_for_votes(run, lambda votes: votes.get(node))).get(node):
-        raise Stopped(format_message("device-no-vote", host=wanted["host"], nodes=[node]))
+        raise Stopped(format_message("device-no-vote", host=wanted.host, nodes=[node]))
 
 
 def _plan_steps(run: Procedure, cluster: Cluster, settings: dict) -> list[Step]:

@@ -14,7 +14,7 @@ from pve_corosync.cluster.topology import Topology
 from pve_corosync.findings import Finding, found
 from pve_corosync.members.entry import find_read_only
 from pve_corosync.messages import format_message
-from pve_corosync.pillar.layout import Layout
+from pve_corosync.pillar.layout import Layout, QuorumDevice
 from pve_corosync.rules import start
 
 SECTION = "quorum.device"
@@ -22,14 +22,14 @@ SECTION = "quorum.device"
 NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9._-]{0,63}")
 
 
-def build_settings(layout: Layout, wanted: dict) -> dict[str, str | None]:
+def build_settings(layout: Layout, wanted: QuorumDevice) -> dict[str, str | None]:
     """Return a device's corosync.conf settings, in the form of ``conf.links.settings``."""
-    prefer = wanted["prefer"]
+    prefer = wanted.prefer
     return {
         f"{SECTION}.model": "net",
         f"{SECTION}.votes": "1",
         f"{SECTION}.net.algorithm": "ffsplit",
-        f"{SECTION}.net.host": wanted["host"],
+        f"{SECTION}.net.host": wanted.host,
         f"{SECTION}.net.tie_breaker": str(layout.nodes[prefer].nodeid) if prefer else None,
         f"{SECTION}.net.tls": "required",
     }
@@ -41,15 +41,15 @@ def find_uncertified(services: dict[str, dict], authority: str, cluster: str) ->
     return [name for name, row in services.items() if (row["authority"], row["cluster"]) != expected]
 
 
-def find_stale_services(services: dict[str, dict], layout: Layout, wanted: dict) -> list[str]:
+def find_stale_services(services: dict[str, dict], layout: Layout, wanted: QuorumDevice) -> list[str]:
     """Return the nodes whose service is stopped or disabled, or runs with other settings than wanted."""
-    prefer = wanted["prefer"]
+    prefer = wanted.prefer
     tie_breaker = str(layout.nodes[prefer].nodeid) if prefer else "lowest"
     return [
         name
         for name, row in services.items()
         if not (row["active"] and row["enabled"])
-        or (get_arbiter_address(row), row["tie_breaker"]) != (wanted["host"], tie_breaker)
+        or (get_arbiter_address(row), row["tie_breaker"]) != (wanted.host, tie_breaker)
     ]
 
 
@@ -78,7 +78,7 @@ def check_all_healthy(view: Topology, active_layouts: list[str]) -> list[Finding
     return []
 
 
-def check_device(view: Topology, layout: Layout, wanted: dict) -> list[Finding]:
+def check_device(view: Topology, layout: Layout, wanted: QuorumDevice) -> list[Finding]:
     """Return all reasons why this cluster cannot have this device."""
     findings = []
     name = view.layout.cluster_name
@@ -91,10 +91,10 @@ def check_device(view: Topology, layout: Layout, wanted: dict) -> list[Finding]:
         findings.append(found("device-refused", "start", key=reason.key, words={"why": reason.text}))
     if not NAME.fullmatch(name):
         findings.append(found("device-refused", "name", words={"cluster": name}))
-    if not wanted["minion"]:
+    if not wanted.minion:
         findings.append(found("device-refused", "minion"))
-    if shared := find_shared_network(view, layout, wanted["host"]):
-        findings.append(found("device-network", network=shared, words={"host": wanted["host"]}))
+    if shared := find_shared_network(view, layout, wanted.host):
+        findings.append(found("device-network", network=shared, words={"host": wanted.host}))
     return findings
 
 

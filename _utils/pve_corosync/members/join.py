@@ -126,7 +126,7 @@ def _check_device(layout: Layout, node: str, cluster: Cluster, others: dict[str,
     current = find_device_users(others)
     if current and not is_listed(cluster, node):
         return [found("add-qdevice", nodes=current)]
-    if current and not (layout.device or {}).get("minion"):
+    if current and not (layout.device and layout.device.minion):
         return [found("rebuild-qdevice", nodes=current)]
     return []
 

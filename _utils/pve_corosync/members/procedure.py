@@ -63,7 +63,7 @@ class Procedure(Run):
     def observe_active_layout(self) -> Cluster:
         """Return the observed cluster, and switch the request to the active layout and the joined nodes."""
         cluster = self.observe_cluster()
-        request = select_active_layout(self.request, cluster.in_force(self.request.layouts()))
+        request = select_active_layout(self.request, cluster.in_force(self.request.config.layouts))
         self.request = request.with_effective_layout(cluster)
         return cluster
 

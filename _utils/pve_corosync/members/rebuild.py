@@ -51,7 +51,7 @@ def rebuild(run: Procedure, node: str, test: bool = False) -> Result:
     if (
         joining.version and joining.quorate and joining.writable
     ):  # an earlier rebuild was interrupted after the join
-        run.request = select_active_layout(request, cluster.in_force(request.layouts()))
+        run.request = select_active_layout(request, cluster.in_force(request.config.layouts))
         if test:
             return run.ends("test", format_message("join/already", node=node))
         _set_names(run, node, [node])
@@ -62,7 +62,7 @@ def rebuild(run: Procedure, node: str, test: bool = False) -> Result:
         return "refused"
     others = [name for name in request.nodes if name != node]
     join = plan_join(request.layout, node, others, fresh, cluster)
-    layouts = request.layouts()
+    layouts = request.config.layouts
     derived = [name for name in cluster.in_force(layouts) if name not in layouts]
     active_layouts = [name for name in derived or layouts if join.matches_layout(layouts[name])]
     request = run.request = select_active_layout(request, active_layouts)
@@ -204,8 +204,8 @@ def _put_in_service(run: Procedure, node: str, result: Result, new_keys: bool = 
 
 def _use_quorum_device(run: Procedure, node: str) -> None:
     """Set up the quorum device, if any, on the node. An unreachable arbiter does not undo the join."""
-    wanted = run.request.loaded["device"]
-    if not (wanted and wanted["minion"] and find_device_users(run.observe_cluster().answered)):
+    wanted = run.request.config.device
+    if not (wanted and wanted.minion and find_device_users(run.observe_cluster().answered)):
         return
     try:
         device.set_up_on_node(run, node, wanted)

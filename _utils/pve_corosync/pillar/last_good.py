@@ -7,7 +7,7 @@ from typing import Any
 
 from pve_corosync.findings import Finding, found
 from pve_corosync.messages import format_message
-from pve_corosync.pillar import schema
+from pve_corosync.pillar.config import parse_pillar
 from pve_corosync.texts import lasting
 
 
@@ -18,9 +18,7 @@ def should_replace(last: Any, compiled: Any) -> bool:
     """
     if not isinstance(last, dict):
         return False
-    try:
-        schema.load(compiled)
-    except schema.LayoutError:
+    if parse_pillar(compiled).errors:
         return True
     parts = ((last, compiled), *((last.get(key) or {}, compiled[key]) for key in ("nodes", "layouts")))
     return any(set(map(str, before)) - set(map(str, now)) for before, now in parts)

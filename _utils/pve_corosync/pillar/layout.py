@@ -1,11 +1,11 @@
-"""A resolved layout, with the addresses of all nodes, as ``schema.resolve`` returns it."""
+"""A resolved layout, with the addresses of all nodes."""
 
 from __future__ import annotations
 
 import hashlib
 import json
 from dataclasses import dataclass, field
-from typing import Any, Literal
+from typing import Literal
 
 
 @dataclass(frozen=True)
@@ -24,6 +24,15 @@ class Link:
 
 
 @dataclass(frozen=True)
+class QuorumDevice:
+    """The pillar's ``device``."""
+
+    host: str  #: the arbiter's IP address
+    minion: str | None  #: the arbiter's minion id
+    prefer: str | None  #: the node that keeps quorum in an even split; None for the lowest node ID
+
+
+@dataclass(frozen=True)
 class Layout:
     """The desired links of a cluster, and its primary network."""
 
@@ -36,7 +45,7 @@ class Layout:
     #: ``{key: text}``; None removes a key that only other layouts set.
     totem: dict[str, str | None] = field(default_factory=dict)
     #: the pillar's quorum device: None leaves it unchanged, False means no device.
-    device: dict[str, Any] | Literal[False] | None = None
+    device: QuorumDevice | Literal[False] | None = None
     #: extra settings, ``{path: text or None}``, while a quorum device is added or removed.
     settings: dict[str, str | None] = field(default_factory=dict)
     #: the nodes' addresses on the networks that the pillar's layout relies on and this one leaves

@@ -5,8 +5,9 @@ Sources: pcs O1 to O10, coroparse.c, libknet.
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from dataclasses import dataclass
-from typing import Any
+from typing import Any, TypedDict
 
 from pve_corosync.addresses import canonical
 from pve_corosync.findings import Finding, found
@@ -26,6 +27,13 @@ class Option:
     unit: str = ""
     #: of an option that is not a number.
     values: tuple[str, ...] = ()
+
+
+class FastPing(TypedDict, total=False):
+    """The options of a temporary link, in ms: both, or none to keep those of the layout."""
+
+    ping_interval: int
+    ping_timeout: int
 
 
 #: ``{pillar key: option}``
@@ -49,7 +57,7 @@ TESTED_FROM = 1024
 DEFAULT_PORT = 5405
 MAX_LINK = 7
 #: The fast-ping options of a link that is added in an emergency: link up after 0.5 s instead of 2.2 s.
-FAST_PING = {"ping_interval": 200, "ping_timeout": 400}
+FAST_PING: FastPing = {"ping_interval": 200, "ping_timeout": 400}
 
 
 def link_number(value: Any) -> int | None:
@@ -113,7 +121,7 @@ def check(options: dict, place: str) -> list[Finding]:
     return findings
 
 
-def to_conf(options: dict) -> dict[str, str]:
+def to_conf(options: Mapping[str, Any]) -> dict[str, str]:
     """Return the options under their corosync.conf keys, values as text.
 
     :returns: e.g. ``{"knet_link_priority": "10"}``.

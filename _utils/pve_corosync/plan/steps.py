@@ -15,7 +15,7 @@ from pve_corosync import conf
 from pve_corosync.cluster.topology import Links, Topology, links_in
 from pve_corosync.conf.links import PRECISION, differing, document, goal_links, settings, signature
 from pve_corosync.messages import format_message
-from pve_corosync.pillar.link_options import FAST_PING, to_conf
+from pve_corosync.pillar.link_options import FAST_PING, FastPing, to_conf
 from pve_corosync.plan.plan import Step, Wait
 
 DEVICE = "quorum.device"
@@ -34,7 +34,7 @@ class Builder:
     :param fast: Options of the fast ping under their pillar names: None the default, ``{}`` none.
     """
 
-    def __init__(self, view: Topology, base: conf.Document, fast: dict[str, Any] | None) -> None:
+    def __init__(self, view: Topology, base: conf.Document, fast: FastPing | None) -> None:
         self.view = view
         self.layout = view.layout
         self.doc = base

@@ -243,8 +243,8 @@ def _note_active(run: LayoutRun, version: int) -> None:
     request = run.request
     known = run.previous_record.to_dict() if run.previous_record else {}
     changed = any(known.get(key) != value for key, value in request.purpose.items())
-    changed = changed or pinned_layout.is_record_outdated(request.loaded, run.observed)
-    if changed or pinned_layout.get_enforced_layout(request.loaded, run.observed) != request.layout.name:
+    changed = changed or pinned_layout.is_record_outdated(request.config, run.observed)
+    if changed or pinned_layout.get_enforced_layout(request.config, run.observed) != request.layout.name:
         run.give_back(request.nodes, reached=_reached(run, version))
 
 
@@ -253,7 +253,7 @@ def _reached(run: LayoutRun, version: int) -> dict:
     request = run.request
     name = request.layout.name
     return pinned_layout.build_record(
-        request.loaded, name, version, run.started_by, run.jid, run.previous_record, planned=request.purpose
+        request.config, name, version, run.started_by, run.jid, run.previous_record, planned=request.purpose
     )
 
 
@@ -267,7 +267,7 @@ def _update_skipped(run: LayoutRun, last: Step) -> list[str]:
 
 def _late_nodes(run: LayoutRun) -> list[Node]:
     """Return nodes that were skipped for this run, and not waited for, as they are now."""
-    typed = set(run.request.skip) - set(run.request.loaded["skip"]) - set(run.observed.answered)
+    typed = set(run.request.skip) - set(run.request.config.skip) - set(run.observed.answered)
     if not typed:
         return []
     wait = run.settings["gather_timeout"]

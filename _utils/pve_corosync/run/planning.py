@@ -9,7 +9,6 @@ from pve_corosync import commands
 from pve_corosync.api.errors import RunError
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.findings import Finding, found, ordered
-from pve_corosync.pillar import schema
 from pve_corosync.pillar.layout import choose_reference_layout
 from pve_corosync.plan import planner
 from pve_corosync.plan.plan import Plan
@@ -22,7 +21,7 @@ def plan_request(request: Request, observed: Cluster, findings: Iterable[Finding
     :param findings: findings about the nodes' responses; they are added to the plan's own.
     """
     cluster = observed.toward(request.layout, request.skip, request.strategy)
-    plan = planner.plan(cluster, request.force, request.loaded["fast_ping"], request.restart_all)
+    plan = planner.plan(cluster, request.force, request.config.fast_ping, request.restart_all)
     plan.findings = ordered([*findings, *plan.findings])
     return plan
 
@@ -36,5 +35,5 @@ def select_active_layout(request: Request, active: list[str]) -> Request:
     name = request.layout.name
     if not active and request.strategy == "restart":
         details = {"restart": commands.command("restart", name), "apply": commands.command("apply", name)}
-        raise RunError(found("layout-not-in-force", allowed=sorted(request.loaded["layouts"]), words=details))
-    return replace(request, layout=schema.resolve(request.loaded, choose_reference_layout(active, name)))
+        raise RunError(found("layout-not-in-force", allowed=sorted(request.config.layouts), words=details))
+    return replace(request, layout=request.config.get_layout(choose_reference_layout(active, name)))

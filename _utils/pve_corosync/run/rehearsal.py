@@ -50,7 +50,7 @@ def probe(run: Phase, needs_failover: bool = False) -> Result:
         result = _test_nodes(run, plan, observed)
     if result == "done" and not active and run.add_problems(errors(plan.findings)):
         result = run.ends("failed", errors(plan.findings, request.force)[0]["text"])
-    if not active and layout.name != request.loaded["layout"]:  # the nodes' metrics are about a failover
+    if not active and layout.name != request.config.default_layout:  # the nodes' metrics are about a failover
         run.give_back(request.nodes, rehearsed={"layout": layout.name, "ok": result == "done"})
     return result
 
@@ -83,7 +83,7 @@ def _choose_layouts(request: Request, observed: Cluster) -> list[str]:
     if not _is_active(request, observed) or dead(request.layout, observed, request.excluded):
         return [configured]
     diagnosis = Diagnosis(
-        observed, request.layouts(), configured, skip=request.skip, fast=request.loaded["fast_ping"]
+        observed, request.config.layouts, configured, skip=request.skip, fast=request.config.fast_ping
     )
     return next_outage.list_failovers(diagnosis) or [configured]
 
@@ -104,7 +104,7 @@ def _merge_reports(reports: list[dict]) -> dict:
 def _is_active(request: Request, observed: Cluster) -> bool:
     """Return whether the layout's links and its primary network are active."""
     moved = phases.movers(request.view(observed))
-    return not moved and request.layout.name in observed.in_force(request.layouts())
+    return not moved and request.layout.name in observed.in_force(request.config.layouts)
 
 
 def _test_ports(run: Phase, links: dict[str, LinkTest], observed: Cluster) -> Result:

@@ -23,7 +23,9 @@ def format_command(request: Request, function: str) -> str:
 def format_master_command(request: Request) -> str:
     """Return the master's command line for the whole change: the links, and the phases after them."""
     arguments = request.options | request.purpose
-    return commands.to_layout(request.layout.name, request.loaded["layout"], request.restart_all, **arguments)
+    return commands.to_layout(
+        request.layout.name, request.config.default_layout, request.restart_all, **arguments
+    )
 
 
 def suggest_command(request: Request, observed: Cluster) -> str:
@@ -37,7 +39,7 @@ def suggest_command(request: Request, observed: Cluster) -> str:
 
 
 def _is_link_edit(request: Request, observed: Cluster) -> bool:
-    edit = find_pillar_edit(request.loaded, observed, request.skip)
+    edit = find_pillar_edit(request.config, observed, request.skip)
     if not edit or request.restart_all:
         return False
     return edit.layout == request.layout.name and not edit.moves_names

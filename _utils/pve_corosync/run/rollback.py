@@ -59,7 +59,7 @@ class Rollback:
         if plan.expected_loss_s and list_armed_nodes(run.observed, run.request.nodes):
             # HA is disarmed before the first step and rearmed after the last; no step renews the lock then
             silence += run.settings["ha_timeout"] + MEMBERS_S
-        pillar = run.request.pillar | {"skip": run.request.skip}
+        pillar = run.request.config.raw_pillar | {"skip": run.request.skip}
         return {"layout": self.layout, "pillar": pillar, "quiet": silence, "confirm": bool(self.confirm)}
 
     def ask_for_confirmation(self) -> None:

@@ -7,13 +7,14 @@ from collections.abc import Collection, Iterable
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.diagnosis import failover_choice
 from pve_corosync.diagnosis.diagnosis import Diagnosis
+from pve_corosync.pillar.config import WatchPolicy
 from pve_corosync.pillar.keys import ANY_LAYOUT
 from pve_corosync.pillar.layout import Layout
 
 
-def can_choose_layout(policy: dict, layouts: Collection[str]) -> bool:
+def can_choose_layout(policy: WatchPolicy, layouts: Collection[str]) -> bool:
     """Return whether the watch may choose the layout. A layout of the pillar that is named ``auto`` wins."""
-    return policy["failover"] == ANY_LAYOUT and ANY_LAYOUT not in layouts
+    return policy.failover == ANY_LAYOUT and ANY_LAYOUT not in layouts
 
 
 def choose_layout(

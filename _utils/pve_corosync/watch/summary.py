@@ -4,14 +4,15 @@ from __future__ import annotations
 
 import shlex
 import time
+from dataclasses import asdict
 from typing import Any
 
 from pve_corosync import timespec
 from pve_corosync.cluster.cluster import Cluster
-from pve_corosync.diagnosis import status, verdict
+from pve_corosync.diagnosis import verdict
 from pve_corosync.findings import Finding, found, ordered
 from pve_corosync.messages import format_message
-from pve_corosync.pillar import schema
+from pve_corosync.pillar.config import ClusterConfig, WatchPolicy, parse_pillar
 from pve_corosync.texts import lasting
 from pve_corosync.watch.fitting import can_choose_layout
 from pve_corosync.watch.state import State
@@ -25,34 +26,37 @@ def add_watch_status(
     :param report: from ``diagnosis.status.judge``. :param pillar: the value of the pillar key ``corosync``.
     :param stored: from ``watch.store.read_watch_data``.
     """
-    loaded = status.load(pillar)[0]
+    config = parse_pillar(pillar).config
     now = stored["now"]
-    policy = loaded["watch"] if loaded else None
+    policy = config.watch if config else None
     reachable = report["observed"]["nodes"]
     last_beacon = {node: at for node, at in stored["heard"].items() if node in reachable}
     beacon_finding = check_beacons(policy, last_beacon, stored["minions"], now)
     report |= {"watch": build_watch_status(policy, stored["state"], now, beacon_finding)}
-    if loaded and report["watch"]["state"] == "armed" and _is_blocked(report, loaded, cluster):
+    if config and report["watch"]["state"] == "armed" and _is_blocked(report, config, cluster):
         report["watch"] |= {"state": "blocked", "armed": False, "text": format_message("watch/blocked")}
     if beacon_finding and report["verdict"]["ok"]:
         report["findings"] = ordered([*report["findings"], beacon_finding])
     return report
 
 
-def _is_blocked(report: dict[str, Any], loaded: dict[str, Any], cluster: Cluster) -> bool:
+def _is_blocked(report: dict[str, Any], config: ClusterConfig, cluster: Cluster) -> bool:
     """Return whether none of the layouts that the watch may use would work in the next outage."""
     next_outage = report["verdict"].get("next")
-    allowed = {loaded["watch"]["failover"], loaded["layout"], *report["in_force"]}
-    is_limited = not can_choose_layout(loaded["watch"], loaded["layouts"])
+    policy = config.watch
+    if not policy or not policy.failover:
+        return False
+    allowed = {policy.failover, config.default_layout, *report["in_force"]}
+    is_limited = not can_choose_layout(policy, config.layouts)
     if is_limited and next_outage and next_outage["layout"] and next_outage["layout"] not in allowed:
-        layouts = {name: schema.resolve(loaded, name) for name in sorted(allowed)}
-        options = {"skip": loaded["skip"], "fast": loaded["fast_ping"], "may_derive": False}
-        next_outage = verdict.verdict(cluster, layouts, loaded["layout"], **options).get("next")
+        layouts = {name: config.get_layout(name) for name in sorted(allowed)}
+        options = {"skip": config.skip, "fast": config.fast_ping, "may_derive": False}
+        next_outage = verdict.verdict(cluster, layouts, config.default_layout, **options).get("next")
     return bool(next_outage and not next_outage["ok"] and not next_outage["skip"])
 
 
 def build_watch_status(
-    policy: dict | None, state: State, now: float, beacon_finding: Finding | None = None
+    policy: WatchPolicy | None, state: State, now: float, beacon_finding: Finding | None = None
 ) -> dict:
     """Return the watch status: ``{"state", "armed", "text", "policy", "last", …}``.
 
@@ -65,7 +69,7 @@ def build_watch_status(
     paused = max(0, round(state.paused_until - now))
     used = len(state.list_recent_failovers(now))
     last_event = state.said
-    armed = bool(policy and policy["failover"] and not paused and used < policy["at_most"])
+    armed = bool(policy and policy.failover and not paused and used < policy.at_most)
     kind = "armed" if armed else "reports"
     if policy is None:
         kind = "off"
@@ -76,10 +80,10 @@ def build_watch_status(
     elif paused:
         kind = "paused"
         text = format_message("watch/paused", time=timespec.format_short(state.paused_until, now))
-    elif not policy["failover"]:
+    elif not policy.failover:
         text = format_message("watch/no-failover")
     else:
-        text = format_message("watch/armed" if armed else "watch", used=used, most=policy["at_most"])
+        text = format_message("watch/armed" if armed else "watch", used=used, most=policy.at_most)
     last_check = ""
     if last_event and kind not in ("off", "silent", "paused"):
         remedy = (
@@ -93,7 +97,7 @@ def build_watch_status(
         "armed": armed,
         "text": text,
         "last_check": last_check,
-        "policy": policy,
+        "policy": asdict(policy) if policy else None,
         "paused_s": paused,
         "failovers": used,
         "last": state.last,
@@ -107,14 +111,14 @@ BEACON_TIMEOUT_S = 300
 
 
 def check_beacons(
-    policy: dict | None, last_beacon: dict[str, float], minions: dict[str, str], now: float
+    policy: WatchPolicy | None, last_beacon: dict[str, float], minions: dict[str, str], now: float
 ) -> Finding | None:
     """Return the finding for nodes whose events do not reach the master, or None.
 
     It is a warning only if all nodes are affected, as with a broken reactor, because one node's event
     triggers a check of all nodes.
 
-    :param policy: the watch settings from ``schema.check``; None without a watch.
+    :param policy: None without a watch.
     :param last_beacon: ``heard`` of ``watch.store.read_watch_data``, for the nodes that are reachable now.
     :param minions: ``{node: minion id}``.
     """

@@ -22,6 +22,7 @@ from pve_corosync.cluster import ha
 from pve_corosync.diagnosis.network_users import list_fixed_users, list_users
 from pve_corosync.findings import Finding, found
 from pve_corosync.messages import format_message
+from pve_corosync.pillar.config import WatchPolicy
 from pve_corosync.pillar.derived_layouts import Layouts
 from pve_corosync.pillar.layout import Layout
 from pve_corosync.texts import on_purpose
@@ -74,11 +75,16 @@ Decided = tuple[Decision, State]
 
 
 def decide(
-    seen: ClusterSnapshot, policy: dict, layouts: dict[str, Layout], home: str, state: State, now: float
+    seen: ClusterSnapshot,
+    policy: WatchPolicy,
+    layouts: dict[str, Layout],
+    home: str,
+    state: State,
+    now: float,
 ) -> Decided:
     """Return what to do now, and the state to keep; the rules stand in the order in which they apply.
 
-    :param policy: what ``schema.load`` made of ``watch``. :param layouts: ``{name: resolved layout}``.
+    :param layouts: ``{name: resolved layout}``.
     :param home: the layout that the pillar wants. :param state: what this returned last.
     """
     case = Situation(seen, policy, layouts, home, state, now).without_outdated()
@@ -99,7 +105,7 @@ class Situation:
     """What one decision is made from. A rule that notes something goes on with a new case."""
 
     seen: ClusterSnapshot
-    policy: dict
+    policy: WatchPolicy
     layouts: dict[str, Layout]
     home: str
     state: State
@@ -118,7 +124,7 @@ class Situation:
     def failover_layout(self) -> str | None:
         """The pillar's choice. If the watch may choose: the layout that fits now, else the active one."""
         if not self.may_choose:
-            return self.policy["failover"]
+            return self.policy.failover
         return self.seen.chosen_layout or (self.layout if self.layout != self.home else None)
 
     @property
@@ -279,7 +285,7 @@ class Situation:
         return case._wait("watch-fresh", FRESH_S - age, cause=cause, node=name, age=age)
 
     def _hold(self, kind: str) -> float:
-        return self.policy["hold" if kind == "quorum" else "primary_hold"]
+        return self.policy.hold if kind == "quorum" else self.policy.primary_hold
 
     def _suspected(self, kind: str, links: list[WatchedLink]) -> Suspicion | None:
         """Return the suspicion of the check before, if the same links have been down since."""
@@ -320,7 +326,7 @@ class Situation:
         # what it brought before is half undone, as by its own way home on which the network dies again
         again = self.layout is None and state.away
         used = len(state.failovers)
-        most = self.policy["at_most"]
+        most = self.policy.at_most
         if used >= most and not again:
             command = commands.to_layout(failover, self.home)
             return self._do_nothing("watch-too-many", cause=cause, used=used, most=most, remedy=command)
@@ -398,10 +404,10 @@ class Situation:
         youngest = self.now - min(row.age or 0 for row in self.seen.answered.values())
         since = max(kept["since"], youngest)
         case = self.keep(healthy=kept | {"since": since}, told=told)
-        left = since + self.policy["healthy_for"] - self.now
+        left = since + self.policy.healthy_for - self.now
         if left > 0:
             return case._wait("watch-healing", left, networks=names, seconds=left)
-        if self.policy["home"] == "ask":
+        if self.policy.home == "ask":
             return case.keep(told=told or self.now)._do_nothing("watch-home-ready", networks=names)
         goal = self.state.goal
         cause = format_message("watch-home-ready", networks=names)

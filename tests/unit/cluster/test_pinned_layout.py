@@ -5,7 +5,7 @@ import dataclasses
 import pytest
 from pve_corosync.cluster import pinned_layout
 from pve_corosync.cluster.layout_record import LayoutRecord
-from pve_corosync.pillar import schema
+from pve_corosync.pillar.config import load_config
 
 from tests.support import simulation
 from tests.support.clusters import as_cluster
@@ -38,7 +38,7 @@ def changed(**more):
 
 
 def held(seen, **more):
-    away = pinned_layout.find_pin(schema.load(pillar(NODES) | more), as_cluster(seen))
+    away = pinned_layout.find_pin(load_config(pillar(NODES) | more), as_cluster(seen))
     return away and away.layout
 
 
@@ -104,8 +104,8 @@ def test_a_note_has_room_for_a_reason_and_an_end():
 
 
 def noted(layout, before=None, **more):
-    loaded = schema.load(pillar(NODES) | more)
-    return pinned_layout.build_record(loaded, layout, 9, "admin", "r2", before)
+    config = load_config(pillar(NODES) | more)
+    return pinned_layout.build_record(config, layout, 9, "admin", "r2", before)
 
 
 def test_a_run_notes_where_it_took_the_cluster_and_what_the_pillar_wanted():

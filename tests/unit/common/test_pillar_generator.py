@@ -10,6 +10,7 @@ from pve_corosync.api.errors import RunError
 from pve_corosync.cluster.node import Node
 from pve_corosync.messages import format_message
 from pve_corosync.pillar import schema
+from pve_corosync.pillar.config import load_config
 from pve_corosync.rules import every
 from pve_corosync.verification import checklist
 
@@ -323,7 +324,7 @@ def links(**options):
 @pytest.mark.parametrize("nodes", [2, 3])
 def test_nothing_is_to_be_done_for_an_exported_cluster(nodes):
     world = observed(nodes)
-    goal = schema.resolve(schema.load(pillar_generator.export(as_cluster(world))))
+    goal = load_config(pillar_generator.export(as_cluster(world))).get_layout()
     assert every.check(as_cluster(world, goal)) == []
     assert checklist.passed(checklist.checklist(as_cluster(world, goal)))
     plan = plan_to(goal, world)
@@ -449,7 +450,7 @@ def test_whatever_the_links_the_pillar_loads_and_describes_them(extra):
             "addresses": {"pve1": f"10.{number}.0.1", "pve2": f"10.{number}.0.2"},
             "options": {"knet_link_priority": priority},
         }
-    goal = schema.resolve(schema.load(pillar_generator.export(as_cluster(observed(text=conf(links=wanted))))))
+    goal = load_config(pillar_generator.export(as_cluster(observed(text=conf(links=wanted))))).get_layout()
     assert {n: (link.addresses, link.options) for n, link in goal.links.items()} == {
         n: (link["addresses"], link["options"]) for n, link in wanted.items()
     }

@@ -6,6 +6,7 @@ from pve_corosync.diagnosis import status
 from pve_corosync.findings import errors
 from pve_corosync.messages import format_message
 from pve_corosync.pillar import schema
+from pve_corosync.pillar.config import load_config
 
 from tests.support import reported
 from tests.support.adoption import adopted
@@ -107,7 +108,7 @@ def test_only_link_1():
         format_message("step/remove", link=1, network="eno2"),
     ]
     assert "; ".join(steps) in head
-    plan = plan_to(schema.resolve(schema.load(made)), observed(text=text))
+    plan = plan_to(load_config(made).get_layout(), observed(text=text))
     assert plan.complete and errors(plan.findings) == []
 
 

@@ -103,7 +103,7 @@ def test_the_watch_names_what_is_down_with_a_link(subnet, links, said):
     tree["layouts"]["nominal"]["links"][1] = {"network": "third"}
     for daemon in backend.sim.daemons.values():
         daemon.start(simulation.conf({0: "vrack", 1: "third"}, NODES, 5))
-    layouts = build_request(tree, "nominal").layouts()
+    layouts = build_request(tree, "nominal").config.layouts
     seen = snapshot.build_snapshot(layouts, ["nominal"], [*NODES], backend.gather()[0])
     seen.nodes.update(
         dict.fromkeys(NODES, snapshot.DaemonStatus("running", 600, links=dict.fromkeys(NODES, links)))

@@ -5,7 +5,7 @@ from pve_corosync import render
 from pve_corosync.conf.links import PRECISION
 from pve_corosync.diagnosis import status
 from pve_corosync.findings import advice
-from pve_corosync.pillar import schema
+from pve_corosync.pillar.config import load_config
 from pve_corosync.tools import datacenter
 
 from tests.support.clusters import as_cluster
@@ -24,7 +24,7 @@ def _clock(monkeypatch):
 
 
 def run(days, layout="degraded", phase="links", result="reached"):
-    fingerprint = schema.resolve(schema.load(pillar()), layout).fingerprint
+    fingerprint = load_config(pillar()).get_layout(layout).fingerprint
     return {
         "jid": "1",
         "layout": layout,

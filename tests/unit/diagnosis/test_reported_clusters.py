@@ -5,7 +5,7 @@ from pve_corosync.diagnosis import status
 from pve_corosync.findings import errors
 from pve_corosync.members import reboot
 from pve_corosync.messages import format_message
-from pve_corosync.pillar import schema
+from pve_corosync.pillar.config import load_config
 from pve_corosync.run.request import build_request
 
 from tests.support import random_outages, reported, rules_world, simulation
@@ -82,7 +82,7 @@ def assert_fails_over(given, seen, network):
     """Link 0 is cut."""
     assert given["layouts"]["degraded"]["primary"] == network
     assert verdict(given, reported.cut(seen))["command"] == "salt-run corosync.failover"
-    plan = plan_to(schema.resolve(schema.load(given), "degraded"), seen)
+    plan = plan_to(load_config(given).get_layout("degraded"), seen)
     assert plan.steps and not errors(plan.findings)
 
 

@@ -75,7 +75,7 @@ def put(facts, path, value):
 
 
 #: what a run to the pillar's layout has left on the node.
-REACHED = pinned_layout.build_record(request().loaded, "nominal", 5, "root", "r1", None) | {
+REACHED = pinned_layout.build_record(request().config, "nominal", 5, "root", "r1", None) | {
     "since": 1.0,
     "time": 1.0,
 }

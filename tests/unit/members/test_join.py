@@ -5,14 +5,15 @@ from dataclasses import replace
 import pytest
 from pve_corosync import conf
 from pve_corosync.members import entry, join
-from pve_corosync.pillar import schema
+from pve_corosync.pillar.config import load_config
+from pve_corosync.pillar.layout import QuorumDevice
 
 from tests.support.clusters import as_cluster
 from tests.support.simulated_cluster import pillar
 from tests.support.simulation import Sim, file_facts, fresh
 
 NODES = ["pve1", "pve2", "pve3"]
-LAYOUT = schema.resolve(schema.load(pillar(NODES)))
+LAYOUT = load_config(pillar(NODES)).get_layout()
 #: of pve3
 LINKS = {0: "10.66.0.3", 2: "198.51.100.3"}
 EMPTY = {"name": "pve3", "reasons": []}
@@ -96,7 +97,7 @@ def test_a_quorum_device_is_told_before_a_node_joins():
     (item,) = against(seen)
     assert (item["code"], item["severity"]) == ("rebuild-qdevice", "warning")
     assert item["data"] == {"nodes": ["pve2"]} and "corosync.device" in item["remedy"]
-    known = replace(LAYOUT, device={"host": "192.0.2.7", "minion": "arbiter", "prefer": None})
+    known = replace(LAYOUT, device=QuorumDevice("192.0.2.7", "arbiter", None))
     assert against(seen, known) == []  # the rebuild has it take part
 
 

@@ -246,7 +246,7 @@ def test_a_rebuilt_node_takes_part_in_the_quorum_device_and_a_dead_arbiter_undoe
     asked = []
 
     def equip(_work, node, wanted):
-        asked.append((node, wanted["minion"]))
+        asked.append((node, wanted.minion))
         if dead:
             raise Stopped("arbiter does not answer")
 

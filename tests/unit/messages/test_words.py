@@ -11,6 +11,7 @@ from pve_corosync.cluster import topology
 from pve_corosync.members import device_state
 from pve_corosync.messages import members_device
 from pve_corosync.pillar import schema
+from pve_corosync.pillar.config import load_config
 from pve_corosync.run import probe, rehearsal
 
 from tests.support import device_cluster as devices
@@ -127,7 +128,7 @@ def test_findings_on_a_pillar(written):
     }
     found = {case: rules_world.problems(pillar) for case, pillar in given.items()}
     with pytest.raises(schema.LayoutError) as error:
-        schema.resolve(schema.load(rules_world.pillar()), "spare")
+        load_config(rules_world.pillar()).get_layout("spare")
     keep(messages.pillar, found | {"no such layout": error.value.findings}, written)
 
 

@@ -13,7 +13,7 @@ import random
 import pytest
 from pve_corosync.cluster.answers import checked
 from pve_corosync.members import ready
-from pve_corosync.pillar import schema
+from pve_corosync.pillar.config import load_config
 from pve_corosync.pillar.layout import choose_reference_layout
 
 from tests.support import simulation
@@ -88,12 +88,12 @@ class Site:
 
     def answer(self, name):
         """What ``corosync.ready`` says of a node: the reasons for a no, nothing for a yes."""
-        loaded, seen = schema.load(self.pillar), self.sim.observed()
+        config, seen = load_config(self.pillar), self.sim.observed()
         for node, facts in seen["nodes"].items():
             facts["refused"] = refused(self.sim.daemons[node].local)
         observed = as_cluster(seen)
-        layouts = {key: schema.resolve(loaded, key) for key in loaded["layouts"]}
-        layout = layouts[choose_reference_layout(observed.in_force(layouts), loaded["layout"])]
+        layouts = dict(config.layouts)
+        layout = layouts[choose_reference_layout(observed.in_force(layouts), config.default_layout)]
         own = (
             ready.RebootFacts.from_dict(checked(QUIET, ready.FACTS_SCHEMA)[0])
             if name in observed.answered

@@ -2,7 +2,7 @@
 
 import pytest
 from pve_corosync.fleet import metrics
-from pve_corosync.pillar import schema
+from pve_corosync.pillar.config import load_config
 
 from tests.support.network_designs import DESIGNS, Design, build_site
 
@@ -32,7 +32,7 @@ def test_one_command_on_every_console_leads_to_a_derived_layout_that_lasts(desig
 def test_the_metrics_name_an_active_derived_layout():
     with build_site(DESIGNS["home lab"], 2, "bare") as site:
         site.type("salt-run corosync.failover avoid-cable")
-        layouts = schema.resolve_all(schema.load(site.pillar))
+        layouts = load_config(site.pillar).layouts
         facts = site.backend.gather()[0].node("pve1").facts
         text = metrics.text(facts, layouts, "nominal", None, 0.0)
     assert 'layout_in_force{layout="avoid-cable"} 1' in text

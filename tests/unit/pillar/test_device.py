@@ -6,7 +6,8 @@ import pytest
 from pve_corosync import conf as corosync_conf
 from pve_corosync import pillar_generator
 from pve_corosync.messages import format_message
-from pve_corosync.pillar import schema
+from pve_corosync.pillar.config import load_config
+from pve_corosync.pillar.layout import QuorumDevice
 
 from tests.support.clusters import as_cluster, plan_to
 from tests.support.rules_world import conf, observed, pillar, problems
@@ -20,13 +21,9 @@ def with_device(**more):
 
 
 def test_what_the_pillar_says_of_a_device():
-    assert schema.load(pillar())["device"] is None
-    assert schema.load(pillar() | {"device": False})["device"] is False
-    assert schema.load(with_device(prefer="pve2"))["device"] == {
-        "host": HOST,
-        "minion": "arbiter",
-        "prefer": "pve2",
-    }
+    assert load_config(pillar()).device is None
+    assert load_config(pillar() | {"device": False}).device is False
+    assert load_config(with_device(prefer="pve2")).device == QuorumDevice(HOST, "arbiter", "pve2")
 
 
 @pytest.mark.parametrize(
@@ -58,11 +55,11 @@ def test_a_layout_neither_adds_nor_drops_a_device():
     """That takes certificates and a service, so that only the command for it does."""
     text = conf().replace("quorum {\n", "quorum {\n  device {\n    model: net\n  }\n")
     for given, seen in ((with_device(), observed()), (pillar() | {"device": False}, observed(text=text))):
-        assert plan_to(schema.resolve(schema.load(given)), seen).steps == []
+        assert plan_to(load_config(given).get_layout(), seen).steps == []
 
 
 def test_the_planner_sets_and_drops_a_device_in_one_live_step():
-    goal = schema.resolve(schema.load(pillar()))
+    goal = load_config(pillar()).get_layout()
     (step,) = plan_to(replace(goal, settings=SECTION), observed()).steps
     assert (step.act, step.text) == ("cluster", format_message("step/device"))
     made = corosync_conf.parse(step.conf)

@@ -4,6 +4,8 @@ import json
 
 import pytest
 from pve_corosync.pillar import schema
+from pve_corosync.pillar.config import FirewallPolicy, load_config
+from pve_corosync.pillar.layout import Link, Member
 
 from tests.support.clusters import as_layout
 from tests.support.rules_world import PUBLIC, VRACK, layout, pillar
@@ -65,7 +67,7 @@ def test_plain_copies():
 
 
 def test_load_takes_a_masked_pillar():
-    assert schema.load(masked(pillar())) == schema.load(pillar())
+    assert load_config(masked(pillar())) == load_config(pillar())
 
 
 def test_load():
@@ -84,49 +86,52 @@ def test_load():
             "port": 6000,
         },
     }
-    cluster = schema.load(data)
-    assert cluster["nodes"]["pve1"] == {
-        "nodeid": 1,
-        "minion": "a.example",
-        "addresses": {"vrack": VRACK["pve1"], "public": PUBLIC["pve1"]},
+    config = load_config(data)
+    assert config.nodes == {"pve1": Member(1, "a.example"), "pve2": Member(2, "pve2")}
+    assert {name: addresses["pve1"] for name, addresses in config.networks.items()} == {
+        "vrack": VRACK["pve1"],
+        "public": PUBLIC["pve1"],
     }
-    assert cluster["nodes"]["pve2"]["minion"] == "pve2"
-    assert cluster["layouts"]["degraded"]["links"] == {
-        0: {"network": "public", "options": {}},
-        1: {
-            "network": "vrack",
-            "options": {
-                "knet_link_priority": "10",
-                "knet_ping_interval": "200",
-                "knet_ping_timeout": "400",
-                "knet_ping_precision": "1",
-                "knet_pong_count": "1",
-                "knet_transport": "udp",
-                "mcastport": "6000",
-            },
-        },
+    options = {
+        "knet_link_priority": "10",
+        "knet_ping_interval": "200",
+        "knet_ping_timeout": "400",
+        "knet_ping_precision": "1",
+        "knet_pong_count": "1",
+        "knet_transport": "udp",
+        "mcastport": "6000",
     }
-    assert cluster["skip"] == ["pve2"]
-    assert cluster["fast_ping"] == {"ping_interval": 300, "ping_timeout": 600}
-    assert cluster["firewall"] == {"management": None, "ssh": "peers"}
+    assert config.layouts["degraded"].links == {
+        0: Link("public", config.networks["public"]),
+        1: Link("vrack", config.networks["vrack"], options),
+    }
+    assert config.skip == ("pve2",)
+    assert config.fast_ping == {"ping_interval": 300, "ping_timeout": 600}
+    assert config.firewall == FirewallPolicy(None, "peers")
+
+
+def test_another_minion_id_is_in_every_layout_of_a_copy():
+    config = load_config(pillar())
+    changed = config.with_minion("pve1", "a.example")
+    for name in ("nominal", "degraded", "avoid-vrack-via-public"):
+        assert changed.get_layout(name).minion("pve1") == "a.example"
+        assert config.get_layout(name).minion("pve1") == "pve1"
+    assert changed.raw_pillar == pillar()
 
 
 def test_load_of_the_firewall():
     given = {"management": ["192.0.2.9/24", "2001:db8::7/128", "203.0.113.5"]}
-    assert schema.load(masked(pillar() | {"firewall": given}))["firewall"] == {
-        "management": ["192.0.2.0/24", "2001:db8::7", "203.0.113.5"],
-        "ssh": "peers",
-    }
-    loaded = schema.load(pillar() | {"firewall": {"ssh": "open"}})
-    assert loaded["firewall"] == {"management": None, "ssh": "open"}
+    firewall = load_config(masked(pillar() | {"firewall": given})).firewall
+    assert firewall == FirewallPolicy(["192.0.2.0/24", "2001:db8::7", "203.0.113.5"], "peers")
+    assert load_config(pillar() | {"firewall": {"ssh": "open"}}).firewall == FirewallPolicy(None, "open")
 
 
 @pytest.mark.parametrize(
-    "given, loaded", [(None, {"ping_interval": 200, "ping_timeout": 400}), (False, {}), ({}, {})]
+    "given, timers", [(None, {"ping_interval": 200, "ping_timeout": 400}), (False, {}), ({}, {})]
 )
-def test_fast_ping_has_a_default_and_can_be_turned_off(given, loaded):
+def test_fast_ping_has_a_default_and_can_be_turned_off(given, timers):
     data = pillar() if given is None else pillar() | {"fast_ping": given}
-    assert schema.load(data)["fast_ping"] == loaded
+    assert load_config(data).fast_ping == timers
 
 
 def test_resolve_takes_the_wanted_layout():
@@ -171,18 +176,18 @@ def test_resolve_names_the_networks_that_a_layout_leaves(links, primary, left):
     for number, name in enumerate(data["nodes"], 1):
         data["nodes"][name]["addresses"]["storage"] = f"10.77.0.{number}"
     data["layouts"] = {"nominal": row({0: "vrack", 1: "storage"}, "public"), "other": row(links, primary)}
-    loaded = schema.load(data)
-    addresses = schema.networks_of(loaded)
-    found = schema.resolve(loaded, "other").abandoned_addresses
+    config = load_config(data)
+    addresses = config.networks
+    found = config.get_layout("other").abandoned_addresses
     assert {name for name, rows in addresses.items() if {*rows.values()} & {*found}} == left
-    assert schema.resolve(loaded).abandoned_addresses == []
+    assert config.get_layout().abandoned_addresses == []
 
 
 def test_resolve_writes_addresses_in_one_spelling():
     data = pillar()
     data["nodes"]["pve1"]["addresses"]["vrack"] = "FD00:0::1"
     data["nodes"]["pve2"]["addresses"]["vrack"] = "fd00:0:0:0::0002"
-    assert schema.resolve(schema.load(data)).links[0].addresses == {
+    assert load_config(data).get_layout().links[0].addresses == {
         "pve1": "fd00::1",
         "pve2": "fd00::2",
     }

@@ -6,6 +6,7 @@ import datetime
 import pytest
 from pve_corosync.findings import errors
 from pve_corosync.pillar import schema
+from pve_corosync.pillar.config import load_config
 
 from tests.support.rules_world import pillar, problems
 
@@ -106,10 +107,9 @@ def told(pillar):
         assert item["code"] and item["text"] and str(item["data"]["place"]).startswith("corosync"), item
     if errors(found):
         with pytest.raises(schema.LayoutError):
-            schema.load(pillar)
+            load_config(pillar)
     else:
-        for name in schema.load(pillar)["layouts"]:
-            schema.resolve(schema.load(pillar), name)
+        assert load_config(pillar).get_layout().links
     return found
 
 
@@ -163,7 +163,7 @@ LONG = "x" * 1_000_000
 )
 def test_a_pillar_with_any_text_has_a_short_error(change):
     with pytest.raises(schema.LayoutError) as caught:
-        schema.load(pillar() | change)
+        load_config(pillar() | change)
     assert 0 < len(caught.value.findings) <= 21
     assert len(str(caught.value)) < 25_000 and len(repr(caught.value.findings)) < 100_000
 
@@ -173,4 +173,4 @@ def test_a_pillar_that_is_nested_without_end_is_read_to_a_depth():
     for _ in range(900):
         value["a"] = value = {}
     with pytest.raises(schema.LayoutError):
-        schema.load(pillar() | {"nodes": deep})
+        load_config(pillar() | {"nodes": deep})

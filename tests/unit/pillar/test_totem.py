@@ -7,6 +7,7 @@ from pve_corosync import conf
 from pve_corosync.findings import errors
 from pve_corosync.messages import format_message
 from pve_corosync.pillar import schema
+from pve_corosync.pillar.config import load_config
 from pve_corosync.rules import every
 from pve_corosync.run.request import build_request
 from pve_corosync.verification import checklist
@@ -22,7 +23,7 @@ def wanted(name="nominal", nodes=2, layout=None, **cluster):
     given = pillar(nodes) | cluster
     given["layouts"] = copy.deepcopy(given["layouts"])
     given["layouts"]["degraded"].update(layout or {})
-    return schema.resolve(schema.load(given), name)
+    return load_config(given).get_layout(name)
 
 
 @pytest.mark.parametrize("value", [999, 300001, "x", None, True, -1, "²"])
@@ -141,7 +142,7 @@ def test_optional_is_yes_or_no():
     given = pillar()
     given["layouts"]["nominal"]["links"][0]["optional"] = "maybe"
     with pytest.raises(schema.LayoutError, match="true or false"):
-        schema.load(given)
+        load_config(given)
 
 
 @pytest.mark.parametrize(
@@ -153,9 +154,9 @@ def test_pongs_leave_a_ping_timeout_with_which_corosync_starts(pongs, token, mos
     given = pillar()
     given["layouts"]["nominal"]["links"][0]["pong_count"] = pongs
     given |= {"token": token} if token else {}
-    findings, loaded = schema.check(given)
+    findings, _values = schema.check(given)
     place = "corosync:layouts:nominal:links:0:pong_count"
     row = {"place": place, "allowed": f"1 to {most}", "value": pongs}
     assert [(item["severity"], item["data"]) for item in findings] == ([("warning", row)] if most else [])
-    options = loaded["layouts"]["nominal"]["links"][0]["options"]
+    options = load_config(given).layouts["nominal"].links[0].options
     assert options["knet_pong_count"] == str(most or pongs)

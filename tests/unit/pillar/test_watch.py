@@ -1,7 +1,7 @@
 """The pillar `corosync:watch`: defaults, and every problem at once with its place."""
 
 import pytest
-from pve_corosync.pillar import schema
+from pve_corosync.pillar.config import WatchPolicy, load_config
 
 from tests.support.rules_world import problems
 from tests.support.simulated_cluster import pillar
@@ -9,22 +9,22 @@ from tests.support.simulated_cluster import pillar
 DEFAULTS = {"failover": None, "home": "ask", "hold": 5, "primary_hold": 30, "healthy_for": 600, "at_most": 3}
 
 
-def loaded(watch):
-    return schema.load(pillar() | {"watch": watch})["watch"]
+def load_policy(watch):
+    return load_config(pillar() | {"watch": watch}).watch
 
 
 @pytest.mark.parametrize("off", [None, False])
 def test_without_the_key_nothing_is_watched(off):
-    assert loaded(off) is None and schema.load(pillar())["watch"] is None
+    assert load_policy(off) is None and load_config(pillar()).watch is None
 
 
 def test_an_empty_one_only_tells():
-    assert loaded({}) == DEFAULTS
+    assert load_policy({}) == WatchPolicy(**DEFAULTS)
 
 
 def test_what_is_given_is_taken():
     given = {"failover": "degraded", "home": "auto", "hold": "7", "at_most": 1}
-    assert loaded(given) == DEFAULTS | given | {"hold": 7}
+    assert load_policy(given) == WatchPolicy(**DEFAULTS | given | {"hold": 7})
 
 
 @pytest.mark.parametrize(

@@ -3,6 +3,7 @@
 import pytest
 from pve_corosync import commands, render
 from pve_corosync.findings import finding, found, refusal
+from pve_corosync.pillar.config import WatchPolicy
 from pve_corosync.render import progress, tables
 from pve_corosync.watch import summary
 from pve_corosync.watch.state import State
@@ -237,7 +238,7 @@ def test_progress_and_answers():
 
 def test_the_watch_shows_what_it_did_last_and_whether_it_has_looked_at_all():
     """Armed alone says nothing: without the beacon or the reactor nobody would ever look."""
-    policy = {"failover": "degraded", "at_most": 3}
+    policy = WatchPolicy("degraded", "ask", hold=5, primary_hold=30, healthy_for=600, at_most=3)
     state = State()
     report = {"do": "watch", "cluster": "prod", "summary": "armed", "findings": []}
     screen = " ".join(

@@ -18,7 +18,7 @@ pytest.importorskip("salt")
 from pve_corosync import commands
 from pve_corosync.api import arguments
 from pve_corosync.diagnosis import status, verdict
-from pve_corosync.pillar import schema
+from pve_corosync.pillar.config import load_config
 from pve_corosync.render import tables
 from salt.utils import args as salt_args
 
@@ -180,8 +180,8 @@ def printed(number):
     with commands.for_cluster(cluster):
         report = status.judge("prod", pillar, as_cluster(seen), [])
     yield from ((pillar, cluster, line) for line in lines_of(report["verdict"], report["findings"]))
-    loaded = schema.load(pillar)
-    layouts = {name: schema.resolve(loaded, name) for name in loaded["layouts"]}
+    config = load_config(pillar)
+    layouts = dict(config.layouts)
     minions = tuple((name, name) for name in layouts[pillar["layout"]].nodes)
     for console in (commands.Console("pve1"), commands.Console("pve1", minions)):
         judged = verdict.verdict(as_cluster(seen), layouts, pillar["layout"], on_node=console)

@@ -17,6 +17,7 @@ import pve_corosync  # noqa: E402
 import record  # noqa: E402
 from pve_corosync.api import arguments
 from pve_corosync.pillar import schema
+from pve_corosync.pillar.config import load_config
 from pve_corosync.run import probe  # noqa: E402
 from pve_corosync.run.request import (
     build_request,
@@ -147,12 +148,12 @@ def test_a_pillar_that_was_taken_is_not_refused():
     own = pillar()
     own["nodes"]["pve1"]["minion"] = "pve(1)"
     own["layouts"]["degraded"]["links"][0]["port"] = 700
-    findings, cluster = schema.check(own)
+    findings, _values = schema.check(own)
     assert [(item["code"], item["severity"]) for item in findings] == [
         ("pillar-type", "warning"),
         ("option-range", "warning"),
     ]
-    assert cluster["nodes"]["pve1"]["minion"] == "pve(1)" and "'pve(1)'" in findings[0]["remedy"]
+    assert load_config(own).nodes["pve1"].minion == "pve(1)" and "'pve(1)'" in findings[0]["remedy"]
     observed = simulation.Sim({0: "vrack"}, ("pve1", "pve2")).observed()
     tested = probe.fresh(build_request(own, "degraded").layout, as_cluster(observed))
     assert list(tested) == ["1 vrack"]

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 import yaml
-from pve_corosync.pillar import schema
+from pve_corosync.pillar.config import load_config
 
 from tests.support.network_designs import DESIGNS, build_site
 
@@ -51,7 +51,7 @@ def test_the_index_lists_every_page():
 
 def test_the_pillar_of_the_readme_loads():
     (pillar,) = read_yaml_blocks((REPO / "README.md").read_text())
-    assert set(schema.load(pillar["corosync"])["layouts"]) == {"nominal", "degraded"}
+    assert set(load_config(pillar["corosync"]).layouts) == {"nominal", "degraded"}
 
 
 @pytest.mark.parametrize("name", EXAMPLES)

@@ -6,7 +6,8 @@ import re
 
 import yaml
 from pve_corosync.api.settings import SETTINGS
-from pve_corosync.pillar import link_options, schema
+from pve_corosync.pillar import link_options
+from pve_corosync.pillar.config import load_config
 from pve_corosync.pillar.keys import TABLE, WATCH
 from pve_corosync.pillar.validation import Reading
 
@@ -45,7 +46,7 @@ def test_the_example_in_one_file_is_the_one_in_several():
         yaml.safe_load(path.read_text(encoding="utf-8")) for path in (REPO / "pillar/corosync").glob("*.sls")
     ]
     assert example["corosync"] == functools.reduce(merged, files)["corosync"]
-    schema.load(example["corosync"])
+    load_config(example["corosync"])
 
 
 def test_the_table_has_every_option_of_a_link_and_a_reader_for_every_kind():

@@ -28,7 +28,7 @@ def test_failover_reaches_and_returns():
     report = run(backend)
     assert (report["result"], report["retcode"]) == ("reached", 0), report
     assert [item["code"] for item in report["findings"]] == ["link-dead"]
-    assert as_cluster(backend.sim.observed()).in_force(backend.request.layouts()) == ["degraded"]
+    assert as_cluster(backend.sim.observed()).in_force(backend.request.config.layouts) == ["degraded"]
     assert not backend.locks
     assert report["seconds"]["quorate"] < report["seconds"]["total"]
     assert "takes_over" not in backend.calls[0][2]
@@ -38,7 +38,7 @@ def test_failover_reaches_and_returns():
     back = SimulatedCluster(build_request(pillar(), None), backend.sim)
     backend.sim.dead.clear()
     assert run(back)["result"] == "reached"
-    assert as_cluster(backend.sim.observed()).in_force(back.request.layouts()) == ["nominal"]
+    assert as_cluster(backend.sim.observed()).in_force(back.request.config.layouts) == ["nominal"]
     assert not backend.sim.lost
 
 
@@ -97,7 +97,7 @@ def test_a_refused_file_writes_nothing_and_gives_the_locks_back():
     assert step_calls(backend) == []
     assert [call[0] for call in backend.calls] == ["corosync.stage", "corosync.finish"]
     assert not backend.locks
-    assert as_cluster(backend.sim.observed()).in_force(backend.request.layouts()) == ["nominal"]
+    assert as_cluster(backend.sim.observed()).in_force(backend.request.config.layouts) == ["nominal"]
 
 
 @pytest.mark.parametrize("number, dead", [(1, ["vrack"]), (2, ["vrack"]), (3, ["vrack"]), (1, [])])

@@ -146,7 +146,7 @@ def test_a_typed_failback_ends_it():
     backend, _ = failed_over()
     home = again(backend, build_request(pillar()))
     assert run(home)["result"] == "reached"
-    assert pinned_layout.get_planned_failover(home.request.loaded, as_cluster(home.gather()[0])) is None
+    assert pinned_layout.get_planned_failover(home.request.config, as_cluster(home.gather()[0])) is None
     assert home.reached["pve1"]["until"] is None
 
 
@@ -177,8 +177,8 @@ def test_the_report_of_the_run_has_both():
 
 
 def look(backend, now=None):
-    loaded, observed = backend.request.loaded, backend.gather()[0]
-    return verdict.of_request(backend.request, as_cluster(observed), now=now), loaded, observed
+    config, observed = backend.request.config, backend.gather()[0]
+    return verdict.of_request(backend.request, as_cluster(observed), now=now), config, observed
 
 
 def test_the_verdict_says_until_when_and_why_and_afterwards_how_to_go_back():
@@ -220,7 +220,7 @@ def test_status_and_metrics():
         "offset": timespec.get_utc_offset(until),
         "why": 'a "b"',
     }
-    layouts = backend.request.layouts()
+    layouts = backend.request.config.layouts
     facts = observed.answered["pve1"].facts
 
     def text(now):
@@ -232,7 +232,7 @@ def test_status_and_metrics():
 
 def test_highstate_shows_both():
     backend, _ = failed_over()
-    away = pinned_layout.find_pin(backend.request.loaded, as_cluster(backend.gather()[0]))
+    away = pinned_layout.find_pin(backend.request.config, as_cluster(backend.gather()[0]))
     lines = " ".join(states.format_pinned_layout(away.to_dict() | {"command": "x"}))
     assert WHY in lines and "until" in lines
 

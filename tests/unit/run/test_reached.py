@@ -13,11 +13,11 @@ PUBLIC_FIRST = {0: "public", 1: "vrack"}
 
 
 def held(backend):
-    return pinned_layout.get_enforced_layout(backend.request.loaded, as_cluster(backend.gather()[0]))
+    return pinned_layout.get_enforced_layout(backend.request.config, as_cluster(backend.gather()[0]))
 
 
 def active(backend):
-    return as_cluster(backend.sim.observed()).in_force(backend.request.layouts())
+    return as_cluster(backend.sim.observed()).in_force(backend.request.config.layouts)
 
 
 def again(backend, layout=None, **how):
@@ -45,7 +45,7 @@ def test_a_pillar_that_names_the_failover_layout_for_a_time_is_noted():
     backend = cluster()
     run(backend)
     named = again(backend)
-    named.request = build_request(named.request.pillar | {"layout": "degraded"})
+    named.request = build_request(named.request.config.raw_pillar | {"layout": "degraded"})
     assert run(named)["result"] == "already" and named.reached["pve1"]["wanted"] == "degraded"
     assert named.reached["pve1"]["run"] == backend.jid, "it is there since that run"
     assert held(again(named)) == "nominal"
@@ -90,7 +90,7 @@ def test_a_run_that_was_undone_leaves_the_cluster_as_it_was_noted_before():
     undone = 0
     for number in range(1, 6):
         backend = cluster("nominal", dead=(), links=PUBLIC_FIRST)
-        first = pinned_layout.build_record(backend.request.loaded, "degraded", 5, "somebody", "r0", None) | {
+        first = pinned_layout.build_record(backend.request.config, "degraded", 5, "somebody", "r0", None) | {
             "since": 7.0,
             "time": 7.0,
         }

@@ -107,7 +107,7 @@ def test_a_rehearsal_proves_nothing_of_a_layout_that_was_changed_since(change):
 
 
 def probe_failovers(backend):
-    return rehearsal.probe_failovers(build_request(backend.request.pillar), backend)
+    return rehearsal.probe_failovers(build_request(backend.request.config.raw_pillar), backend)
 
 
 def test_without_a_layout_the_failover_is_rehearsed():

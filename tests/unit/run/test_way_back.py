@@ -27,7 +27,7 @@ def homeward(cuts=(), back=True):
 
 
 def in_force(backend):
-    return as_cluster(backend.sim.observed()).in_force(backend.request.layouts())
+    return as_cluster(backend.sim.observed()).in_force(backend.request.config.layouts)
 
 
 def quorate(backend):

@@ -14,6 +14,7 @@ import json
 import random
 
 import pytest
+from pve_corosync.pillar.config import WatchPolicy
 from pve_corosync.watch import watch
 from pve_corosync.watch.state import State
 
@@ -204,7 +205,7 @@ class Day:
             return
         decision, self.state = watch.decide(
             as_watched(self.seen()),
-            self.policy,
+            WatchPolicy(**self.policy),
             self.layouts,
             self.home,
             self.kept(),

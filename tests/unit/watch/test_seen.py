@@ -5,6 +5,7 @@ import copy
 import pytest
 from pve_corosync.cluster import answers
 from pve_corosync.cluster.responses import decode_cluster
+from pve_corosync.pillar.config import WatchPolicy
 from pve_corosync.watch import snapshot, watch
 from pve_corosync.watch.state import State
 
@@ -43,7 +44,7 @@ def look(rows):
     known, facts = snapshot.parse_responses(MINIONS, events)
     cluster = decode_cluster(MINIONS, facts)[0]
     seen = snapshot.build_snapshot(LAYOUTS, ["nominal"], list(NODES), cluster).with_status(known)
-    watch.decide(seen, POLICY, LAYOUTS, "nominal", State(), 1_800_000_000.0)
+    watch.decide(seen, WatchPolicy(**POLICY), LAYOUTS, "nominal", State(), 1_800_000_000.0)
     good = {name: {"return": row["look"]} for name, row in GOOD.items()}
     snapshot.refresh_status(MINIONS, known, good)
     bad = {name: {"return": row.get("look") if isinstance(row, dict) else row} for name, row in rows.items()}

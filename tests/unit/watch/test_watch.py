@@ -8,6 +8,7 @@ from pve_corosync import render
 from pve_corosync.diagnosis import status
 from pve_corosync.findings import CODES
 from pve_corosync.fleet import fleet
+from pve_corosync.pillar.config import WatchPolicy
 from pve_corosync.render import tables
 from pve_corosync.watch import summary, watch
 from pve_corosync.watch.state import State
@@ -342,7 +343,7 @@ def test_home_may_be_asked_for_with_the_command():
     assert (decision["do"], decision["code"]) == ("nothing", "watch-home-ready")
     assert decision["remedy"] == "salt-run corosync.failback"
     kept = State.from_dict(made.state | {"said": decision | {"time": 7}})
-    told = summary.build_watch_status(made.policy, kept, 10)["last_check"]
+    told = summary.build_watch_status(WatchPolicy(**made.policy), kept, 10)["last_check"]
     assert told.endswith(f"{decision['text']} -> salt-run corosync.failback"), told
 
 

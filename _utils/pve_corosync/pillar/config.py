@@ -1,0 +1,183 @@
+"""The typed configuration of one cluster, parsed from the pillar `corosync`. Pure."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field, replace
+from typing import Any, Literal
+
+from pve_corosync.findings import Finding, errors, found
+from pve_corosync.pillar import derived_layouts, schema
+from pve_corosync.pillar.derived_layouts import Layouts
+from pve_corosync.pillar.layout import Layout, Link, Member, QuorumDevice
+from pve_corosync.pillar.link_options import FastPing
+from pve_corosync.pillar.validation import networks_of
+
+
+@dataclass(frozen=True)
+class WatchPolicy:
+    """The pillar's ``watch``. Its fields, in this order, are the keys of ``watch.policy`` in a report."""
+
+    failover: str | None  #: the layout to fail over to, or ``auto``; None if the watch only reports
+    home: Literal["ask", "auto"]  #: whether the failback is automatic
+    hold: int  #: seconds that a link must be down before a failover
+    primary_hold: int  #: the same if there is quorum, and only the primary network is down
+    healthy_for: int  #: seconds that the network must be stable before the failback
+    at_most: int  #: failovers in 24 hours
+
+
+@dataclass(frozen=True)
+class FirewallPolicy:
+    """The pillar's ``firewall``."""
+
+    #: the addresses and CIDRs that may use SSH besides the nodes; None leaves SSH unrestricted.
+    management: list[str] | None
+    ssh: Literal["peers", "open"]
+
+
+@dataclass(frozen=True)
+class ClusterConfig:
+    """A valid pillar, with its defaults applied and its layouts resolved.
+
+    All readers of a configuration get the same layouts: change one with ``dataclasses.replace`` only.
+    """
+
+    cluster_name: str
+    nodes: dict[str, Member]
+    networks: dict[str, dict[str, str]]  #: ``{network: {node: IP}}``
+    layouts: Layouts
+    default_layout: str  #: the pillar's ``layout``: the target of a failback
+    skip: tuple[str, ...]  #: nodes that every command skips
+    fast_ping: FastPing
+    firewall: FirewallPolicy
+    watch: WatchPolicy | None  #: None if the cluster is not watched
+    device: QuorumDevice | Literal[False] | None  #: None leaves the device unchanged, False means no device
+    #: the pillar as it was given, to send to a node; a node of another release parses it itself.
+    raw_pillar: dict[str, Any] = field(compare=False, repr=False)
+
+    def get_layout(self, name: str | None = None) -> Layout:
+        """Return a defined or derived layout; by default the pillar's.
+
+        :raises schema.LayoutError: unknown layout.
+        """
+        name = self.default_layout if name is None else name
+        if name in self.layouts:
+            return self.layouts[name]
+        name = str(name)
+        base = self.layouts[self.default_layout]
+        if layout := derived_layouts.derive_named(base, name):
+            return layout
+        allowed = sorted(self.layouts)
+        if name.startswith(derived_layouts.PREFIX):
+            allowed += derived_layouts.list_names(base, like=name)
+        raise schema.LayoutError([found("layout-unknown", value=name, allowed=allowed)])
+
+    def with_minion(self, node: str, minion: str) -> ClusterConfig:
+        """Return a copy in which a node has another minion id."""
+        nodes = self.nodes | {node: replace(self.nodes[node], minion=minion)}
+        layouts = {name: replace(layout, nodes=nodes) for name, layout in self.layouts.items()}
+        return replace(self, nodes=nodes, layouts=Layouts(layouts, self.default_layout))
+
+
+@dataclass(frozen=True)
+class ParsedPillar:
+    """A pillar that may be invalid, for commands that also work then."""
+
+    config: ClusterConfig | None  #: None if there are errors
+    errors: list[Finding]
+
+    def require_config(self) -> ClusterConfig:
+        """Return the configuration.
+
+        :raises schema.LayoutError: the pillar has errors.
+        """
+        if self.config is None:
+            raise schema.LayoutError(self.errors)
+        return self.config
+
+
+def parse_pillar(pillar: Any) -> ParsedPillar:
+    """Parse the value of the pillar key ``corosync`` into a configuration, or else its errors."""
+    findings, values = schema.check(schema.plain(pillar))
+    if refused := errors(findings):
+        return ParsedPillar(None, refused)
+    return ParsedPillar(_build_config(values, pillar), [])
+
+
+def load_config(pillar: Any) -> ClusterConfig:
+    """Parse the value of the pillar key ``corosync``.
+
+    :raises schema.LayoutError: the pillar has errors.
+    """
+    return parse_pillar(pillar).require_config()
+
+
+def _build_config(values: dict[str, Any], raw_pillar: dict[str, Any]) -> ClusterConfig:
+    """Build the configuration from the values that ``schema.check`` accepted."""
+    shared = Layout(
+        cluster_name=values["cluster_name"],
+        nodes={name: Member(row["nodeid"], row["minion"]) for name, row in values["nodes"].items()},
+        networks=networks_of(values),
+        totem=_build_base_totem(values),
+        device=values["device"] and QuorumDevice(**values["device"]),
+        keeps_certificates=values["certificates"] == "keep",
+    )
+    default = values["layouts"][values["layout"]]
+    layouts = {name: _resolve_layout(shared, row, default) for name, row in values["layouts"].items()}
+    return ClusterConfig(
+        cluster_name=shared.cluster_name,
+        nodes=shared.nodes,
+        networks=shared.networks,
+        layouts=Layouts(layouts, values["layout"]),
+        default_layout=values["layout"],
+        skip=tuple(values["skip"]),
+        fast_ping=values["fast_ping"],
+        firewall=FirewallPolicy(**values["firewall"]),
+        watch=values["watch"] and WatchPolicy(**values["watch"]),
+        device=shared.device,
+        raw_pillar=raw_pillar,
+    )
+
+
+def _build_base_totem(values: dict[str, Any]) -> dict[str, str | None]:
+    """Return the cluster's totem settings, with None for each key that only layouts set."""
+    unset: dict[str, str | None] = dict.fromkeys(values["totem"])
+    for row in values["layouts"].values():
+        unset |= dict.fromkeys(row["totem"])
+    return unset | values["totem"]
+
+
+def _resolve_layout(shared: Layout, row: dict[str, Any], default: dict[str, Any]) -> Layout:
+    """Return one layout with the addresses of all nodes.
+
+    :param shared: the fields that all layouts have in common.
+    :param row: the values of this layout. :param default: those of the pillar's layout.
+    """
+    networks = shared.networks
+    links = {
+        number: Link(link["network"], networks[link["network"]], link["options"], bool(link.get("optional")))
+        for number, link in sorted(row["links"].items())
+    }
+    abandoned: list[str] = []
+    for network in _list_abandoned_networks(row, default):
+        abandoned += networks[network].values()
+    return replace(
+        shared,
+        name=row["name"],
+        links=links,
+        primary=row["primary"],
+        totem=shared.totem | row["totem"],
+        abandoned_addresses=abandoned,
+    )
+
+
+def _list_abandoned_networks(row: dict[str, Any], default: dict[str, Any]) -> list[str]:
+    """Return the networks that the pillar's layout relies on, and another layout abandons.
+
+    These are its primary network, that of its first link, and those on which the other layout has no link.
+    """
+    if row is default:
+        return []
+    first = default["links"][min(default["links"])]["network"]
+    before = {default["primary"], *(link["network"] for link in default["links"].values())}
+    after = {link["network"] for link in row["links"].values()} - {default["primary"], first}
+    return sorted(before - after - {row["primary"]})
