@@ -1,6 +1,6 @@
 """What a Salt master offers to the files of the runner ``corosync``: client, event bus, keys, pillar, files.
 
-The part of ``ports`` that needs Salt's own code; only a runner imports it.
+The part of ``adapters`` that needs Salt's own code; only a runner imports it.
 """
 
 from __future__ import annotations

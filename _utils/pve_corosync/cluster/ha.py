@@ -12,11 +12,13 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
-from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.messages import format_message
 from pve_corosync.texts import split_lines
+
+if TYPE_CHECKING:
+    from pve_corosync.cluster.cluster import Cluster
 
 #: seconds without quorum after which an armed node may reset itself.
 FENCE_AFTER = 60

@@ -48,7 +48,7 @@ def apply(
 
     :param back: roll back where the run ends with less quorum than it began with.
     :param confirm: seconds in which the run is to be confirmed after its last step, or the nodes roll back.
-    :param seen: what ``ports.gather`` returned a moment ago, if that is known: the first look is this.
+    :param seen: what ``backend.gather`` returned a moment ago, if that is known: the first look is this.
     :param about: more for the first line of the journal.
     """
     run = LayoutRun(request, backend, jid, str(about.get("by") or ""))

@@ -48,7 +48,7 @@ def run_failover(
 
     :param command: the command line that resumes the run if it stops.
     :param replication_timeout: seconds to wait for one replication job.
-    :param observation: a fresh result of ``ports.gather`` to start from, if there is one.
+    :param observation: a fresh result of ``backend.gather`` to start from, if there is one.
     :param journal_fields: extra fields for the first line of the journal.
     """
     run = Phases(request, backend, screen, command, replication_timeout, observation, **journal_fields)
