@@ -68,12 +68,13 @@ def facts(address: Line | None = None) -> dict:
     "2027-11-18T10:00:00Z", "days_left": int, "fingerprint": "AA:BB:…", "covers_name": bool,
     "covers_address": bool} | None, "damaged": text, "foreign": bool, "kept": {"reason", "faults"} | None,
     "host_key": {"type", "fingerprint"} | None, "known_hosts": {node: {"present", "ok", "fingerprints",
-    "why"}}, "faults": [text], "to_update": [text], "problems": [text]}``.
+    "why"}}, "faults": [text], "to_update": [text], "problems": [text], "host_key_problems": [text]}``.
 
     ``damaged`` is the reason why the file is not a certificate. ``faults`` lists the problems of the
-    certificate, ``to_update`` those that ``pve_certs.update`` can repair, and ``problems`` all of them. A
-    certificate is ``foreign`` if the cluster's CA did not issue it. It is never replaced by default, so
-    its faults are listed under ``kept``. The fingerprint is the SHA-256 one that Proxmox VE shows.
+    certificate, ``host_key_problems`` the others, ``problems`` all of them, and ``to_update`` those that
+    ``pve_certs.update`` can repair. A certificate is ``foreign`` if the cluster's CA did not issue it. It
+    is never replaced by default, so its faults are listed under ``kept``. The fingerprint is the SHA-256
+    one that Proxmox VE shows.
 
     CLI Example:
 
@@ -96,12 +97,13 @@ def facts(address: Line | None = None) -> dict:
         for peer, name in names.items()
     }
     wrong = {peer: entry["why"] for peer, entry in known.items() if not entry["ok"]}
-    problems = certificates.format_problems(faults)
+    problems = [f"certificate: {text}" for text in faults]
     to_update = list(problems)
     if node in wrong:  # another node's file is that node's part
         to_update.append(wrong[node])
+    host_key_problems = list(wrong.values())
     if own is None:
-        problems.append(f"host key: {HOST_KEY} does not exist or is no key")
+        host_key_problems.insert(0, f"host key: {HOST_KEY} does not exist or is no key")
     answer = {
         "node": node,
         "address": address,
@@ -113,7 +115,8 @@ def facts(address: Line | None = None) -> dict:
         "known_hosts": known,
         "faults": faults,
         "to_update": to_update,
-        "problems": problems + list(wrong.values()),
+        "problems": problems + host_key_problems,
+        "host_key_problems": host_key_problems,
     }
     return certificates.accept_kept(answer, keep=False)
 

@@ -16,6 +16,7 @@ def exit_facts(node):
         "certificates": {
             "problems": [],
             "faults": [],
+            "host_key_problems": [],
             "host_key": {"fingerprint": f"key of {node}"},
             "known_hosts": known,
         },

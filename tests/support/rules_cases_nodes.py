@@ -188,6 +188,7 @@ def a_run_that_nobody_has_confirmed(goal, world):
 @breaks("error disk-full", data={"node": "pve2"})
 def disk_full(goal, world):
     world["nodes"]["pve2"]["disk"] = "/etc/corosync: No space left on device"
+    world["nodes"]["pve2"]["disk_folder"] = "/etc/corosync"
 
 
 @breaks("error authkey-missing", data={"node": "pve2"})

@@ -568,7 +568,8 @@ class SimulatedCluster:
             "certificate": {"sans": sans, "covers_name": True, "days_left": 700},
             "foreign": name in self.foreign,
             "faults": faults,
-            "problems": certificates.format_problems(faults),
+            "problems": [f"certificate: {text}" for text in faults],
+            "host_key_problems": [],
         }
         found = certificates.accept_kept(found, keep=False)
         return found | {"host_key": {"fingerprint": f"key of {name}"}, "known_hosts": known}

@@ -535,6 +535,7 @@ class Sim:
             "busy": None,
             "routes": me.routes,
             "disk": "/etc/corosync: No space left on device" if me.full else "",
+            "disk_folder": "/etc/corosync" if me.full else "",
             "problems": [],
         }
 

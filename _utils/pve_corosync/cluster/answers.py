@@ -228,7 +228,7 @@ SERVERS = {
 PINGS = {text: maybe(flag)}
 #: facts as ``corosync.facts`` returns them; what could not be read is None there.
 _FACTS = {
-    "node minion pillar refused disk gateway": text,
+    "node minion pillar refused disk disk_folder gateway": text,
     "time": number,
     "corosync": {"version state": text, "encrypts": flag},
     "local cluster_file": COPY,
@@ -277,7 +277,7 @@ JOB = {"enabled!": flag, "target! state!": text, "fail_count!": COUNT, "last_syn
 HOST_KEY = {"present! ok!": flag, "why!": text, "fingerprints": TEXTS}
 #: what ``corosync.exit_facts`` returns; a part that could not be read is None there, and why is in problems.
 CERTIFICATES = {
-    "problems! faults": TEXTS,
+    "problems! faults host_key_problems": TEXTS,
     "host_key": {"fingerprint": text},
     "known_hosts!": {text: HOST_KEY},
 }

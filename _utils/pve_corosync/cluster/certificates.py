@@ -59,11 +59,9 @@ def accept_kept(answer: Answer, keep: bool) -> Answer:
     reason = find_keep_reason(answer, keep)
     if not faults or not reason:
         return answer
-    accepted = set(format_problems(faults))
-    remaining = {
-        key: [text for text in answer.get(key, ()) if text not in accepted]
-        for key in ("problems", "to_update")
-    }
+    problems = answer["host_key_problems"]
+    to_update = [text for text in answer.get("to_update", ()) if text in problems]
+    remaining = {"problems": problems, "to_update": to_update}
     return answer | remaining | {"faults": [], "kept": {"reason": reason, "faults": faults}}
 
 
@@ -74,8 +72,3 @@ def accept_all_kept(cluster: Cluster, keep: bool) -> Cluster:
         if answer := node.exit.get("certificates"):
             nodes.append(node.with_facts(exit=node.exit | {"certificates": accept_kept(answer, keep)}))
     return cluster.with_nodes(*nodes)
-
-
-def format_problems(faults: list[str]) -> list[str]:
-    """Return the faults of a certificate as they appear among the problems of a node."""
-    return [f"certificate: {text}" for text in faults]

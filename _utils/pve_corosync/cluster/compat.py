@@ -1,8 +1,8 @@
 """Compatibility with earlier releases: their responses and stored data are converted as they are read.
 
 Every published state is a release: f11903f, 74b1a18, 2ead78c, cbbb383, 4a41133, 06d0202, d549978, 196f9fa,
-00eaaa4f and 05c8d87c. ``tests/compat`` records what they promised and stored. Some compatibility code must
-live elsewhere:
+00eaaa4f, 05c8d87c and 39979bbb. ``tests/compat`` records what they promised and stored. This is the only
+module that matches their sentences. Some compatibility code must live elsewhere:
 
 - ``node.upgrade``: a process with old code in memory imports it by that name;
 - ``node.systemd_timer``, ``corosync.go_back``, ``pve_firewall``: the commands of timers still armed;
@@ -60,8 +60,10 @@ def convert_facts(answer: dict[str, Any]) -> dict[str, Any]:
     """Return a node's facts in the current form.
 
     Up to 4a41133 only the version shows whether corosync encrypts by default: it does after 3.1.10
-    (totem_get_crypto).
+    (totem_get_crypto). Up to 39979bbb only the text of ``disk`` has the folder.
     """
+    if answer.get("disk") and not answer.get("disk_folder"):
+        answer = answer | {"disk_folder": answer["disk"].partition(":")[0]}
     corosync = answer.get("corosync")
     if not corosync or "encrypts" in corosync:
         return answer
@@ -89,8 +91,17 @@ def derive_fates(listed: dict[str, list[str]], own: dict[str, tuple[str, str]]) 
 
 
 def convert_certificates(answer: dict[str, Any]) -> dict[str, Any]:
-    """Return a node's certificate check in the current form. Up to 4a41133 all problems are in one list."""
-    return answer if answer.get("faults") is not None else answer | {"faults": answer["problems"]}
+    """Return a node's certificate check in the current form.
+
+    Up to 4a41133 all problems are in one list. Up to 39979bbb only their texts show which are about the
+    certificate.
+    """
+    if answer.get("faults") is None:
+        answer = answer | {"faults": answer["problems"]}
+    if answer.get("host_key_problems") is not None:
+        return answer
+    faults = {f"certificate: {text}" for text in answer["faults"]}
+    return answer | {"host_key_problems": [text for text in answer["problems"] if text not in faults]}
 
 
 def restore_keys(nodes: Iterable[dict[str, Any]]) -> None:

@@ -56,7 +56,7 @@ def gather_facts(minion: str | None, timeout: float = daemon.TIMEOUT, quick: boo
     report["gateway"] = system.default_interface(routes)
     report["servers"] = _describe_servers(node, rows, routes) if node.mounted else None
     report["refused"] = _find_refusal(node)
-    report["disk"] = files.why_no_room(map(files.path, files.WRITTEN))
+    report["disk_folder"], report["disk"] = files.find_unwritable(map(files.path, files.WRITTEN))
     report["noout"] = ceph.read_undo_record()
     report["damaged"] = _find_damaged()
     return report

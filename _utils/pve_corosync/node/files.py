@@ -192,8 +192,8 @@ def try_disk(folder: str, size: int) -> None:
         raise OSError(exc.errno, exc.strerror, folder) from exc
 
 
-def why_no_room(folders: Iterable[str]) -> str:
-    """Return why one of these directories takes no file, "" if its file system reports nothing.
+def find_unwritable(folders: Iterable[str]) -> tuple[str, str]:
+    """Return the first directory on a full or read-only file system, and its error; both "" if there is none.
 
     Unlike :func:`try_disk` this writes nothing.
     """
@@ -201,10 +201,10 @@ def why_no_room(folders: Iterable[str]) -> str:
         there = next(parent for parent in [folder, *folder.parents] if parent.is_dir())
         state = os.statvfs(there)
         if state.f_flag & os.ST_RDONLY:
-            return f"{folder}: {os.strerror(errno.EROFS)}"
+            return str(folder), f"{folder}: {os.strerror(errno.EROFS)}"
         if state.f_bfree * state.f_frsize < ROOM or state.f_files and not state.f_ffree:
-            return f"{folder}: {os.strerror(errno.ENOSPC)}"
-    return ""
+            return str(folder), f"{folder}: {os.strerror(errno.ENOSPC)}"
+    return "", ""
 
 
 def _remove_left(folder: str, name: str) -> None:

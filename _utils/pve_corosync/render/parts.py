@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 
 from pve_corosync import commands
 from pve_corosync.findings import SEVERITIES, VERDICTS, errors, refusal
@@ -148,25 +148,35 @@ def format_diffs(report: Report) -> list[Block]:
 
 def collect_diffs(report: Report) -> dict[str, str]:
     """Return the planned or applied diffs: of the links, or else of /etc/hosts and datacenter.cfg."""
+    if diffs := report.get("diffs"):
+        return group_diffs(diffs)
     changes = report.get("changes", {})
     hosts = changes.get("diffs") or {}
     file_diffs = {f"/etc/hosts of {node}": diff for node, diff in hosts.items()}
     if datacenter := changes.get("datacenter"):
         file_diffs["datacenter.cfg of the cluster"] = datacenter
-    return group_diffs(report.get("diffs") or file_diffs)
+    return _group_by_body(sorted(file_diffs.items()))
 
 
 def group_diffs(diffs: Mapping[str, str]) -> dict[str, str]:
-    """Group identical diffs: return ``{places: diff}``, with each diff once.
+    """Group identical diffs of corosync.conf: return ``{files: diff}``, with each diff once.
 
-    :param diffs: ``{place: unified diff}``; a place is a node, ``cluster``, or ``FILE of NODE``.
+    :param diffs: ``{node or "cluster": unified diff}``.
     """
+    by_file = {
+        "the cluster file" if place == "cluster" else f"the local file of {place}": text
+        for place, text in sorted(diffs.items())
+    }
+    return _group_by_body(by_file.items())
+
+
+def _group_by_body(diffs: Iterable[tuple[str, str]]) -> dict[str, str]:
+    """Return ``{files: diff}`` from ``(file, diff)`` pairs, with each diff once and without its header."""
     by_body: dict[str, list[str]] = {}
-    for place, text in sorted(diffs.items()):
+    for file, text in diffs:
         body = "\n".join(row for row in split_lines(text) if not row.startswith(("--- ", "+++ ")))
-        file = "the cluster file" if place == "cluster" else f"the local file of {place}"
-        by_body.setdefault(body, []).append(place if " of " in place else file)
-    return {", ".join(places): body for body, places in by_body.items()}
+        by_body.setdefault(body, []).append(file)
+    return {", ".join(files): body for body, files in by_body.items()}
 
 
 def format_failure(text: str, report: Report, again: str) -> Block:

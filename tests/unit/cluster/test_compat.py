@@ -1,7 +1,7 @@
 """cluster.compat: what earlier releases take and answer; tests/functional has whole nodes of them."""
 
 import pytest
-from pve_corosync.cluster import compat
+from pve_corosync.cluster import certificates, compat
 
 FIRST, SECOND, TODAY = {"local"}, {"local", "code"}, {"local", "code", "reached"}
 BACK = {"layout": "nominal"}
@@ -52,3 +52,31 @@ def test_a_key_that_an_older_node_reports_is_in_all_copies():
     ]
     compat.restore_keys(nodes)
     assert [node["local"]["text"] for node in nodes] == [open_one, open_one]
+
+
+@pytest.mark.parametrize(
+    "facts, folder",
+    [
+        ({"disk": "/etc/corosync: No space left on device"}, "/etc/corosync"),
+        ({"disk": "no room: none at all", "disk_folder": "/var/lib"}, "/var/lib"),
+        ({"disk": ""}, None),
+    ],
+)
+def test_the_full_folder_is_read_from_the_text_only_for_an_older_node(facts, folder):
+    assert compat.convert_facts(facts).get("disk_folder") == folder
+
+
+@pytest.mark.parametrize(
+    "reported",
+    [
+        {"problems": ["certificate: it lacks the name", "no host key"]},
+        {"problems": ["in other words", "no host key"], "host_key_problems": ["no host key"]},
+    ],
+    ids=["older node", "reworded"],
+)
+def test_a_kept_certificate_leaves_the_problems_of_the_host_keys(reported):
+    answer = reported | {"certificate": {"days_left": 9}, "foreign": True, "faults": ["it lacks the name"]}
+    answer["to_update"] = answer["problems"]
+    accepted = certificates.accept_kept(compat.convert_certificates(answer), keep=False)
+    assert accepted["problems"] == accepted["to_update"] == ["no host key"]
+    assert accepted["kept"] == {"reason": "foreign", "faults": ["it lacks the name"]}

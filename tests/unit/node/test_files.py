@@ -132,7 +132,7 @@ def test_whether_a_disk_has_room_is_seen_without_a_write(tmp_path, monkeypatch, 
     state = {"f_bfree": 10**6, "f_frsize": 4096, "f_files": 10**6, "f_ffree": 10**6, "f_flag": 0} | change
     monkeypatch.setattr(os, "statvfs", lambda path: types.SimpleNamespace(**state, path=path))
     folder = str(tmp_path / "not" / "there")
-    assert files.why_no_room([folder]) == (f"{folder}: {why}" if why else "")
+    assert files.find_unwritable([folder]) == ((folder, f"{folder}: {why}") if why else ("", ""))
 
 
 def test_a_disk_that_is_read_only_is_told_with_the_folder(tmp_path, monkeypatch):
