@@ -41,6 +41,7 @@ from pve_corosync.masterless.node_run import NodeRun
 from pve_corosync.masterless.status import build_status, observe_cluster
 from pve_corosync.node.runs import Txns
 from pve_corosync.pillar import schema
+from pve_corosync.report import Report
 from salt.exceptions import CommandExecutionError, SaltInvocationError
 
 if TYPE_CHECKING:
@@ -73,7 +74,7 @@ def observe() -> dict:
 
 
 @public
-def status(pillar: Document | None = None) -> dict:
+def status(pillar: Document | None = None) -> Report:
     """
     Show the cluster as this node sees it: quorum, versions, links, the active layout and any problems.
 
@@ -101,7 +102,7 @@ def plan(
     skip: SomeNames | None = None,
     force: SomeNames | None = None,
     pillar: Document | None = None,
-) -> dict:
+) -> Report:
     """
     Show what ``corosync.apply`` would do from this node, or why it is refused. Nothing is changed.
 
@@ -147,7 +148,7 @@ def apply(
     hold: Flag = False,
     home: Flag = False,
     rejoin: Flag = False,
-) -> dict:
+) -> Report:
     """
     Change the Corosync links to a layout from this node, and return the report. It needs no master.
 
@@ -239,7 +240,8 @@ def apply(
             "result": "refused",
             "summary": "refused, nothing was changed",
             "retcode": getattr(exc, "retcode", exit_codes.USAGE),
-        } | getattr(exc, "report", {})
+        }
+        report |= getattr(exc, "report", Report())
     return _set_exit_code({"do": "apply", **report})
 
 
@@ -247,7 +249,7 @@ def _get_minion() -> LocalMinion:
     return LocalMinion(__salt__, __opts__, __grains__, __pillar__)
 
 
-def _set_exit_code(report: dict) -> dict:
+def _set_exit_code(report: Report) -> Report:
     """Make Salt exit with the report's code, and return the report."""
     if report["retcode"]:
         __context__["retcode"] = report["retcode"]

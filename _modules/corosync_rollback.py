@@ -19,6 +19,7 @@ from pve_corosync.adapters.salt_module import public
 from pve_corosync.api.public_function import internal
 from pve_corosync.masterless import rollback_timer
 from pve_corosync.node.runs import Txn
+from pve_corosync.report import Report
 from salt.exceptions import CommandExecutionError
 
 if TYPE_CHECKING:
@@ -33,7 +34,7 @@ def __virtual__() -> str | tuple[bool, str]:
 
 @internal
 @public
-def go_back(txn: Txn) -> dict | None:
+def go_back(txn: Txn) -> Report | None:
     """Restore the layout from before a run that is lost or was not confirmed; the rollback timer calls this.
 
     :param txn: The ID of the run.

@@ -15,6 +15,7 @@ from pve_corosync.adapters import installation, salt_master
 from pve_corosync.adapters.salt_master import public
 from pve_corosync.api import exit_codes
 from pve_corosync.api.errors import RunError
+from pve_corosync.report import Report
 from salt.exceptions import SaltException
 
 __virtualname__ = "corosync"
@@ -25,7 +26,7 @@ def __virtual__() -> str:
 
 
 @public
-def about() -> dict:
+def about() -> Report:
     """
     List the commands by task, the version on the master and on each node, and where the manual is.
 

@@ -21,6 +21,7 @@ from pve_corosync.api.arguments import Count, Data, Flag, Names, one_of
 from pve_corosync.api.errors import refuse_unknown
 from pve_corosync.fleet import many as orchestrations
 from pve_corosync.fleet import overview
+from pve_corosync.report import Report
 from pve_corosync.run.run import at_work
 
 __virtualname__ = "corosync"
@@ -36,7 +37,7 @@ def __virtual__() -> str:
 
 
 @public
-def fleet() -> dict:
+def fleet() -> Report:
     """
     Show one line for each cluster, the worst first, and the next command for those with a problem.
 
@@ -65,7 +66,7 @@ def many(
     progress: Flag = True,
     brief: Flag = False,
     test: Flag = False,
-) -> dict:
+) -> Report:
     """
     Fail over or fail back several clusters in parallel, and show one summary.
 

@@ -24,6 +24,7 @@ from pve_corosync.api.arguments import Count, Line, Name
 from pve_corosync.api.errors import RunError, bad_argument
 from pve_corosync.history import journal as run_journal
 from pve_corosync.history import outage_report
+from pve_corosync.report import Report
 
 if TYPE_CHECKING:
     from pve_corosync.adapters.salt_globals import __opts__
@@ -39,7 +40,7 @@ def __virtual__() -> str:
 
 
 @public
-def journal(jid: Name | None = None, last: Count = 10) -> dict:
+def journal(jid: Name | None = None, last: Count = 10) -> Report:
     """
     List the latest runs on this master and who started them, or show the full journal of one run.
 
@@ -66,7 +67,7 @@ def journal(jid: Name | None = None, last: Count = 10) -> dict:
 
 
 @public
-def report(run: Name | None = None, out: Line | None = None) -> dict:
+def report(run: Name | None = None, out: Line | None = None) -> Report:
     """
     Show or save the report of a run.
 

@@ -20,6 +20,7 @@ from pve_corosync.members import device as device_run
 from pve_corosync.members import reboot as reboot_run
 from pve_corosync.members import rebuild as rebuild_run
 from pve_corosync.members import remove as remove_run
+from pve_corosync.report import Report
 from pve_corosync.run.request import build_request
 
 if TYPE_CHECKING:
@@ -41,7 +42,7 @@ def rebuild(
     cluster: Name | None = None,
     progress: Flag = True,
     brief: Flag = False,
-) -> dict:
+) -> Report:
     """
     Join a reinstalled node to its cluster again, over the active links.
 
@@ -91,7 +92,7 @@ def remove(
     cluster: Name | None = None,
     progress: Flag = True,
     brief: Flag = False,
-) -> dict:
+) -> Report:
     """
     Remove an offline node from the cluster, and check on every other node that it is gone.
 
@@ -142,7 +143,7 @@ def device(
     cluster: Name | None = None,
     progress: Flag = True,
     brief: Flag = False,
-) -> dict:
+) -> Report:
     """
     Set up, change or remove the quorum device (QDevice), as ``corosync:device`` in the pillar says.
 
@@ -189,7 +190,7 @@ def ready(
     force: SomeNames | None = None,
     cluster: Name | None = None,
     brief: Flag = False,
-) -> dict:
+) -> Report:
     """
     Check whether a node can be rebooted now. Nothing is changed.
 
@@ -243,7 +244,7 @@ def reboot(
     timeout: JobWait = 1200,
     progress: Flag = True,
     brief: Flag = False,
-) -> dict:
+) -> Report:
     """
     Reboot nodes one after the other, and check the cluster before and after each.
 

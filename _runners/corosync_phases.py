@@ -18,6 +18,7 @@ renew(globals())
 from pve_corosync.adapters import managed_cluster, salt_master
 from pve_corosync.adapters.salt_master import public
 from pve_corosync.api.arguments import Flag, Name, SomeNames, up_to
+from pve_corosync.report import Report
 from pve_corosync.run import follow, rehearsal
 
 __virtualname__ = "corosync"
@@ -37,7 +38,7 @@ def probe(
     cluster: Name | None = None,
     progress: Flag = True,
     brief: Flag = False,
-) -> dict:
+) -> Report:
     """
     Rehearse a failover: test on all nodes what a layout needs. Nothing is changed.
 
@@ -91,7 +92,7 @@ def move_primary(
     cluster: Name | None = None,
     progress: Flag = True,
     brief: Flag = False,
-) -> dict:
+) -> Report:
     """
     Move the node names to the primary network of a layout. Replication and migration follow the names.
 
@@ -145,7 +146,7 @@ def update_certs(
     cluster: Name | None = None,
     progress: Flag = True,
     brief: Flag = False,
-) -> dict:
+) -> Report:
     """
     Renew the node certificates and host key files that need it, one node at a time, and verify them.
 
@@ -194,7 +195,7 @@ def reload_services(
     cluster: Name | None = None,
     progress: Flag = True,
     brief: Flag = False,
-) -> dict:
+) -> Report:
     """
     Reload the services that cache node addresses: pve-firewall, pvestatd, pvedaemon and pveproxy.
 
@@ -240,7 +241,7 @@ def replicate(
     cluster: Name | None = None,
     progress: Flag = True,
     brief: Flag = False,
-) -> dict:
+) -> Report:
     """
     Run every enabled replication job now, and check which address it uses.
 
@@ -279,7 +280,7 @@ def replicate(
     return _run(follow.replicate, progress, layout, skip, force, cluster, timeout=timeout)
 
 
-def _run(work: Callable, progress: bool, *wanted: Any, **how: Any) -> dict:
+def _run(work: Callable[..., Report], progress: bool, *wanted: Any, **how: Any) -> Report:
     """Do what follows the links of the layout that is asked for."""
     managed, request = managed_cluster.request(salt_master.of(globals()), *wanted)
     is_rehearsal = work in (rehearsal.probe, rehearsal.probe_failovers)

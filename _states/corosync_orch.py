@@ -40,6 +40,7 @@ from pve_corosync.adapters.salt_module import state
 from pve_corosync.api.arguments import Data, Line, Name, one_of
 from pve_corosync.plan import phases
 from pve_corosync.render import states
+from pve_corosync.report import BriefReport
 from salt.exceptions import CommandExecutionError
 
 if TYPE_CHECKING:
@@ -172,7 +173,8 @@ def _find_blocked_phase(title: str) -> str:
     results = globals().get("__running__") or {}
     ours = {tag: row for tag, row in results.items() if tag.startswith(f"{__virtualname__}_|-")}
     failed = [tag.split("_|-")[1] for tag, row in ours.items() if row.get("result") is False]
-    begun = {row["phase"] for row in __context__[FAILOVER].get("phases", ())}
+    report: BriefReport = __context__[FAILOVER]
+    begun = {row["phase"] for row in report.get("phases", ())}
     for number, earlier in enumerate(phases.PHASES.values(), 1):
         if earlier == title:
             break
@@ -191,7 +193,7 @@ def _of_pillar(orchestration: str) -> dict:
     return given
 
 
-def _report(function: str, orchestration: str, arguments: dict, **more: object) -> dict:
+def _report(function: str, orchestration: str, arguments: dict, **more: object) -> BriefReport:
     """Call a function of the runner, and return its report in short.
 
     :param more: for the runner's ``__run``.
@@ -221,7 +223,7 @@ def _report(function: str, orchestration: str, arguments: dict, **more: object) 
     return report
 
 
-def _keep_last_word(report: dict) -> None:
+def _keep_last_word(report: BriefReport) -> None:
     """Have the last word of a phase stand last on the terminal, unless one before it has failed.
 
     Salt prints the comments and changes of all states, and its own summary behind them. So this is printed
@@ -245,7 +247,7 @@ def _say_last(last: dict) -> None:
         print("", *last["end"], sep="\n", file=sys.stderr, flush=True)
 
 
-def _called(function: str, call: dict) -> dict:
+def _called(function: str, call: dict) -> BriefReport:
     """Return the short report of a function of the runner; of one that broke, what it said, in one line."""
     runners = salt.loader.runner(_master(), context={})
     name = f"corosync.{function}"

@@ -10,7 +10,7 @@ from __future__ import annotations
 
 from typing import Any, TypedDict, cast
 
-from pve_corosync.findings import Finding
+from pve_corosync.findings import VERDICTS, Finding, ordered, reason
 
 #: the rows of a table that has no type of its own.
 Rows = list[dict[str, Any]]
@@ -287,3 +287,16 @@ def normalize_report(report: Report) -> Report:
     """Return a copy without None values, and with the keys in the order that ``--out=json`` shows."""
     values = {key: report.get(key) for key in Report.__annotations__}
     return cast(Report, {key: value for key, value in values.items() if value is not None})
+
+
+def add_failure_finding(report: Report) -> Report:
+    """Return a report that has a finding if it failed, for programs that read only the findings."""
+    if not report.get("retcode"):
+        return report
+    verdict = report.get("verdict") or {}
+    findings = report.get("findings") or []
+    if verdict.get("kind") not in VERDICTS and any(item["severity"] != "info" for item in findings):
+        return report
+    text = verdict.get("text") or report["summary"]
+    finding = reason(verdict.get("kind", ""), text, verdict.get("command", ""))
+    return report | {"findings": ordered([*findings, finding])}

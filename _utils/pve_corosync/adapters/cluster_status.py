@@ -9,6 +9,7 @@ from pve_corosync.cluster import reach
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.diagnosis import status as status_of
 from pve_corosync.node import stored
+from pve_corosync.report import Report
 from pve_corosync.rules.stored_files import report_damaged
 from pve_corosync.run import checks, ping
 from pve_corosync.run.request import build_request
@@ -17,7 +18,7 @@ from pve_corosync.run.request import build_request
 MAX_PAST_RUNS = 20
 
 
-def query_status(managed: managed_cluster.ManagedCluster) -> tuple[dict, Cluster]:
+def query_status(managed: managed_cluster.ManagedCluster) -> tuple[Report, Cluster]:
     """Query the nodes; return the report of ``corosync.status``, and the cluster that it describes."""
     observed, findings = managed.gather_unlocked()
     context: dict[str, Any] = {

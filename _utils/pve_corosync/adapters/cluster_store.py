@@ -17,6 +17,7 @@ from pve_corosync.cluster import answers
 from pve_corosync.cluster.run_locks import describe_held_lock
 from pve_corosync.history import journal
 from pve_corosync.node import etc_pve_lock, files, stored
+from pve_corosync.report import PastRun
 
 log = logging.getLogger(__name__)
 
@@ -131,14 +132,14 @@ def prune_journals(folder: str) -> None:
                 files.remove(path)
 
 
-def read_past_runs(folder: str, limit: int) -> list[dict]:
+def read_past_runs(folder: str, limit: int) -> list[PastRun]:
     """Return summaries of a cluster's latest runs, newest first.
 
     Of repeated rehearsals of the same layouts only the newest is listed, and it does not count toward
     ``limit``.
     """
     paths = list_journals(folder)[: limit + MAX_REHEARSALS]
-    runs = list[dict]()
+    runs: list[PastRun] = []
     rehearsed = set[tuple[str, ...]]()
     for path in paths:
         if not (lines := read_journal(path)):
@@ -155,7 +156,7 @@ def read_past_runs(folder: str, limit: int) -> list[dict]:
     return runs
 
 
-def summarize_run(path: str, lines: list[dict], is_latest: bool) -> dict:
+def summarize_run(path: str, lines: list[dict], is_latest: bool) -> PastRun:
     """Return the summary of a run from its journal lines; see ``history.journal.summarize_run``.
 
     :param is_latest: whether it is the cluster's latest run, the only one that can hold the lock.

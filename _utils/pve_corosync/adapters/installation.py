@@ -12,9 +12,10 @@ from pve_corosync.adapters import lookup
 from pve_corosync.adapters.master import Master
 from pve_corosync.api.settings import parse_settings
 from pve_corosync.cluster.node import LACKS_CODE
+from pve_corosync.report import Report
 
 
-def describe(opts: Mapping[str, Any]) -> dict[str, Any]:
+def describe(opts: Mapping[str, Any]) -> Report:
     """Return the version and the folders on this master; a folder that it does not have is None."""
     manual = _find_checkout_manual(opts) or _find_package_folder("docs")
     return {

@@ -13,7 +13,7 @@ import os
 import shlex
 import sys
 import time
-from collections.abc import Callable, MutableMapping
+from collections.abc import Callable, Iterator, Mapping, MutableMapping
 from typing import Any
 
 import salt.client
@@ -28,10 +28,11 @@ from pve_corosync.adapters import master, notices, salt_caller, salt_pillar, ter
 from pve_corosync.api import exit_codes
 from pve_corosync.api.errors import RunError, refuse_unknown
 from pve_corosync.api.public_function import PublicFunction
-from pve_corosync.findings import Finding, found, refusal, with_reason
+from pve_corosync.findings import Finding, found, refusal
 from pve_corosync.node import files as node_files
 from pve_corosync.pillar import schema
 from pve_corosync.render import states
+from pve_corosync.report import BriefReport, Report, add_failure_finding
 from pve_corosync.tools import system
 from salt.exceptions import (
     AuthenticationError,
@@ -245,12 +246,12 @@ def public(work: Callable) -> Callable:
     known = function.signature.parameters
     text = function.signature.return_annotation is str
 
-    def answer(*args: Any, **kwargs: Any) -> dict:
+    def answer(*args: Any, **kwargs: Any) -> Mapping[str, Any]:
         args, kwargs = function.translate_order(args, kwargs)
         ours = {name: value for name, value in kwargs.items() if name in known}
         ours = salt_caller.restore_typed(work.__globals__.get("__opts__") or {}, ours)
 
-        def do() -> dict:
+        def do() -> Report:
             refuse_unknown(f"corosync.{function.name}", kwargs, known)
             try:
                 bound = function.parse_arguments(args, ours)
@@ -271,10 +272,12 @@ def public(work: Callable) -> Callable:
         user = f"schedule {schedule}" if schedule else ""
         done = terminal.handle_interrupt(do, run["command"] if run else typed)
         with commands.for_cluster(given.get("cluster"), run["command"] if run else "", line):
-            report = reported(function.name, done, context, given.get("brief"), run, line, user=user)
+            report = reported(function.name, done, context, run, line, user=user)
+            if given.get("brief"):
+                return _shorten(function.name, report, context)
         if not text:
             return report
-        if "text" in report:
+        if report.get("text") is not None:
             return TextReturn(data=report["text"], outputter="txt")
         report["summary"] = f"no {function.name}"
         opts = work.__globals__["__opts__"]
@@ -295,38 +298,50 @@ READS = ("status", "fleet", "plan", "verify", "journal", "report", "ready", "wat
 
 def reported(
     do: str,
-    work: Callable[[], dict],
+    work: Callable[[], Report],
     context: MutableMapping,
-    brief: Any = False,
     run: dict | None = None,
     line: str = "",
     *,
     user: str = "",
-) -> dict:
+) -> Report:
     """Return the report of some work, also of one that is refused, with the exit code on both of Salt's ways.
 
     Salt takes ``__context__`` for an orchestration and the returned ``retcode`` for ``salt-run``, and turns a
     TypeError into success; so failure stands from the start, and is only taken back at the end.
 
-    :param brief: return the text with the most important keys.
     :param run: of the orchestration, see :func:`public`. :param line: the command line without one.
     :param user: who started it, if Salt's user says too little.
     :raises CommandExecutionError: the function has a defect.
     """
-    context["retcode"] = exit_codes.FAILED
     context[master.ORCHESTRATED] = run or {"command": line, "user": user}
-    try:
-        report: Any = with_reason({"do": do} | _done(work, do))
-        if run:
-            report["command"] = run["command"]
-        report = states.shorten_report(report) if brief else report | {"outputter": "corosync_table"}
-    except TypeError as exc:  # Salt turns it into success
-        raise CommandExecutionError(f"corosync.{do} has a defect: {exc!r}") from exc
+    with _failing_until_done(do, context):
+        report = add_failure_finding({"do": do, **_done(work, do)})
+    if run:
+        report["command"] = run["command"]
     context["retcode"] = report["retcode"]
-    return report
+    return report | {"outputter": "corosync_table"}
 
 
-def _done(work: Callable[[], dict], do: str) -> dict:
+def _shorten(do: str, report: Report, context: MutableMapping) -> BriefReport:
+    """Return the text of a report with its most important keys; a defect here fails the command, too."""
+    with _failing_until_done(do, context):
+        brief = states.shorten_report(report)
+    context["retcode"] = brief["retcode"]
+    return brief
+
+
+@contextlib.contextmanager
+def _failing_until_done(do: str, context: MutableMapping) -> Iterator[None]:
+    """Set the exit code to failure, and raise a TypeError as an error that Salt does not take for success."""
+    context["retcode"] = exit_codes.FAILED
+    try:
+        yield
+    except TypeError as exc:
+        raise CommandExecutionError(f"corosync.{do} has a defect: {exc!r}") from exc
+
+
+def _done(work: Callable[[], Report], do: str) -> Report:
     """Return what some work returns, or the report of its refusal.
 
     A master that takes no jobs, or is killed meanwhile, is a finding: Salt would print a traceback.
@@ -338,7 +353,7 @@ def _done(work: Callable[[], dict], do: str) -> dict:
     except (RunError, schema.LayoutError) as exc:
         findings = exc.findings
         retcode = getattr(exc, "retcode", exit_codes.USAGE)
-        more = getattr(exc, "report", {})
+        more: Report = getattr(exc, "report", Report())
     except (SaltException, OSError) as exc:
         path = getattr(exc, "filename", None)
         failed = found("master-failed", "file" if path else "", words={"path": path, "error": exc})
@@ -346,4 +361,4 @@ def _done(work: Callable[[], dict], do: str) -> dict:
         retcode = exit_codes.FAILED
         more = {}
     summary = findings[0]["text"] if do in READS else refusal(findings)
-    return {"findings": findings, "result": "refused", "summary": summary, "retcode": retcode} | more
+    return {"findings": findings, "result": "refused", "summary": summary, "retcode": retcode, **more}

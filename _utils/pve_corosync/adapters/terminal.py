@@ -23,6 +23,7 @@ from typing import Any
 from pve_corosync.adapters import cluster_store
 from pve_corosync.api import exit_codes
 from pve_corosync.render import progress
+from pve_corosync.report import Report
 from pve_corosync.run.run import Interrupted
 
 Handler = Callable[[int, FrameType | None], Any] | int | None
@@ -33,20 +34,20 @@ STOP_SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
 IDLE = "interrupted; no node is changing anything"
 
 
-def handle_interrupt(function: Callable[[], dict], command: str) -> Callable[[], dict]:
+def handle_interrupt(function: Callable[[], Report], command: str) -> Callable[[], Report]:
     """Wrap a function so that it returns a report even if the operator interrupts it.
 
     :param command: the typed command line, or "" if there is none: the caller then handles interrupts.
     """
 
-    def interruptible() -> dict:
+    def interruptible() -> Report:
         hide_unclosed_warnings()
         try:
             with raise_on_interrupt():
                 return function()
         except Interrupted as exc:
             summary = f"interrupted: {exc}; the nodes finish it" if str(exc) else IDLE
-            report = {"findings": [], "result": "interrupted", "retcode": exit_codes.FAILED}
+            report: Report = {"findings": [], "result": "interrupted", "retcode": exit_codes.FAILED}
             return report | {"summary": summary, "again": command}
 
     return interruptible if command else function

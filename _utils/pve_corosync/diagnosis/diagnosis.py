@@ -20,6 +20,7 @@ from pve_corosync.messages import format_message
 from pve_corosync.pillar.derived_layouts import Layouts
 from pve_corosync.pillar.layout import Layout
 from pve_corosync.pillar.link_options import FastPing
+from pve_corosync.report import PastRun
 from pve_corosync.texts import lasting, on_purpose
 
 #: the result of one verdict rule: kind, text, command; None if the rule does not apply.
@@ -49,7 +50,7 @@ class Diagnosis:
         *,
         skip: Iterable[str] = (),
         findings: Iterable[Finding] = (),
-        past: Iterable[dict] = (),
+        past: Iterable[PastRun] = (),
         fast: FastPing | None = None,
         now: float | None = None,
         on_node: Console | None = None,
@@ -175,7 +176,7 @@ class Diagnosis:
         """Describe the active layout and since when it is active; "" if it is the pillar's."""
         if not self.active_layout:
             return ""
-        last_run = next((row for row in self.past_runs if row["result"] == "reached"), {})
+        last_run = next((row for row in self.past_runs if row["result"] == "reached"), PastRun())
         since = self.format_since(
             last_run.get("ended_at") if last_run.get("layout") == self.active_layout else None
         )

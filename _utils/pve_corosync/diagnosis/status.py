@@ -23,6 +23,7 @@ from pve_corosync.pillar.config import parse_pillar
 from pve_corosync.pillar.derived_layouts import Layouts
 from pve_corosync.pillar.layout import Layout, Link, choose_reference_layout
 from pve_corosync.pillar.link_options import MAX_LINK
+from pve_corosync.report import PastRun, Report, Verdict
 from pve_corosync.rules import every, links
 from pve_corosync.rules.nodes import in_clear
 from pve_corosync.verification import outcomes
@@ -35,8 +36,8 @@ def judge(
     findings: Iterable[Finding],
     *,
     skip: Collection[str] = (),
-    past: Collection[dict] = (),
-) -> dict[str, Any]:
+    past: Collection[PastRun] = (),
+) -> Report:
     """Return the status of a cluster, as ``corosync.status`` reports it.
 
     :param pillar: the value of its pillar key ``corosync``. :param findings: those on the answers.
@@ -51,7 +52,7 @@ def judge(
     if failed:  # what is missing is likely to be in the part that could not be compiled
         broken = [item for item in broken if item["code"] != "pillar-missing"]
     nodes = {name: node.without_texts() for name, node in observed.answered.items()}
-    rows: dict = {
+    rows: Report = {
         "cluster": name,
         "state": state_rows.list_node_states(observed),
         "matrix": state_rows.build_link_matrix(observed),
@@ -102,9 +103,7 @@ def _list_noted(layouts: dict[str, Layout], wanted: str, cluster: Cluster) -> li
     )
 
 
-def ending(
-    judged: dict, findings: list[Finding], state: list[dict], skip: Collection[str] = ()
-) -> dict[str, Any]:
+def ending(judged: Verdict, findings: list[Finding], state: list[dict], skip: Collection[str] = ()) -> Report:
     """Return the end of a status: verdict, findings, result and exit code."""
     bad = bool(alarms(findings)) or state_rows.has_unhealthy_node(state, skip) or not judged["ok"]
     result, code = ("errors", exit_codes.FAILED) if bad else ("ok", exit_codes.OK)

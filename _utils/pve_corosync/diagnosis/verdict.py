@@ -24,6 +24,7 @@ from pve_corosync.history import journal
 from pve_corosync.messages import format_message, join_names
 from pve_corosync.pillar.layout import Layout
 from pve_corosync.plan import planner
+from pve_corosync.report import PastRun, Report, Verdict
 from pve_corosync.results import UNDER_WAY
 from pve_corosync.tools import pve
 from pve_corosync.verification import checklist, repairs
@@ -44,7 +45,7 @@ IDENTITY = (
 ).split()
 
 
-def verdict(observed: Cluster, layouts: dict[str, Layout], wanted: str, **more: Any) -> dict[str, Any]:
+def verdict(observed: Cluster, layouts: dict[str, Layout], wanted: str, **more: Any) -> Verdict:
     """Return what is true of the cluster, and the command that helps.
 
     :param layouts: ``{name: layout}``, all of the pillar, resolved. :param wanted: the pillar's choice.
@@ -54,17 +55,13 @@ def verdict(observed: Cluster, layouts: dict[str, Layout], wanted: str, **more: 
         (of ``pinned_layout.get_planned_failover``), ``away`` (nodes that have not joined yet), ``edit`` (of
         ``find_pillar_edit``), ``on_node`` (the ``Console``, if a node without a master says it, so that a
         command must work there).
-    :returns: ``{"kind", "ok", "text", "command", "also": [text]}``; ``ok`` is False if the operator must
-        act; with ``next``: what ``next_outage.build_report`` returns, while there is quorum; with ``on``: the
-        other nodes on whose consoles the command is typed; with ``failover``: the pillar of ``orch.failover``
-        where the command is that.
     """
     case = Diagnosis(observed, layouts, wanted, **more)
     kind, text, command = next(filter(None, (look(case) for look in LOOKS)))
     # of links that are no layout's, no checklist tells whether they are as they should be
     ok = kind in WELL and bool(case.active_layouts)
     case.notes[:0] = ha_notes.describe_reset(case.nodes)
-    answer = {"kind": kind, "ok": ok, "text": text, "command": command, "also": case.notes}
+    answer: Verdict = {"kind": kind, "ok": ok, "text": text, "command": command, "also": case.notes}
     if case.quorate and kind not in DIRE:
         answer["next"] = next_outage.build_report(case)
         case.notes += ha_notes.describe_maintenance(case)
@@ -81,13 +78,13 @@ def verdict(observed: Cluster, layouts: dict[str, Layout], wanted: str, **more: 
     if case.planned_text and kind != "away":
         case.notes.append(format_message("on-purpose/besides", planned=case.planned_text))
     if command in case.failovers:
-        answer |= {"failover": case.failovers[command]}
-    return answer | ({"on": case.consoles} if case.consoles else {})
+        answer["failover"] = case.failovers[command]
+    if case.consoles:
+        answer["on"] = case.consoles
+    return answer
 
 
-def of_request(
-    request: Any, observed: Cluster, findings: Iterable[Finding] = (), **more: Any
-) -> dict[str, Any]:
+def of_request(request: Any, observed: Cluster, findings: Iterable[Finding] = (), **more: Any) -> Verdict:
     """Return the verdict on what was observed for a request: see :func:`verdict`."""
     # what the operator has forced does not stand in the way of the work, so it is not the verdict either
     findings = [item for item in findings if item["severity"] != "error" or errors([item], request.force)]
@@ -102,7 +99,9 @@ def of_request(
     return verdict(observed, config.layouts, config.default_layout, findings=findings, **more)
 
 
-def attach(report: dict, request: Any, observed: Cluster, kinds: Iterable[str] = DIRE, **more: Any) -> dict:
+def attach(
+    report: Report, request: Any, observed: Cluster, kinds: Iterable[str] = DIRE, **more: Any
+) -> Report:
     """Put the verdict into a report that does not bring the quorum back, where there is none: it fails then.
 
     :param report: of a plan or of a run, changed in place and returned. :param request: what was asked for.
@@ -118,7 +117,7 @@ def attach(report: dict, request: Any, observed: Cluster, kinds: Iterable[str] =
     return report
 
 
-def of_pillar(name: str, state: list[dict], broken: list[Finding]) -> dict:
+def of_pillar(name: str, state: list[dict], broken: list[Finding]) -> Verdict:
     """Return the verdict where the pillar cannot be read, so that nothing can be planned.
 
     :param name: the cluster, or the node that sees itself only.
@@ -203,7 +202,7 @@ def busy(case: Diagnosis) -> RuleResult:
     return "busy", case.format_message("busy", run=run["txn"], since=since), follow
 
 
-def at_work(observed: Cluster, past: Collection[dict]) -> dict[str, Any] | None:
+def at_work(observed: Cluster, past: Collection[PastRun]) -> dict[str, Any] | None:
     """Return the run that is at work now: it holds nodes, or does what follows the links."""
     held = [node.busy for node in observed.answered.values() if node.busy]
     held += [row | {"txn": row["jid"]} for row in [*past][:1] if row["result"] == UNDER_WAY]

@@ -20,6 +20,7 @@ from pve_corosync.pillar import schema
 from pve_corosync.pillar.config import parse_pillar
 from pve_corosync.pillar.digest import compute_digest
 from pve_corosync.render.fleet import label_kind
+from pve_corosync.report import ClusterRow, PastRun, Report
 from pve_corosync.watch import summary
 
 #: kinds of ``diagnosis.verdict``, the worst first; the star stands for one that is not here.
@@ -60,13 +61,16 @@ def sort(owners: dict, answers: dict) -> tuple[dict, list]:
 
 
 def judge(
-    name: str, group: dict, accepted: Collection[str], past: Collection[dict] = (), kept: dict | None = None
-) -> dict[str, Any]:
+    name: str,
+    group: dict,
+    accepted: Collection[str],
+    past: Collection[PastRun] = (),
+    kept: dict | None = None,
+) -> ClusterRow:
     """Return one cluster's row.
 
     :param group: of :func:`sort`. :param accepted: minions with an accepted key.
     :param past: as in ``diagnosis.status.judge``. :param kept: what ``watch.store.read_watch_data`` returned.
-    :returns: what ``render.fleet.Cluster`` reads, and the codes of recommendations as ``advice``.
     """
     minions = shlex.quote(",".join(group["minions"]))
     if group["pillar"] is None:
@@ -87,9 +91,14 @@ def judge(
     if group["unlike"]:
         text = f"not the pillar that the rest of {name} has: {', '.join(group['unlike'])}"
         also.append(f"{text}: salt -L {minions} saltutil.refresh_pillar")
-    row = _blank(name, group) | {key: verdict[key] for key in ("kind", "text", "command")}
-    row |= {key: report[key] for key in ("in_force", "wanted", "planned", "watch") if key in report}
-    return row | {
+    return _blank(name, group) | {
+        "kind": verdict["kind"],
+        "text": verdict["text"],
+        "command": verdict["command"],
+        "in_force": in_force,
+        "wanted": report.get("wanted"),
+        "planned": report.get("planned"),
+        "watch": report.get("watch"),
         "next": verdict.get("next"),
         "ok": not report["retcode"],
         "failover": verdict.get("failover"),
@@ -105,7 +114,7 @@ def judge(
     }
 
 
-def _away_since(pillar: dict, cluster: Cluster, layout: str, past: Collection[dict]) -> float | None:
+def _away_since(pillar: dict, cluster: Cluster, layout: str, past: Collection[PastRun]) -> float | None:
     """Return when a cluster went to a layout, as its nodes noted it, or else this master."""
     config = parse_pillar(pillar).config
     if config and (noted := pinned_layout.find_pin(config, cluster)):
@@ -122,7 +131,7 @@ def _links_down(cluster: Cluster) -> list[int]:
     return sorted(down)
 
 
-def broken(name: str, group: dict, error: str) -> dict:
+def broken(name: str, group: dict, error: str) -> ClusterRow:
     """Return the row of a cluster that could not be judged, so that the others are."""
     text = f"{name}: what its nodes answer cannot be judged: {error}."
     with commands.for_cluster(name):
@@ -130,7 +139,7 @@ def broken(name: str, group: dict, error: str) -> dict:
     return _blank(name, group) | {"kind": "wrong", "ok": False, "text": text, "command": command}
 
 
-def _blank(name: str, group: dict) -> dict[str, Any]:
+def _blank(name: str, group: dict) -> ClusterRow:
     return {
         "cluster": name,
         "answers": len(group["answers"]),
@@ -150,7 +159,7 @@ def _blank(name: str, group: dict) -> dict[str, Any]:
     }
 
 
-def _without_pillar(name: str, group: dict, minions: str) -> dict[str, Any]:
+def _without_pillar(name: str, group: dict, minions: str) -> ClusterRow:
     """Return the verdict on a cluster no node of which reports its pillar."""
     errors = [extract_error(event) for event in group["answers"].values()]
     if not errors:
@@ -180,7 +189,7 @@ def _drift(cluster: Cluster) -> bool | None:
     return len(cluster.digests) > 1 or len({copy.version for copy in cluster.copies}) > 1
 
 
-def report(rows: list[dict], before: dict, now: float) -> dict:
+def report(rows: list[ClusterRow], before: dict, now: float) -> Report:
     """Return the report of the fleet.
 
     :param before: ``{cluster: {"kind", "since"}}`` of the last time, for when it became as it is.
@@ -214,12 +223,12 @@ def report(rows: list[dict], before: dict, now: float) -> dict:
     }
 
 
-def memory(rows: list[dict]) -> dict:
+def memory(rows: list[ClusterRow]) -> dict:
     """Return what is to be kept for ``before`` of the next :func:`report`."""
     return {row["cluster"]: {"kind": row["kind"], "since": row["since"]} for row in rows}
 
 
-def way(row: dict) -> dict[str, Any] | None:
+def way(row: ClusterRow) -> dict[str, Any] | None:
     """Return the pillar of ``orch.failover`` where that is what helps a cluster, else None.
 
     What has to be forced needs an operator who has looked, cluster by cluster.

@@ -23,6 +23,7 @@ from pve_corosync.api import exit_codes
 from pve_corosync.api.errors import RunError, bad_argument
 from pve_corosync.fleet import fleet
 from pve_corosync.messages import join_names, pluralize
+from pve_corosync.report import ClusterRow, Report
 
 #: asks for all clusters that the fleet shows to need it.
 NEEDED = "needed"
@@ -59,13 +60,13 @@ sys.exit(report["retcode"])
 
 
 def chosen(
-    clusters: list[str], orchestration: str, given: dict, rows: Callable[[], list[dict]]
+    clusters: list[str], orchestration: str, given: dict, rows: Callable[[], list[ClusterRow]]
 ) -> dict[str, dict]:
     """Return ``{cluster: pillar of its orchestration}``.
 
     :param clusters: names, or :data:`NEEDED` alone. :param given: the same for every cluster.
     :param orchestration: :data:`UNNAMED` leaves clusters alone that need no failover.
-    :param rows: gives those of ``fleet.format_fleet``, asked only where it matters which cluster needs one.
+    :param rows: gives the rows of the overview, asked only where it matters which cluster needs one.
     :raises RunError: no name, or needed of what is no failover.
     """
     if clusters == [NEEDED] and orchestration == "failover":
@@ -81,7 +82,9 @@ def chosen(
     raise RunError(bad_argument("cluster", ",".join(clusters), why, remedy))
 
 
-def left_alone(clusters: list[str], pillars: dict[str, dict], rows: Callable[[], list[dict]]) -> list[dict]:
+def left_alone(
+    clusters: list[str], pillars: dict[str, dict], rows: Callable[[], list[ClusterRow]]
+) -> list[ClusterRow]:
     """Return the rows of clusters that were named and need no failover."""
     left = set(clusters) - set(pillars)
     if clusters == [NEEDED] or not left:
@@ -163,7 +166,7 @@ def _outcome(output: IO, log: str) -> dict[str, Any]:
     """
     output.seek(0)
     try:
-        report = json.load(output)
+        report: Report = json.load(output)
     except ValueError:
         with open(log, encoding="utf-8", errors="replace") as file:
             return {"said": file.read().splitlines()[-TAIL:]}
@@ -182,8 +185,12 @@ def _cut(lines: list[str], ok: bool) -> list[str]:
 
 
 def report(
-    orchestration: str, ended: dict, after: dict, test: bool = False, left: Iterable[dict] = ()
-) -> dict:
+    orchestration: str,
+    ended: dict,
+    after: dict[str, ClusterRow],
+    test: bool = False,
+    left: Iterable[ClusterRow] = (),
+) -> Report:
     """Return the summary of all of them, the failed ones first.
 
     :param ended: of :func:`side_by_side`. :param test: nothing was to be written.
@@ -218,13 +225,13 @@ def report(
         )
     clusters = pluralize(len(rows), "cluster", "clusters")
     result = "test" if test and done else "done"
-    return {
-        "orchestration": orchestration,
-        "clusters": rows,
-        "findings": [],
-        "steps" if test else "done": [
-            {"text": f"orch.{orchestration} of {name}", "ok": True} for name in done
-        ],
+    report: Report = {"orchestration": orchestration, "clusters": rows, "findings": []}
+    texts = [f"orch.{orchestration} of {name}" for name in done]
+    if test:
+        report["steps"] = [{"text": text, "ok": True} for text in texts]
+    else:
+        report["done"] = [{"text": text, "ok": True} for text in texts]
+    return report | {
         "summary": f"orch.{orchestration} for {len(rows)} {clusters}: {summary}",
         "result": "failed" if bad or ill else result,
         "retcode": exit_codes.FAILED if bad or ill else exit_codes.OK,

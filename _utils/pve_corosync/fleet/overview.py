@@ -10,6 +10,7 @@ from pve_corosync.adapters import cluster_store, lookup, master
 from pve_corosync.api.settings import parse_settings
 from pve_corosync.fleet import fleet as fleet_status
 from pve_corosync.pillar import schema
+from pve_corosync.report import ClusterRow, Report
 from pve_corosync.watch import store
 
 log = logging.getLogger(__name__)
@@ -18,7 +19,7 @@ log = logging.getLogger(__name__)
 RUNS_PER_CLUSTER = 3
 
 
-def build_overview(salt_master: master.Master) -> dict:
+def build_overview(salt_master: master.Master) -> Report:
     settings = parse_settings(salt_master.opts.get("pve_corosync"))
     owners = lookup.fleet(salt_master, settings["minions"])
     answers = salt_master.facts(owners, "corosync.fleet_facts", settings["gather_timeout"])
@@ -32,7 +33,7 @@ def build_overview(salt_master: master.Master) -> dict:
     return report
 
 
-def _build_row(salt_master: master.Master, name: str, group: dict, accepted: set[str]) -> dict:
+def _build_row(salt_master: master.Master, name: str, group: dict, accepted: set[str]) -> ClusterRow:
     try:
         folder = os.path.join(salt_master.state_dir(), lookup.folder_name(name))
         past_runs = cluster_store.read_past_runs(folder, RUNS_PER_CLUSTER)

@@ -27,5 +27,5 @@ class HighstateRun(NodeRun):
         if not self.touched:
             self.request, away = select_enforced_layout(self.request, self.observed, self.home)
             self.wanted = None if away else self.request.named_layout
-            self.report.away = away
-            self.report.layout = self.request.layout.name
+            self.report["away"] = away
+            self.report["layout"] = self.request.layout.name

@@ -6,6 +6,7 @@ import time
 from collections.abc import Callable, Mapping
 
 from pve_corosync.cluster.node import Node
+from pve_corosync.report import Report
 
 #: seconds after which an unanswered request is sent again.
 RESEND_S = 15.0
@@ -15,7 +16,7 @@ CHECK_REACTOR = "is its reactor configured (highstate.md in the manual)?"
 
 
 def request_rebuild(
-    functions: Mapping[str, Callable], report: dict, timeout: float, test: bool
+    functions: Mapping[str, Callable], report: Report, timeout: float, test: bool
 ) -> tuple[dict, str]:
     """Ask the master to join this node if it is freshly installed; return the state's changes and comment.
 

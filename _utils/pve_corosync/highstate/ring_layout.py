@@ -7,6 +7,7 @@ from typing import Any
 
 from pve_corosync.highstate.rebuild_request import request_rebuild
 from pve_corosync.render import states
+from pve_corosync.report import Report
 
 
 def enforce_layout(
@@ -30,7 +31,7 @@ def enforce_layout(
         return {"comment": "\n".join([*states.format_pinned_layout(proof["away"]), text])}
     # a failover that is written as a state pins its layout, like any other failover
     options = options | {"hold": not (layout and options["degraded"])}
-    report = functions["corosync.apply"](layout, test=test, **options)
+    report: Report = functions["corosync.apply"](layout, test=test, **options)
     if proof and report["result"] == "already" and not test:
         functions["corosync.keep_proof"](proof["note"])
     rebuild_changes, rebuild_comment = request_rebuild(functions, report, rebuild_timeout, test)
@@ -48,7 +49,7 @@ def enforce_layout(
     }
 
 
-def _describe_changes(report: dict) -> dict:
+def _describe_changes(report: Report) -> dict:
     """Return the state's changes: the steps, and one diff for each file.
 
     After a run, the diffs show the files as read back, so they include a failed step that did write.

@@ -8,6 +8,7 @@ from typing import Any
 
 from pve_corosync.pillar.layout import Layout
 from pve_corosync.plan import phases
+from pve_corosync.report import PastRun
 from pve_corosync.results import BROKEN_OFF, UNDER_WAY, UNFINISHED, UNSUCCESSFUL
 
 #: result, in older journals, of links that the watch staged but did not need; other phases take precedence
@@ -28,16 +29,12 @@ MAX_RETRY_GAP_S = 660
 RESUME_WINDOW_S = 4 * 3600
 
 
-def summarize_run(lines: list[dict], has_ended: bool) -> dict:
+def summarize_run(lines: list[dict], has_ended: bool) -> PastRun:
     """Return the summary of one run.
 
     :param lines: the journal of the run, in order; not empty.
     :param has_ended: whether the run is no longer running; a journal without an end then means an
     interruption.
-    :returns: ``{"jid", "cluster", "layout", "by", "command", "result", "seconds", "begun", "begun_at",
-        "ended_at", "codes", "summary", "phases", "does", "node"}``; times in seconds, ``begun`` as text.
-        ``by`` and ``command`` are "" if the journal lacks them, as in earlier releases.
-        ``does`` is the runner function that repeats the run, ``apply`` for a run to a layout.
     """
     first = lines[0]
     rows = [_summarize_phase(part) for part in split_phases(lines)]
@@ -75,7 +72,7 @@ def summarize_run(lines: list[dict], has_ended: bool) -> dict:
     }
 
 
-def find_unfinished_run(past: Iterable[dict], now: float) -> dict | None:
+def find_unfinished_run(past: Iterable[PastRun], now: float) -> PastRun | None:
     """Return the last run that changed something, if it did not succeed.
 
     :param past: runs as :func:`summarize_run` returns them, the newest first. :param now: seconds of the
@@ -90,7 +87,7 @@ def find_unfinished_run(past: Iterable[dict], now: float) -> dict | None:
     return None
 
 
-def find_last_test(past: Iterable[dict], layout: Layout) -> dict[str, Any] | None:
+def find_last_test(past: Iterable[PastRun], layout: Layout) -> dict[str, Any] | None:
     """Return ``{"at", "ok", "summary", "codes"}`` of the last test of a layout; None without one.
 
     A test that passed proves nothing if the layout has other addresses or ports now. One that failed counts
@@ -100,7 +97,7 @@ def find_last_test(past: Iterable[dict], layout: Layout) -> dict[str, Any] | Non
     """
     for run in past:
         for phase in reversed(run.get("phases") or ()):
-            ok = LINK_TESTS.get((phase["phase"], phase.get("result")))
+            ok = LINK_TESTS.get((phase["phase"], phase.get("result", "")))
             if (phase.get("layout") or run["layout"]) != layout.name or ok is None or phase.get("active"):
                 continue
             if ok and phase.get("fingerprint") != layout.fingerprint:

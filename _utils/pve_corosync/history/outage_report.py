@@ -26,7 +26,7 @@ from pve_corosync.messages import pluralize
 from pve_corosync.render.history import align_times
 from pve_corosync.render.parts import group_diffs
 from pve_corosync.render.tables import label_check
-from pve_corosync.report import ChecklistItem
+from pve_corosync.report import ChecklistItem, PastRun
 from pve_corosync.results import BROKEN_OFF, UNDER_WAY, UNSUCCESSFUL
 
 Line = dict[str, Any]
@@ -105,7 +105,7 @@ class Account:
     :param short: the last one as ``journal.summarize_run`` has it; default: the run is over.
     """
 
-    def __init__(self, lines: list[Line], short: Line | None = None):
+    def __init__(self, lines: list[Line], short: PastRun | None = None):
         notes = align_times(compat.convert_journal(lines))
         row = short or journal.summarize_run(lines, True)
         first = notes[0]

@@ -11,11 +11,12 @@ from pve_corosync.masterless.layout_change import change_layout
 from pve_corosync.masterless.node_run import NodeRun
 from pve_corosync.masterless.rejoin import end_as_member, start_corosync
 from pve_corosync.plan import planner
+from pve_corosync.report import Report
 from pve_corosync.results import SUCCESSFUL
 from pve_corosync.run.layout_run import NOT_GATHERED
 
 
-def apply_on_node(run: NodeRun) -> dict:
+def apply_on_node(run: NodeRun) -> Report:
     """Bring this node's cluster to a layout as far as one node can, and return the report.
 
     The run may replace the verdict on the cluster, which would only repeat the command that was just typed.
@@ -31,7 +32,7 @@ def apply_on_node(run: NodeRun) -> dict:
         if run.acts and result == "already":
             result = "reached"
         if run.before is not NOT_GATHERED:
-            run.report.diffs = diff_files(run.before, run.observed)
+            run.report["diffs"] = diff_files(run.before, run.observed)
         if result not in SUCCESSFUL:
             run.report_state(run.observed)
         if result in ("already", "reached") and not run.test and not run.joined:

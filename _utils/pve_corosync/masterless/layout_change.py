@@ -166,14 +166,14 @@ def _preview_plan(run: NodeRun, plan: Plan) -> Result:
     items, accepted = check_layout(run.request.view(run.observed))
     if checklist.passed(items):
         return "already"
-    run.report.checklist = items
+    run.report["checklist"] = items
     return run.ends("failed", format_message("alone-open"), *accepted, make_not_reached_finding(items))
 
 
 def _verify(run: NodeRun, already: bool = False) -> Result:
     """Run the exit checklist, as far as this node can see."""
     result = run.verify(already)
-    report_checklist(run, run.report.checklist or [])
+    report_checklist(run, run.report.get("checklist", []))
     if result == "failed":
         _report_failure(run, [])
         return run.ends(result, format_message("not-true"))
@@ -191,7 +191,7 @@ def _report_failure(run: NodeRun, failed: list[Finding]) -> None:
     on_master = format_master_command(run.request)
     from_node = format_message("next-go-on", command=retry)
     from_master = format_message("next-on-master", command=on_master)
-    run.report.next = [from_node, from_master]
+    run.report["next"] = [from_node, from_master]
 
 
 # -- the local step of a degraded change ---------------------------------------------------------------------
@@ -203,13 +203,13 @@ def _plan_quorate_step(run: NodeRun, plan: Plan) -> LocalStep | None:
 
 def _preview_local_step(run: NodeRun, local_step: LocalStep) -> Result:
     """Report the local step that a run would execute."""
-    run.report.diffs = local_step.diffs
+    run.report["diffs"] = local_step.diffs
     if local_step.step:
-        run.report.steps = describe_steps([local_step.step])
+        run.report["steps"] = describe_steps([local_step.step])
         return run.ends("test", local_step.summary)
     pending = list_pending_nodes(run.request, run.observed, local_step.cut_off)
     run.verdict = build_waiting_verdict(run.request, pending, run.observed)
-    run.report.steps = []
+    run.report["steps"] = []
     return run.ends("waiting", local_step.summary)
 
 
@@ -221,7 +221,7 @@ def _execute_local_step(run: NodeRun, local_step: LocalStep) -> list[Finding]:
     run.txn = f"{run.jid}-part{run.acts}"
     run.touched = True
     run.before = run.observed if run.before is NOT_GATHERED else run.before
-    run.report.steps = describe_steps([local_step.step])
+    run.report["steps"] = describe_steps([local_step.step])
     return _stage_and_execute(
         run,
         build_single_step_plan(run, local_step.step),

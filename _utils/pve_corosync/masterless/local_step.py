@@ -24,6 +24,7 @@ from pve_corosync.messages import format_message
 from pve_corosync.pillar.layout import Layout
 from pve_corosync.plan import planner, steps
 from pve_corosync.plan.plan import Plan, Step, Wait
+from pve_corosync.report import Verdict
 
 #: findings that an operator expects when a node is told to proceed without its peers.
 EXPECTED_CODES = ("node-skipped", "skip-no-quorum", "quorum-not-expected")
@@ -170,7 +171,7 @@ def _build_adoption_step(
     return Step("local", version, text, summary, links=names, add=added, cost=format_message("no-more-loss"))
 
 
-def diagnose_pending_nodes(request: NodeRequest, observed: Cluster) -> dict | None:
+def diagnose_pending_nodes(request: NodeRequest, observed: Cluster) -> Verdict | None:
     """Return the verdict for a cluster without quorum if this node has done its step and others have not.
 
     The step is done if the local file has a link of a layout that the cluster file, now read-only, lacks.

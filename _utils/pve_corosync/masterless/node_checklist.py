@@ -13,10 +13,10 @@ from pve_corosync.masterless.node_request import NodeRequest
 from pve_corosync.masterless.node_run import NodeRun
 from pve_corosync.messages import format_message
 from pve_corosync.plan.phases import wanted_primary
-from pve_corosync.verification import checklist
+from pve_corosync.report import ChecklistItem
 
 
-def report_checklist(run: NodeRun, items: list[checklist.Item]) -> None:
+def report_checklist(run: NodeRun, items: list[ChecklistItem]) -> None:
     """Put the checks of the links into the report, followed by this node's own checks."""
     arguments = {"address": run.request.layout.primary_addresses[run.node_name]}
     values, errors_by_node = run.ask([run.node_name], "pve_certs.facts", arguments, 0)
@@ -27,13 +27,13 @@ def report_checklist(run: NodeRun, items: list[checklist.Item]) -> None:
         rows, findings = _check_local_node(run.request, run.local_node, problems)
     else:
         rows, findings = _check_local_node(run.request, run.local_node, [], errors_by_node[run.node_name])
-    run.report.checklist = [*items, *rows]
+    run.report["checklist"] = [*items, *rows]
     run.add_findings(*findings)
 
 
 def _check_local_node(
     request: NodeRequest, node: Node, certificate_problems: list[str], read_error: str = ""
-) -> tuple[list[checklist.Item], list[Finding]]:
+) -> tuple[list[ChecklistItem], list[Finding]]:
     """Return this node's own checks, and a finding if any of them fails.
 
     :param certificate_problems: the problems with its certificate and host keys.
@@ -57,7 +57,7 @@ def _check_local_node(
         ("primary", list_mismatches(node.published), format_message("names-wanted/members", network=network)),
         ("certificate", certificate_problems, format_message("certificate-wanted")),
     )
-    rows: list[checklist.Item] = [
+    rows: list[ChecklistItem] = [
         {
             "item": f"{item} on {node_name}",
             "ok": not problems,

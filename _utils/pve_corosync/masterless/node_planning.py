@@ -10,6 +10,7 @@ from pve_corosync.findings import Finding, found, ordered
 from pve_corosync.masterless.node_request import NodeRequest
 from pve_corosync.messages import format_message
 from pve_corosync.plan.plan import Plan
+from pve_corosync.report import Verdict
 from pve_corosync.run.planning import plan_request
 from pve_corosync.run.request_commands import format_call, format_master_command
 
@@ -45,7 +46,7 @@ def list_pending_nodes(request: NodeRequest, observed: Cluster, cut_off: list[st
     return [name for name in cut_off if get_file_and_version(name) != get_file_and_version(request.node_name)]
 
 
-def build_waiting_verdict(request: NodeRequest, pending: list[str], observed: Cluster) -> dict | None:
+def build_waiting_verdict(request: NodeRequest, pending: list[str], observed: Cluster) -> Verdict | None:
     """Return the verdict that this node has done its step and the nodes in ``pending`` must do theirs."""
     if not pending:
         return None

@@ -19,6 +19,7 @@ from pve_corosync.masterless.node_planning import (
 )
 from pve_corosync.masterless.node_request import NodeRequest
 from pve_corosync.plan.plan import Plan, Step
+from pve_corosync.report import Verdict
 from pve_corosync.run.backend import NodeBackend
 from pve_corosync.run.layout_run import LayoutRun
 
@@ -60,7 +61,7 @@ class NodeRun(LayoutRun):
         #: no layout was requested, so a node without quorum only rejoins the quorate nodes.
         self.rejoin_only = not (request.named_layout or degraded)
         #: replaces the verdict on the cluster if the run knows the next step; {} if a finding names it.
-        self.verdict: dict | None = None
+        self.verdict: Verdict | None = None
         #: the run ended with this node among the quorate nodes, and changed no layout.
         self.joined = False
 

@@ -43,18 +43,18 @@ def start_corosync(run: NodeRun, findings: list[Finding]) -> Result:
         findings = run.refresh_and_select_layout()
     if reasons or not step:
         run.verdict = {}
-        item, run.report.next = start.explain_unsafe_start(
+        item, run.report["next"] = start.explain_unsafe_start(
             run.request, run.observed, reasons, run.rejoin_only
         )
         return run.ends("refused", format_message("alone-stopped"), *findings, item)
     if failed:
         result = run.ends("failed", step.text, *failed)
     elif run.rejoin_only and run.local_node.quorate:
-        run.report.joined = [run.node_name]
+        run.report["joined"] = [run.node_name]
         result = end_as_member(run, "reached", "alone-joined")
     else:
         result = change_layout(run, findings, started=True)
-    run.report.steps = [*describe_steps([step]), *(run.report.steps or [])]
+    run.report["steps"] = [*describe_steps([step]), *run.report.get("steps", [])]
     return result
 
 
@@ -62,7 +62,7 @@ def end_as_member(run: NodeRun, result: Result, summary: str) -> Result:
     """End the run with this node among the quorate nodes, on whichever layout they run."""
     active = run.observed.in_force(run.request.config.layouts)
     run.joined = True
-    run.report.layout = active[0] if active else ""
+    run.report["layout"] = active[0] if active else ""
     return run.ends(result, format_message(summary, version=run.local_node.version))
 
 
@@ -128,10 +128,10 @@ def _preview_start(run: NodeRun, findings: list[Finding], step: Step) -> Result:
         plan = plan_on_node(run.request, predicted, findings)
         findings = plan.findings
         later_steps = plan.steps
-    run.report.steps = describe_steps([step, *later_steps])
+    run.report["steps"] = describe_steps([step, *later_steps])
     if later_steps:
-        run.report.diffs = planner.diffs(plan.file, run.observed, run.request.skip)
+        run.report["diffs"] = planner.diffs(plan.file, run.observed, run.request.skip)
     else:
         local_view = Cluster({run.node_name: run.local_node.with_facts(cluster_file=None)})
-        run.report.diffs = planner.diffs(step.conf, local_view)
+        run.report["diffs"] = planner.diffs(step.conf, local_view)
     return run.ends("test", ", ".join(row.text for row in [step, *later_steps]), *findings)

@@ -7,6 +7,7 @@ import time
 from collections.abc import Callable, Mapping
 
 from pve_corosync.node import runs, systemd_timer
+from pve_corosync.report import Report
 from pve_corosync.run import rollback
 
 log = logging.getLogger(__name__)
@@ -20,7 +21,9 @@ RETRY_PAUSE_S = 5.0
 QUORUM_TIMEOUT_S = 60
 
 
-def roll_back_when_due(functions: Mapping[str, Callable], txn: str, retry_on: type[Exception]) -> dict | None:
+def roll_back_when_due(
+    functions: Mapping[str, Callable], txn: str, retry_on: type[Exception]
+) -> Report | None:
     """Roll back a run that is lost or was not confirmed; return the report, or None if that is not needed.
 
     :param functions: ``__salt__``.
@@ -43,7 +46,7 @@ def roll_back_when_due(functions: Mapping[str, Callable], txn: str, retry_on: ty
         return _roll_back(functions, record, retry_on)
 
 
-def _roll_back(functions: Mapping[str, Callable], record: dict, retry_on: type[Exception]) -> dict | None:
+def _roll_back(functions: Mapping[str, Callable], record: dict, retry_on: type[Exception]) -> Report | None:
     log.warning("run %s is lost or was not confirmed: going back to %s", record["txn"], record["layout"])
     options = {
         "degraded": True,
@@ -54,7 +57,7 @@ def _roll_back(functions: Mapping[str, Callable], record: dict, retry_on: type[E
     options["pillar"] = record.get("pillar")  # an earlier release started this with a pillar of its own
     for retries_left in reversed(range(ATTEMPTS)):
         try:
-            report = functions["corosync.apply"](record["layout"], **options)
+            report: Report = functions["corosync.apply"](record["layout"], **options)
         except retry_on as exc:  # /etc/pve can refuse the lock of the cluster for a moment
             if not retries_left:
                 raise

@@ -10,19 +10,20 @@ from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.node import Node
 from pve_corosync.diagnosis import status as status_of
 from pve_corosync.diagnosis import verdict
-from pve_corosync.findings import Finding, with_reason
+from pve_corosync.findings import Finding
 from pve_corosync.masterless import backend, local_step
 from pve_corosync.masterless.minion import LocalMinion
 from pve_corosync.pillar import schema
+from pve_corosync.report import Report, add_failure_finding
 
 
-def build_status(minion: LocalMinion, pillar: Any = None) -> dict:
+def build_status(minion: LocalMinion, pillar: Any = None) -> Report:
     """Return the status report.
 
     :param pillar: the caller's data, to use instead of the minion's pillar.
     """
     facts = minion.functions["corosync.facts"]()
-    report: dict[str, Any] = {"in_force": []}
+    report: Report = {"in_force": []}
     skip: list[str] = []
     observed = Cluster({facts["node"]: Node(facts["node"], facts)})
     findings: list[Finding] = []
@@ -33,7 +34,7 @@ def build_status(minion: LocalMinion, pillar: Any = None) -> dict:
         wanted = request.layout.name
         skip = request.skip
         in_force, differences = status_of.compare(request.config.layouts, wanted, observed, skip)
-        report.update(wanted=wanted, in_force=in_force)
+        report |= {"wanted": wanted, "in_force": in_force}
         findings += differences
         conclusion = local_step.diagnose_pending_nodes(request, observed) or verdict.of_request(
             request, observed, findings, on_node=request.console
@@ -42,11 +43,12 @@ def build_status(minion: LocalMinion, pillar: Any = None) -> dict:
         findings = minion.explain_refusal(exc.findings)
         conclusion = verdict.of_pillar(facts["node"], state_rows.list_node_states(observed), findings)
     report = _describe_local_node(facts) | report
-    report.update(state=state_rows.list_node_states(observed), matrix=state_rows.build_link_matrix(observed))
-    return with_reason(report | status_of.ending(conclusion, findings, report["state"], skip))
+    report["state"] = state_rows.list_node_states(observed)
+    report["matrix"] = state_rows.build_link_matrix(observed)
+    return add_failure_finding(report | status_of.ending(conclusion, findings, report["state"], skip))
 
 
-def _describe_local_node(facts: dict) -> dict:
+def _describe_local_node(facts: dict) -> Report:
     """Return the report's keys about this node."""
     node = Node("", facts)
     return {

@@ -188,7 +188,7 @@ def _wait_for_votes(run: Procedure, condition: Callable[[dict], Any]) -> Cluster
 
 def _finish(run: Procedure, cluster: Cluster, text: str, changed: bool) -> Result:
     """Return the result of the run, or raise :class:`Stopped` if a node has no quorum."""
-    run.report.state = state_rows.list_node_states(cluster)
+    run.report["state"] = state_rows.list_node_states(cluster)
     nodes = cluster.answered
     lost = [name for name, node in nodes.items() if not node.quorate]
     if lost:

@@ -13,6 +13,7 @@ from pve_corosync.findings import Finding, found
 from pve_corosync.history import journal
 from pve_corosync.messages import format_message
 from pve_corosync.plan.plan import Step
+from pve_corosync.report import ChecklistItem, DoneRow, Report, normalize_report
 from pve_corosync.results import Result
 from pve_corosync.run.backend import MasterBackend
 from pve_corosync.run.checks import add_exit_facts
@@ -48,7 +49,9 @@ class Procedure(Run):
     def __init__(self, does: str, request: Request, backend: MasterBackend, node: str = ""):
         self.does = does
         self.node = node
-        super().__init__(request, backend, node=node or None)
+        super().__init__(request, backend)
+        if node:
+            self.report["node"] = node
 
     def report_stop(self, error: Stopped) -> Result:
         """Return the result of a procedure that stopped halfway."""
@@ -83,7 +86,7 @@ class Procedure(Run):
         stop_on_findings(self.take_over(held))
         return self.observe_cluster()
 
-    def note_act(self, row: dict) -> None:
+    def note_act(self, row: DoneRow) -> None:
         self.backend.write_journal(row["text"], tag=self.does, **row)
 
     def query_nodes(self, nodes: Sequence[str], function: str, kwarg: dict | None = None) -> dict:
@@ -126,7 +129,7 @@ class Procedure(Run):
         if self.backend.is_preempted():
             raise Stopped(format_message("gives-way/before" if text else "gives-way", text=text))
 
-    def run_exit_checklist(self) -> tuple[Cluster, list[checklist.Item], list[Finding]]:
+    def run_exit_checklist(self) -> tuple[Cluster, list[ChecklistItem], list[Finding]]:
         """Return the cluster, the exit checklist and the warnings for the active layout.
 
         The checks that need SSH run only if the link checks pass.
@@ -156,7 +159,7 @@ class Procedure(Run):
             self.give_back(nodes)
 
 
-def procedure(reports_disarmed_ha: bool = False) -> Callable[..., Callable[..., dict]]:
+def procedure(reports_disarmed_ha: bool = False) -> Callable[[Callable[..., Result]], Callable[..., Report]]:
     """Return a decorator that turns a function into a recorded command.
 
     The function takes the :class:`Procedure` and the named nodes, and returns the result. With ``test`` it
@@ -165,9 +168,9 @@ def procedure(reports_disarmed_ha: bool = False) -> Callable[..., Callable[..., 
     :param reports_disarmed_ha: on failure, report HA that a dead run left disarmed; see :class:`Run`.
     """
 
-    def decorate(function: Callable[..., Result]) -> Callable[..., dict]:
+    def decorate(function: Callable[..., Result]) -> Callable[..., Report]:
         @functools.wraps(function)
-        def run_procedure(request: Request, backend: MasterBackend, *nodes: str, **options: Any) -> dict:
+        def run_procedure(request: Request, backend: MasterBackend, *nodes: str, **options: Any) -> Report:
             run = Procedure(function.__name__, request, backend, ",".join(nodes))
             run.tells_released = reports_disarmed_ha
             journal_fields = {run.does: run.node} if nodes else {"phase": journal.DEVICE_PHASE}
@@ -176,7 +179,7 @@ def procedure(reports_disarmed_ha: bool = False) -> Callable[..., Callable[..., 
                     run.result = function(run, *nodes, **options)
                 except Stopped as exc:
                     run.result = run.report_stop(exc)
-            return run.report.to_dict()
+            return normalize_report(run.report)
 
         return run_procedure
 

@@ -26,6 +26,7 @@ from pve_corosync.members.ready_check import Check, NodeChecks
 from pve_corosync.members.ready_guests import GUESTS_SCHEMA, HA_SCHEMA, Guest, GuestChecks, HaOnNode
 from pve_corosync.members.replicas import JOBS_SCHEMA, Job, ReplicaChecks
 from pve_corosync.messages import format_message
+from pve_corosync.report import Report
 from pve_corosync.rules import start
 from pve_corosync.rules.copies import in_file
 
@@ -149,7 +150,7 @@ def assess_readiness(
 
 def build_report(
     by_node: Mapping[str, RebootReadiness], force: Collection[str] = (), last: str = ""
-) -> dict[str, Any]:
+) -> Report:
     """Return the readiness report: which nodes may be rebooted, in which order, and what blocks the rest.
 
     :param last: the node that hosts the master, which goes down with it.

@@ -21,6 +21,7 @@ from pve_corosync.members.procedure import Procedure, Stopped, procedure
 from pve_corosync.members.ready import RebootFacts, RebootReadiness
 from pve_corosync.messages import format_message
 from pve_corosync.plan import phases
+from pve_corosync.report import ChecklistItem, Report
 from pve_corosync.results import Result
 from pve_corosync.run.backend import MasterBackend
 from pve_corosync.run.ha_guard import HaGuard
@@ -28,7 +29,6 @@ from pve_corosync.run.ping import ping_networks
 from pve_corosync.run.plan_report import describe_request
 from pve_corosync.run.planning import select_active_layout
 from pve_corosync.run.request import Request
-from pve_corosync.verification import checklist
 from pve_corosync.verification.acceptance import check_layout
 
 #: seconds for a node to report its reboot facts: up to four PVE programs at once, and ``pvesr status`` alone
@@ -72,7 +72,7 @@ class PriorState:
             wrong = dict.fromkeys(record.get("wrong") or (), ANYWHERE)
         return cls(record["boot"], wrong, record.get("maintenance", False), finished, record.get("ceph", ()))
 
-    def excuses(self, row: checklist.Item) -> bool:
+    def excuses(self, row: ChecklistItem) -> bool:
         """Return whether a failing item already failed before the reboot, in the same places."""
         places = self.wrong.get(row["item"])
         return places is not None and (places == ANYWHERE or set(row.get("where") or ()) <= set(places))
@@ -95,7 +95,7 @@ def select_nodes(request: Request, nodes: Sequence[str] | None) -> list[str]:
 
 def report_readiness(
     request: Request, backend: MasterBackend, observed: Cluster, nodes: Sequence[str] | None
-) -> dict[str, Any]:
+) -> Report:
     """Return the readiness report from :func:`gather_readiness`; ``nodes`` as for :func:`select_nodes`."""
     nodes = select_nodes(request, nodes)
     request = select_active_layout(request, observed.in_force(request.config.layouts))
@@ -205,16 +205,16 @@ def _wait_for_recovery(
     run: Procedure, node: str, prior: PriorState, patience: float, outage: OutageDetector, guard: HaGuard
 ) -> list[str]:
     """Wait until a node is a full member again; return the checklist items that fail as before."""
-    failing: list[checklist.Item] = []
+    failing: list[ChecklistItem] = []
 
-    def describe_new_failures(items: list[checklist.Item]) -> str:
+    def describe_new_failures(items: list[ChecklistItem]) -> str:
         failing[:] = [row for row in items if not row["ok"]]
         new = [row for row in failing if not prior.excuses(row)]
         if new:
             outage.check()
         return "; ".join(format_message("item-is", item=row["item"], seen=row["seen"]) for row in new)
 
-    def wait(key: str, seconds: float, items: Callable[[Procedure, str], list[checklist.Item]]) -> None:
+    def wait(key: str, seconds: float, items: Callable[[Procedure, str], list[ChecklistItem]]) -> None:
         text = format_message(key, node=node)
         pending = run.wait_for(node, text, seconds, lambda: describe_new_failures(items(run, node)))
         run.backend.report_progress(
@@ -297,7 +297,7 @@ def _report_readiness(
 ) -> Result:
     """End the run with each node's readiness; ``rebooted`` are the nodes that are already back."""
     report = ready.build_report(answers, run.request.force)
-    run.report.nodes = report["nodes"]
+    run.report["nodes"] = report["nodes"]
     run.mark_forced(report["findings"])
     summary = report["summary"]
     if rebooted:
@@ -394,13 +394,13 @@ class OutageDetector:
             raise Stopped(format_message("reboot/outage", status=self.diagnosis["text"].rstrip(":")), command)
 
 
-def _check_links(run: Procedure, node: str) -> list[checklist.Item]:
+def _check_links(run: Procedure, node: str) -> list[ChecklistItem]:
     """Return the checklist items for links, quorum and files, and for the node's membership."""
     cluster = run.observe_active_layout()
     return [_check_membership(cluster, node), *check_layout(run.request.view(cluster))[0]]
 
 
-def _check_membership(cluster: Cluster, name: str) -> checklist.Item:
+def _check_membership(cluster: Cluster, name: str) -> ChecklistItem:
     """Return the checklist item that a node is back in the quorate membership, whatever failed before."""
     node = cluster.node(name)
     nodes = cluster.answered.values()
@@ -410,7 +410,7 @@ def _check_membership(cluster: Cluster, name: str) -> checklist.Item:
     return {"item": "membership", "ok": ok, "seen": observed, "expected": ""}
 
 
-def _check_ha(run: Procedure, node: str) -> list[checklist.Item]:
+def _check_ha(run: Procedure, node: str) -> list[ChecklistItem]:
     """Return the checklist item that HA runs the node's services again and has moved them back."""
     responses, failures = run.ask([node], "ha_manager.at_reboot")
     moving = [f"{name} {state}" for name, state in (responses.get(node) or {}).get("unsettled", {}).items()]
@@ -418,7 +418,7 @@ def _check_ha(run: Procedure, node: str) -> list[checklist.Item]:
     return [{"item": "HA", "ok": not (moving or failures), "seen": observed, "expected": ""}]
 
 
-def _check_all(run: Procedure, node: str) -> list[checklist.Item]:
+def _check_all(run: Procedure, node: str) -> list[ChecklistItem]:
     cluster, items, _accepted = run.run_exit_checklist()
     return [_check_membership(cluster, node), *items]
 

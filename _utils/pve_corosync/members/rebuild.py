@@ -21,6 +21,7 @@ from pve_corosync.members.old_keys import find_old_keys
 from pve_corosync.members.procedure import WAIT, Procedure, Stopped, procedure
 from pve_corosync.messages import format_message
 from pve_corosync.plan import phases
+from pve_corosync.report import ChecklistItem
 from pve_corosync.results import Result
 from pve_corosync.rules.nodes import busy, not_member
 from pve_corosync.run.plan_report import describe_request
@@ -84,7 +85,7 @@ def rebuild(run: Procedure, node: str, test: bool = False) -> Result:
 
     run.add_findings(*find_old_keys(run, node, join.member, joined=True))
     changed = check_guests_unchanged(guests, run.query_node(join.member, "pvecm.guests"), node)
-    run.report.guests = len(guests)
+    run.report["guests"] = len(guests)
     run.add_findings(*changed)
     return "failed" if changed else result
 
@@ -228,11 +229,11 @@ def _verify(run: Procedure, node: str, result: Result) -> Result:
         return run.ends(result, repairs.summarize(items))
     run.report_state(cluster)
     verify_hint = format_message("next-look", command=format_command(run.request, "verify"))
-    run.report.next = [format_message("next-work", command=commands.command("rebuild", node)), verify_hint]
+    run.report["next"] = [format_message("next-work", command=commands.command("rebuild", node)), verify_hint]
     return run.ends("failed", format_message("join/not-true", node=node))
 
 
-def _run_checklist(run: Procedure, rebuilt: str) -> tuple[Cluster, list[checklist.Item], list[Finding]]:
+def _run_checklist(run: Procedure, rebuilt: str) -> tuple[Cluster, list[ChecklistItem], list[Finding]]:
     """Return the facts, the exit checklist and the warnings.
 
     Failed replication to the node is only a warning if all other checks pass: the replicas were lost with the

@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable
-from typing import Any
 
 from pve_corosync.render import about, cluster, fleet, history, members
 from pve_corosync.render.parts import Block
@@ -43,7 +42,7 @@ COLOURS = {
 }
 
 
-def format_report(report: Any, width: int = WIDTH) -> list[str]:
+def format_report(report: Report, width: int = WIDTH) -> list[str]:
     """Render any report of the runner or of a node as lines for a terminal."""
     report = normalize_report(report)
     key, render_screen = SCREENS.get(report.get("do", ""), ("", cluster.format_operation))

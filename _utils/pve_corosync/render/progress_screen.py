@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from typing import Any
 
 from pve_corosync.messages import format_message
 from pve_corosync.render import progress
+from pve_corosync.report import Report
 
 #: seconds without output after which a phase's detailed progress is shown, too.
 SLOW_S = 20.0
@@ -34,7 +34,7 @@ class ProgressScreen:
         self._open_line = f"{self._format_clock()}{title}: "
         self._put(self._open_line)
 
-    def end_phase(self, report: Any) -> None:
+    def end_phase(self, report: Report) -> None:
         """Show the result of a phase, unless its line shows the plan and all went as planned."""
         if self._open_line or self._has_details or report["retcode"]:
             self._show_result(progress.format_phase_result(report))

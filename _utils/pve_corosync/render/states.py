@@ -27,7 +27,7 @@ NOT_CHECKED = "a test run does not ask for it"
 # ---- highstate ---------------------------------------------------------------------------------------------
 
 
-def format_comment(report: Any) -> str:
+def format_comment(report: Report) -> str:
     """Return the report of ``corosync.apply`` on a node as the comment of its state."""
     report = normalize_report(report)
     findings = report.get("findings", [])
@@ -80,7 +80,7 @@ def wrap_comment(text: str) -> str:
 # ---- an orchestration --------------------------------------------------------------------------------------
 
 
-def shorten_report(report: Any) -> BriefReport:
+def shorten_report(report: Report) -> BriefReport:
     """Return the text of a report with its most important keys, for the output of an orchestration."""
     report = normalize_report(report)
     short = cast(BriefReport, {key: report.get(key) for key in BRIEF_KEYS if key in report})
@@ -100,22 +100,19 @@ def shorten_report(report: Any) -> BriefReport:
     return short | {"end": format_ending(report), "report": "\n".join(text)}
 
 
-def build_function_result(report: Any, function: str) -> dict[str, Any]:
-    """Return the state result of a runner function, without ``name``.
-
-    :param report: from :func:`shorten_report`.
-    """
+def build_function_result(report: BriefReport, function: str) -> dict[str, Any]:
+    """Return the state result of a runner function, without ``name``."""
     ret: dict[str, Any] = {"comment": report["report"], "result": not report["retcode"]}
     if report["retcode"]:
         return ret
     if report["result"] == "test":
         ret["result"] = None
     if report["result"] not in UNCHANGED_RESULTS and function not in READ_ONLY_FUNCTIONS:
-        ret["changes"] = {key: report[key] for key in ("steps", "diffs") if report.get(key)}
+        ret["changes"] = {key: report.get(key) for key in ("steps", "diffs") if report.get(key)}
     return ret
 
 
-def build_phase_result(report: Any, phase: str) -> dict[str, Any]:
+def build_phase_result(report: BriefReport | None, phase: str) -> dict[str, Any]:
     """Return the state result of one failover phase, without ``name``.
 
     The full report is shown in the first phase that failed, or else in the last phase.

@@ -17,6 +17,7 @@ from pve_corosync.cluster.node import Node
 from pve_corosync.findings import Finding, found
 from pve_corosync.messages import format_message
 from pve_corosync.plan.plan import Plan, Step
+from pve_corosync.report import Report
 from pve_corosync.results import SUCCESSFUL, Result
 from pve_corosync.run import ping, probe
 from pve_corosync.run.backend import Observation, RunBackend
@@ -41,7 +42,7 @@ def apply(
     confirm: float = 0,
     seen: Observation | None = None,
     **about: Any,
-) -> dict:
+) -> Report:
     """Take a cluster to a layout, and return the report.
 
     The nodes' locks are given back and the journal is closed whatever happens.
@@ -94,7 +95,7 @@ def attempt(run: LayoutRun, rollback: Rollback, findings: list[Finding]) -> Resu
     run.add_findings(*merge.lost(), *without_rollback)
     run.report_older_files(older)
     if run.still_disarmed:
-        result = run.ends("failed", format_message("ha-left", summary=run.report.summary))
+        result = run.ends("failed", format_message("ha-left", summary=run.report.get("summary")))
     if result == "failed":
         _explain(run, failed + run.still_disarmed)
     return result
@@ -116,18 +117,20 @@ def roll_back(run: LayoutRun, layout: str, lost: list[str]) -> None:
     own = frozenset({run.jid, f"{run.jid}{AGAIN}"})
     result = attempt(way, Rollback(way, wanted=False), way.refresh_facts(own_ids=own))
     kept = ("layout", "summary", "findings", "done", "steps", "path")
-    run.report.back = {key: getattr(way.report, key) for key in kept} | {"result": result}
+    run.report["back"] = {key: way.report.get(key) for key in kept} | {"result": result}
     run.observed = way.observed
     run.still_disarmed = run.still_disarmed + way.still_disarmed
     if way.staged:
-        run.report.confirm = None  # the nodes have given up the rollback that waited for it
+        run.report.pop("confirm", None)  # the nodes have given up the rollback that waited for it
     if result in SUCCESSFUL:
-        run.report.summary = format_message("also-went-back", summary=run.report.summary, layout=layout)
+        run.report["summary"] = format_message(
+            "also-went-back", summary=run.report.get("summary"), layout=layout
+        )
         item = found("went-back", words={"again": format_command(run.request, "plan")}, **data)
     else:
-        run.report.summary = format_message("way-back-failed", **data)
+        run.report["summary"] = format_message("way-back-failed", **data)
         again = commands.command("apply", layout, **way.request.options)
-        item = found("back-failed", words={"why": way.report.summary, "again": again}, **data)
+        item = found("back-failed", words={"why": way.report.get("summary"), "again": again}, **data)
     run.add_findings(item, first=True)
     _report_next(run)
 
@@ -138,9 +141,9 @@ def roll_back(run: LayoutRun, layout: str, lost: list[str]) -> None:
 def _try_again(run: LayoutRun, rollback: Rollback) -> Result:
     """Plan anew under another name: the nodes keep the outcomes of a run by its name and number."""
     run.backend.report_progress(format_message("planning-again"))
-    run.backend.write_journal("planning again", findings=run.report.findings)
-    summary = run.report.summary or ""
-    run.report.first = {"summary": summary, "findings": run.report.findings}
+    run.backend.write_journal("planning again", findings=run.report["findings"])
+    summary = run.report.get("summary", "")
+    run.report["first"] = {"summary": summary, "findings": run.report["findings"]}
     run.txn = f"{run.jid}{AGAIN}"
     result = attempt(run, rollback, run.refresh_facts(own_ids=frozenset({run.jid})))
     if result != "refused" or not run.touched:
@@ -165,7 +168,7 @@ def _explain(run: LayoutRun, failed: list[Finding]) -> None:
 def _report_next(run: LayoutRun) -> None:
     run.report_state(run.observed)
     how = run.request.options | run.request.purpose
-    run.report.next = commands.next_commands(run.request.layout.name, run.layouts_before, **how)
+    run.report["next"] = commands.next_commands(run.request.layout.name, run.layouts_before, **how)
 
 
 # -- around the steps ----------------------------------------------------------------------------------------
@@ -216,9 +219,9 @@ def _finish(run: LayoutRun, rollback: Rollback, done: bool) -> list[Finding]:
     good = [row.step for row in run.rounds if row.phase != "files" and not row.failed]
     if good:
         call["reached"] = _reached(run, good[-1].version)
-    run.report.confirm = None
+    run.report.pop("confirm", None)
     if done and rollback.confirm and rollback.layout:
-        rollback.ask_for_confirmation()
+        rollback.ask_for_confirmation(rollback.layout)
         return rollback.find_unready_nodes(run.give_back(run.request.nodes, **call, confirm=rollback.confirm))
     run.give_back(run.request.nodes, **call)
     return []
@@ -233,7 +236,7 @@ def _arm_inherited_ha(run: LayoutRun) -> bool:
     run.still_disarmed = ha.after()
     if run.still_disarmed:
         run.add_findings(*run.still_disarmed, first=True)
-        run.report.summary = format_message("ha-left", summary=format_message("layout-is-reached"))
+        run.report["summary"] = format_message("ha-left", summary=format_message("layout-is-reached"))
     return not run.still_disarmed
 
 

@@ -7,10 +7,11 @@ from pve_corosync.api import exit_codes
 from pve_corosync.findings import found
 from pve_corosync.messages import format_message
 from pve_corosync.plan import phases
+from pve_corosync.report import Report
 from pve_corosync.run.backend import MasterBackend
 
 
-def confirm(cluster: str, minions: dict[str, str], skip: list[str], backend: MasterBackend) -> dict:
+def confirm(cluster: str, minions: dict[str, str], skip: list[str], backend: MasterBackend) -> Report:
     """Cancel the pending rollback on all nodes, and return the report.
 
     :param cluster: its name. :param minions: ``{node: minion id}``. :param skip: nodes to skip.

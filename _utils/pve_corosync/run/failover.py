@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from functools import partial
-from typing import Any
+from typing import Any, cast
 
 from pve_corosync.api import exit_codes
 from pve_corosync.cluster import state_rows
@@ -18,6 +18,7 @@ from pve_corosync.findings import Finding, ordered
 from pve_corosync.plan import phases
 from pve_corosync.render import progress
 from pve_corosync.render.progress_screen import ProgressScreen
+from pve_corosync.report import PhaseRow, Report
 from pve_corosync.run import checks, follow, ping
 from pve_corosync.run.apply import apply
 from pve_corosync.run.backend import MasterBackend, Observation
@@ -43,7 +44,7 @@ def run_failover(
     replication_timeout: float | None = None,
     observation: Observation | None = None,
     **journal_fields: Any,
-) -> dict:
+) -> Report:
     """Move a cluster to a layout, run the phases that follow the link change, and return the report.
 
     :param command: the command line that resumes the run if it stops.
@@ -55,7 +56,7 @@ def run_failover(
     return run.run_all()
 
 
-def preview_failover(request: Request, backend: MasterBackend) -> dict:
+def preview_failover(request: Request, backend: MasterBackend) -> Report:
     """Return a dry run of :func:`run_failover`.
 
     The first phase with work is shown in detail; ``changes["later"]`` has a line for each later phase.
@@ -68,7 +69,7 @@ def preview_failover(request: Request, backend: MasterBackend) -> dict:
     return report | {"changes": report.get("changes", {}) | {"later": later}}
 
 
-def _preview_first_phase(request: Request, backend: MasterBackend) -> dict:
+def _preview_first_phase(request: Request, backend: MasterBackend) -> Report:
     report = checks.report_plan(request, backend, diff=True)
     rows = [_summarize_phase("apply", report)]
     if report["retcode"] or report["steps"]:
@@ -99,7 +100,7 @@ class Phases:
         self.screen = screen
         self.command = command
         self.backend = ProgressBackend(backend, screen)
-        self.functions: dict[str, Callable[..., dict]] = {
+        self.functions: dict[str, Callable[..., Report]] = {
             "apply": partial(apply, seen=seen, command=command, **journal_fields),
             "move_primary": partial(follow.move_primary, services=False),
             "update_certs": follow.update_certs,
@@ -108,9 +109,9 @@ class Phases:
             "verify": checks.run_verify_phase,
         }
         #: ``{runner function: its report}``.
-        self.reports: dict[str, dict] = {}
+        self.reports: dict[str, Report] = {}
 
-    def run_all(self) -> dict:
+    def run_all(self) -> Report:
         """Run the phases in order, and return the report.
 
         A phase reuses the previous phase's facts if that phase changed nothing after gathering them. The exit
@@ -122,7 +123,7 @@ class Phases:
             self.backend.reuses_facts = self.reports[function]["result"] in RESULTS_WITH_FRESH_FACTS
         return self.report()
 
-    def run_one(self, title: str) -> dict:
+    def run_one(self, title: str) -> Report:
         """Run one phase, and return the report so far; ``open`` lists the remaining phases."""
         function = next(function for function, name in phases.PHASES.items() if name == title)
         succeeded = self._run_phase(function)
@@ -144,7 +145,7 @@ class Phases:
         self.screen.end_phase(report)
         return not report["retcode"]
 
-    def report(self, remaining: Sequence[str] = ()) -> dict:
+    def report(self, remaining: Sequence[str] = ()) -> Report:
         """Return the report: the current state of the cluster and the result of each phase.
 
         :param remaining: the remaining phases; the report has no verdict while any remain.
@@ -160,7 +161,7 @@ class Phases:
         findings = ordered({(item["code"], item["text"]): item for item in findings}.values())
         failed = next((function for function, row in self.reports.items() if row["retcode"]), "")
         decisive = self.reports[failed] if failed else rows[-1]
-        report = {key: value for key, value in decisive.items() if key in INHERITED_KEYS}
+        report = cast(Report, {key: value for key, value in decisive.items() if key in INHERITED_KEYS})
         observed = backend.observed
         if remaining:
             report["open"] = list(remaining)
@@ -190,7 +191,7 @@ class Phases:
         }
 
 
-def _summarize_phase(function: str, report: dict) -> dict[str, Any]:
+def _summarize_phase(function: str, report: Report) -> PhaseRow:
     unchanged = function in READ_ONLY_PHASES or report["result"] in ("already", "test")
     changed = [] if unchanged else report.get("done") or []
     return {

@@ -50,7 +50,7 @@ class HaGuard:
             if nodes := [name for name in entry["nodes"] if name in self.request.minions]:
                 self.undo.append(entry | {"nodes": nodes})
         if self.undo:
-            self.run.report.ha = {"action": "inherited", "text": format_message("ha-inherited")}
+            self.run.report["ha"] = {"action": "inherited", "text": format_message("ha-inherited")}
             self.run.backend.write_journal("HA inherited", undo=self.undo)
             self.run.backend.report_progress(format_message("ha-inherited/then"))
         return bool(self.undo)
@@ -61,15 +61,15 @@ class HaGuard:
         nodes = self.request.nodes
         if expected_loss_s <= 0:
             if not self.undo:
-                run.report.ha = {"action": "none", "text": ha.forecast_guard(0, observed, nodes)}
+                run.report["ha"] = {"action": "none", "text": ha.forecast_guard(0, observed, nodes)}
             return []
         armed = ha.list_armed_nodes(observed, nodes)
         decision = ha.decide_guard(expected_loss_s, self._facts(), observed, nodes, armed)
-        run.report.ha = {key: decision[key] for key in ("action", "text")}
-        run.backend.write_journal("HA", **run.report.ha)
+        run.report["ha"] = {"action": decision["action"], "text": decision["text"]}
+        run.backend.write_journal("HA", **run.report["ha"])
         run.backend.report_progress(format_message("of-ha", text=decision["text"]))
         if decision["action"] == "refuse":
-            run.report.summary = format_message("ha-in-the-way")
+            run.report["summary"] = format_message("ha-in-the-way")
             words = {"why": decision["text"], "status": format_command(self.request, "status")}
             return [found("ha-guard", "refuse", words=words)]
         undo = decision["after"]
@@ -79,7 +79,7 @@ class HaGuard:
             return []
         findings = self._release(decision["before"], undo)
         if findings:
-            run.report.summary = format_message("ha-not-released")
+            run.report["summary"] = format_message("ha-not-released")
         return findings
 
     def _release(self, release: list[dict], undo: list[dict]) -> list[Finding]:

@@ -9,13 +9,16 @@ from pve_corosync.diagnosis import verdict
 from pve_corosync.plan import phases
 from pve_corosync.render import progress
 from pve_corosync.render.progress_screen import ProgressScreen
+from pve_corosync.report import Report
 from pve_corosync.run.apply import apply
 from pve_corosync.run.backend import MasterBackend
 from pve_corosync.run.progress_backend import ProgressBackend
 from pve_corosync.run.request import Request
 
 
-def change_links(request: Request, backend: MasterBackend, screen: ProgressScreen, **arguments: Any) -> dict:
+def change_links(
+    request: Request, backend: MasterBackend, screen: ProgressScreen, **arguments: Any
+) -> Report:
     """Change the links to a layout's; the report of a successful run includes the cluster's new state.
 
     :param arguments: the arguments of :func:`.apply.apply`.

@@ -36,7 +36,7 @@ class Merge:
             "saved", folders={name: row["folder"] for name, row in self.saved.items()}, errors=bad
         )
         if bad:
-            run.report.summary = format_message("unsaved")
+            run.report["summary"] = format_message("unsaved")
         minions = run.request.minions
         return [
             found(

@@ -12,19 +12,23 @@ from pve_corosync.findings import errors, refusal
 from pve_corosync.messages import format_message
 from pve_corosync.plan import planner
 from pve_corosync.plan.plan import Plan, Step
+from pve_corosync.report import Report
 from pve_corosync.run.request import Request
 from pve_corosync.run.request_commands import suggest_command
 from pve_corosync.verification import outcomes
 
 
-def describe_request(request: Request) -> dict:
+def describe_request(request: Request) -> Report:
     """Return the first keys of every report; skipped nodes and overridden errors are always shown."""
-    header = {"cluster": request.layout.cluster_name, "layout": request.layout.name}
-    exceptions = {"skip": list(request.skip), "force": list(request.force)}
-    return header | {key: value for key, value in exceptions.items() if value}
+    report: Report = {"cluster": request.layout.cluster_name, "layout": request.layout.name}
+    if request.skip:
+        report["skip"] = list(request.skip)
+    if request.force:
+        report["force"] = list(request.force)
+    return report
 
 
-def describe_plan(request: Request, plan: Plan, observed: Cluster, diff: bool = False) -> dict:
+def describe_plan(request: Request, plan: Plan, observed: Cluster, diff: bool = False) -> Report:
     """Return the report of a plan.
 
     :param diff: include the diff of each file.

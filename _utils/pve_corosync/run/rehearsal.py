@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from typing import TypeVar
+
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.diagnosis import next_outage, verdict
 from pve_corosync.diagnosis.diagnosis import Diagnosis
@@ -10,6 +12,7 @@ from pve_corosync.history import journal
 from pve_corosync.messages import format_message
 from pve_corosync.plan import phases
 from pve_corosync.plan.plan import Plan
+from pve_corosync.report import Report
 from pve_corosync.results import Result
 from pve_corosync.run.backend import MasterBackend
 from pve_corosync.run.follow import Phase, phase
@@ -17,6 +20,8 @@ from pve_corosync.run.planning import plan_request
 from pve_corosync.run.probe import LinkTest, alive, dead, fresh, judge, measure
 from pve_corosync.run.request import Request
 from pve_corosync.run.ssh_ports import ask_ssh_ports
+
+Row = TypeVar("Row")
 
 
 @phase
@@ -35,7 +40,7 @@ def probe(run: Phase, needs_failover: bool = False) -> Result:
     run.add_findings(*(item for item in plan.findings if item["code"] == "route-elsewhere"))
     links = fresh(layout, observed, plan.steps, request.excluded)
     links |= dead(layout, observed, request.excluded, links.values())
-    run.report.links = {key: link.to_dict() for key, link in links.items()}
+    run.report["links"] = {key: link.to_dict() for key, link in links.items()}
     active = _is_active(request, observed)
     if active:
         run.backend.write_journal(journal.ACTIVE)
@@ -55,7 +60,7 @@ def probe(run: Phase, needs_failover: bool = False) -> Result:
     return result
 
 
-def probe_failovers(request: Request, backend: MasterBackend) -> dict:
+def probe_failovers(request: Request, backend: MasterBackend) -> Report:
     """Rehearse each failover that the loss of one network would need, and return one report.
 
     It stops at the first that fails, so that this result is the last one in the nodes' metrics.
@@ -88,17 +93,21 @@ def _choose_layouts(request: Request, observed: Cluster) -> list[str]:
     return next_outage.list_failovers(diagnosis) or [configured]
 
 
-def _merge_reports(reports: list[dict]) -> dict:
+def _merge_reports(reports: list[Report]) -> Report:
     """Return the report of rehearsals that all passed."""
     names = [report["layout"] for report in reports]
     merged = reports[0] | {"layouts": names, "seconds": reports[-1]["seconds"]}
     for report in reports[1:]:
         merged["summary"] = format_message("rehearsed/several", layouts=names)
         merged["links"] = merged["links"] | report["links"]
-        for key in ("done", "findings", "ways"):
-            known = merged.get(key, [])
-            merged[key] = known + [row for row in report.get(key, ()) if row not in known]
+        merged["done"] = _merge_rows(merged["done"], report["done"])
+        merged["findings"] = _merge_rows(merged["findings"], report["findings"])
+        merged["ways"] = _merge_rows(merged.get("ways", []), report.get("ways", []))
     return merged
+
+
+def _merge_rows(known: list[Row], new: list[Row]) -> list[Row]:
+    return known + [row for row in new if row not in known]
 
 
 def _is_active(request: Request, observed: Cluster) -> bool:
@@ -112,8 +121,8 @@ def _test_ports(run: Phase, links: dict[str, LinkTest], observed: Cluster) -> Re
         return "done"
     tested = judge(links, observed, *measure(run, links, format_message("test-links", count=len(links))))
     has_problems = run.add_problems([*tested["findings"], *alive(links, tested["ways"])])
-    run.report.ways = tested["ways"]
-    run.report.untested = tested["untested"]
+    run.report["ways"] = tested["ways"]
+    run.report["untested"] = tested["untested"]
     return run.ends("failed" if tested["untested"] or has_problems else "done", tested["summary"])
 
 

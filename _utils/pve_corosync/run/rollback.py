@@ -14,6 +14,7 @@ from pve_corosync.findings import Finding
 from pve_corosync.messages import format_message
 from pve_corosync.plan import phases
 from pve_corosync.plan.plan import Plan
+from pve_corosync.report import Confirmation
 from pve_corosync.run.ha_guard import MEMBERS_S
 from pve_corosync.run.layout_run import LayoutRun, make_not_ready_finding
 from pve_corosync.verification import outcomes
@@ -62,11 +63,11 @@ class Rollback:
         pillar = run.request.config.raw_pillar | {"skip": run.request.skip}
         return {"layout": self.layout, "pillar": pillar, "quiet": silence, "confirm": bool(self.confirm)}
 
-    def ask_for_confirmation(self) -> None:
+    def ask_for_confirmation(self, layout: str) -> None:
         run = self.run
         command = commands.command("confirm", skip=run.request.skip)
-        confirmation = {"seconds": self.confirm, "layout": self.layout, "command": command}
-        run.report.confirm = confirmation
+        confirmation: Confirmation = {"seconds": self.confirm, "layout": layout, "command": command}
+        run.report["confirm"] = confirmation
         run.backend.report_progress(format_message("to-confirm", **confirmation))
 
     def find_unready_nodes(self, answers: dict) -> list[Finding]:

@@ -5,15 +5,15 @@ from __future__ import annotations
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.findings import Finding
 from pve_corosync.messages import format_message
+from pve_corosync.report import ChecklistItem
 from pve_corosync.rules import votes
 from pve_corosync.verification import checklist
-from pve_corosync.verification.checklist import Item
 
 #: the code of the finding for a quorum device that gives no vote.
 NO_DEVICE_VOTE = "qdevice-mute"
 
 
-def check_layout(cluster: Cluster, full: bool = False) -> tuple[list[Item], list[Finding]]:
+def check_layout(cluster: Cluster, full: bool = False) -> tuple[list[ChecklistItem], list[Finding]]:
     """Return the exit checklist, and warnings about the failures that it accepts.
 
     It accepts links that nothing depends on, and a quorum device without a vote: the phases after the links
@@ -31,7 +31,9 @@ def check_layout(cluster: Cluster, full: bool = False) -> tuple[list[Item], list
     return items, warnings + no_vote
 
 
-def _accept_missing_device_vote(cluster: Cluster, items: list[Item]) -> tuple[list[Item], list[Finding]]:
+def _accept_missing_device_vote(
+    cluster: Cluster, items: list[ChecklistItem]
+) -> tuple[list[ChecklistItem], list[Finding]]:
     """Let the quorum item pass if it lacks only the quorum device's vote."""
     if all(item["ok"] or item["item"] != "quorum" for item in items):
         return items, []

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable
 from functools import cached_property
-from typing import Any, NamedTuple, TypedDict
+from typing import Any, NamedTuple
 
 from pve_corosync import addresses as ip
 from pve_corosync.cluster.answers import EXIT, checked
@@ -21,6 +21,7 @@ from pve_corosync.conf.links import has_options
 from pve_corosync.findings import Finding, found
 from pve_corosync.pillar import link_options
 from pve_corosync.plan import phases
+from pve_corosync.report import ChecklistItem
 from pve_corosync.rules import nodes, start
 
 #: the items of the links, some of which may be dead, of /etc/pve, which a node may lack, and of what a
@@ -42,24 +43,6 @@ class Seen(NamedTuple):
 
 #: name of the item -> what is to be seen, None without its facts; in order
 ITEMS: dict[str, Callable[[World], Seen | None]] = {}
-
-
-class _Item(TypedDict):
-    item: str
-    ok: bool
-    seen: str
-    expected: str
-
-
-class Item(_Item, total=False):
-    """One row of the exit checklist, as reports have it."""
-
-    #: the nodes whose silence is all that is wrong.
-    unasked: list[str]
-    #: the check could not be made; ``seen`` says why.
-    unknown: bool
-    #: see :class:`Seen`.
-    where: list[str]
 
 
 class World:
@@ -93,7 +76,7 @@ class World:
         return {node.name: node.exit[part] for node in self.here if node.exit.get(part)}
 
 
-def checklist(cluster: Cluster, items: Collection[str] | None = None) -> list[Item]:
+def checklist(cluster: Cluster, items: Collection[str] | None = None) -> list[ChecklistItem]:
     """Return the exit checklist.
 
     :param cluster: seen from the layout that it is to have; skipped nodes are not checked.
@@ -103,8 +86,8 @@ def checklist(cluster: Cluster, items: Collection[str] | None = None) -> list[It
     rows = {name: check(world) for name, check in ITEMS.items() if items is None or name in items}
     silence = "; ".join(world.unread) if len(world.unasked) == len(world.unread) else None
 
-    def item(name: str, ok: object, seen: str, expected: str, where: Iterable[str]) -> Item:
-        row: Item = {"item": name, "ok": bool(ok), "seen": seen, "expected": expected}
+    def item(name: str, ok: object, seen: str, expected: str, where: Iterable[str]) -> ChecklistItem:
+        row: ChecklistItem = {"item": name, "ok": bool(ok), "seen": seen, "expected": expected}
         if not ok:
             row["where"] = [*where, *world.away]
         if not ok and seen == silence:
@@ -114,7 +97,9 @@ def checklist(cluster: Cluster, items: Collection[str] | None = None) -> list[It
     return [item(name, *row) for name, row in rows.items() if row]
 
 
-def accept_dead_backups(cluster: Cluster, items: list[Item]) -> tuple[list[Item], list[Finding]]:
+def accept_dead_backups(
+    cluster: Cluster, items: list[ChecklistItem]
+) -> tuple[list[ChecklistItem], list[Finding]]:
     """Return a checklist in which dead backup links are accepted, and the warnings on them.
 
     A layout is for its primary network: a link on it must be connected on every pair. Any other link, or one
@@ -146,7 +131,9 @@ def accept_dead_backups(cluster: Cluster, items: list[Item]) -> tuple[list[Item]
     return [_accepted(item, seen) if item["item"] == CONNECTED else item for item in items], findings
 
 
-def accept_without_etc_pve(cluster: Cluster, items: list[Item]) -> tuple[list[Item], list[Finding]]:
+def accept_without_etc_pve(
+    cluster: Cluster, items: list[ChecklistItem]
+) -> tuple[list[ChecklistItem], list[Finding]]:
     """Return a checklist in which nodes without ``/etc/pve`` are accepted where others can write to theirs,
     and the findings on them: the links are there, and pmxcfs fetches what it missed when it starts.
 
@@ -161,7 +148,7 @@ def accept_without_etc_pve(cluster: Cluster, items: list[Item]) -> tuple[list[It
     return items, etc_pve_warnings(cluster, unmounted)
 
 
-def _accepted(item: Item, seen: str) -> Item:
+def _accepted(item: ChecklistItem, seen: str) -> ChecklistItem:
     return {**item, "ok": True, "seen": seen}
 
 
@@ -172,7 +159,7 @@ def etc_pve_warnings(cluster: Cluster, unmounted: Collection[str]) -> list[Findi
     ]
 
 
-def passed(rows: list[Item]) -> bool:
+def passed(rows: list[ChecklistItem]) -> bool:
     """Tell whether a checklist holds something and all of it is ok."""
     return bool(rows) and all(row["ok"] for row in rows)
 

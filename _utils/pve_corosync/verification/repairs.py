@@ -13,9 +13,10 @@ from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.node import Node
 from pve_corosync.findings import Finding, found
 from pve_corosync.messages import format_message
+from pve_corosync.report import ChecklistItem
 from pve_corosync.rules import start
 from pve_corosync.rules.copies import in_file
-from pve_corosync.verification.checklist import Item, World
+from pve_corosync.verification.checklist import World
 
 
 def _advise_on_next_start(world: World, node: Node) -> list[str]:
@@ -56,7 +57,7 @@ ADVISERS: dict[str, Callable[[World, Node], list[str]]] = {
 }
 
 
-def find_manual_repairs(cluster: Cluster, items: list[Item]) -> list[Finding]:
+def find_manual_repairs(cluster: Cluster, items: list[ChecklistItem]) -> list[Finding]:
     """Return a warning for each failed check if no run repairs any of them, and otherwise nothing.
 
     :param cluster: seen from the layout that it is to have.
@@ -78,7 +79,7 @@ def find_manual_repairs(cluster: Cluster, items: list[Item]) -> list[Finding]:
     return warnings
 
 
-def summarize(items: list[Item]) -> str:
+def summarize(items: list[ChecklistItem]) -> str:
     """Return the summary of an exit checklist whose failed checks are left to the operator."""
     failed = [item["item"] for item in items if not item["ok"]]
     return format_message("checks/by-hand", good=len(items) - len(failed), count=len(items), items=failed)

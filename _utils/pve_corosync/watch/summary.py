@@ -13,14 +13,13 @@ from pve_corosync.diagnosis import verdict
 from pve_corosync.findings import Finding, found, ordered
 from pve_corosync.messages import format_message
 from pve_corosync.pillar.config import ClusterConfig, WatchPolicy, parse_pillar
+from pve_corosync.report import Report, WatchStatus
 from pve_corosync.texts import lasting
 from pve_corosync.watch.fitting import can_choose_layout
 from pve_corosync.watch.state import State
 
 
-def add_watch_status(
-    report: dict[str, Any], pillar: object, stored: dict[str, Any], cluster: Cluster
-) -> dict[str, Any]:
+def add_watch_status(report: Report, pillar: object, stored: dict[str, Any], cluster: Cluster) -> Report:
     """Add the watch status to the status report of a cluster.
 
     :param report: from ``diagnosis.status.judge``. :param pillar: the value of the pillar key ``corosync``.
@@ -40,7 +39,7 @@ def add_watch_status(
     return report
 
 
-def _is_blocked(report: dict[str, Any], config: ClusterConfig, cluster: Cluster) -> bool:
+def _is_blocked(report: Report, config: ClusterConfig, cluster: Cluster) -> bool:
     """Return whether none of the layouts that the watch may use would work in the next outage."""
     next_outage = report["verdict"].get("next")
     policy = config.watch
@@ -57,11 +56,8 @@ def _is_blocked(report: dict[str, Any], config: ClusterConfig, cluster: Cluster)
 
 def build_watch_status(
     policy: WatchPolicy | None, state: State, now: float, beacon_finding: Finding | None = None
-) -> dict:
-    """Return the watch status: ``{"state", "armed", "text", "policy", "last", …}``.
-
-    ``state`` is ``off``, ``silent``, ``paused``, ``reports`` or ``armed``. :func:`add_watch_status` changes
-    it to ``blocked`` if a failover would not work now.
+) -> WatchStatus:
+    """Return the watch status; only :func:`add_watch_status` knows whether it is ``blocked``.
 
     :param policy: None if the pillar has no watch. :param state: the saved state.
     :param beacon_finding: from :func:`check_beacons`.
