@@ -23,12 +23,13 @@ def main(folder, tree, *nodes, force=None):
     cluster.lab.cut("vrack")
     names = set(cluster.pillar["nodes"])
 
-    def publish(_master, ids, fun, kwarg, wait, optional=(), heard=None, grace=None, silent=None):
+    def publish(_master, ids, fun, kwarg, wait, optional=(), heard=None, *_args, on_response=None, **_kwargs):
+        on_response = on_response or heard  # its name in earlier releases
         ends, events = {minion: cluster.begin(minion, [(fun, kwarg)]) for minion in ids}, {}
         for minion, end in ends.items():
             (events[minion],) = end()
-            if heard:
-                heard(minion, events[minion])
+            if on_response:
+                on_response(minion, events[minion])
         # up to 4a41133 with the id of the job, and who was silent
         is_recent = hasattr(master, "ManagedCluster") or hasattr(master, "JobPublisher")
         return events if is_recent else ("1", events, [])

@@ -418,13 +418,13 @@ def played(folder, patch, runners, names):
     nodes = set(cluster.pillar["nodes"])
 
     class Master(master.Master):
-        def publish(self, ids, fun, kwarg, wait, optional=(), heard=None, grace=None, silent=None):
+        def publish(self, ids, fun, kwarg, wait, optional=(), on_response=None, **_kwargs):
             ends, events = {minion: cluster.begin(minion, [(fun, kwarg)]) for minion in ids}, {}
             for minion, end in ends.items():
                 (events[minion],) = end()
                 got.add("answers", fun, keys(events[minion]["return"]))
-                if heard:
-                    heard(minion, events[minion])
+                if on_response:
+                    on_response(minion, events[minion])
             return events
 
     def of(runner):

@@ -50,7 +50,7 @@ class World(master.Master):
         self.waits.append(seconds)
         self.clock += seconds
 
-    def publish(self, ids, fun, kwarg, wait, optional=(), heard=None, **_more):  # noqa: PLR0913
+    def publish(self, ids, fun, kwarg, wait, optional=(), on_response=None, **_more):  # noqa: PLR0913
         self.calls.append((fun, sorted({*ids} - {*optional}), sorted(kwarg)))
         facts = self.sim.observed()["nodes"]
         for name, row in facts.items():
@@ -67,7 +67,7 @@ class World(master.Master):
                 if name in facts
             }
         if fun not in ("corosync.watch_facts", "corosync_look.look"):
-            got = self.nodes.call_nodes(ids, fun, kwarg, wait, on_response=heard)
+            got = self.nodes.call_nodes(ids, fun, kwarg, wait, on_response=on_response)
             if fun == "corosync.stage":
                 self.while_staged()
             return got

@@ -85,21 +85,21 @@ class JobPublisher:
         kwarg: dict,
         wait: float,
         optional: Iterable[str] = (),
-        heard: Callable[[str, dict], None] | None = None,
+        on_response: Callable[[str, dict], None] | None = None,
         grace: float | None = None,
-        silent: Callable[[list[str], bool], None] | None = None,
+        on_silence: Callable[[list[str], bool], None] | None = None,
     ) -> dict[str, dict]:
         """Call a function on minions, once, and return ``{minion: return event}``.
 
         Ends when all but the ``optional`` ones have answered, after ``wait`` seconds, or ``grace`` seconds
-        after the last of some answers; Salt's own timeout is no deadline. ``heard(minion, event)`` is
-        called at once for every answer.
+        after the last of some answers; Salt's own timeout is no deadline. ``on_response(minion, event)``
+        is called at once for every answer.
 
         A wait that takes long asks the minions whether they still work on the call. One that does, or whose
         machine is up, is slow, and is waited for up to :data:`SLOW_S`. One that was restarted, or is gone, is
         not waited for: an event of its own, with ``gone``, says so among the answers.
-        ``silent(minions, slow)`` is called whenever they are asked, and once when the time is over and some
-        are slow.
+        ``on_silence(minions, slow)`` is called whenever they are asked, and once when the time is over and
+        some are slow.
 
         If the master is started again meanwhile, it gets the same call until the minions have had the time to
         connect to it: their silence proves nothing before.
@@ -113,9 +113,9 @@ class JobPublisher:
             # the wait begins now: a master that is overloaded takes its time to publish
             patience = 0.0 if fun in POLLED else max(SLOW_S, float(self.opts.get("timeout") or 0))
             deadline = Deadline(wait, patience)
-            liveness = LivenessCheck(call, min(ALIVE_S, wait / 2) if patience > wait else ALIVE_S, silent)
+            liveness = LivenessCheck(call, min(ALIVE_S, wait / 2) if patience > wait else ALIVE_S, on_silence)
             pending = set(ids)
-            got = {}
+            events = {}
             while missing := pending - set(optional):
                 connecting = self.connecting()
                 if connecting and time.monotonic() >= call.repeat_at:
@@ -133,22 +133,22 @@ class JobPublisher:
                 tag, data = _next_event(bus, min(left, liveness.seconds_left() or MOST_S))
                 if call.answered_by(tag) and data.get("id") in pending:
                     pending.discard(data["id"])
-                    got[data["id"]] = data
+                    events[data["id"]] = data
                     if grace:
                         deadline.shorten(grace)
-                    if heard:
-                        heard(data["id"], data)
+                    if on_response:
+                        on_response(data["id"], data)
                 liveness.handle_event(tag, data)
                 gone = {}
                 if not (deadline.draining or connecting):
                     gone = liveness.ask(pending - set(optional))
                 if wait > LONG_S and self.gives_way():
                     gone = dict.fromkeys(pending, GIVES_WAY)
-                got |= _make_lost_events(gone)
+                events |= _make_lost_events(gone)
                 pending -= gone.keys()
             if patience > wait:
-                got |= _make_lost_events(liveness.give_up(missing))
-        return got
+                events |= _make_lost_events(liveness.give_up(missing))
+        return events
 
     def call(
         self,
@@ -248,12 +248,12 @@ class LivenessCheck:
 
     ``saltutil.find_job`` returns the call as long as it runs, and ``{}`` when it does not.
 
-    :param first: seconds until the first question. :param silent: see :meth:`JobPublisher.publish`.
+    :param first: seconds until the first question. :param on_silence: see :meth:`JobPublisher.publish`.
     """
 
-    def __init__(self, call: Call, first: float, silent: Callable[[list[str], bool], None] | None):
+    def __init__(self, call: Call, first: float, on_silence: Callable[[list[str], bool], None] | None):
         self.call = call
-        self.silent = silent
+        self.on_silence = on_silence
         self.due = time.monotonic() + first
         self.question: str | None = None
         self.unanswered: set[str] = set()  #: who was asked last, and has not answered that
@@ -285,8 +285,8 @@ class LivenessCheck:
         late = self.responsive & left
         if unanswered := left - late:
             late |= unanswered & self.call.publisher.reached(sorted(self.call.publisher.called))
-        if late and self.silent and not self.reported_slow:
-            self.silent(sorted(late), True)
+        if late and self.on_silence and not self.reported_slow:
+            self.on_silence(sorted(late), True)
         self.reported_slow = self.reported_slow or bool(late)
         return late
 
@@ -304,8 +304,8 @@ class LivenessCheck:
             self.doubts.update(dict.fromkeys(self.unanswered, SILENCE))
         gone = {minion: self._explain_loss(minion) for minion in minions if self.doubts[minion] >= GONE}
         if due and (left := sorted(set(minions) - set(gone))):
-            if self.silent and not self.reported_slow:
-                self.silent(left, False)
+            if self.on_silence and not self.reported_slow:
+                self.on_silence(left, False)
             self.responsive -= self.unanswered
             self.question = self.call.publisher.call(left, "saltutil.find_job", [self.call.jids[-1]])
             self.unanswered = set(left)

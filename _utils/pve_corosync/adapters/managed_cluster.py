@@ -70,11 +70,11 @@ class ManagedCluster(MasterRunBackend):
         begun = time.monotonic()
         late = dict[str, float]()
 
-        def heard(name: str, _event: dict) -> None:
+        def record_delay(name: str, _event: dict) -> None:
             if (passed := time.monotonic() - begun) > wait:
                 late[name] = passed
 
-        answers = self.call_nodes(list(self.minions), "corosync.facts", call, wait, heard)
+        answers = self.call_nodes(list(self.minions), "corosync.facts", call, wait, record_delay)
         cluster, findings = self.observe(answers)
         if late:
             look = commands.salt([self.minions[name] for name in sorted(late)], "status.loadavg")
@@ -103,11 +103,11 @@ class ManagedCluster(MasterRunBackend):
     ) -> dict[str, dict]:
         """Call a function on nodes at once and return ``{minion: return event}``.
 
-        :param heard, grace: as for :meth:`JobPublisher.publish`, but with the name of the node.
+        :param on_response, grace: as for :meth:`JobPublisher.publish`, but with the name of the node.
         """
         node_of = {self.minions[name]: name for name in names}
 
-        def silent(minions: list[str], slow: bool) -> None:
+        def report_silence(minions: list[str], slow: bool) -> None:
             nodes = [node_of[minion] for minion in minions]
             self.warn("  " + format_message("no-answer-yet/slow" if slow else "no-answer-yet", nodes=nodes))
 
@@ -120,9 +120,9 @@ class ManagedCluster(MasterRunBackend):
                     taken,
                     wait,
                     optional={self.minions[name] for name in names if name in self.skip},
-                    heard=on_response and (lambda minion, event: on_response(node_of[minion], event)),
+                    on_response=on_response and (lambda minion, event: on_response(node_of[minion], event)),
                     grace=grace,
-                    silent=silent,
+                    on_silence=report_silence,
                 )
         return answers
 

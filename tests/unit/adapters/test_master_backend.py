@@ -145,10 +145,10 @@ def test_a_late_answer_without_corosync_is_asked_for_again_and_slow_is_a_warning
     monkeypatch.setattr(time, "monotonic", lambda: clock[0])
     monkeypatch.setattr(time, "sleep", lambda seconds: None)
 
-    def publish(ids, *_call, heard, silent, **_how):
-        silent(ids, True)
+    def publish(ids, *_call, on_response, on_silence, **_how):
+        on_silence(ids, True)
         clock[0] += 20
-        heard("pve1", {})
+        on_response("pve1", {})
         return answers.pop()
 
     one.master.publish, one.warn = publish, warned.append

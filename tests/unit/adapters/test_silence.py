@@ -79,7 +79,7 @@ class Bus:
 def test_a_minion_that_works_is_waited_for(monkeypatch):
     bus = Bus(monkeypatch, pve1={"ends": 1}, pve2={"ends": 70})
     silent = []
-    assert bus.publish(silent=lambda minions, slow: silent.append(minions)) == {
+    assert bus.publish(on_silence=lambda minions, slow: silent.append(minions)) == {
         name: {"id": name, "return": "done", "success": True} for name in ("pve1", "pve2")
     }
     assert [ids for _, ids in bus.questions] == silent == [["pve2"]] * 6, "only who has not answered is asked"
@@ -98,7 +98,7 @@ def test_a_slow_minion_is_waited_for_and_one_that_is_off_is_not(monkeypatch):
     """At a load of 50 a node takes 10 to 20 s for its facts."""
     silent = []
     bus = Bus(monkeypatch, pve1={"ends": 1}, pve2={"ends": 18}, pve3={"dies": 0})
-    got = bus.publish(5, "corosync.facts", silent=lambda minions, slow: silent.append((minions, slow)))
+    got = bus.publish(5, "corosync.facts", on_silence=lambda minions, slow: silent.append((minions, slow)))
     assert sorted(got) == ["pve1", "pve2"] and got["pve2"]["return"] == "done"
     assert bus.now == pytest.approx(18, abs=2)
     assert silent == [(["pve2", "pve3"], False), (["pve2"], True)]
@@ -147,7 +147,7 @@ def test_who_asks_again_by_itself_is_not_kept(monkeypatch):
 )
 def test_a_minion_that_is_gone_is_not(monkeypatch, how, seconds, text):
     bus, heard = Bus(monkeypatch, pve1={"ends": 2}, pve2=how), []
-    got = bus.publish(heard=lambda name, _event: heard.append(name))
+    got = bus.publish(on_response=lambda name, _event: heard.append(name))
     assert bus.now <= seconds and sorted(got) == ["pve1", "pve2"]
     assert got["pve1"]["return"] == "done" and text in got["pve2"]["return"]
     assert not got["pve2"]["success"] and got["pve2"]["retcode"] and got["pve2"]["gone"]
