@@ -11,15 +11,12 @@ from __future__ import annotations
 
 import itertools
 from dataclasses import replace
-from typing import TYPE_CHECKING
 
 from pve_corosync.addresses import canonical, family
+from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.cluster.node import Node
 from pve_corosync.pillar.layout import Layout, Link, Member
 from pve_corosync.pillar.link_options import MAX_LINK
-
-if TYPE_CHECKING:
-    from pve_corosync.cluster.cluster import Cluster
-    from pve_corosync.cluster.node import Node
 
 
 def adapt_layout(cluster: Cluster, layout: Layout) -> Layout:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 from pve_corosync import timespec
+from pve_corosync.cluster.active_layout import find_active_layouts
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.layout_record import FORMAT, LayoutRecord
 from pve_corosync.pillar.config import ClusterConfig
@@ -30,7 +31,7 @@ def find_pin(config: ClusterConfig, cluster: Cluster) -> LayoutRecord | None:
         return None
     if not config.layouts.has(record.layout):
         return None
-    active = cluster.in_force(config.layouts)
+    active = find_active_layouts(cluster, config.layouts)
     return record if record.layout in active or not active else None
 
 

@@ -8,6 +8,7 @@ from collections.abc import Iterable
 from typing import Any
 
 from pve_corosync import commands, timespec
+from pve_corosync.cluster.active_layout import find_active_layouts
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.node import Presence
 from pve_corosync.cluster.topology import Topology
@@ -79,7 +80,7 @@ class Diagnosis:
         self.notes: list[str] = []
         self.next_outage: Any = None  #: the result of ``next_outage.predict_outage``, once computed
         self.failovers: dict[str, dict] = {}  # command of orch.failover -> its pillar
-        self.active_layouts = observed.in_force(self.layouts)
+        self.active_layouts = find_active_layouts(observed, self.layouts)
         #: the active layout, if it is not the pillar's.
         self.active_layout = (
             self.active_layouts[0] if self.active_layouts and wanted not in self.active_layouts else ""

@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Iterator
 
 from pve_corosync.cluster import reach
+from pve_corosync.cluster.active_layout import runs_links_of
 from pve_corosync.cluster.usage import Usage, find_usage
 from pve_corosync.diagnosis.diagnosis import Diagnosis
 from pve_corosync.diagnosis.failover_search import Failover, Reason
@@ -117,7 +118,7 @@ class _Choice:
                 return True
         if any(usage.links for name, usage in self.usage.items() if name in self.down):
             return False
-        return not self.cluster.runs_links_of(layout)
+        return not runs_links_of(self.cluster, layout)
 
     def list_derived(self) -> list[Layout]:
         """Return the derived layouts, the best first.

@@ -15,6 +15,7 @@ from collections.abc import Collection, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
+from pve_corosync.cluster.active_layout import is_active
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.topology import Topology
 from pve_corosync.conf.start import list_enabled_options
@@ -179,7 +180,7 @@ def _list_nodes_to_skip(reason: Reason) -> list[str]:
 def _check_restores_quorum(plan: Plan, view: Topology, inquorate: set[str]) -> Reason | None:
     """Return why an error-free plan restores quorum on no node; None if it does restore it."""
     # a derived layout may move names or migration, and no link
-    moves_more = view.layout.avoids and view.joined and not view.cluster.is_active(view.layout)
+    moves_more = view.layout.avoids and view.joined and not is_active(view.cluster, view.layout)
     if not plan.steps and not moves_more:
         return Reason(ACTIVE)
     quorate = {name for name, node in view.members.items() if node.quorate}

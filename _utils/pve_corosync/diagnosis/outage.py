@@ -6,6 +6,7 @@ from collections.abc import Iterable
 
 from pve_corosync import commands
 from pve_corosync.cluster import loss
+from pve_corosync.cluster.active_layout import find_active_layouts
 from pve_corosync.cluster.cluster import components
 from pve_corosync.cluster.node import Presence
 from pve_corosync.diagnosis import rejoin
@@ -70,7 +71,7 @@ def diagnose_partial_quorum(diagnosis: Diagnosis) -> RuleResult:
     if not lost:
         return None
     quorate = diagnosis.with_quorum
-    preferred = diagnosis.observed.as_seen_by(*quorate).in_force(diagnosis.layouts)
+    preferred = find_active_layouts(diagnosis.observed.as_seen_by(*quorate), diagnosis.layouts)
     return _advise_failover(
         diagnosis,
         "cut-off",

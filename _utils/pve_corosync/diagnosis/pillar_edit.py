@@ -10,6 +10,7 @@ from dataclasses import dataclass
 from typing import Literal
 
 from pve_corosync.cluster import effective_layout, pinned_layout
+from pve_corosync.cluster.active_layout import find_active_layouts
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.messages import format_message, join_names
 from pve_corosync.pillar.config import ClusterConfig
@@ -46,7 +47,7 @@ def find_pillar_edit(config: ClusterConfig, observed: Cluster, skip: Iterable[st
     over by hand. That is no edit.
     """
     layouts = config.layouts
-    if observed.in_force(layouts):
+    if find_active_layouts(observed, layouts):
         return None
     pinned = pinned_layout.get_enforced_layout(config, observed)
     cluster = observed.toward(

@@ -12,6 +12,7 @@ from typing import Any
 from pve_corosync import commands
 from pve_corosync.api import exit_codes
 from pve_corosync.cluster import pinned_layout, reach, state_rows
+from pve_corosync.cluster.active_layout import find_active_layouts
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.traffic import find_traffic_links
 from pve_corosync.conf.links import PRECISION
@@ -87,7 +88,7 @@ def compare(
     layouts: dict[str, Layout], wanted: str, cluster: Cluster, skip: Collection[str] = ()
 ) -> tuple[list[str], list[Finding]]:
     """Return the names of the layouts in force, and what is wrong on the way to the one that counts."""
-    in_force = cluster.in_force(layouts)
+    in_force = find_active_layouts(cluster, layouts)
     held = layouts[choose_reference_layout(in_force or _list_noted(layouts, wanted, cluster), wanted)]
     return in_force, [*every.check(cluster.toward(held, skip)), *outcomes.released(held, cluster)]
 

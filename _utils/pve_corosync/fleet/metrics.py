@@ -10,6 +10,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Any
 
+from pve_corosync.cluster.active_layout import find_active_layouts
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.node import Node
 from pve_corosync.pillar.derived_layouts import Layouts
@@ -62,7 +63,7 @@ def text(
     :param rehearsed: ``{"layout", "ok", "time"}`` of the last rehearsal of a failover; None without one.
     """
     node = Node("", facts)
-    in_force = Cluster({"": node}).in_force(layouts)
+    in_force = find_active_layouts(Cluster({"": node}), layouts)
     goal = layouts[choose_reference_layout(in_force, wanted or "")] if in_force else Layout()
     samples = [*_of_daemon(node), *_of_links(node, goal), ("written_time_seconds", {}, now)]
     names = sorted({*layouts, *in_force})  # a derived layout has a sample only while it is active

@@ -1,6 +1,6 @@
 """The ports of a run from one node: its own Salt functions here, the others asked over PVE's ssh.
 
-The same as ``adapters.master.ManagedCluster`` for a run of all nodes (see ``run.apply``). A node never
+The same as ``adapters.managed_cluster`` for a run of all nodes (see ``run.apply``). A node never
 writes to another one, so what is asked of a peer here changes nothing: whether its corosync takes a file,
 what it shows after a step, and whether packets reach it.
 """

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from pve_corosync.cluster.active_layout import find_active_layouts
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.diagnosis.rejoin import is_stopped
 from pve_corosync.findings import Finding, found
@@ -60,7 +61,7 @@ def start_corosync(run: NodeRun, findings: list[Finding]) -> Result:
 
 def end_as_member(run: NodeRun, result: Result, summary: str) -> Result:
     """End the run with this node among the quorate nodes, on whichever layout they run."""
-    active = run.observed.in_force(run.request.config.layouts)
+    active = find_active_layouts(run.observed, run.request.config.layouts)
     run.joined = True
     run.report["layout"] = active[0] if active else ""
     return run.ends(result, format_message(summary, version=run.local_node.version))

@@ -16,6 +16,7 @@ from collections.abc import Callable
 from typing import Any
 
 from pve_corosync.cluster import state_rows
+from pve_corosync.cluster.active_layout import find_active_layouts
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.topology import Topology
 from pve_corosync.findings import errors, found, refusal
@@ -56,7 +57,7 @@ def device(run: Procedure, test: bool = False) -> Result:
         run.refused([found("device-none")])
         return "refused"
     cluster = run.take_over_dead_runs(test)
-    active_layouts = cluster.in_force(request.config.layouts)
+    active_layouts = find_active_layouts(cluster, request.config.layouts)
     view = Topology(cluster.toward(request.layout, request.skip))
     problems = [*busy(cluster), *check_all_healthy(view, active_layouts)]
     if wanted:

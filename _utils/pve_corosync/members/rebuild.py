@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 from pve_corosync import commands
+from pve_corosync.cluster.active_layout import find_active_layouts
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.findings import Finding, errors, found
 from pve_corosync.members import device
@@ -52,7 +53,7 @@ def rebuild(run: Procedure, node: str, test: bool = False) -> Result:
     if (
         joining.version and joining.quorate and joining.writable
     ):  # an earlier rebuild was interrupted after the join
-        run.request = select_active_layout(request, cluster.in_force(request.config.layouts))
+        run.request = select_active_layout(request, find_active_layouts(cluster, request.config.layouts))
         if test:
             return run.ends("test", format_message("join/already", node=node))
         _set_names(run, node, [node])
@@ -64,7 +65,7 @@ def rebuild(run: Procedure, node: str, test: bool = False) -> Result:
     others = [name for name in request.nodes if name != node]
     join = plan_join(request.layout, node, others, fresh, cluster)
     layouts = request.config.layouts
-    derived = [name for name in cluster.in_force(layouts) if name not in layouts]
+    derived = [name for name in find_active_layouts(cluster, layouts) if name not in layouts]
     active_layouts = [name for name in derived or layouts if join.matches_layout(layouts[name])]
     request = run.request = select_active_layout(request, active_layouts)
     run.report.update(describe_request(request) | {"links": join.links})

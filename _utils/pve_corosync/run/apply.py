@@ -12,6 +12,7 @@ from typing import Any
 from pve_corosync import commands
 from pve_corosync.api.settings import compute_facts_timeout
 from pve_corosync.cluster import pinned_layout
+from pve_corosync.cluster.active_layout import list_regained_networks
 from pve_corosync.cluster.answers import FACTS, checked
 from pve_corosync.cluster.node import Node
 from pve_corosync.findings import Finding, found
@@ -66,7 +67,7 @@ def apply(
 
 def attempt(run: LayoutRun, rollback: Rollback, findings: list[Finding]) -> Result:
     """Plan from what was seen last, carry the plan out, and prove the layout; return the result."""
-    if run.observed.toward(run.request.layout).list_regained_networks():
+    if list_regained_networks(run.observed.toward(run.request.layout)):
         run.observed = ping.add_pings(run.request, run.backend, run.observed)
     plan = run.plan(findings)
     if not plan:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from pve_corosync.cluster import answers
+from pve_corosync.cluster.active_layout import list_regained_networks
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.usage import find_usage
 from pve_corosync.run.backend import RunBackend
@@ -52,7 +53,7 @@ def choose_targets(cluster: Cluster) -> list[dict[str, str]]:
     is_relevant = any(
         usage.is_used or abandoned.intersection(usage.addresses.values()) for usage in unwatched
     )
-    if not is_relevant and not cluster.list_regained_networks():
+    if not is_relevant and not list_regained_networks(cluster):
         return []
     networks = [{name: at for name, at in usage.addresses.items() if name in members} for usage in unwatched]
     return [addresses for addresses in networks if len(addresses) > 1]

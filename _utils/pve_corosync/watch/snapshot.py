@@ -10,6 +10,7 @@ from typing import Any
 
 from pve_corosync import addresses as ip
 from pve_corosync.cluster import answers as answers_of_nodes
+from pve_corosync.cluster.active_layout import find_active_layouts
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.node import Node
 from pve_corosync.cluster.responses import extract_error
@@ -218,7 +219,7 @@ def build_snapshot(
     :param nodes: the nodes that the layouts need, without skipped nodes.
     """
     cluster = cluster.as_seen_by(*nodes)
-    names = cluster.in_force(layouts)
+    names = find_active_layouts(cluster, layouts)
     layout = next((name for name in [*preferred, *names] if name in names), None)
     networks = _map_links_to_networks(next(iter(layouts.values())), cluster.answered.values())
     usage = find_usage(cluster.toward(next(iter(layouts.values()))))

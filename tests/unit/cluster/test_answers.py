@@ -6,6 +6,7 @@ import json
 import pytest
 from pve_corosync.cluster import answers, state_rows
 from pve_corosync.cluster import facts as node_facts
+from pve_corosync.cluster.active_layout import find_active_layouts
 from pve_corosync.cluster.facts import Row
 from pve_corosync.cluster.responses import decode_cluster
 from pve_corosync.cluster.run_locks import drop_dead_locks
@@ -33,7 +34,7 @@ def look(nodes):
     every.check(cluster.toward(LAYOUTS["degraded"]))
     planner.plan(cluster.toward(LAYOUTS["degraded"]))
     planner.plan(cluster.toward(LAYOUTS["nominal"], strategy="restart"))
-    cluster.in_force(LAYOUTS)
+    find_active_layouts(cluster, LAYOUTS)
     state_rows.has_unhealthy_node(state_rows.list_node_states(cluster))
     outcomes.rings(cluster, [], cluster)
     choose_writer(MINIONS, cluster)

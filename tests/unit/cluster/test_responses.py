@@ -5,6 +5,7 @@ import json
 import pytest
 from pve_corosync import commands, conf
 from pve_corosync.cluster import state_rows
+from pve_corosync.cluster.active_layout import find_active_layouts
 from pve_corosync.cluster.node import Node
 from pve_corosync.cluster.responses import decode_cluster, extract_error
 from pve_corosync.cluster.run_locks import describe_held_lock
@@ -79,18 +80,20 @@ def test_observe_takes_the_last_line_of_a_traceback():
 def test_in_force_needs_all_links_on_all_nodes():
     nominal = {"name": "nominal", "nodes": LAYOUT["nodes"], "links": {0: LAYOUT["links"][1]}}
     layouts = {"degraded": as_layout(LAYOUT), "nominal": as_layout(nominal)}
-    assert as_cluster({"nodes": {"pve1": facts(), "pve2": facts("pve2")}}).in_force(layouts) == ["nominal"]
+    assert find_active_layouts(as_cluster({"nodes": {"pve1": facts(), "pve2": facts("pve2")}}), layouts) == [
+        "nominal"
+    ]
     other = {
         "pve1": {"addresses": {0: "10.66.0.1", 1: "198.51.100.10"}},
         "pve2": {"addresses": {0: "10.66.0.2"}},
     }
     assert (
-        as_cluster({"nodes": {"pve1": facts(), "pve2": facts("pve2", runtime={"nodes": other})}}).in_force(
-            layouts
+        find_active_layouts(
+            as_cluster({"nodes": {"pve1": facts(), "pve2": facts("pve2", runtime={"nodes": other})}}), layouts
         )
         == []
     )
-    assert as_cluster({"nodes": {"pve1": facts(runtime=None)}}).in_force(layouts) == []
+    assert find_active_layouts(as_cluster({"nodes": {"pve1": facts(runtime=None)}}), layouts) == []
 
 
 def test_a_cluster_is_held_to_the_wanted_layout_or_to_the_first_in_force():
@@ -107,8 +110,8 @@ def test_in_force_compares_addresses_not_their_spelling():
         "links": {0: {"network": "six", "addresses": addresses}},
     }
     seen = {"pve1": {"addresses": {0: "2001:DB8:0::1"}}, "pve2": {"addresses": {0: "2001:db8::0002"}}}
-    assert as_cluster({"nodes": {"pve1": facts(runtime={"nodes": seen})}}).in_force(
-        {"six": as_layout(layout)}
+    assert find_active_layouts(
+        as_cluster({"nodes": {"pve1": facts(runtime={"nodes": seen})}}), {"six": as_layout(layout)}
     ) == ["six"]
 
 

@@ -7,9 +7,11 @@ from pve_corosync import commands, findings, messages
 from pve_corosync.findings import found
 
 
-@pytest.mark.parametrize("room", messages.CATALOGS, ids=lambda room: room.__name__.rpartition(".")[2])
-def test_each_line_of_a_file_is_part_of_a_message(room):
-    lines = [line for line in room.TEXT.splitlines() if line and not line.startswith("# ")]
+@pytest.mark.parametrize(
+    "catalog", messages.CATALOGS, ids=lambda catalog: catalog.__name__.rpartition(".")[2]
+)
+def test_each_line_of_a_file_is_part_of_a_message(catalog):
+    lines = [line for line in catalog.TEXT.splitlines() if line and not line.startswith("# ")]
     keys = [line.split(" |")[0] for line in lines if not line.startswith(" ")]
     remedies = [line[7:] for line in lines if line.startswith("    -> ")]
     assert len(keys) + len(remedies) == len(lines)
@@ -18,7 +20,7 @@ def test_each_line_of_a_file_is_part_of_a_message(room):
 
 
 def test_no_message_stands_in_two_files():
-    keys = [key for room in messages.CATALOGS for key in re.findall(r"(?m)^(\S+) \|", room.TEXT)]
+    keys = [key for catalog in messages.CATALOGS for key in re.findall(r"(?m)^(\S+) \|", catalog.TEXT)]
     assert len(keys) == len(set(keys))
 
 

@@ -11,11 +11,11 @@ from tests.support.source_trees import nodes
 
 #: arguments of ``found`` that are no values of a message.
 OPTIONS = {"severity", "forceable", "remedy", "command", "words"}
-ROOMS = ("run", "plan", "cluster", "verification", "diagnosis", "adapters")
+PACKAGES = ("run", "plan", "cluster", "verification", "diagnosis", "adapters")
 CALLS = [
     (path.relative_to(CORE), function, node)
-    for room in ROOMS
-    for path in sorted((CORE / room).glob("*.py"))
+    for package in PACKAGES
+    for path in sorted((CORE / package).glob("*.py"))
     for function in nodes(path)
     if isinstance(function, ast.FunctionDef)
     for node in ast.walk(function)
@@ -91,6 +91,6 @@ def test_each_call_has_the_values_of_its_message():
 def test_the_scan_finds_the_calls():
     """After a rename or a move, it would pass without checking anything."""
     checked = [(path.parts[0], call.func.id) for path, _function, call in CALLS if keys(call)]
-    assert {room for room, _name in checked} == set(ROOMS)
-    assert {name for _room, name in checked} == {"found", "format_message"}
+    assert {package for package, _name in checked} == set(PACKAGES)
+    assert {name for _package, name in checked} == {"found", "format_message"}
     assert len(checked) > 280

@@ -11,6 +11,7 @@ import os
 import random
 
 import pytest
+from pve_corosync.cluster.active_layout import find_active_layouts
 from pve_corosync.cluster.answers import checked
 from pve_corosync.members import ready
 from pve_corosync.pillar.config import load_config
@@ -93,7 +94,9 @@ class Site:
             facts["refused"] = refused(self.sim.daemons[node].local)
         observed = as_cluster(seen)
         layouts = dict(config.layouts)
-        layout = layouts[choose_reference_layout(observed.in_force(layouts), config.default_layout)]
+        layout = layouts[
+            choose_reference_layout(find_active_layouts(observed, layouts), config.default_layout)
+        ]
         own = (
             ready.RebootFacts.from_dict(checked(QUIET, ready.FACTS_SCHEMA)[0])
             if name in observed.answered

@@ -2,7 +2,7 @@
 
 import ast
 
-from tests.support.package_layout import CORE, EXTRAS, REPO
+from tests.support.package_layout import CORE, OPTIONAL, REPO
 from tests.support.source_trees import tree
 
 PACKAGE = CORE.name
@@ -30,7 +30,7 @@ def loaded():
     return found
 
 
-def test_a_failover_loads_no_room_that_it_does_not_need():
-    rooms = {path.parent.name for path in loaded()}
-    assert {"run", "plan", "diagnosis"} <= rooms, "the imports were followed"
-    assert not rooms & {*EXTRAS}, "an import in a function is loaded with its command"
+def test_a_failover_loads_no_package_that_it_does_not_need():
+    packages = {path.parent.name for path in loaded()}
+    assert {"run", "plan", "diagnosis"} <= packages, "the imports were followed"
+    assert not packages & {*OPTIONAL}, "an import in a function is loaded with its command"

@@ -1,20 +1,28 @@
-"""The picture of docs/architecture.md: which room of the package may use which, and where I/O is done."""
+"""The layers of docs/architecture.md: which package may import which, and where I/O is done."""
 
 import ast
+import functools
+import graphlib
 import re
 
 import pytest
 
-from tests.support.package_layout import CORE, EXTRAS
+from tests.support.package_layout import CORE, OPTIONAL, REPO
 from tests.support.source_trees import nodes
 
-#: files beside the rooms that even messages use.
-BASE = {"commands", "timespec", "texts"}
-#: bottom up: a room uses the rooms before it. "" are the other files beside the rooms.
-ORDER = (
-    "base",
+#: the core's packages and top-level modules, bottom up: each may import only those before it.
+LAYERS = (
+    "__init__",
+    "timespec",
+    "texts",
+    "commands",
     "messages",
-    "",
+    "addresses",
+    "timers",
+    "results",
+    "findings",
+    "report",
+    "pillar",
     "api",
     "render",
     "conf",
@@ -29,13 +37,13 @@ ORDER = (
     "run",
     "adapters",
 )
-ALLOWED = {room: set(ORDER[:place]) for place, room in enumerate(ORDER)} | {
-    "node": {"base", "messages", "", "api", "render", "conf", "tools", "cluster"},
-    "adapters": set(ORDER[:-1]) | {"node"},
-}
-ALLOWED |= {room: {*ORDER, "node"} | others for room, others in EXTRAS.items()}
-#: files of the extras that read, write or start something.
-DOORS = {
+ALLOWED = {layer: set(LAYERS[:index]) for index, layer in enumerate(LAYERS)}
+# node/ does I/O, so within the core only the adapters import it.
+ALLOWED["node"] = {*ALLOWED["cluster"], "cluster"}
+ALLOWED["adapters"].add("node")
+ALLOWED |= {layer: {*LAYERS, "node", *others} for layer, others in OPTIONAL.items()}
+#: the files of optional packages that read, write or start something.
+FILES_WITH_IO = {
     "fleet/many.py",
     "fleet/overview.py",
     "highstate/noop_check.py",
@@ -45,72 +53,115 @@ DOORS = {
     "watch/store.py",
 }
 IO = {"fcntl", "os", "pathlib", "select", "selectors", "shutil", "signal", "socket", "subprocess", "tempfile"}
+#: what loads a module by a name that is computed at run time, which no scan of imports can follow.
+LOADERS = {"__import__", "import_module", "spec_from_file_location", "pkgutil", "runpy"}
 FILES = sorted(CORE.rglob("*.py"))
 
 
-def room(path):
-    if path.parent.name == "pillar":
-        return ""  # it uses the arguments and findings beside it, and they use it
-    return path.parent.name if path.parent != CORE else beside(path.stem)
+def get_layer(path):
+    return path.relative_to(CORE).parts[0].removesuffix(".py")
 
 
-def beside(name):
-    return "base" if name in BASE else name if name == "pillar_generator" else ""
+def format_path(path):
+    return str(path.relative_to(CORE))
 
 
-def imported(path):
-    """Yield what a file imports, as dotted names."""
+def list_imports(path):
+    """Yield the dotted names that a file imports, also in functions and under ``TYPE_CHECKING``."""
     for node in nodes(path):
         if isinstance(node, ast.Import):
             yield from (alias.name for alias in node.names)
         elif isinstance(node, ast.ImportFrom):
+            assert not node.level, f"{path}:{node.lineno}: write an absolute import"
             yield from (f"{node.module}.{alias.name}" for alias in node.names)
 
 
-def arrows():
-    """``{"file uses room.file"}`` of every import that goes up, or beside."""
-    found = set()
+@functools.cache
+def build_import_graph():
+    """Return ``{file: the package's files that it imports}``."""
+    modules = {
+        ".".join(path.relative_to(CORE.parent).with_suffix("").parts).removesuffix(".__init__"): path
+        for path in FILES
+    }
+    return {
+        path: {
+            modules.get(name) or modules[name.rpartition(".")[0]]
+            for name in list_imports(path)
+            if name.split(".")[0] == CORE.name
+        }
+        for path in FILES
+    }
+
+
+def test_each_package_has_a_layer():
+    assert {get_layer(path) for path in FILES} == set(ALLOWED)
+
+
+def test_no_layer_imports_one_above_it():
+    violations = [
+        f"{format_path(path)} imports {format_path(target)}"
+        for path, targets in build_import_graph().items()
+        for target in targets
+        if get_layer(target) not in {get_layer(path), *ALLOWED[get_layer(path)]}
+    ]
+    assert violations == []
+
+
+def test_there_is_no_import_cycle():
+    try:
+        graphlib.TopologicalSorter(build_import_graph()).prepare()
+    except graphlib.CycleError as error:
+        pytest.fail(" imports ".join(map(format_path, reversed(error.args[1]))))
+
+
+def test_no_module_is_loaded_past_the_layers():
+    """Two files load by name, and stay in their layer: one its own catalogs, one the package's root."""
+    loaded = set()
     for path in FILES:
-        for name in imported(path):
-            parts = name.split(".")
-            if parts[0] != CORE.name:
-                continue
-            there = parts[1] if (CORE / parts[1]).is_dir() and parts[1] != "pillar" else beside(parts[1])
-            if there != room(path) and there not in ALLOWED[room(path)]:
-                found.add(f"{path.relative_to(CORE)} uses {'.'.join(parts[1:3])}")
-    return found
+        for node in nodes(path):
+            if isinstance(node, ast.Call) and LOADERS & set(ast.unparse(node.func).split(".")):
+                loaded.add((format_path(path), ast.unparse(node.args[0])))
+            elif isinstance(node, ast.alias):
+                assert not (node.asname and node.name in LOADERS), f"{path}: {node.name} has another name"
+    assert loaded == {
+        ("messages/__init__.py", "__path__"),
+        ("messages/__init__.py", "f'{__name__}.{file.name}'"),
+        ("node/upgrade.py", "CORE"),
+    }
 
 
-def test_there_are_rooms():
-    assert {room(path) for path in FILES} == set(ALLOWED)
-
-
-def test_no_room_uses_one_above_it():
-    assert arrows() == set()
-
-
-@pytest.mark.parametrize("path", FILES, ids=lambda path: str(path.relative_to(CORE)))
+@pytest.mark.parametrize("path", FILES, ids=format_path)
 def test_only_node_and_adapters_do_io(path):
-    tops = {name.split(".")[0] for name in imported(path)}
-    does_io = room(path) in ("node", "adapters") or str(path.relative_to(CORE)) in DOORS
-    assert does_io or not tops & IO
-    assert room(path) == "adapters" or "salt" not in tops
+    roots = {name.split(".")[0] for name in list_imports(path)}
+    may_do_io = get_layer(path) in ("node", "adapters") or format_path(path) in FILES_WITH_IO
+    assert may_do_io or not roots & IO
+    assert get_layer(path) == "adapters" or "salt" not in roots
 
 
 @pytest.mark.parametrize("name", ["cluster", "rules", "plan", "diagnosis", "run"])
 def test_facts_are_read_in_one_place(name):
-    """Who digs in the plain answer of a node judges it again; judge.watched has facts of its own."""
-    digs = {
+    """Code that reads the raw answer of a node would interpret it a second time."""
+    readers = {
         path.name
         for path in (CORE / name).glob("*.py")
         if re.search(r"\bfacts(\.get\(|\[)", path.read_text())
     }
-    assert digs <= {"node.py", "watched.py"}
+    assert readers <= {"node.py"}
+
+
+def test_no_test_file_is_imported():
+    """Shared helpers belong in tests/support, or in a helper module of the folder."""
+    paths = sorted((REPO / "tests").rglob("*.py"))
+    names = "|".join({path.stem for path in paths if path.stem.startswith("test_")})
+    statement = re.compile(r"^ *(?:from \S+ )?import (?:\([^)]*|.*)", re.MULTILINE)
+    test_file = re.compile(rf"\b(?:{names})\b")
+    assert test_file.search(statement.search("from ..repository import test_layers as layers")[0])
+    imports = [(path, text) for path in paths for text in statement.findall(path.read_text())]
+    assert [(path, text) for path, text in imports if test_file.search(text)] == []
 
 
 def test_the_scans_find_what_they_look_for():
     """After a rename or a move, they would pass without checking anything."""
-    imports = [name for path in FILES for name in imported(path)]
-    assert sum(name.startswith(f"{CORE.name}.") for name in imports) > 500
-    assert all((CORE / name).is_file() for name in DOORS)
+    assert sum(map(len, build_import_graph().values())) > 500
+    assert all((CORE / name).is_file() for name in FILES_WITH_IO)
     assert re.search(r"\bfacts(\.get\(|\[)", (CORE / "cluster/node.py").read_text())

@@ -5,6 +5,7 @@ from dataclasses import replace
 
 import pytest
 from pve_corosync.api.errors import RunError
+from pve_corosync.cluster.active_layout import find_active_layouts
 from pve_corosync.messages import format_message
 from pve_corosync.run.planning import select_active_layout
 from pve_corosync.run.request import build_request
@@ -28,7 +29,9 @@ def test_failover_reaches_and_returns():
     report = run(backend)
     assert (report["result"], report["retcode"]) == ("reached", 0), report
     assert [item["code"] for item in report["findings"]] == ["link-dead"]
-    assert as_cluster(backend.sim.observed()).in_force(backend.request.config.layouts) == ["degraded"]
+    assert find_active_layouts(as_cluster(backend.sim.observed()), backend.request.config.layouts) == [
+        "degraded"
+    ]
     assert not backend.locks
     assert report["seconds"]["quorate"] < report["seconds"]["total"]
     assert "takes_over" not in backend.calls[0][2]
@@ -38,7 +41,7 @@ def test_failover_reaches_and_returns():
     back = SimulatedCluster(build_request(pillar(), None), backend.sim)
     backend.sim.dead.clear()
     assert run(back)["result"] == "reached"
-    assert as_cluster(backend.sim.observed()).in_force(back.request.config.layouts) == ["nominal"]
+    assert find_active_layouts(as_cluster(backend.sim.observed()), back.request.config.layouts) == ["nominal"]
     assert not backend.sim.lost
 
 
@@ -97,7 +100,9 @@ def test_a_refused_file_writes_nothing_and_gives_the_locks_back():
     assert step_calls(backend) == []
     assert [call[0] for call in backend.calls] == ["corosync.stage", "corosync.finish"]
     assert not backend.locks
-    assert as_cluster(backend.sim.observed()).in_force(backend.request.config.layouts) == ["nominal"]
+    assert find_active_layouts(as_cluster(backend.sim.observed()), backend.request.config.layouts) == [
+        "nominal"
+    ]
 
 
 @pytest.mark.parametrize("number, dead", [(1, ["vrack"]), (2, ["vrack"]), (3, ["vrack"]), (1, [])])

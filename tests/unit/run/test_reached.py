@@ -2,6 +2,7 @@
 
 import pytest
 from pve_corosync.cluster import pinned_layout
+from pve_corosync.cluster.active_layout import find_active_layouts
 from pve_corosync.run.apply import apply
 from pve_corosync.run.planning import plan_request
 from pve_corosync.run.request import build_request
@@ -17,7 +18,7 @@ def held(backend):
 
 
 def active(backend):
-    return as_cluster(backend.sim.observed()).in_force(backend.request.config.layouts)
+    return find_active_layouts(as_cluster(backend.sim.observed()), backend.request.config.layouts)
 
 
 def again(backend, layout=None, **how):
