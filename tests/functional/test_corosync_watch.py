@@ -9,8 +9,8 @@ import pathlib
 import pytest
 from _watched import POLICY, World, plain_pillar
 from pve_corosync.adapters import salt_master
-from pve_corosync.cluster.node import UNDER_WAY
 from pve_corosync.messages import format_finding, format_message
+from pve_corosync.node.upgrade import UNDER_WAY
 from pve_corosync.run import failover
 from pve_corosync.run.planning import plan_request
 from pve_corosync.watch import check

@@ -3,13 +3,20 @@
 import dataclasses
 
 from pve_corosync.cluster.cluster import Cluster
-from pve_corosync.cluster.node import Node
+from pve_corosync.cluster.node import Node, NodeError
+from pve_corosync.cluster.responses import decode_error
 from pve_corosync.pillar.config import load_config
 from pve_corosync.pillar.layout import Layout, Link, Member
 from pve_corosync.plan import planner
 from pve_corosync.rules import every
 
 from tests.support import simulation
+
+
+def as_error(error):
+    """The error of a minion that returned a text, or that of a whole return event."""
+    event = {"return": error} if isinstance(error, str) else error
+    return NodeError(event["return"], decode_error(event).code)
 
 
 def as_cluster(observed, layout=None, **how):
@@ -21,7 +28,8 @@ def as_cluster(observed, layout=None, **how):
         cluster = observed
     else:
         nodes = {name: Node(name, facts) for name, facts in (observed.get("nodes") or {}).items()}
-        cluster = Cluster(nodes, tuple(observed.get("silent") or ()), observed.get("refusals") or {})
+        refusals = {name: as_error(error) for name, error in (observed.get("refusals") or {}).items()}
+        cluster = Cluster(nodes, tuple(observed.get("silent") or ()), refusals)
     return cluster.toward(as_layout(layout), **how) if layout else cluster
 
 

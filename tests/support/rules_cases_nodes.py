@@ -315,7 +315,8 @@ def node_that_refuses(goal, world):
 @breaks("error node-silent", nodes=3, data={"node": "pve3"})
 def node_that_is_slow(goal, world):
     silent_node(goal, world)
-    world["refusals"] = {"pve3": "its machine is up, and too slow to answer corosync.facts"}
+    text = "its machine is up, and too slow to answer corosync.facts"
+    world["refusals"] = {"pve3": {"return": text, "code": "slow"}}
 
 
 @breaks("warning pve-not-mounted", data={"node": "pve2"})

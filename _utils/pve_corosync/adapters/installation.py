@@ -11,8 +11,8 @@ from pve_corosync import __version__
 from pve_corosync.adapters import lookup
 from pve_corosync.adapters.master import Master
 from pve_corosync.api.settings import parse_settings
-from pve_corosync.cluster.node import LACKS_CODE
 from pve_corosync.report import Report
+from pve_corosync.tools import salt_errors
 
 
 def describe(opts: Mapping[str, Any]) -> Report:
@@ -50,7 +50,8 @@ def _read_version(event: dict[str, Any] | None) -> dict[str, str | None]:
     answer = event.get("return")
     if isinstance(answer, dict) and isinstance(answer.get("version"), str):
         return {"version": answer["version"], "problem": None}
-    return {"version": None, "problem": "old" if LACKS_CODE in str(answer) else "error"}
+    is_old = salt_errors.classify_error(str(answer)) == "unavailable"
+    return {"version": None, "problem": "old" if is_old else "error"}
 
 
 def _find_checkout_manual(opts: Mapping[str, Any]) -> str | None:

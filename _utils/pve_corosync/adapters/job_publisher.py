@@ -12,7 +12,6 @@ from collections.abc import Callable, Collection, Iterable
 from dataclasses import KW_ONLY, dataclass, field
 from typing import Any
 
-from pve_corosync.cluster.node import SLOW
 from pve_corosync.node import files
 
 #: a wait that is longer than this is cut short where the work gives way to an operator's.
@@ -147,7 +146,7 @@ class JobPublisher:
                 events |= _make_lost_events(gone)
                 pending -= gone.keys()
             if patience > wait:
-                events |= _make_lost_events(liveness.give_up(missing))
+                events |= _make_lost_events(liveness.give_up(missing), code="slow")
         return events
 
     def call(
@@ -178,9 +177,9 @@ def _next_event(bus: Any, wait: float) -> tuple[str, dict]:
     return (event["tag"], event["data"]) if event else ("", {})
 
 
-def _make_lost_events(reasons: dict[str, str]) -> dict[str, dict]:
+def _make_lost_events(reasons: dict[str, str], code: str = "") -> dict[str, dict]:
     """Return events in place of the answers of minions, with the reasons."""
-    event = {"success": False, "retcode": 1, "gone": True}
+    event = {"success": False, "retcode": 1, "gone": True, "code": code}
     return {minion: event | {"id": minion, "return": text} for minion, text in reasons.items()}
 
 
@@ -294,7 +293,7 @@ class LivenessCheck:
         """Return why the slow ones have no answer; the next call does not wait longer for them."""
         late = self.find_slow(minions)
         self.call.publisher.stuck |= late
-        return dict.fromkeys(late, f"its machine is up, and {SLOW} {self.call.fun}")
+        return dict.fromkeys(late, f"its machine is up, and too slow to answer {self.call.fun}")
 
     def ask(self, minions: Collection[str]) -> dict[str, str]:
         """Ask those that have not answered the call, if it is time; return why some are not waited for any

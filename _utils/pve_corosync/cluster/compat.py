@@ -33,6 +33,14 @@ OPTIONAL_ARGUMENTS = {
 TIMED_OUT = "timed-out"
 #: the keys that every journal line has.
 JOURNAL_KEYS = {"event", "time", "at", "jid", "cluster"}
+#: the error of a node during an upgrade (``node.upgrade``). Salt passes on only the text of an exception, so
+#: the text is the code, in every release.
+UPGRADE_ERROR = "an upgrade is under way here, try again in some seconds"
+
+
+def is_upgrade_error(text: str) -> bool:
+    """Return whether a node's error is due to an upgrade, even from a release without ``node.upgrade``."""
+    return UPGRADE_ERROR in text or "No module named 'pve_corosync.node.upgrade'" in text
 
 
 def split_call(

@@ -8,33 +8,43 @@ from typing import Any
 from pve_corosync.cluster import compat
 from pve_corosync.cluster.answers import FACTS, checked
 from pve_corosync.cluster.cluster import Cluster
-from pve_corosync.cluster.node import FIRST_UPGRADE, LACKS_CODE, SLOW, UNDER_WAY, Node
+from pve_corosync.cluster.node import ErrorCode, Node, NodeError
 from pve_corosync.cluster.sync_state import check_code
 from pve_corosync.findings import Finding, found
 from pve_corosync.messages import format_message
 from pve_corosync.texts import clean
+from pve_corosync.tools import salt_errors
+
+
+def decode_error(answer: dict[str, Any]) -> NodeError | None:
+    """Return the error in a minion's answer, without control characters; None if it has none.
+
+    :param answer: ``{"return", "retcode", "success"}`` of a job's return event. An event that the master
+        makes in place of a late answer has the ``code`` ``slow`` if the machine is up.
+    """
+    value = answer.get("return")
+    if isinstance(value, dict):
+        has_failed = not answer.get("success", True) or answer.get("retcode")
+        text = clean(str(value.get("error") or "")) if has_failed else ""
+        return NodeError(text) if text else None
+    text = clean(str(value)).strip() or format_message("answer")
+    if answer.get("code") == "slow":
+        return NodeError(text, "slow")
+    kind = salt_errors.classify_error(text)
+    if kind in ("unavailable", "not-found"):
+        code: ErrorCode = "no-code" if kind == "unavailable" else ""
+        return NodeError(format_message("answer/no-code", error=text), code)
+    if compat.is_upgrade_error(text):
+        return NodeError(compat.UPGRADE_ERROR, "upgrade")
+    if kind == "import-failed":  # its process has files of two releases
+        return NodeError(format_message("answer/two-releases", error=text))
+    return NodeError(text.splitlines()[0] if kind == "bad-arguments" else text)
 
 
 def extract_error(answer: dict[str, Any]) -> str:
-    """Return the error that a minion's answer carries, without control characters; "" if it is a good one.
-
-    :param answer: ``{"return", "retcode", "success"}`` of a job's return event.
-    """
-    value = answer.get("return")
-    if isinstance(value, dict) and answer.get("success", True) and not answer.get("retcode"):
-        return ""
-    if isinstance(value, dict):
-        return clean(str(value.get("error") or ""))
-    text = clean(str(value)).strip() or format_message("answer")
-    if LACKS_CODE in text or "not found" in text.splitlines()[0]:
-        return format_message("answer/no-code", error=text)
-    if UNDER_WAY in text or FIRST_UPGRADE in text:
-        return UNDER_WAY
-    if "returned False" in text and "pve_corosync" in text:  # its process has files of two releases
-        return format_message("answer/two-releases", error=text)
-    if text.startswith("Passed invalid arguments"):  # a TypeError; salt/minion.py appends the docstring
-        return text.splitlines()[0]
-    return text
+    """Return the text of :func:`decode_error`; "" if the answer has no error."""
+    error = decode_error(answer)
+    return error.text if error else ""
 
 
 def decode_cluster(
@@ -64,17 +74,16 @@ def decode_cluster(
         if (answer := answers.get(minion)) is None:
             silent.append(name)
             continue
-        facts = None
-        error = extract_error(answer)
+        error = decode_error(answer)
         if not error:
-            facts, error = checked(answer.get("return"), FACTS)
-        if facts is None:
+            facts, problem = checked(answer.get("return"), FACTS)
+            error = NodeError(problem) if problem else None
+        if error:
             silent.append(name)
-            refusals[name] = shorten_error(error)
-            case = "upgrade" if error == UNDER_WAY else "no-code" if LACKS_CODE in error else ""
-            case = "slow" if SLOW in error else case
-            words = {"why": refusals[name]}
-            findings.append(found("node-error", case, severity="warning", words=words, **who, error=error))
+            refusals[name] = NodeError(shorten_error(error.text), error.code)
+            data: dict[str, Any] = who | {"error": error.text}
+            words = {"why": refusals[name].text}
+            findings.append(found("node-error", error.code, severity="warning", words=words, **data))
             continue
         nodes[name] = Node(name, facts)
         if (called := nodes[name].called) not in ("", name):

@@ -38,7 +38,7 @@ def list_node_states(cluster: Cluster) -> list[dict]:
             "local": node.copies["local"].version,
             "cluster_file": node.copies["cluster_file"].version,
         }
-        rows.append(row | ({"error": refusals[name]} if name in refusals else {}))
+        rows.append(row | ({"error": refusals[name].text} if name in refusals else {}))
     return rows
 
 

@@ -11,8 +11,7 @@ from pve_corosync import commands
 from pve_corosync.api import exit_codes
 from pve_corosync.cluster import pinned_layout
 from pve_corosync.cluster.cluster import Cluster
-from pve_corosync.cluster.node import LACKS_CODE, UNDER_WAY
-from pve_corosync.cluster.responses import decode_cluster, extract_error, shorten_error
+from pve_corosync.cluster.responses import decode_cluster, decode_error, shorten_error
 from pve_corosync.diagnosis import status
 from pve_corosync.findings import advice, reason
 from pve_corosync.messages import pluralize
@@ -161,23 +160,24 @@ def _blank(name: str, group: dict) -> ClusterRow:
 
 def _without_pillar(name: str, group: dict, minions: str) -> ClusterRow:
     """Return the verdict on a cluster no node of which reports its pillar."""
-    errors = [extract_error(event) for event in group["answers"].values()]
-    if not errors:
+    errors = [error for event in group["answers"].values() if (error := decode_error(event))]
+    codes = {error.code for error in errors}
+    if not group["answers"]:
         kind = "unreachable"
         call = "test.ping"
         text = f"none of {', '.join(group['minions'])} answers the master"
-    elif UNDER_WAY in errors:
+    elif "upgrade" in codes:
         kind = "upgrade"
         call = "corosync.quorum"
         text = "an upgrade of this project is under way on its nodes"
-    elif any(LACKS_CODE in error for error in errors):
+    elif "no-code" in codes:
         kind = "no-code"
         call = "saltutil.sync_all"
         text = "its nodes answer, but without this project's code"
     else:
         kind = "no-pillar"
         call = "saltutil.refresh_pillar"
-        why = [shorten_error(error) for error in errors if error]
+        why = [shorten_error(error.text) for error in errors]
         text = f"nothing is known by its nodes: {[*why, 'they have no pillar `corosync` yet'][0]}"
     return {"kind": kind, "ok": False, "text": f"{name}: {text}.", "command": f"salt -L {minions} {call}"}
 

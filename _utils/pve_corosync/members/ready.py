@@ -16,7 +16,6 @@ from pve_corosync.api import exit_codes
 from pve_corosync.cluster import answers, reach
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.loss import Loss, predict_loss
-from pve_corosync.cluster.node import LACKS_CODE
 from pve_corosync.cluster.topology import Topology
 from pve_corosync.cluster.usage import find_usage
 from pve_corosync.diagnosis.network_users import list_users
@@ -29,6 +28,7 @@ from pve_corosync.messages import format_message
 from pve_corosync.report import Report
 from pve_corosync.rules import start
 from pve_corosync.rules.copies import in_file
+from pve_corosync.tools import salt_errors
 
 #: the schema of ``corosync.ready_facts``; a field that could not be read is None.
 FACTS_SCHEMA = {
@@ -135,9 +135,9 @@ def assess_readiness(
     node = cluster.answered.get(name)
     minion = cluster.layout.nodes[name].minion
     if facts is None or node is None:
-        error = cluster.refusals.get(name) or error
+        error = cluster.refusals[name].text if name in cluster.refusals else error
         variant = "error" if error else ""
-        if LACKS_CODE in error:
+        if salt_errors.classify_error(error) == "unavailable":
             variant = "no-code"
         finding = found("reboot-silent", variant, node=name, error=error, words={"minion": minion})
         return RebootReadiness(name, (Check("node", finding["text"], finding),))

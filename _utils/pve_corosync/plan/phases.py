@@ -8,7 +8,6 @@ pve-firewall keeps the local network that it found at its start (PVE/Firewall.pm
 
 from __future__ import annotations
 
-import re
 from collections.abc import Collection
 
 from pve_corosync.cluster.answers import checked
@@ -17,6 +16,7 @@ from pve_corosync.cluster.responses import extract_error, shorten_error
 from pve_corosync.findings import Finding
 from pve_corosync.messages import format_message
 from pve_corosync.pillar.layout import Layout
+from pve_corosync.tools import salt_errors
 
 #: the phases after each other: function of the runner -> what it is called in a report
 PHASES = {
@@ -26,18 +26,6 @@ PHASES = {
     "reload_services": "services",
     "replicate": "replication",
     "verify": "exit checklist",
-}
-#: the case of a failed job's message -> the cause, with its volumes; running the job again cures none of them
-#: (PVE/Replication.pm, PVE/CLI/pvesr.pm, PVE/Storage.pm, PVE/Storage/ZFSPoolPlugin.pm).
-JOB_FAULTS = {
-    "base": re.compile(r"No common base snapshot on volume\(s\) (\S+)"),
-    "exists": re.compile(r"volume '(\S+)' already exists"),
-    "feature": re.compile(r"missing replicate feature on volume '(\S+)'"),
-    "storage": re.compile(
-        r"storage '(\S+)' (?:is not available|is disabled|is not replicatable|does not exist)"
-    ),
-    "space": re.compile(r"(out of space)"),
-    "network": re.compile(r"(?:in|for) network '(\S+)'"),
 }
 #: seconds for a restart of pve-cluster, which takes 1 to 3: an armed LRM has 60 s without its lock, and its
 #: last renewal may be 10 s old (pve-ha-manager watchdog-mux.c).
@@ -60,7 +48,7 @@ def values(minions: dict, nodes: list[str], answers: dict) -> tuple[dict, dict]:
         value, unfit = checked(answer.get("return"))
         if unfit or not answer.get("success", True) or answer.get("retcode") or isinstance(value, str):
             reason = unfit or extract_error(answer) or value
-            bad[node] = shorten_error(reason).removeprefix("ERROR: ")
+            bad[node] = salt_errors.strip_prefix(shorten_error(reason))
         else:
             good[node] = value
     return good, bad
@@ -136,19 +124,6 @@ def services_due(units: dict, names_changed: float, looked: int | None = None) -
     if firewall["since"] >= min(cluster["since"], names_changed):
         return ""
     return format_message("services-due")
-
-
-def job_fault(error: str, network: str | None) -> tuple[str, list[str]]:
-    """Return the case of a failed job's message, and the volumes that it names.
-
-    :param network: the one that datacenter.cfg has for replication.
-    """
-    for case, pattern in JOB_FAULTS.items():
-        if match := pattern.search(error):
-            return case, match[1].split(",")
-    if network and error.startswith("ssh: "):
-        return "network", []
-    return "", []
 
 
 def job_problems(primary: dict[str, str], job: dict) -> list[str]:

@@ -58,7 +58,8 @@ class World:
         self.here = [nodes[name] for name in self.names if name in nodes]
         away = self.away = [name for name in self.names if name not in nodes]
         #: what every item has of the nodes without facts
-        self.unread = [f"{name}: {cluster.refusals.get(name, 'no answer')}" for name in away]
+        errors = {name: error.text for name, error in cluster.refusals.items()}
+        self.unread = [f"{name}: {errors.get(name, 'no answer')}" for name in away]
         #: those of them that did not answer at all
         self.unasked = [name for name in away if name not in cluster.refusals]
         self.primary = phases.wanted_primary(layout, cluster.skip)

@@ -1,10 +1,10 @@
 """diagnosis.verdict: nodes that are offline, or report no facts."""
 
 import pytest
-from pve_corosync.cluster.node import UNDER_WAY
 from pve_corosync.commands import Console
 from pve_corosync.findings import finding
 from pve_corosync.messages import format_message
+from pve_corosync.node.upgrade import UNDER_WAY
 
 from tests.support.verdicts import THREE, TWO, judge, off, run, sim
 

@@ -5,8 +5,8 @@ import json
 
 import pytest
 from pve_corosync import render
-from pve_corosync.cluster.node import UNDER_WAY
 from pve_corosync.fleet import fleet
+from pve_corosync.node.upgrade import UNDER_WAY
 from pve_corosync.render import tables
 from pve_corosync.watch.state import State
 

@@ -1,0 +1,31 @@
+"""The kinds of error that Salt returns as plain text in place of a function's result.
+
+Sources: salt/minion.py (_thread_return), salt/loader/lazy.py (missing_fun_string).
+"""
+
+from __future__ import annotations
+
+from typing import Literal
+
+SaltError = Literal["unavailable", "not-found", "import-failed", "bad-arguments"]
+
+
+def classify_error(text: str) -> SaltError | None:
+    """Return the kind of an error, or None for any other text.
+
+    ``unavailable``: the minion lacks the function. ``not-found``: something else is missing, perhaps a file
+    of this project. ``import-failed``: the function's module could not import this package.
+    ``bad-arguments``: a TypeError, to which Salt appends the function's docstring.
+    """
+    if "is not available" in text:
+        return "unavailable"
+    if "not found" in "".join(text.splitlines()[:1]):
+        return "not-found"
+    if "returned False" in text and "pve_corosync" in text:
+        return "import-failed"
+    return "bad-arguments" if text.startswith("Passed invalid arguments") else None
+
+
+def strip_prefix(text: str) -> str:
+    """Return the message of a CommandExecutionError without the word that Salt puts in front of it."""
+    return text.removeprefix("ERROR: ")
