@@ -111,9 +111,7 @@ def test_findings_on_a_quorum_device(written):
     view = topology.Topology(
         as_cluster(backend.gather()[0], replace(backend.request.layout, cluster_name="-"))
     )
-    found["odd name"] = device_state.check_device(
-        view, backend.request.layout, devices.DEVICE | {"prefer": None}
-    )
+    found["odd name"] = device_state.check_device(view, backend.request.layout, backend.request.config.device)
     keep(members_device, found, written)
 
 
