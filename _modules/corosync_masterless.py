@@ -217,9 +217,8 @@ def apply(
     try:
         if rejoin and (layout or degraded or hold):
             raise RunError(bad_argument("rejoin", rejoin, "; it goes to no layout"))
-        request = minion.build_request(
-            effective_pillar, host, layout, skip=skip or (), force=force or ()
-        ).with_findings(warnings)
+        request = minion.build_request(effective_pillar, host, layout, skip=skip or (), force=force or ())
+        request = request.with_findings(warnings)
         local = backend.LocalBackend(
             request,
             __salt__,

@@ -14,10 +14,7 @@ from pve_corosync.diagnosis import verdict
 from pve_corosync.findings import Finding, errors, found
 from pve_corosync.masterless.local_step import LocalStep, plan_local_step, plan_quorate_step
 from pve_corosync.masterless.node_checklist import report_checklist
-from pve_corosync.masterless.node_planning import (
-    build_waiting_verdict,
-    list_pending_nodes,
-)
+from pve_corosync.masterless.node_planning import build_waiting_verdict, list_pending_nodes
 from pve_corosync.masterless.node_request import NodeRequest
 from pve_corosync.masterless.node_run import LockHeld, NodeRun, build_single_step_plan
 from pve_corosync.messages import format_message
@@ -42,11 +39,9 @@ def change_layout(run: NodeRun, findings: list[Finding], started: bool = False) 
         local_step = plan_local_step(run.request, run.observed)
         if run.is_step_refused([*findings, *local_step.findings]):
             return "refused"
-        return (
-            _preview_local_step(run, local_step)
-            if run.test
-            else _continue_after_local_step(run, local_step, _execute_local_step(run, local_step))
-        )
+        if run.test:
+            return _preview_local_step(run, local_step)
+        return _continue_after_local_step(run, local_step, _execute_local_step(run, local_step))
     findings = [*findings, _make_no_quorum_finding(run.request, run.observed)]
     if started:
         return run.ends("waiting", format_message("alone-started"), *findings)
@@ -131,12 +126,10 @@ def _end_incomplete(run: NodeRun) -> Result:
     if run.degraded:  # its local step has raised the version
         unreachable = [name for name in run.request.peers if name not in run.observed.answered]
         nodes = run.request.layout.nodes
-        run.report_older_files(
-            [name for name in unreachable if nodes[name].nodeid not in run.local_node.members]
-        )
-    return run.ends(
-        "failed", format_message("own-part/quorum" if run.local_node.quorate else "own-part/alone")
-    )
+        outside = [name for name in unreachable if nodes[name].nodeid not in run.local_node.members]
+        run.report_older_files(outside)
+    summary = format_message("own-part/quorum" if run.local_node.quorate else "own-part/alone")
+    return run.ends("failed", summary)
 
 
 def _stage_and_execute(run: NodeRun, plan: Plan, nodes: Sequence[str], merge: Merge) -> list[Finding]:
@@ -222,12 +215,8 @@ def _execute_local_step(run: NodeRun, local_step: LocalStep) -> list[Finding]:
     run.touched = True
     run.before = run.observed if run.before is NOT_GATHERED else run.before
     run.report["steps"] = describe_steps([local_step.step])
-    return _stage_and_execute(
-        run,
-        build_single_step_plan(run, local_step.step),
-        local_step.step.nodes,
-        Merge(run, local_step.findings),
-    )
+    plan = build_single_step_plan(run, local_step.step)
+    return _stage_and_execute(run, plan, local_step.step.nodes, Merge(run, local_step.findings))
 
 
 def _continue_after_local_step(run: NodeRun, local_step: LocalStep, failed: list[Finding]) -> Result:

@@ -21,10 +21,8 @@ def report_checklist(run: NodeRun, items: list[ChecklistItem]) -> None:
     arguments = {"address": run.request.layout.primary_addresses[run.node_name]}
     values, errors_by_node = run.ask([run.node_name], "pve_certs.facts", arguments, 0)
     if values:
-        problems = certificates.accept_kept(values[run.node_name], run.request.layout.keeps_certificates)[
-            "problems"
-        ]
-        rows, findings = _check_local_node(run.request, run.local_node, problems)
+        facts = certificates.accept_kept(values[run.node_name], run.request.layout.keeps_certificates)
+        rows, findings = _check_local_node(run.request, run.local_node, facts["problems"])
     else:
         rows, findings = _check_local_node(run.request, run.local_node, [], errors_by_node[run.node_name])
     run.report["checklist"] = [*items, *rows]

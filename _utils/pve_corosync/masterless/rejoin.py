@@ -8,9 +8,7 @@ from pve_corosync.diagnosis.rejoin import is_stopped
 from pve_corosync.findings import Finding, found
 from pve_corosync.masterless import start
 from pve_corosync.masterless.layout_change import change_layout
-from pve_corosync.masterless.node_planning import (
-    plan_on_node,
-)
+from pve_corosync.masterless.node_planning import plan_on_node
 from pve_corosync.masterless.node_run import NodeRun, build_single_step_plan
 from pve_corosync.messages import format_message
 from pve_corosync.plan import planner

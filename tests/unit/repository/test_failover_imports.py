@@ -1,6 +1,8 @@
-"""The packages that a failover loads on the master."""
+"""The packages that a failover loads, on the master and on a node."""
 
 import ast
+
+import pytest
 
 from tests.support.package_layout import CORE, OPTIONAL, REPO
 from tests.support.source_trees import tree
@@ -14,9 +16,9 @@ def file_of(name):
     return next((file for file in (path.with_suffix(".py"), path / "__init__.py") if file.exists()), None)
 
 
-def loaded():
-    """The files that the runner of a failover imports at once; what functions import later is not loaded."""
-    found, left = set(), [REPO / "_runners/corosync.py"]
+def loaded(*salt_files):
+    """The files that Salt files import at once; what functions import later is not loaded."""
+    found, left = set(), [*salt_files]
     while left:
         path = left.pop()
         if path in found:
@@ -31,6 +33,16 @@ def loaded():
 
 
 def test_a_failover_loads_no_package_that_it_does_not_need():
-    packages = {path.parent.name for path in loaded()}
+    packages = {path.parent.name for path in loaded(REPO / "_runners/corosync.py")}
     assert {"run", "plan", "diagnosis"} <= packages, "the imports were followed"
     assert not packages & {*OPTIONAL}, "an import in a function is loaded with its command"
+
+
+@pytest.mark.parametrize("function", ["stage", "step", "finish", "primary_gate", "refresh_services"])
+def test_a_call_that_a_run_waits_for_loads_no_planner(function):
+    """Salt loads the files of a module in alphabetical order until it finds the function."""
+    files = sorted(REPO.glob("_modules/corosync*.py"))
+    (last,) = (number for number, path in enumerate(files) if f"\ndef {function}(" in path.read_text())
+    imported = loaded(*files[: last + 1])
+    assert CORE / "node/step.py" in imported, "the imports were followed"
+    assert not imported & {CORE / "plan/planner.py", CORE / "pillar/schema.py"}
