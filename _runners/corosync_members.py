@@ -79,7 +79,7 @@ def rebuild(
         salt-run state.orchestrate orch.rebuild pillar='{"node": "pve2"}'
     """
     managed = managed_cluster.ManagedCluster(salt_master.of(globals()), cluster)
-    request = build_request(managed.pillar)
+    request = build_request(managed.config)
     with managed.lock(progress, gives_way=bool(__context__.get(master.ASKED))):
         return rebuild_run.rebuild(request, managed, node, test=test)
 

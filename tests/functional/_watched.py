@@ -5,6 +5,7 @@ import pathlib
 import types
 
 from pve_corosync.adapters import managed_cluster, master, salt_master
+from pve_corosync.pillar.config import load_config
 from pve_corosync.run.request import build_request
 from pve_corosync.tools import datacenter
 from pve_corosync.watch import check, store
@@ -30,7 +31,7 @@ class World(master.Master):
         self.older = set()  # nodes with the first release
         self.calls = []  # (function, the minions that are waited for, the names of its arguments)
         self.while_staged, self.pongs, self.state = lambda: None, 40, "running"
-        self.nodes = SimulatedCluster(build_request(plain_pillar(nodes)), self.sim)
+        self.nodes = SimulatedCluster(build_request(load_config(plain_pillar(nodes))), self.sim)
         super().__init__(
             {"cachedir": str(tmp_path), "pve_corosync": {}, "conf_file": "/etc/salt/master"},
             client=None,

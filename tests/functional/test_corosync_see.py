@@ -9,6 +9,7 @@ from pve_corosync.cluster import facts as node_facts
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.node import Node
 from pve_corosync.diagnosis import status
+from pve_corosync.pillar.config import parse_pillar
 
 
 def test_another_nodes_facts_have_the_shape_of_its_own(pair):
@@ -180,7 +181,7 @@ def test_a_node_judges_the_same_facts_as_its_master_does(pair, scene):
     scene(pair)
     told, observed = pair.call("corosync.status"), pair.call("corosync.observe")
     nodes = {name: Node(name, facts) for name, facts in observed["nodes"].items()}
-    judged = status.judge("prod", pair.pillar, Cluster(nodes, tuple(observed["silent"])), [])
+    judged = status.judge("prod", parse_pillar(pair.pillar), Cluster(nodes, tuple(observed["silent"])), [])
     for key in ("state", "matrix", "in_force", "wanted", "result", "retcode"):
         assert told[key] == judged[key], key
     own = {item["code"] for item in told["findings"]} - {"peer-unreachable"}

@@ -12,6 +12,7 @@ import types
 import pytest
 from _watched import POLICY, World
 from pve_corosync.adapters import base, managed_cluster, master
+from pve_corosync.pillar.config import load_config
 from pve_corosync.run.request import build_request
 
 from _runners import corosync_watch as runner
@@ -28,7 +29,7 @@ def fault(number, tmp_path, monkeypatch):
     sim, had = outage.sim, random_outages.majority(outage.sim)
     world = World(tmp_path / str(number), monkeypatch, nodes=tuple(outage.pillar["nodes"]))
     world.sim, world.given = sim, outage.pillar | {"watch": POLICY}
-    world.nodes = SimulatedCluster(build_request(outage.pillar), sim)
+    world.nodes = SimulatedCluster(build_request(load_config(outage.pillar)), sim)
     clock = {"time": lambda: world.clock, "monotonic": lambda: world.clock, "sleep": world.sleep}
     for module in (base, master):  # a run waits for what never comes true, too
         monkeypatch.setattr(module, "time", types.SimpleNamespace(**vars(time) | clock))

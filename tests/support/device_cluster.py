@@ -4,6 +4,7 @@ import base64
 
 from pve_corosync import conf
 from pve_corosync.members.device import device as set_up
+from pve_corosync.pillar.config import load_config
 from pve_corosync.run.request import build_request
 
 from tests.support import simulation
@@ -130,15 +131,15 @@ class Cluster(SimulatedCluster):
 
 def cluster(device=DEVICE, nodes=("pve1", "pve2"), **more):
     given = pillar(nodes) | ({} if device is None else {"device": device})
-    return Cluster(build_request(given, **more), simulation.Sim({0: "vrack"}, nodes))
+    return Cluster(build_request(load_config(given), **more), simulation.Sim({0: "vrack"}, nodes))
 
 
 def carry_out(backend, device=..., test=False):
     """Run with the pillar as it is, or with another device in it."""
     if device is not ...:
-        backend.request = build_request(backend.request.config.raw_pillar | {"device": device})
+        backend.request = build_request(load_config(backend.request.config.raw_pillar | {"device": device}))
     backend.kept, backend.did = {}, []
-    request = build_request(backend.request.config.raw_pillar, force=backend.request.force)
+    request = build_request(backend.request.config, force=backend.request.force)
     return set_up(request, backend, test=test)
 
 

@@ -4,6 +4,7 @@ import itertools
 
 from pve_corosync import conf
 from pve_corosync.members import rebuild as rebuilds
+from pve_corosync.pillar.config import load_config
 from pve_corosync.plan.plan import Step
 from pve_corosync.run.request import build_request
 
@@ -42,7 +43,7 @@ class Joining(SimulatedCluster):
         sim = Sim({0: "vrack"}, self.ids, votes=votes)
         for name in fresh:
             sim.daemons[name].wipe()
-        super().__init__(build_request(pillar(self.ids)), sim)
+        super().__init__(build_request(load_config(pillar(self.ids))), sim)
         self.jid, self.cut, self.effects = "0", None, 0
         self.called_at = 1e9  # the number of effects after which an operator's command waits
         self.databases = set(self.ids)  # nodes whose pmxcfs has one
@@ -165,4 +166,6 @@ def rebuild(backend, test=False, **more):
     backend.finished_runs |= {backend.jid}
     backend.busy |= dict.fromkeys(backend.locks, backend.jid)
     backend.jid = str(int(backend.jid) + 1)
-    return rebuilds.rebuild(build_request(pillar(backend.ids) | more), backend, backend.node, test=test)
+    return rebuilds.rebuild(
+        build_request(load_config(pillar(backend.ids) | more)), backend, backend.node, test=test
+    )

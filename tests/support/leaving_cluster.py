@@ -1,6 +1,7 @@
 """A simulated cluster that a node leaves for good."""
 
 from pve_corosync.members.remove import remove as remove_node
+from pve_corosync.pillar.config import load_config
 from pve_corosync.run.request import build_request
 
 from tests.support.simulated_cluster import cluster, pillar
@@ -19,4 +20,4 @@ def leaving(*faults, nodes=THREE, dead=()):
 def remove(backend, node="pve3", force=(), test=False, names=THREE):
     given = pillar(THREE)
     given["nodes"] = {name: given["nodes"][name] for name in names}
-    return remove_node(build_request(given, force=force), backend, node, test=test)
+    return remove_node(build_request(load_config(given), force=force), backend, node, test=test)

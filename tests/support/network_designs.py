@@ -10,6 +10,7 @@ from pve_corosync import pillar_generator
 from pve_corosync.diagnosis import status, verdict
 from pve_corosync.highstate.enforced_layout import select_enforced_layout
 from pve_corosync.masterless import local_step, node_request
+from pve_corosync.pillar.config import load_config, parse_pillar
 from pve_corosync.render.progress_screen import ProgressScreen
 from pve_corosync.run import failover, ping
 from pve_corosync.run.request import build_request
@@ -99,7 +100,7 @@ class Site:
         for name, daemon in self.sim.daemons.items():
             daemon.hosts, daemon.published = dict(hosts), hosts[name]
         self.pillar = pillar_generator.adopt(self.sim.observed()["nodes"], "pve*")[0]
-        self.backend = SimulatedCluster(build_request(self.pillar), self.sim)
+        self.backend = SimulatedCluster(build_request(load_config(self.pillar)), self.sim)
         self.backend.datacenter_cfg = design.datacenter_cfg
         if pillar != "generated":
             self.pillar["layouts"].pop("degraded")
@@ -126,9 +127,11 @@ class Site:
 
     def status(self):
         """Return the report of ``corosync.status``."""
-        request = build_request(self.pillar)
+        request = build_request(load_config(self.pillar))
         backend = self._backend_for(request)
-        return status.judge("prod", self.pillar, ping.add_pings(request, backend, backend.gather()[0]), [])
+        return status.judge(
+            "prod", parse_pillar(self.pillar), ping.add_pings(request, backend, backend.gather()[0]), []
+        )
 
     def verdict_on(self, name):
         """Return the verdict of ``corosync.status`` on a node's console."""
@@ -147,7 +150,7 @@ class Site:
         lists = {key: value.split(",") for key, value in (word.split("=") for word in words if "=" in word)}
         default = "degraded" if function == "corosync.failover" else None
         request = build_request(
-            self.pillar, next((word for word in words if "=" not in word), default), **lists
+            load_config(self.pillar), next((word for word in words if "=" not in word), default), **lists
         )
         backend = self._backend_for(request)
         return failover.run_failover(

@@ -16,6 +16,7 @@ from pve_corosync import commands
 from pve_corosync.diagnosis import status, verdict
 from pve_corosync.masterless import local_step as share
 from pve_corosync.masterless import node_request
+from pve_corosync.pillar.config import load_config, parse_pillar
 from pve_corosync.run.request import build_request
 
 from tests.support import simulation
@@ -72,7 +73,7 @@ class Site:
 
     def status(self, observed=None):
         """What ``corosync.status`` says."""
-        return status.judge("prod", self.pillar, as_cluster(observed or self.sim), [])
+        return status.judge("prod", parse_pillar(self.pillar), as_cluster(observed or self.sim), [])
 
     def verdict(self, observed=None):
         return self.status(observed)["verdict"]
@@ -273,7 +274,7 @@ def play(outage, command, consoles=None):
         layout = layout or (commands.FAILOVER if what == "failover" else None)
         lists = {name: more[name].split(",") for name in ("skip", "force") if name in more}
         strategy = "restart" if what == "restart" else more.get("strategy", "live")
-        request = build_request(pillar_, layout, strategy=strategy, **lists)
+        request = build_request(load_config(pillar_), layout, strategy=strategy, **lists)
         request = replace(request, restart_all=what == "restart")
         return _run(outage, request)
     if "corosync.apply" not in words:

@@ -29,6 +29,7 @@ from pve_corosync.cluster.step_outcome import make_outcome
 from pve_corosync.highstate.highstate_run import HighstateRun
 from pve_corosync.masterless import node_request, node_run
 from pve_corosync.masterless.apply import apply_on_node
+from pve_corosync.pillar.config import load_config
 from pve_corosync.plan.plan import Step
 from pve_corosync.run.apply import apply
 from pve_corosync.run.request import build_request
@@ -72,7 +73,7 @@ def pillar(nodes=NODES):
 
 def cluster(layout="degraded", dead=("vrack",), nodes=NODES, silent=(), links=None, **how):
     """A cluster on the vRack, which is down, and the ports of a run on the master; ``how`` is for Request."""
-    request = build_request(pillar(nodes), layout, **how)
+    request = build_request(load_config(pillar(nodes)), layout, **how)
     return SimulatedCluster(request, simulation.Sim(links or {0: "vrack"}, nodes, dead=dead, silent=silent))
 
 

@@ -52,7 +52,7 @@ def address(network, nodeid):
 
 
 def layout(links, nodes, name="goal", options=None, primary=None):
-    """A layout as schema.resolve returns it; links is ``{number: network}``, primary the lowest's."""
+    """A resolved layout; links is ``{number: network}``, primary the lowest's."""
     ids = {node: Member(number, node) for number, node in enumerate(nodes, 1)}
     networks = {net: {node: address(net, row.nodeid) for node, row in ids.items()} for net in NETS}
     rows = {n: Link(net, networks[net], (options or {}).get(n, {})) for n, net in links.items()}

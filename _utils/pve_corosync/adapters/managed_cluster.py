@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import functools
 import time
 from collections.abc import Callable, Collection, Iterable
 
@@ -19,7 +20,7 @@ from pve_corosync.findings import Finding, errors, found
 from pve_corosync.messages import format_message
 from pve_corosync.node import files
 from pve_corosync.pillar import schema
-from pve_corosync.pillar.config import parse_pillar
+from pve_corosync.pillar.config import ClusterConfig, ParsedPillar, parse_pillar
 from pve_corosync.run.request import Request, build_request
 
 
@@ -55,6 +56,16 @@ class ManagedCluster(MasterRunBackend):
         self.accepted = master.accepted(list(self.minions.values()), "list")
         self.boot = files.boot_id()  #: of this machine
         super().__init__(master, name)  # the run begins now
+
+    @functools.cached_property
+    def parsed_pillar(self) -> ParsedPillar:
+        """The cluster's configuration, or the errors of its pillar."""
+        return parse_pillar(self.pillar)
+
+    @property
+    def config(self) -> ClusterConfig:
+        """The cluster's configuration; raises ``schema.LayoutError`` if its pillar has errors."""
+        return self.parsed_pillar.require_config()
 
     def gather(self, quick: bool = True) -> tuple[Cluster, list[Finding]]:
         """Return what all nodes report, and the findings on how they answered and on the cluster's pillars;
@@ -145,7 +156,7 @@ class ManagedCluster(MasterRunBackend):
 def for_status(here: Master, name: str | None, skip: list[str] | None) -> ManagedCluster:
     """Return a cluster without the nodes that its pillar skips; the rest of that may be wrong."""
     managed = ManagedCluster(here, name, skip, for_state=True)
-    if config := parse_pillar(managed.pillar).config:
+    if config := managed.parsed_pillar.config:
         managed.skip = list(dict.fromkeys([*managed.skip, *config.skip]))
     return managed
 
@@ -163,7 +174,7 @@ def request(
     """Return the cluster and what is asked for; all of it is checked before anything is asked of a node."""
     managed = ManagedCluster(master, cluster, skip)
     try:
-        wanted = build_request(managed.pillar, layout, strategy, managed.skip, force or (), until, why)
+        wanted = build_request(managed.config, layout, strategy, managed.skip, force or (), until, why)
     except schema.LayoutError as exc:
         raise schema.LayoutError([*errors(managed.findings), *exc.findings]) from exc
     managed.skip = wanted.skip

@@ -17,7 +17,7 @@ KeepReason = Literal["foreign", "pillar"]
 
 
 def is_kept_by_pillar(pillar: object) -> bool:
-    """Return whether the pillar ``corosync``, as written or as loaded, has ``certificates: keep``."""
+    """Return whether the pillar ``corosync``, which may be invalid elsewhere, has ``certificates: keep``."""
     return isinstance(pillar, Mapping) and pillar.get("certificates") == "keep"
 
 

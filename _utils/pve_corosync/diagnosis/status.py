@@ -20,7 +20,7 @@ from pve_corosync.conf.start import list_enabled_options
 from pve_corosync.diagnosis import verdict
 from pve_corosync.diagnosis.pillar_edit import find_pillar_edit
 from pve_corosync.findings import Finding, alarms, errors, found, ordered
-from pve_corosync.pillar.config import parse_pillar
+from pve_corosync.pillar.config import ParsedPillar
 from pve_corosync.pillar.derived_layouts import Layouts
 from pve_corosync.pillar.layout import Layout, Link, choose_reference_layout
 from pve_corosync.pillar.link_options import MAX_LINK
@@ -32,7 +32,7 @@ from pve_corosync.verification import outcomes
 
 def judge(
     name: str,
-    pillar: object,
+    pillar: ParsedPillar,
     observed: Cluster,
     findings: Iterable[Finding],
     *,
@@ -41,13 +41,12 @@ def judge(
 ) -> Report:
     """Return the status of a cluster, as ``corosync.status`` reports it.
 
-    :param pillar: the value of its pillar key ``corosync``. :param findings: those on the answers.
+    :param findings: those on the answers.
     :param skip: nodes that do not count, beside those that the pillar skips.
     :param past: runs, newest first, of ``journal.summarize_run``.
     """
-    parsed = parse_pillar(pillar)
-    config = parsed.config
-    broken = parsed.errors
+    config = pillar.config
+    broken = pillar.errors
     findings = ordered(findings)
     failed = [item for item in errors(findings) if item["code"] == "pillar-render"]
     if failed:  # what is missing is likely to be in the part that could not be compiled

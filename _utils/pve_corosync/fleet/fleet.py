@@ -16,7 +16,7 @@ from pve_corosync.diagnosis import status
 from pve_corosync.findings import advice, reason
 from pve_corosync.messages import pluralize
 from pve_corosync.pillar import schema
-from pve_corosync.pillar.config import parse_pillar
+from pve_corosync.pillar.config import ClusterConfig, parse_pillar
 from pve_corosync.pillar.digest import compute_digest
 from pve_corosync.render.fleet import label_kind
 from pve_corosync.report import ClusterRow, PastRun, Report
@@ -77,15 +77,16 @@ def judge(
     nodes = schema.map_minions(group["pillar"])
     cluster, findings = decode_cluster(nodes, group["answers"], accepted)
     with commands.for_cluster(name):
-        report = status.judge(name, group["pillar"], cluster, findings, past=past)
+        pillar = parse_pillar(group["pillar"])
+        report = status.judge(name, pillar, cluster, findings, past=past)
         if kept:
-            report = summary.add_watch_status(report, group["pillar"], kept, cluster)
+            report = summary.add_watch_status(report, pillar.config, kept, cluster)
     verdict = report["verdict"]
     state = report["state"]
     in_force = report["in_force"]
     since = None
     if in_force and report.get("wanted") not in in_force:
-        since = _away_since(group["pillar"], cluster, in_force[0], past)
+        since = _away_since(pillar.config, cluster, in_force[0], past)
     also = list(verdict["also"])
     if group["unlike"]:
         text = f"not the pillar that the rest of {name} has: {', '.join(group['unlike'])}"
@@ -113,9 +114,10 @@ def judge(
     }
 
 
-def _away_since(pillar: dict, cluster: Cluster, layout: str, past: Collection[PastRun]) -> float | None:
+def _away_since(
+    config: ClusterConfig | None, cluster: Cluster, layout: str, past: Collection[PastRun]
+) -> float | None:
     """Return when a cluster went to a layout, as its nodes noted it, or else this master."""
-    config = parse_pillar(pillar).config
     if config and (noted := pinned_layout.find_pin(config, cluster)):
         return noted.since
     return next((run.get("ended_at") for run in past if run["layout"] == layout), None)

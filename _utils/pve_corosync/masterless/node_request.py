@@ -11,6 +11,7 @@ from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.node import Node
 from pve_corosync.commands import Console
 from pve_corosync.findings import Finding, found
+from pve_corosync.pillar.config import load_config
 from pve_corosync.pillar.layout import Layout
 from pve_corosync.run.request import Request, build_request, list_participants
 
@@ -63,7 +64,7 @@ def build_node_request(
     if pillar is None:
         details = {"host": host, "minion": minion}
         raise RunError(found("pillar-none", "ssh" if over_ssh else "alone", words=details))
-    request = build_request(pillar, layout, skip=skip, force=force)
+    request = build_request(load_config(pillar), layout, skip=skip, force=force)
     name = _identify_node(request.layout, minion, host)
     request, findings = _adopt_minion_id(request, name, str(minion))
     console = Console(name, tuple(request.minions.items()) if over_ssh else ())

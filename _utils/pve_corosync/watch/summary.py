@@ -12,20 +12,21 @@ from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.diagnosis import verdict
 from pve_corosync.findings import Finding, found, ordered
 from pve_corosync.messages import format_message
-from pve_corosync.pillar.config import ClusterConfig, WatchPolicy, parse_pillar
+from pve_corosync.pillar.config import ClusterConfig, WatchPolicy
 from pve_corosync.report import Report, WatchStatus
 from pve_corosync.texts import lasting
 from pve_corosync.watch.fitting import can_choose_layout
 from pve_corosync.watch.state import State
 
 
-def add_watch_status(report: Report, pillar: object, stored: dict[str, Any], cluster: Cluster) -> Report:
+def add_watch_status(
+    report: Report, config: ClusterConfig | None, stored: dict[str, Any], cluster: Cluster
+) -> Report:
     """Add the watch status to the status report of a cluster.
 
-    :param report: from ``diagnosis.status.judge``. :param pillar: the value of the pillar key ``corosync``.
+    :param report: from ``diagnosis.status.judge``. :param config: None if the pillar is invalid.
     :param stored: from ``watch.store.read_watch_data``.
     """
-    config = parse_pillar(pillar).config
     now = stored["now"]
     policy = config.watch if config else None
     reachable = report["observed"]["nodes"]

@@ -25,6 +25,7 @@ from pve_corosync.diagnosis import status
 from pve_corosync.findings import finding
 from pve_corosync.messages import format_message
 from pve_corosync.pillar import schema
+from pve_corosync.pillar.config import parse_pillar
 from salt.exceptions import SaltClientError, SaltReqTimeoutError
 
 from lab.patience import patient
@@ -58,7 +59,7 @@ def test_a_part_of_the_pillar_that_failed_is_told_first_where_the_key_is_wrong(t
     assert codes[0] == "pillar-render" and len(codes) > 1
     seen = {"nodes": {}, "silent": ["pve1"]}
     found = managed_cluster.ManagedCluster(master, None)
-    report = status.judge("prod", found.pillar, as_cluster(seen), found.findings)
+    report = status.judge("prod", parse_pillar(found.pillar), as_cluster(seen), found.findings)
     assert report["verdict"]["kind"] == "pillar" and found.findings[0]["text"] in report["summary"]
     assert report["verdict"]["also"] == [found.findings[0]["remedy"]]
     assert "salt-run pillar.show_pillar pve1" in found.findings[0]["remedy"]

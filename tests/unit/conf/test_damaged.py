@@ -7,6 +7,7 @@ import pytest
 from pve_corosync import conf, render
 from pve_corosync.cluster import copies, facts
 from pve_corosync.diagnosis import status
+from pve_corosync.pillar.config import load_config, parse_pillar
 from pve_corosync.watch import summary
 from pve_corosync.watch.state import State
 
@@ -32,8 +33,8 @@ def screen(text):
     seen = rules_world.observed()
     seen["nodes"]["pve1"]["local"] = facts.described(text, "local file", [])
     kept = {"state": State(), "heard": {}, "minions": {}, "now": 0}
-    report = status.judge("prod", rules_world.pillar(), as_cluster(seen), [])
-    report = summary.add_watch_status(report, rules_world.pillar(), kept, as_cluster(seen))
+    report = status.judge("prod", parse_pillar(rules_world.pillar()), as_cluster(seen), [])
+    report = summary.add_watch_status(report, load_config(rules_world.pillar()), kept, as_cluster(seen))
     return render.format_report({"do": "status"} | report)
 
 

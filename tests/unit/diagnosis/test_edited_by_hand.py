@@ -6,7 +6,7 @@ from pve_corosync.diagnosis import status
 from pve_corosync.findings import errors
 from pve_corosync.messages import format_message
 from pve_corosync.pillar import schema
-from pve_corosync.pillar.config import load_config
+from pve_corosync.pillar.config import load_config, parse_pillar
 
 from tests.support import reported
 from tests.support.adoption import adopted
@@ -26,7 +26,7 @@ INVISIBLE = {
 
 def judged(text):
     """The status of a cluster whose files were all edited: corosync has refused to reload them."""
-    told = status.judge("prod", pillar(), as_cluster(rewrite(observed(), text)), [])
+    told = status.judge("prod", parse_pillar(pillar()), as_cluster(rewrite(observed(), text)), [])
     return told, " ".join(reported.says(told["findings"]))
 
 

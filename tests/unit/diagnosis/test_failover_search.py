@@ -5,6 +5,7 @@ from pve_corosync.diagnosis import failover_search
 from pve_corosync.masterless import node_request, node_run
 from pve_corosync.masterless.apply import apply_on_node
 from pve_corosync.messages import format_message
+from pve_corosync.pillar.config import load_config
 from pve_corosync.run.apply import apply
 from pve_corosync.run.request import build_request
 
@@ -158,7 +159,7 @@ def test_nobody_is_left_between_two_others():
 
 def test_a_failover_typed_without_skip_writes_nothing_and_names_the_command_that_works():
     site = cut(key=None)
-    request = build_request(pillar(THREE), "degraded")
+    request = build_request(load_config(pillar(THREE)), "degraded")
     backend = SimulatedCluster(request, site.sim)
     before = {name: daemon.local for name, daemon in site.sim.daemons.items()}
     report = apply(request, backend, by="root")

@@ -10,6 +10,7 @@ import random
 import pytest
 from pve_corosync.cluster import answers
 from pve_corosync.diagnosis import status
+from pve_corosync.pillar.config import load_config, parse_pillar
 from pve_corosync.run.request import build_request
 from pve_corosync.verification.acceptance import check_layout
 
@@ -46,9 +47,9 @@ def healthy():
 
 def judged(seen):
     """The status, and the items that ``corosync.verify`` finds failed."""
-    report = status.judge("prod", pillar(), as_cluster(copy.deepcopy(seen)), [])
+    report = status.judge("prod", parse_pillar(pillar()), as_cluster(copy.deepcopy(seen)), [])
     names = report["in_force"] or ["nominal"]
-    request = build_request(pillar(), names[0])
+    request = build_request(load_config(pillar()), names[0])
     request = request.with_effective_layout(as_cluster(seen))
     return report, [
         row for row in check_layout(request.view(as_cluster(seen)), full=True)[0] if not row["ok"]

@@ -3,6 +3,7 @@
 from pve_corosync.cluster.responses import decode_cluster
 from pve_corosync.diagnosis import status
 from pve_corosync.findings import errors
+from pve_corosync.pillar.config import parse_pillar
 
 from tests.support.clusters import as_cluster
 from tests.support.rules_world import conf, facts, observed, pillar
@@ -17,7 +18,7 @@ def judged(given, seen, silent=()):
         if name in seen and name not in silent
     }
     world, findings = decode_cluster(minions, told)
-    found = status.judge("prod", given, as_cluster(world), findings)
+    found = status.judge("prod", parse_pillar(given), as_cluster(world), findings)
     return found, errors(found["findings"])
 
 

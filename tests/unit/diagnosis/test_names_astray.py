@@ -3,6 +3,7 @@
 import pytest
 from pve_corosync.diagnosis import status
 from pve_corosync.messages import format_message
+from pve_corosync.pillar.config import parse_pillar
 from pve_corosync.rules import every
 from pve_corosync.verification import checklist
 
@@ -33,7 +34,7 @@ def test_the_adoption_makes_no_network_of_them():
 
 @pytest.mark.parametrize("seen", [{}, {"members": False}, {"hosts": False}], ids=["both", "hosts", "members"])
 def test_the_status_names_the_command_that_moves_them(seen):
-    told = status.judge("prod", pillar(), as_cluster(moved(observed(), **seen)), [])
+    told = status.judge("prod", parse_pillar(pillar()), as_cluster(moved(observed(), **seen)), [])
     assert (told["retcode"], told["verdict"]["kind"]) == (1, "wrong")
     assert format_message("node-at", node="pve1", address="192.0.2.119") in told["verdict"]["text"]
     assert told["verdict"]["command"] == "salt-run corosync.move_primary nominal"
@@ -43,7 +44,7 @@ def test_another_nodes_old_hosts_file_is_no_alarm():
     """PVE asks /etc/pve/.members (PVE/Cluster.pm, remote_node_ip); and the exit checklist says the same."""
     world = observed()
     world["nodes"]["pve1"]["names"]["pve2"] = [OLD["pve2"]]
-    told = status.judge("prod", pillar(), as_cluster(world), [])
+    told = status.judge("prod", parse_pillar(pillar()), as_cluster(world), [])
     assert (told["retcode"], told["verdict"]["kind"]) == (0, "healthy")
     for name, row in world["nodes"].items():
         row["exit"] = {"problems": {}, "node": name, "resolved": row["names"]}
@@ -56,7 +57,7 @@ def test_the_own_name_of_a_node_is_an_alarm_as_its_pmxcfs_starts_with_it(own):
     """cloud-init writes /etc/hosts: after a reboot nothing reaches the node, or pmxcfs does not start."""
     world = observed()
     world["nodes"]["pve2"]["names"]["pve2"] = own
-    told = status.judge("prod", pillar(), as_cluster(world), [])
+    told = status.judge("prod", parse_pillar(pillar()), as_cluster(world), [])
     assert (told["retcode"], told["verdict"]["kind"]) == (1, "wrong")
     for name, row in world["nodes"].items():
         row["exit"] = {"problems": {}, "node": name, "resolved": row["names"]}
@@ -88,7 +89,10 @@ def test_addresses_behind_a_nat_are_what_the_pillar_says():
     for name, row in given["nodes"].items():
         row["addresses"]["outside"] = OLD[name]
     given["layouts"]["nominal"]["primary"] = "outside"
-    assert status.judge("prod", given, as_cluster(moved(observed())), [])["verdict"]["kind"] == "healthy"
+    assert (
+        status.judge("prod", parse_pillar(given), as_cluster(moved(observed())), [])["verdict"]["kind"]
+        == "healthy"
+    )
 
 
 def test_of_a_node_that_did_not_tell_its_addresses_nothing_is_concluded():

@@ -5,6 +5,7 @@ import pytest
 from pve_corosync import render as show
 from pve_corosync.diagnosis import status
 from pve_corosync.members.reboot import gather_readiness
+from pve_corosync.pillar.config import load_config, parse_pillar
 from pve_corosync.pillar_generator import adopt
 from pve_corosync.render.progress_screen import ProgressScreen
 from pve_corosync.run import checks, failover, ping
@@ -26,13 +27,15 @@ def site(layout="nominal", dead=(), subnet="10.66.0"):
     sim = simulation.Sim({0: "vrack"}, NODES, dead=dead)
     sim.storage_cfg = f"nfs: nas\n\tserver {subnet}.50\n\nrbd: guests\n\tpool guests\n"
     sim.ceph_conf = f"[global]\npublic_network = {subnet}.0/24\n"
-    backend = SimulatedCluster(build_request(tree, layout), sim)
+    backend = SimulatedCluster(build_request(load_config(tree), layout), sim)
     backend.datacenter_cfg = f"migration: secure,network={subnet}.0/24\n"
     return backend, tree
 
 
 def judge(backend, tree):
-    return status.judge("prod", tree, ping.add_pings(backend.request, backend, backend.gather()[0]), [])
+    return status.judge(
+        "prod", parse_pillar(tree), ping.add_pings(backend.request, backend, backend.gather()[0]), []
+    )
 
 
 def render(do, report):
@@ -103,12 +106,13 @@ def test_the_watch_names_what_is_down_with_a_link(subnet, links, said):
     tree["layouts"]["nominal"]["links"][1] = {"network": "third"}
     for daemon in backend.sim.daemons.values():
         daemon.start(simulation.conf({0: "vrack", 1: "third"}, NODES, 5))
-    layouts = build_request(tree, "nominal").config.layouts
+    config = load_config(tree | {"watch": {}})
+    layouts = config.layouts
     seen = snapshot.build_snapshot(layouts, ["nominal"], [*NODES], backend.gather()[0])
     seen.nodes.update(
         dict.fromkeys(NODES, snapshot.DaemonStatus("running", 600, links=dict.fromkeys(NODES, links)))
     )
-    decision, _state = watch.decide(seen, {"failover": None}, layouts, "nominal", State(), 1000.0)
+    decision, _state = watch.decide(seen, config.watch, layouts, "nominal", State(), 1000.0)
     assert said in decision.why["text"]
 
 

@@ -3,6 +3,7 @@
 import pytest
 from pve_corosync import render
 from pve_corosync.messages import format_message
+from pve_corosync.pillar.config import load_config
 from pve_corosync.render.progress_screen import ProgressScreen
 from pve_corosync.run import checks, failover
 from pve_corosync.run.link_change import change_links
@@ -29,7 +30,7 @@ def edited(running, wanted, **more):
 def failed_over():
     """A site after a planned failover, and the cluster that its nodes report."""
     site = edited(ONE, ONE)
-    backend = SimulatedCluster(build_request(site.pillar, "degraded"), site.sim)
+    backend = SimulatedCluster(build_request(load_config(site.pillar), "degraded"), site.sim)
     failover.run_failover(backend.request, backend, ProgressScreen(lambda text: None, backend.elapsed), "")
     return site, backend.gather()[0]
 
@@ -47,7 +48,7 @@ def test_status_and_plan_name_the_edit_and_apply_ends_it(running, wanted, change
     verdict = site.verdict()
     assert (verdict["kind"], verdict["ok"], verdict["command"]) == ("pillar-changed", False, APPLY)
     assert change in verdict["text"]
-    request = build_request(site.pillar)
+    request = build_request(load_config(site.pillar))
     planned = checks.report_plan(request, SimulatedCluster(request, site.sim))
     assert planned["next"] == [format_message("next-do-it", command=f"{APPLY} nominal")]
     play(site, verdict["command"])
@@ -56,7 +57,7 @@ def test_status_and_plan_name_the_edit_and_apply_ends_it(running, wanted, change
 
 def test_apply_has_the_short_screen():
     site = edited(ONE, BOTH)
-    backend = SimulatedCluster(build_request(site.pillar), site.sim)
+    backend = SimulatedCluster(build_request(load_config(site.pillar)), site.sim)
     written = []
     report = change_links(backend.request, backend, ProgressScreen(written.append, backend.elapsed))
     assert (report["result"], report["verdict"]["kind"]) == ("reached", "healthy")

@@ -5,7 +5,7 @@ from pve_corosync import render
 from pve_corosync.conf.links import PRECISION
 from pve_corosync.diagnosis import status
 from pve_corosync.findings import advice
-from pve_corosync.pillar.config import load_config
+from pve_corosync.pillar.config import load_config, parse_pillar
 from pve_corosync.tools import datacenter
 
 from tests.support.clusters import as_cluster
@@ -36,7 +36,9 @@ def run(days, layout="degraded", phase="links", result="reached"):
 
 
 def told(given=None, world=None, past=(run(1),)):
-    report = status.judge("prod", given or pillar(), as_cluster(world or observed()), [], past=past)
+    report = status.judge(
+        "prod", parse_pillar(given or pillar()), as_cluster(world or observed()), [], past=past
+    )
     return report, {item["code"]: item for item in advice(report["findings"])}
 
 

@@ -5,7 +5,7 @@ from pve_corosync.diagnosis import status
 from pve_corosync.findings import errors
 from pve_corosync.members import reboot
 from pve_corosync.messages import format_message
-from pve_corosync.pillar.config import load_config
+from pve_corosync.pillar.config import load_config, parse_pillar
 from pve_corosync.run.request import build_request
 
 from tests.support import random_outages, reported, rules_world, simulation
@@ -17,7 +17,7 @@ THREE = ["pve1", "pve2", "pve3"]
 
 
 def verdict(given, seen):
-    return status.judge("prod", given, as_cluster(seen), [])["verdict"]
+    return status.judge("prod", parse_pillar(given), as_cluster(seen), [])["verdict"]
 
 
 # ---- a file that was edited by hand, and a reboot ----------------------------------------------------------
@@ -29,7 +29,7 @@ def site():
 
 
 def against_reboot(site, node):
-    request = build_request(site.pillar)
+    request = build_request(load_config(site.pillar))
     backend = SimulatedCluster(request, site.sim)
     return {
         item["code"]

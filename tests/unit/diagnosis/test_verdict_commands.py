@@ -9,6 +9,7 @@ from pve_corosync.commands import Console
 from pve_corosync.diagnosis import verdict
 from pve_corosync.findings import errors
 from pve_corosync.messages import format_message
+from pve_corosync.pillar.config import load_config
 from pve_corosync.rules import every
 from pve_corosync.run.apply import apply
 from pve_corosync.run.plan_report import describe_plan
@@ -64,20 +65,20 @@ def planned(request, seen):
 
 def test_a_plan_that_does_not_help_fails_and_says_what_does():
     seen = as_cluster(sim(dead={"vrack"}).observed())
-    request = build_request(pillar())
+    request = build_request(load_config(pillar()))
     report = verdict.attach(planned(request, seen), request, seen)
     assert (report["retcode"], report["result"]) == (1, "refused")
     assert report["verdict"]["command"] == "salt-run corosync.failover"
     lines = render.format_report({"do": "plan"} | report)
     assert report["verdict"]["text"].startswith(lines[0]) and "nothing to do" not in "\n".join(lines)
-    request = build_request(pillar(), "degraded")
+    request = build_request(load_config(pillar()), "degraded")
     report = verdict.attach(planned(request, seen), request, seen)
     assert report["retcode"] == 0 and "verdict" not in report
     assert report["next"] == [format_message("next-do-it", command="salt-run corosync.failover")]
 
 
 def test_a_run_to_a_layout_that_cannot_help_is_short_and_names_the_way():
-    request = build_request(pillar())
+    request = build_request(load_config(pillar()))
     world = simulated_cluster.SimulatedCluster(request, sim(dead={"vrack"}))
     report = apply(request, world, jid="1")
     assert report["retcode"] == 1 and world.clock < 5
@@ -87,6 +88,6 @@ def test_a_run_to_a_layout_that_cannot_help_is_short_and_names_the_way():
 
 def test_who_is_left_out_and_what_is_forced_stays_in_the_headline():
     world = sim(nodes=THREE, silent=("pve3",))
-    request = build_request(pillar(THREE), "degraded", skip=["pve3"], force=["clock-skew"])
+    request = build_request(load_config(pillar(THREE)), "degraded", skip=["pve3"], force=["clock-skew"])
     lines = render.format_report({"do": "plan"} | planned(request, as_cluster(world.observed())))
     assert lines[0].startswith("prod, layout degraded, WITHOUT pve3, forced clock-skew: ")

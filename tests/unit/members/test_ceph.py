@@ -4,6 +4,7 @@ import pytest
 from pve_corosync.members import reboot as reboots
 from pve_corosync.node import ceph as node_ceph
 from pve_corosync.node import children, files
+from pve_corosync.pillar.config import load_config
 from pve_corosync.run.request import build_request
 from pve_corosync.tools import ceph
 from pve_corosync.tools.corosync import OutputError
@@ -56,7 +57,9 @@ def backend(tmp_path, monkeypatch):
 
 
 def reboot(backend, *nodes, force=()):
-    return reboots.reboot(build_request(pillar(NODES), force=force), backend, *nodes, patience=900)
+    return reboots.reboot(
+        build_request(load_config(pillar(NODES)), force=force), backend, *nodes, patience=900
+    )
 
 
 def codes(report):

@@ -177,6 +177,6 @@ def test_a_dead_arbiter_does_not_fail_a_failover(alive):
     backend = cluster()
     carry_out(backend)
     backend.arbiter["alive"], backend.sim.dead, backend.kept = alive, {"vrack"}, {}
-    report = apply(build_request(backend.request.config.raw_pillar, "degraded"), backend, jid="1")
+    report = apply(build_request(backend.request.config, "degraded"), backend, jid="1")
     assert (report["result"], report["retcode"]) == ("reached", 0), report
     assert [item["code"] for item in report["findings"]].count("qdevice-mute") == (not alive)

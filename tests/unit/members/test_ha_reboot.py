@@ -2,6 +2,7 @@
 
 import pytest
 from pve_corosync.members import reboot
+from pve_corosync.pillar.config import load_config
 from pve_corosync.run.request import build_request
 
 from tests.support.simulated_cluster import ARMED, cluster, pillar
@@ -38,7 +39,9 @@ def test_the_next_node_waits_until_the_last_one_is_online_for_ha(backend, delay,
 
     backend.ha_manager_maintenance = change_slowly
     backend.ha_manager_at_reboot = report_state
-    done = reboot.reboot(build_request(pillar(NODES)), backend, *NODES, patience=900, maintenance=True)
+    done = reboot.reboot(
+        build_request(load_config(pillar(NODES))), backend, *NODES, patience=900, maintenance=True
+    )
     assert done["result"] == result
 
 
@@ -46,7 +49,7 @@ def reboot_pve1(backend, report_more, maintenance=True, force=()):
     """Reboot pve1, which adds what a function returns to its answers about HA."""
     report = backend.ha_manager_at_reboot
     backend.ha_manager_at_reboot = lambda name: report(name) | report_more()
-    request = build_request(pillar(NODES), force=force)
+    request = build_request(load_config(pillar(NODES)), force=force)
     return reboot.reboot(request, backend, "pve1", patience=900, maintenance=maintenance)
 
 

@@ -5,6 +5,7 @@ from pve_corosync import commands
 from pve_corosync.api.errors import RunError
 from pve_corosync.members import reboot as reboots
 from pve_corosync.messages import format_message
+from pve_corosync.pillar.config import load_config
 from pve_corosync.run.request import build_request
 
 from tests.support.simulated_cluster import ARMED, cluster, pillar
@@ -20,7 +21,7 @@ def backend():
 
 
 def reboot(backend, *nodes, force=(), test=False, names=THREE, maintenance=False):
-    request = build_request(pillar(names), force=force)
+    request = build_request(load_config(pillar(names)), force=force)
     nodes = reboots.select_nodes(request, nodes)
     return reboots.reboot(request, backend, *nodes, patience=900, maintenance=maintenance, test=test)
 
@@ -146,7 +147,9 @@ def test_a_node_without_its_network_is_not_back_though_another_one_is_off():
     backend = cluster("nominal", dead=(), nodes=nodes)
     backend.sim.harm("pve5", "it is off")
     when_it_is_away(backend, lambda: backend.sim.gone.update({("vrack", "pve2"), ("public", "pve2")}))
-    report = reboots.reboot(build_request(pillar(nodes), skip=["pve5"]), backend, "pve2", patience=900)
+    report = reboots.reboot(
+        build_request(load_config(pillar(nodes)), skip=["pve5"]), backend, "pve2", patience=900
+    )
     assert report["result"] == "failed" and "pve2" in report["findings"][0]["text"], report
 
 
@@ -203,7 +206,9 @@ def test_what_the_reboot_has_healed_does_not_count_as_failed(backend):
 def test_a_node_that_has_not_joined_yet_is_not_waited_for(backend, facts):
     """Nor does it count as wrong before the reboot: a link that stays down would pass then, too."""
     backend.sim.planned = {"pve4": facts}
-    report = reboots.reboot(build_request(pillar((*THREE, "pve4"))), backend, "pve2", patience=900)
+    report = reboots.reboot(
+        build_request(load_config(pillar((*THREE, "pve4")))), backend, "pve2", patience=900
+    )
     assert (report["result"], report["summary"]) == ("done", format_message("rebooted", nodes=["pve2"]))
 
 
@@ -272,7 +277,7 @@ def test_ha_that_cannot_be_disarmed_is_left_to_the_run():
 
     def ready():
         return reboots.report_readiness(
-            build_request(pillar(THREE[:2])), backend, backend.gather()[0], ["pve2"]
+            build_request(load_config(pillar(THREE[:2]))), backend, backend.gather()[0], ["pve2"]
         )["nodes"]["pve2"]
 
     assert "salt pve1 ha_manager.disarm" in ready()["by_hand"]
@@ -309,7 +314,7 @@ def test_the_maintenance_is_named_wherever_the_run_stops(backend):
 def test_a_node_that_has_not_joined_yet_is_asked_nothing_about_ha():
     backend = with_ha(cluster("nominal", dead=(), nodes=THREE[:2]))
     backend.sim.planned = {"pve4": None}
-    request = build_request(pillar((*THREE[:2], "pve4")), force=["reboot-quorum"])
+    request = build_request(load_config(pillar((*THREE[:2], "pve4"))), force=["reboot-quorum"])
     report = reboots.reboot(request, backend, "pve2", patience=900, maintenance=True)
     assert report["result"] == "done" and "ha_manager.arm" in of_ha(backend), report
 

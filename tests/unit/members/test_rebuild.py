@@ -7,6 +7,7 @@ from pve_corosync.members import rebuild as rebuilds
 from pve_corosync.members.join import check_join, choose_entry_action, is_half_joined
 from pve_corosync.members.procedure import Stopped
 from pve_corosync.messages import format_message
+from pve_corosync.pillar.config import load_config
 from pve_corosync.pillar.layout import Member
 from pve_corosync.run.request import build_request
 
@@ -188,7 +189,7 @@ def test_the_lock_of_a_rebuild_that_was_killed_is_taken_over_and_that_of_another
 
 def test_an_entry_with_another_id_or_address_is_taken_out_first():
     backend = Joining("quorum")
-    layout = build_request(pillar(backend.ids)).layout
+    layout = build_request(load_config(pillar(backend.ids))).layout
     seen, links = backend.gather()[0], {0: address("vrack", 4)}
     assert choose_entry_action(layout, "pve2", as_cluster(seen), links) == "keep"
     assert choose_entry_action(layout, "pve2", as_cluster(seen), {0: "10.66.0.99"}) == "delnode"
@@ -207,14 +208,16 @@ def test_a_node_with_another_key_or_another_file_is_not_half_joined():
     assert not is_half_joined("pve2", as_cluster(seen), empty | {"half": False})
     seen["nodes"]["pve2"]["authkey"] = {"sha256": "other"}
     assert not is_half_joined("pve2", as_cluster(seen), empty)
-    found = check_join(build_request(pillar(backend.ids)).layout, "pve2", as_cluster(seen), empty)
+    found = check_join(
+        build_request(load_config(pillar(backend.ids))).layout, "pve2", as_cluster(seen), empty
+    )
     assert [item["code"] for item in found] == ["rebuild-not-empty"]
     assert "rm -f /etc/corosync/corosync.conf" in found[0]["remedy"], "the commands, not only advice"
 
 
 def test_an_id_that_another_node_has_is_refused():
     backend = Joining("quorum")
-    layout = build_request(pillar(backend.ids)).layout
+    layout = build_request(load_config(pillar(backend.ids))).layout
     layout.nodes["pve2"] = Member(5, "pve2")
     found = check_join(layout, "pve2", as_cluster(backend.gather()[0]), {"reasons": [], "half": False})
     assert [item["code"] for item in found] == ["rebuild-nodeid"] and "pve5" in found[0]["text"]

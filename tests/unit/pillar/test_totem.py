@@ -63,10 +63,10 @@ def test_the_token_of_degraded_goes_with_it():
     backend = cluster()
     given = run_pillar()
     given["layouts"]["degraded"]["token"] = 10000
-    backend.request = build_request(given, "degraded")
+    backend.request = build_request(load_config(given), "degraded")
     assert run(backend)["result"] == "reached"
     assert {conf.parse(d.local).get("totem.token") for d in backend.sim.daemons.values()} == {"10000"}
-    back = SimulatedCluster(build_request(given, None), backend.sim)
+    back = SimulatedCluster(build_request(load_config(given), None), backend.sim)
     backend.sim.dead.clear()
     assert run(back)["result"] == "reached"
     assert {conf.parse(d.local).get("totem.token") for d in backend.sim.daemons.values()} == {None}

@@ -11,6 +11,7 @@ from pve_corosync.cluster import state_rows
 from pve_corosync.diagnosis import verdict
 from pve_corosync.findings import finding
 from pve_corosync.history.journal import summarize_run as past_row
+from pve_corosync.pillar.config import load_config
 from pve_corosync.render import states, tables
 from pve_corosync.rules import every
 from pve_corosync.run.apply import apply
@@ -42,7 +43,7 @@ def world(count, dead, silent=()):
 @pytest.mark.parametrize("count, dead", itertools.product(SIZES, DEAD), ids=str)
 def test_status_and_plan_fit(count, dead):
     sim = world(count, dead, silent=names(count)[-1:] if count > 3 else ())
-    observed, request = sim.observed(), build_request(pillar(names(count)), "degraded")
+    observed, request = sim.observed(), build_request(load_config(pillar(names(count))), "degraded")
     findings = every.check(as_cluster(observed, request.layout))
     status = {
         "do": "status",
@@ -65,7 +66,7 @@ def test_status_and_plan_fit(count, dead):
 @pytest.mark.parametrize("fails", [False, True])
 def test_a_run_and_its_journal_fit(count, fails):
     sim = world(count, {"vrack"})
-    request = build_request(pillar(names(count)), "degraded")
+    request = build_request(load_config(pillar(names(count))), "degraded")
     backend = SimulatedCluster(request, sim)
     if fails:
         backend.lost_calls = {(name, 1, "") for name in names(count)}
@@ -115,7 +116,7 @@ def test_remedies_stand_as_they_are_typed_where_they_are_read():
 def test_an_orchestration_fits_behind_what_salt_puts_before_it(nodes, fails):
     """Its outputter puts 14 letters before each line of a comment."""
     sim = simulation.Sim({0: "vrack"}, nodes, dead={"vrack"})
-    request = build_request(pillar(nodes), "degraded")
+    request = build_request(load_config(pillar(nodes)), "degraded")
     report = {"do": "apply", "command": ORCHESTRATION} | describe_request(request)
     observed = sim.observed()
     if fails:

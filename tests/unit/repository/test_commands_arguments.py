@@ -18,7 +18,7 @@ pytest.importorskip("salt")
 from pve_corosync import commands
 from pve_corosync.api import arguments
 from pve_corosync.diagnosis import status, verdict
-from pve_corosync.pillar.config import load_config
+from pve_corosync.pillar.config import load_config, parse_pillar
 from pve_corosync.render import tables
 from salt.utils import args as salt_args
 
@@ -178,7 +178,7 @@ def printed(number):
     pillar = renamed(outage, {"nominal": names[0], "degraded": names[1 + number // 7 % 2]})
     cluster, seen = NAMES[(number + 3) % len(NAMES)], outage.sim.observed()
     with commands.for_cluster(cluster):
-        report = status.judge("prod", pillar, as_cluster(seen), [])
+        report = status.judge("prod", parse_pillar(pillar), as_cluster(seen), [])
     yield from ((pillar, cluster, line) for line in lines_of(report["verdict"], report["findings"]))
     config = load_config(pillar)
     layouts = dict(config.layouts)

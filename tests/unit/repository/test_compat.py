@@ -155,7 +155,7 @@ def test_a_pillar_that_was_taken_is_not_refused():
     ]
     assert load_config(own).nodes["pve1"].minion == "pve(1)" and "'pve(1)'" in findings[0]["remedy"]
     observed = simulation.Sim({0: "vrack"}, ("pve1", "pve2")).observed()
-    tested = probe.fresh(build_request(own, "degraded").layout, as_cluster(observed))
+    tested = probe.fresh(build_request(load_config(own), "degraded").layout, as_cluster(observed))
     assert list(tested) == ["1 vrack"]
 
 

@@ -4,6 +4,7 @@ the network that failed."""
 import pytest
 from pve_corosync.diagnosis import status
 from pve_corosync.findings import errors
+from pve_corosync.pillar.config import parse_pillar
 from pve_corosync.tools import datacenter
 
 from tests.support.clusters import as_cluster, plan_to
@@ -49,7 +50,7 @@ def test_the_way_to_a_public_primary_network_tells_it(text, who):
 
 
 def test_the_status_tells_it_by_day_and_stays_well():
-    found = status.judge("prod", pillar(), as_cluster(having("migration: insecure")), [])
+    found = status.judge("prod", parse_pillar(pillar()), as_cluster(having("migration: insecure")), [])
     assert (found["retcode"], found["verdict"]["kind"]) == (0, "healthy")
     (item,) = told(found["findings"])
     assert item["severity"] == "info" and item["data"]["layout"] == "degraded"

@@ -5,6 +5,7 @@ from pve_corosync.cluster.active_layout import find_active_layouts
 from pve_corosync.diagnosis import status
 from pve_corosync.findings import errors
 from pve_corosync.masterless import start
+from pve_corosync.pillar.config import parse_pillar
 from pve_corosync.rules import every
 
 from tests.support import masterless_request, reported, simulated_cluster, simulation
@@ -76,7 +77,7 @@ def test_the_name_of_another_cluster_counts_where_nothing_runs():
 def test_an_empty_file_does_not_hide_the_way_out():
     seen = simulation.Sim({0: "vrack"}, simulated_cluster.NODES, dead={"vrack"}).observed()
     seen["nodes"]["pve1"]["local"] = {"version": None, "sha256": "e3b0", "text": ""}
-    told = status.judge("prod", simulated_cluster.pillar(), as_cluster(seen), [])["verdict"]
+    told = status.judge("prod", parse_pillar(simulated_cluster.pillar()), as_cluster(seen), [])["verdict"]
     assert told["command"] == "salt-run corosync.failover"
 
 

@@ -7,6 +7,7 @@ import pytest
 from pve_corosync.api.errors import RunError
 from pve_corosync.cluster.active_layout import find_active_layouts
 from pve_corosync.messages import format_message
+from pve_corosync.pillar.config import load_config
 from pve_corosync.run.planning import select_active_layout
 from pve_corosync.run.request import build_request
 from pve_corosync.run.request_commands import format_command
@@ -38,7 +39,7 @@ def test_failover_reaches_and_returns():
     versions = {daemon.version for daemon in backend.sim.daemons.values()}
     assert versions == {report["to_version"]}
 
-    back = SimulatedCluster(build_request(pillar(), None), backend.sim)
+    back = SimulatedCluster(build_request(load_config(pillar()), None), backend.sim)
     backend.sim.dead.clear()
     assert run(back)["result"] == "reached"
     assert find_active_layouts(as_cluster(backend.sim.observed()), back.request.config.layouts) == ["nominal"]
@@ -77,7 +78,7 @@ def test_any_port_of_the_new_link_brings_the_quorum_back(port):
     data = pillar()
     data["layouts"]["degraded"]["links"][0]["port"] = port
     backend = SimulatedCluster(
-        build_request(data, "degraded"), simulation.Sim({0: "vrack"}, NODES, dead=["vrack"])
+        build_request(load_config(data), "degraded"), simulation.Sim({0: "vrack"}, NODES, dead=["vrack"])
     )
     assert run(backend)["result"] == "reached"
     assert {daemon.ports[0] for daemon in backend.sim.daemons.values()} == {port}
@@ -124,7 +125,7 @@ def test_a_failing_step_stops_and_tells(number, dead):
 
     assert len([call for call in backend.calls if call[0] == "corosync.stage"]) == 1, "it is not tried again"
 
-    again = SimulatedCluster(build_request(pillar(), "degraded"), backend.sim)
+    again = SimulatedCluster(build_request(load_config(pillar()), "degraded"), backend.sim)
     assert run(again)["result"] == "reached"
 
 
@@ -293,7 +294,7 @@ def test_the_journal_tells_the_run_in_order():
 
 
 def test_the_pillars_skip_is_added_and_shown_in_the_command():
-    request = build_request(pillar(("pve1", "pve2", "pve3")) | {"skip": ["pve3"]}, "degraded")
+    request = build_request(load_config(pillar(("pve1", "pve2", "pve3")) | {"skip": ["pve3"]}), "degraded")
     assert request.nodes == ["pve1", "pve2"]
     assert format_command(request, "apply") == "salt-run corosync.apply degraded skip=pve3"
 
@@ -341,7 +342,7 @@ def test_quorum_that_was_lost_before_the_second_plan_is_told():
 
 
 def test_a_restart_keeps_the_layout_that_is_in_force():
-    request = build_request(pillar(), strategy="restart")
+    request = build_request(load_config(pillar()), strategy="restart")
     request = select_active_layout(request, ["degraded"])
     assert request.layout.name == "degraded"
     request = select_active_layout(request, ["nominal", "degraded"])
@@ -350,9 +351,9 @@ def test_a_restart_keeps_the_layout_that_is_in_force():
 
 def test_a_restart_where_no_layout_is_in_force_has_to_be_told_which():
     with pytest.raises(RunError, match="degraded, nominal") as caught:
-        select_active_layout(build_request(pillar(), strategy="restart"), [])
+        select_active_layout(build_request(load_config(pillar()), strategy="restart"), [])
     assert caught.value.findings[0]["code"] == "layout-not-in-force"
     assert "salt-run corosync.restart nominal" in caught.value.findings[0]["remedy"]
-    live = build_request(pillar())
+    live = build_request(load_config(pillar()))
     live = select_active_layout(live, [])  # who only looks goes by the pillar's
     assert live.layout.name == "nominal"

@@ -7,6 +7,7 @@ from pve_corosync import render
 from pve_corosync.api.settings import parse_settings
 from pve_corosync.findings import finding
 from pve_corosync.messages import format_message
+from pve_corosync.pillar.config import load_config
 from pve_corosync.run import checks, follow
 from pve_corosync.run.request import build_request
 
@@ -21,7 +22,7 @@ def moved(layout="degraded", **request):
     """The ports of a phase, after the links and nothing else have moved to a layout."""
     backend = cluster(layout, dead=())
     assert run(backend)["retcode"] == 0
-    return SimulatedCluster(build_request(pillar(), layout, **request), backend.sim)
+    return SimulatedCluster(build_request(load_config(pillar()), layout, **request), backend.sim)
 
 
 def names(backend):
@@ -100,12 +101,14 @@ def test_a_foreign_certificate_stays_with_a_warning_unless_a_new_one_is_asked_fo
 
 
 def test_the_pillar_keeps_certificates_and_the_exit_checklist_accepts_them():
-    backend = SimulatedCluster(build_request(pillar() | {"certificates": "keep"}, "degraded"), moved().sim)
+    backend = SimulatedCluster(
+        build_request(load_config(pillar() | {"certificates": "keep"}), "degraded"), moved().sim
+    )
     move(backend)
     report = follow.update_certs(backend.request, backend)
     assert (report["result"], renewals(backend), backend.certified) == ("already", [], VRACK)
     assert checks.verify_layout(backend.request, backend)["retcode"] == 0
-    assert checks.verify_layout(build_request(pillar(), "degraded"), backend)["retcode"] == 1
+    assert checks.verify_layout(build_request(load_config(pillar()), "degraded"), backend)["retcode"] == 1
 
 
 def test_certificates_wait_for_an_etc_pve_that_answers_again():
@@ -233,7 +236,9 @@ def test_replication_follows_from_its_network_in_datacenter_cfg_and_returns():
     assert report["summary"].endswith(leaves), report
     assert backend.datacenter_cfg == "keyboard: de\nreplication: secure\n"
     assert move(backend)["result"] == "already"
-    back = SimulatedCluster(build_request(pillar()), simulation.Sim({0: "vrack"}, NODES, dead=()))
+    back = SimulatedCluster(
+        build_request(load_config(pillar())), simulation.Sim({0: "vrack"}, NODES, dead=())
+    )
     back.datacenter_cfg, back.replaced = backend.datacenter_cfg, backend.replaced
     report = move(back)
     assert (report["result"], back.datacenter_cfg, back.replaced) == ("done", PINNED, {}), report

@@ -12,6 +12,7 @@ from pve_corosync.diagnosis import status, verdict
 from pve_corosync.fleet import metrics
 from pve_corosync.history import outage_report
 from pve_corosync.messages import format_message
+from pve_corosync.pillar.config import load_config, parse_pillar
 from pve_corosync.render import states
 from pve_corosync.run import follow
 from pve_corosync.run.request import build_request
@@ -107,7 +108,7 @@ def test_what_is_no_reason_is_refused(typed):
 
 
 def planned(until=None, why=WHY, **how):
-    return build_request(pillar(), "degraded", until=until or time.time() + 7200, why=why, **how)
+    return build_request(load_config(pillar()), "degraded", until=until or time.time() + 7200, why=why, **how)
 
 
 def again(backend, request):
@@ -138,13 +139,13 @@ def test_another_time_replaces_the_first_and_keeps_the_reason():
     assert run(later)["result"] == "already"
     assert later.reached["pve1"]["until"] == later.request.purpose["until"]
     assert later.reached["pve1"]["why"] == WHY
-    same = again(later, build_request(pillar(), "degraded"))
+    same = again(later, build_request(load_config(pillar()), "degraded"))
     assert run(same)["result"] == "already" and same.calls == [], "the same command again changes nothing"
 
 
 def test_a_typed_failback_ends_it():
     backend, _ = failed_over()
-    home = again(backend, build_request(pillar()))
+    home = again(backend, build_request(load_config(pillar())))
     assert run(home)["result"] == "reached"
     assert pinned_layout.get_planned_failover(home.request.config, as_cluster(home.gather()[0])) is None
     assert home.reached["pve1"]["until"] is None
@@ -152,7 +153,7 @@ def test_a_typed_failback_ends_it():
 
 def test_the_pillars_layout_needs_no_end():
     with pytest.raises(RunError, match=r"nominal is the pillar's layout") as caught:
-        build_request(pillar(), "nominal", until=time.time() + 60)
+        build_request(load_config(pillar()), "nominal", until=time.time() + 60)
     assert caught.value.retcode == exit_codes.USAGE
 
 
@@ -213,7 +214,7 @@ def test_status_and_metrics():
     backend, _ = failed_over(why='a "b"')
     until = backend.request.purpose["until"]
     observed = backend.gather()[0]
-    report = status.judge("prod", pillar(), as_cluster(observed), [])
+    report = status.judge("prod", parse_pillar(pillar()), as_cluster(observed), [])
     assert report["planned"] == {
         "layout": "degraded",
         "until": until,

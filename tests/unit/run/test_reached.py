@@ -3,6 +3,7 @@
 import pytest
 from pve_corosync.cluster import pinned_layout
 from pve_corosync.cluster.active_layout import find_active_layouts
+from pve_corosync.pillar.config import load_config
 from pve_corosync.run.apply import apply
 from pve_corosync.run.planning import plan_request
 from pve_corosync.run.request import build_request
@@ -23,7 +24,9 @@ def active(backend):
 
 def again(backend, layout=None, **how):
     """The next run on the same cluster."""
-    after = SimulatedCluster(build_request(pillar(tuple(backend.sim.daemons)), layout, **how), backend.sim)
+    after = SimulatedCluster(
+        build_request(load_config(pillar(tuple(backend.sim.daemons))), layout, **how), backend.sim
+    )
     after.reached = backend.reached
     return after
 
@@ -46,7 +49,7 @@ def test_a_pillar_that_names_the_failover_layout_for_a_time_is_noted():
     backend = cluster()
     run(backend)
     named = again(backend)
-    named.request = build_request(named.request.config.raw_pillar | {"layout": "degraded"})
+    named.request = build_request(load_config(named.request.config.raw_pillar | {"layout": "degraded"}))
     assert run(named)["result"] == "already" and named.reached["pve1"]["wanted"] == "degraded"
     assert named.reached["pve1"]["run"] == backend.jid, "it is there since that run"
     assert held(again(named)) == "nominal"
@@ -109,7 +112,7 @@ def test_a_failover_that_was_undone_leaves_none():
     """The public network dies in the last step, when it has the only link."""
     given = pillar()
     del given["layouts"]["degraded"]["links"][1]
-    backend = SimulatedCluster(build_request(given, "degraded"), cluster(dead=()).sim)
+    backend = SimulatedCluster(build_request(load_config(given), "degraded"), cluster(dead=()).sim)
     backend.cuts = {len(plan_request(backend.request, backend.gather()[0]).steps): "public"}
     assert run(backend)["back"]["result"] == "reached"
     assert active(backend) == ["nominal"] and held(backend) == "nominal"

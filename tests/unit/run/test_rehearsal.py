@@ -2,6 +2,7 @@
 
 import pytest
 from pve_corosync.history import journal
+from pve_corosync.pillar.config import load_config
 from pve_corosync.run import rehearsal
 from pve_corosync.run.request import build_request
 
@@ -66,7 +67,9 @@ def test_a_layout_that_adds_no_link_is_rehearsed_too():
     """Both networks have a link: a failover moves only the names, and replication with them."""
     given = pillar()
     given["layouts"]["nominal"]["links"] = given["layouts"]["degraded"]["links"]
-    backend = SimulatedCluster(build_request(given, "degraded"), Sim({0: "public", 1: "vrack"}, NODES))
+    backend = SimulatedCluster(
+        build_request(load_config(given), "degraded"), Sim({0: "public", 1: "vrack"}, NODES)
+    )
     for daemon in backend.sim.daemons.values():
         daemon.published = given["nodes"][f"pve{daemon.nodeid}"]["addresses"]["vrack"]
     backend.no_ssh.add("pve2")
@@ -75,7 +78,7 @@ def test_a_layout_that_adds_no_link_is_rehearsed_too():
 
 def test_a_layout_whose_plan_is_refused_does_not_pass():
     """Without steps there are no files to check. Here the port of the vRack's present link is filtered."""
-    backend = SimulatedCluster(build_request(pillar()), Sim({0: "public", 1: "vrack"}, NODES))
+    backend = SimulatedCluster(build_request(load_config(pillar())), Sim({0: "public", 1: "vrack"}, NODES))
     backend.sim.blocked = {5406}
     report, wrong = probe(backend)
     assert (report["result"], wrong) == ("failed", ["goal-cannot-carry"])
@@ -88,7 +91,7 @@ def test_a_test_during_the_repair_is_no_rehearsal_of_the_next_failover(layout):
     run(failover)
     for name, daemon in failover.sim.daemons.items():
         daemon.published = failover.request.layout.primary_addresses[name]
-    backend = SimulatedCluster(build_request(pillar(), layout), failover.sim)
+    backend = SimulatedCluster(build_request(load_config(pillar()), layout), failover.sim)
     assert probe(backend)[0]["result"] == "failed" and not backend.rehearsed
     assert journal.find_last_test([past(backend)], failover.request.layout) is None
 
@@ -102,12 +105,13 @@ def test_a_rehearsal_proves_nothing_of_a_layout_that_was_changed_since(change):
         given["layouts"]["degraded"]["links"][0]["port"] = 5410
     elif change == "address":
         given["nodes"]["pve2"]["addresses"]["public"] = "203.0.113.99"
-    test = journal.find_last_test([past(backend)], build_request(given, "degraded").layout)
+    test = journal.find_last_test([past(backend)], build_request(load_config(given), "degraded").layout)
     assert bool(test) == (change == "nothing")
 
 
 def probe_failovers(backend):
-    return rehearsal.probe_failovers(build_request(backend.request.config.raw_pillar), backend)
+    config = load_config(backend.request.config.raw_pillar)  # a test may have edited the pillar
+    return rehearsal.probe_failovers(build_request(config), backend)
 
 
 def test_without_a_layout_the_failover_is_rehearsed():
@@ -126,7 +130,9 @@ def test_without_a_layout_the_failover_of_each_network_is_rehearsed():
         names = ["avoid-private-via-public", "avoid-public-via-private"]
         assert (report["result"], report["layouts"]) == ("done", names), report
         for name in names:
-            assert journal.find_last_test([past(site.backend)], build_request(site.pillar, name).layout)["ok"]
+            assert journal.find_last_test(
+                [past(site.backend)], build_request(load_config(site.pillar), name).layout
+            )["ok"]
 
 
 def test_the_first_rehearsal_that_fails_is_the_last():

@@ -6,6 +6,7 @@ import pytest
 from pve_corosync.cluster.step_outcome import StepError, make_outcome
 from pve_corosync.members.procedure import Procedure, Stopped
 from pve_corosync.messages import format_message
+from pve_corosync.pillar.config import load_config
 from pve_corosync.plan.plan import Step
 from pve_corosync.run.request import build_request
 from pve_corosync.run.run import Run
@@ -100,7 +101,7 @@ def value_of(value):
     backend = types.SimpleNamespace(
         jid="1", settings={}, call_nodes=lambda *_, **__: {"pve1": {"return": value}}
     )
-    return Procedure("rebuild", build_request(pillar()), backend).query_node("pve1", "x.y")
+    return Procedure("rebuild", build_request(load_config(pillar())), backend).query_node("pve1", "x.y")
 
 
 def test_what_a_node_returns_has_no_control_characters():

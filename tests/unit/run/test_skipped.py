@@ -2,6 +2,7 @@
 
 import pytest
 from pve_corosync.messages import format_message
+from pve_corosync.pillar.config import load_config
 from pve_corosync.run.apply import apply
 from pve_corosync.run.request import build_request
 
@@ -13,7 +14,7 @@ THREE = ["pve1", "pve2", "pve3"]
 
 def run(sim, skip=("pve3",), away=()):
     """A failover without nodes that the operator skips, or the pillar."""
-    request = build_request(pillar(THREE) | {"skip": [*away]}, "degraded", skip=skip)
+    request = build_request(load_config(pillar(THREE) | {"skip": [*away]}), "degraded", skip=skip)
     backend = SimulatedCluster(request, sim)
     return backend, apply(request, backend, by="root")
 
@@ -63,7 +64,9 @@ def test_a_node_that_the_pillar_lacks_is_named_by_its_name():
     del rows["nodes"]["pve3"]
     sim = cut("it is off")
     sim.unknown = frozenset({"pve3"})
-    report = apply(request := build_request(rows, "degraded"), SimulatedCluster(request, sim), by="root")
+    report = apply(
+        request := build_request(load_config(rows), "degraded"), SimulatedCluster(request, sim), by="root"
+    )
     assert report["result"] == "reached" and older(report) == ["pve3"]
 
 

@@ -8,6 +8,7 @@ import pytest
 from pve_corosync import commands, render
 from pve_corosync.findings import finding
 from pve_corosync.messages import format_message
+from pve_corosync.pillar.config import load_config
 from pve_corosync.run import checks
 from pve_corosync.run.request import build_request
 
@@ -122,7 +123,7 @@ class Site:
 
 def verified(observed, layout=None, findings=(), **how):
     report = {"do": "verify"} | checks.verify_layout(
-        build_request(pillar(), layout, **how), Site(observed, findings)
+        build_request(load_config(pillar()), layout, **how), Site(observed, findings)
     )
     return report, render.format_report(report)
 

@@ -8,7 +8,7 @@ from pve_corosync import render
 from pve_corosync.diagnosis import status
 from pve_corosync.findings import CODES
 from pve_corosync.fleet import fleet
-from pve_corosync.pillar.config import WatchPolicy
+from pve_corosync.pillar.config import WatchPolicy, load_config, parse_pillar
 from pve_corosync.render import tables
 from pve_corosync.watch import summary, watch
 from pve_corosync.watch.state import State
@@ -523,7 +523,9 @@ def kept(*ages, **state):
 def status_of(known, world=None, policy=POLICY):
     given = pillar() | {"watch": policy}
     cluster = as_cluster(world or observed())
-    report = summary.add_watch_status(status.judge("prod", given, cluster, []), given, known, cluster)
+    report = summary.add_watch_status(
+        status.judge("prod", parse_pillar(given), cluster, []), load_config(given), known, cluster
+    )
     found = {item["code"]: item for item in report["findings"]}
     return report, found.get("watch-unheard")
 
