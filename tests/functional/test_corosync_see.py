@@ -181,7 +181,9 @@ def test_a_node_judges_the_same_facts_as_its_master_does(pair, scene):
     scene(pair)
     told, observed = pair.call("corosync.status"), pair.call("corosync.observe")
     nodes = {name: Node(name, facts) for name, facts in observed["nodes"].items()}
-    judged = status.judge("prod", parse_pillar(pair.pillar), Cluster(nodes, tuple(observed["silent"])), [])
+    judged = status.build_status(
+        "prod", parse_pillar(pair.pillar), Cluster(nodes, tuple(observed["silent"])), []
+    )
     for key in ("state", "matrix", "in_force", "wanted", "result", "retcode"):
         assert told[key] == judged[key], key
     own = {item["code"] for item in told["findings"]} - {"peer-unreachable"}

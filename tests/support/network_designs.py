@@ -129,7 +129,7 @@ class Site:
         """Return the report of ``corosync.status``."""
         request = build_request(load_config(self.pillar))
         backend = self._backend_for(request)
-        return status.judge(
+        return status.build_status(
             "prod", parse_pillar(self.pillar), ping.add_pings(request, backend, backend.gather()[0]), []
         )
 
@@ -137,7 +137,9 @@ class Site:
         """Return the verdict of ``corosync.status`` on a node's console."""
         request = self._node_request(name)
         observed = self._backend_for(request).gather()[0]
-        findings = status.compare(request.config.layouts, request.layout.name, observed, request.skip)[1]
+        findings = status.compare_layouts(
+            request.config.layouts, request.layout.name, observed, request.skip
+        )[1]
         turn = local_step.diagnose_pending_nodes(request, observed)
         return turn or verdict.of_request(request, observed, findings, on_node=request.console)
 

@@ -73,7 +73,7 @@ class Site:
 
     def status(self, observed=None):
         """What ``corosync.status`` says."""
-        return status.judge("prod", parse_pillar(self.pillar), as_cluster(observed or self.sim), [])
+        return status.build_status("prod", parse_pillar(self.pillar), as_cluster(observed or self.sim), [])
 
     def verdict(self, observed=None):
         return self.status(observed)["verdict"]
@@ -82,7 +82,9 @@ class Site:
         """The verdict of ``corosync.status`` on a node's own console."""
         request = node_request.build_node_request(self.pillar, name, name)
         observed = SimulatedCluster(request, self.sim).gather()[0]
-        findings = status.compare(request.config.layouts, request.layout.name, observed, request.skip)[1]
+        findings = status.compare_layouts(
+            request.config.layouts, request.layout.name, observed, request.skip
+        )[1]
         turn = share.diagnose_pending_nodes(request, observed)
         return turn or verdict.of_request(request, observed, findings, on_node=request.console)
 

@@ -27,7 +27,7 @@ def query_status(managed: managed_cluster.ManagedCluster) -> tuple[Report, Clust
     }
     findings += managed.master.served()
     findings += report_damaged(stored.find_damaged(managed.folder))
-    report = status_of.judge(managed.name, managed.parsed_pillar, observed, findings, **context)
+    report = status_of.build_status(managed.name, managed.parsed_pillar, observed, findings, **context)
     if report["in_force"]:
         request = build_request(managed.config, report["in_force"][0], skip=managed.skip)
         request = request.with_effective_layout(observed)
@@ -39,5 +39,7 @@ def query_status(managed: managed_cluster.ManagedCluster) -> tuple[Report, Clust
             detailed = checks.add_exit_facts(request, managed, detailed)
         if detailed is not observed:
             observed = detailed
-            report = status_of.judge(managed.name, managed.parsed_pillar, observed, findings, **context)
+            report = status_of.build_status(
+                managed.name, managed.parsed_pillar, observed, findings, **context
+            )
     return report, observed

@@ -69,7 +69,8 @@ def judge(
     """Return one cluster's row.
 
     :param group: of :func:`sort`. :param accepted: minions with an accepted key.
-    :param past: as in ``diagnosis.status.judge``. :param kept: what ``watch.store.read_watch_data`` returned.
+    :param past: as in ``diagnosis.status.build_status``. :param kept: what ``watch.store.read_watch_data``
+    returned.
     """
     minions = shlex.quote(",".join(group["minions"]))
     if group["pillar"] is None:
@@ -78,7 +79,7 @@ def judge(
     cluster, findings = decode_cluster(nodes, group["answers"], accepted)
     with commands.for_cluster(name):
         pillar = parse_pillar(group["pillar"])
-        report = status.judge(name, pillar, cluster, findings, past=past)
+        report = status.build_status(name, pillar, cluster, findings, past=past)
         if kept:
             report = summary.add_watch_status(report, pillar.config, kept, cluster)
     verdict = report["verdict"]

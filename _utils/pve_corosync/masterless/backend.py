@@ -24,7 +24,7 @@ from pve_corosync.findings import found
 from pve_corosync.masterless import node_request, node_run
 from pve_corosync.node import children, etc_pve_client, peers, runs, syslog, systemd_timer
 from pve_corosync.plan.plan import Step
-from pve_corosync.verification import outcomes
+from pve_corosync.verification import step_effects
 
 log = logging.getLogger(__name__)
 
@@ -252,7 +252,9 @@ class LocalBackend(base.BaseBackend):
         end = time.monotonic() + float(step.deadline_s)
         while True:
             answers = peers.facts(self.functions["corosync.facts"](), names)
-            by_node |= {name: outcomes.derive_outcome(name, step, facts) for name, facts in answers.items()}
+            by_node |= {
+                name: step_effects.derive_outcome(name, step, facts) for name, facts in answers.items()
+            }
             by_node |= {name: StepError(peers.why[name]) for name in names if name not in by_node}
             names = [name for name in names if not is_success(by_node[name])]
             if not names or not is_success(own) or time.monotonic() >= end:

@@ -33,7 +33,7 @@ def build_status(minion: LocalMinion, pillar: Any = None) -> Report:
         observed, findings = backend.Sight(request, minion.functions["corosync.facts"]).gather(facts)
         wanted = request.layout.name
         skip = request.skip
-        in_force, differences = status_of.compare(request.config.layouts, wanted, observed, skip)
+        in_force, differences = status_of.compare_layouts(request.config.layouts, wanted, observed, skip)
         report |= {"wanted": wanted, "in_force": in_force}
         findings += differences
         conclusion = local_step.diagnose_pending_nodes(request, observed) or verdict.of_request(
@@ -45,7 +45,9 @@ def build_status(minion: LocalMinion, pillar: Any = None) -> Report:
     report = _describe_local_node(facts) | report
     report["state"] = state_rows.list_node_states(observed)
     report["matrix"] = state_rows.build_link_matrix(observed)
-    return add_failure_finding(report | status_of.ending(conclusion, findings, report["state"], skip))
+    return add_failure_finding(
+        report | status_of.conclude_status(conclusion, findings, report["state"], skip)
+    )
 
 
 def _describe_local_node(facts: dict) -> Report:

@@ -15,7 +15,7 @@ from pve_corosync.messages import format_message
 from pve_corosync.run.request import Request
 from pve_corosync.run.request_commands import format_command
 from pve_corosync.run.run import Run
-from pve_corosync.verification import outcomes
+from pve_corosync.verification.ha_release import find_pending_undo
 
 #: how long all nodes may take to be members again before HA is given up on.
 MEMBERS_S = 60
@@ -46,7 +46,7 @@ class HaGuard:
         For who holds the cluster's lock: then no run that may still undo it is alive.
         """
         self.undo = []
-        for entry in outcomes.left_undone(observed)[0]:
+        for entry in find_pending_undo(observed)[0]:
             if nodes := [name for name in entry["nodes"] if name in self.request.minions]:
                 self.undo.append(entry | {"nodes": nodes})
         if self.undo:

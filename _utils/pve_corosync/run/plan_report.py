@@ -15,7 +15,7 @@ from pve_corosync.plan.plan import Plan, Step
 from pve_corosync.report import Report
 from pve_corosync.run.request import Request
 from pve_corosync.run.request_commands import suggest_command
-from pve_corosync.verification import outcomes
+from pve_corosync.verification import quorum_history
 
 
 def describe_request(request: Request) -> Report:
@@ -82,11 +82,11 @@ def _describe_quorum_loss(plan: Plan, observed: Cluster, nodes: list[str]) -> st
 
     For some seconds after a network fails its nodes still have quorum, and lose it in the middle of the run.
     """
-    lasting = outcomes.lasting_quorum(observed, plan.partitions)
+    lasting = quorum_history.find_stably_quorate(observed, plan.partitions)
     restoring_step = next((step.number for step in plan.steps if step.wait.quorate), None)
     if plan.expected_loss_s or not restoring_step or lasting.issuperset(nodes):
         return format_message("loss" if plan.expected_loss_s else "loss/none", seconds=plan.expected_loss_s)
-    key = "quorum-may-go" if outcomes.quorate(observed).issuperset(nodes) else "quorum-gone"
+    key = "quorum-may-go" if quorum_history.find_quorate(observed).issuperset(nodes) else "quorum-gone"
     variant = "" if lasting.isdisjoint(nodes) else "/some"
     affected = [name for name in nodes if name not in lasting]
     return format_message(f"{key}{variant}", nodes=affected, step=restoring_step)

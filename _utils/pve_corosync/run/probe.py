@@ -27,7 +27,7 @@ from pve_corosync.plan.plan import Plan, Step
 from pve_corosync.run.planning import plan_request
 from pve_corosync.run.run import Run
 from pve_corosync.tools.packets import WINDOW
-from pve_corosync.verification import outcomes
+from pve_corosync.verification import quorum_history
 
 #: seconds for which two nodes must have tested at the same time before silence means a filter.
 OVERLAP = 1.0
@@ -353,7 +353,7 @@ def before(run: Run, plan: Plan, observed: Cluster) -> tuple[list[Finding], Clus
     just died looks like a filter, until Corosync notices.
     """
     request = run.request
-    if plan.path != "planned" and not outcomes.lasting_quorum(observed, plan.partitions):
+    if plan.path != "planned" and not quorum_history.find_stably_quorate(observed, plan.partitions):
         return [], None
     links = fresh(request.layout, observed, plan.steps, request.excluded)
     if not links:

@@ -14,10 +14,11 @@ from pve_corosync.findings import Finding
 from pve_corosync.messages import format_message
 from pve_corosync.plan import phases
 from pve_corosync.plan.plan import Plan
+from pve_corosync.plan.rounds import compute_step_timeout
 from pve_corosync.report import Confirmation
 from pve_corosync.run.ha_guard import MEMBERS_S
 from pve_corosync.run.layout_run import LayoutRun, make_not_ready_finding
-from pve_corosync.verification import outcomes
+from pve_corosync.verification import quorum_history
 
 #: seconds beyond the runner's time limit for one step, after which a node considers the runner dead.
 RESERVE_S = 10.0
@@ -48,14 +49,14 @@ class Rollback:
         run = self.run
         if not (self.wanted and run.touched):
             return []
-        return outcomes.lost_quorum(run.quorate_before, run.observed)
+        return quorum_history.find_quorum_losers(run.quorate_before, run.observed)
 
     def describe_for_nodes(self, plan: Plan) -> dict[str, Any] | None:
         """Return the rollback for the nodes to prepare; None if there is no layout to roll back to."""
         run = self.run
         if not self.layout:
             return None
-        silence = max(outcomes.step_wait(step, run.settings) for step in plan.steps)
+        silence = max(compute_step_timeout(step, run.settings) for step in plan.steps)
         silence += run.settings["outcome_patience"] + RESERVE_S
         if plan.expected_loss_s and list_armed_nodes(run.observed, run.request.nodes):
             # HA is disarmed before the first step and rearmed after the last; no step renews the lock then

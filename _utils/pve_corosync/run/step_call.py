@@ -13,9 +13,10 @@ from pve_corosync.cluster.step_outcome import (
 )
 from pve_corosync.messages import format_message
 from pve_corosync.plan.plan import Step
+from pve_corosync.plan.rounds import compute_step_timeout
 from pve_corosync.render import progress
 from pve_corosync.run.backend import RunBackend
-from pve_corosync.verification import outcomes
+from pve_corosync.verification import step_effects
 
 #: seconds without a response after which a call may be lost and the nodes are polled: a step takes up to
 #: 2.4 s, a restart of the daemon 5 to 8 s.
@@ -56,7 +57,7 @@ class StepCall:
         number = self.step.number
         call = {"txn": self.txn, "step": self.step.to_dict(), "writer": self.writer, "phase": self.phase}
         poll = {"txn": self.txn, "number": number, "phase": self.phase, "wait": POLL_WAIT_S}
-        wait = outcomes.step_wait(self.step, settings)
+        wait = compute_step_timeout(self.step, settings)
         end = backend.elapsed() + wait + settings["outcome_patience"]
         silence = RESTART_SILENCE_S if self.phase == "restart" else SILENCE_S
         backend.call_nodes(
@@ -112,5 +113,5 @@ class StepCall:
             return
         work_s = result["seconds"].get("total", 0.0)
         result["delivery_s"] = round(max(0.0, self.backend.elapsed() - self.started - work_s), 2)
-        missing = outcomes.missing(name, self.step, result, self.phase)
+        missing = step_effects.list_missing_effects(name, self.step, result, self.phase)
         self.backend.report_progress(progress.format_step_outcome(name, result["seconds"], missing))

@@ -24,7 +24,7 @@ def add_watch_status(
 ) -> Report:
     """Add the watch status to the status report of a cluster.
 
-    :param report: from ``diagnosis.status.judge``. :param config: None if the pillar is invalid.
+    :param report: from ``diagnosis.status.build_status``. :param config: None if the pillar is invalid.
     :param stored: from ``watch.store.read_watch_data``.
     """
     now = stored["now"]

@@ -59,7 +59,7 @@ def test_a_part_of_the_pillar_that_failed_is_told_first_where_the_key_is_wrong(t
     assert codes[0] == "pillar-render" and len(codes) > 1
     seen = {"nodes": {}, "silent": ["pve1"]}
     found = managed_cluster.ManagedCluster(master, None)
-    report = status.judge("prod", parse_pillar(found.pillar), as_cluster(seen), found.findings)
+    report = status.build_status("prod", parse_pillar(found.pillar), as_cluster(seen), found.findings)
     assert report["verdict"]["kind"] == "pillar" and found.findings[0]["text"] in report["summary"]
     assert report["verdict"]["also"] == [found.findings[0]["remedy"]]
     assert "salt-run pillar.show_pillar pve1" in found.findings[0]["remedy"]

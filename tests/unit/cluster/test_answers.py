@@ -13,7 +13,8 @@ from pve_corosync.cluster.run_locks import drop_dead_locks
 from pve_corosync.plan import planner
 from pve_corosync.plan.writer import choose_writer
 from pve_corosync.rules import every
-from pve_corosync.verification import outcomes
+from pve_corosync.verification import quorum_history
+from pve_corosync.verification.ha_release import check_ha_released, find_pending_undo
 
 from tests.support import simulation
 from tests.support.clusters import as_cluster
@@ -36,10 +37,10 @@ def look(nodes):
     planner.plan(cluster.toward(LAYOUTS["nominal"], strategy="restart"))
     find_active_layouts(cluster, LAYOUTS)
     state_rows.has_unhealthy_node(state_rows.list_node_states(cluster))
-    outcomes.rings(cluster, [], cluster)
+    quorum_history.list_ring_ids(cluster, [], cluster)
     choose_writer(MINIONS, cluster)
     drop_dead_locks(cluster, ())
-    outcomes.released(LAYOUTS["degraded"], cluster)
+    check_ha_released(LAYOUTS["degraded"], cluster)
     observed = cluster.to_dict()
     apart = copy.deepcopy(observed)
     for number, facts in enumerate(apart["nodes"].values(), 1):  # each of them is quorate alone
@@ -94,7 +95,7 @@ def test_a_node_has_no_other_function_called_than_those_that_put_ha_in_service(c
     observed, found = look(nodes)
     assert observed["silent"] == ["pve2"], change
     assert any(item["code"] == "node-error" and "undo" in item["text"] for item in found)
-    assert outcomes.left_undone(as_cluster(observed))[0] == []
+    assert find_pending_undo(as_cluster(observed))[0] == []
 
 
 def test_a_bad_value_is_named_with_its_place():

@@ -33,7 +33,7 @@ def screen(text):
     seen = rules_world.observed()
     seen["nodes"]["pve1"]["local"] = facts.described(text, "local file", [])
     kept = {"state": State(), "heard": {}, "minions": {}, "now": 0}
-    report = status.judge("prod", parse_pillar(rules_world.pillar()), as_cluster(seen), [])
+    report = status.build_status("prod", parse_pillar(rules_world.pillar()), as_cluster(seen), [])
     report = summary.add_watch_status(report, load_config(rules_world.pillar()), kept, as_cluster(seen))
     return render.format_report({"do": "status"} | report)
 

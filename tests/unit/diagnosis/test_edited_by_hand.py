@@ -26,7 +26,7 @@ INVISIBLE = {
 
 def judged(text):
     """The status of a cluster whose files were all edited: corosync has refused to reload them."""
-    told = status.judge("prod", parse_pillar(pillar()), as_cluster(rewrite(observed(), text)), [])
+    told = status.build_status("prod", parse_pillar(pillar()), as_cluster(rewrite(observed(), text)), [])
     return told, " ".join(reported.says(told["findings"]))
 
 

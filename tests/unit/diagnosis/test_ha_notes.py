@@ -2,7 +2,7 @@
 
 import pytest
 from pve_corosync.diagnosis import verdict
-from pve_corosync.verification import outcomes
+from pve_corosync.verification.ha_release import check_ha_released
 
 from tests.support import simulation
 from tests.support.clusters import as_cluster, layouts_of
@@ -43,5 +43,5 @@ def test_a_node_in_maintenance_mode_is_named_with_the_command_that_ends_it():
 
 def test_a_disarmed_ha_is_named_with_its_mode():
     cluster = observe({"armed": False, "disarm": {"state": "disarmed", "mode": "freeze"}})
-    (finding,) = outcomes.released(LAYOUTS["nominal"], cluster)
+    (finding,) = check_ha_released(LAYOUTS["nominal"], cluster)
     assert "(mode freeze)" in finding["text"]

@@ -47,7 +47,7 @@ def healthy():
 
 def judged(seen):
     """The status, and the items that ``corosync.verify`` finds failed."""
-    report = status.judge("prod", parse_pillar(pillar()), as_cluster(copy.deepcopy(seen)), [])
+    report = status.build_status("prod", parse_pillar(pillar()), as_cluster(copy.deepcopy(seen)), [])
     names = report["in_force"] or ["nominal"]
     request = build_request(load_config(pillar()), names[0])
     request = request.with_effective_layout(as_cluster(seen))

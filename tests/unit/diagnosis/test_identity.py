@@ -18,7 +18,7 @@ def judged(given, seen, silent=()):
         if name in seen and name not in silent
     }
     world, findings = decode_cluster(minions, told)
-    found = status.judge("prod", parse_pillar(given), as_cluster(world), findings)
+    found = status.build_status("prod", parse_pillar(given), as_cluster(world), findings)
     return found, errors(found["findings"])
 
 

@@ -34,7 +34,7 @@ def test_the_adoption_makes_no_network_of_them():
 
 @pytest.mark.parametrize("seen", [{}, {"members": False}, {"hosts": False}], ids=["both", "hosts", "members"])
 def test_the_status_names_the_command_that_moves_them(seen):
-    told = status.judge("prod", parse_pillar(pillar()), as_cluster(moved(observed(), **seen)), [])
+    told = status.build_status("prod", parse_pillar(pillar()), as_cluster(moved(observed(), **seen)), [])
     assert (told["retcode"], told["verdict"]["kind"]) == (1, "wrong")
     assert format_message("node-at", node="pve1", address="192.0.2.119") in told["verdict"]["text"]
     assert told["verdict"]["command"] == "salt-run corosync.move_primary nominal"
@@ -44,7 +44,7 @@ def test_another_nodes_old_hosts_file_is_no_alarm():
     """PVE asks /etc/pve/.members (PVE/Cluster.pm, remote_node_ip); and the exit checklist says the same."""
     world = observed()
     world["nodes"]["pve1"]["names"]["pve2"] = [OLD["pve2"]]
-    told = status.judge("prod", parse_pillar(pillar()), as_cluster(world), [])
+    told = status.build_status("prod", parse_pillar(pillar()), as_cluster(world), [])
     assert (told["retcode"], told["verdict"]["kind"]) == (0, "healthy")
     for name, row in world["nodes"].items():
         row["exit"] = {"problems": {}, "node": name, "resolved": row["names"]}
@@ -57,7 +57,7 @@ def test_the_own_name_of_a_node_is_an_alarm_as_its_pmxcfs_starts_with_it(own):
     """cloud-init writes /etc/hosts: after a reboot nothing reaches the node, or pmxcfs does not start."""
     world = observed()
     world["nodes"]["pve2"]["names"]["pve2"] = own
-    told = status.judge("prod", parse_pillar(pillar()), as_cluster(world), [])
+    told = status.build_status("prod", parse_pillar(pillar()), as_cluster(world), [])
     assert (told["retcode"], told["verdict"]["kind"]) == (1, "wrong")
     for name, row in world["nodes"].items():
         row["exit"] = {"problems": {}, "node": name, "resolved": row["names"]}
@@ -90,7 +90,7 @@ def test_addresses_behind_a_nat_are_what_the_pillar_says():
         row["addresses"]["outside"] = OLD[name]
     given["layouts"]["nominal"]["primary"] = "outside"
     assert (
-        status.judge("prod", parse_pillar(given), as_cluster(moved(observed())), [])["verdict"]["kind"]
+        status.build_status("prod", parse_pillar(given), as_cluster(moved(observed())), [])["verdict"]["kind"]
         == "healthy"
     )
 

@@ -33,7 +33,7 @@ def site(layout="nominal", dead=(), subnet="10.66.0"):
 
 
 def judge(backend, tree):
-    return status.judge(
+    return status.build_status(
         "prod", parse_pillar(tree), ping.add_pings(backend.request, backend, backend.gather()[0]), []
     )
 

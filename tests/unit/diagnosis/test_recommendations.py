@@ -36,7 +36,7 @@ def run(days, layout="degraded", phase="links", result="reached"):
 
 
 def told(given=None, world=None, past=(run(1),)):
-    report = status.judge(
+    report = status.build_status(
         "prod", parse_pillar(given or pillar()), as_cluster(world or observed()), [], past=past
     )
     return report, {item["code"]: item for item in advice(report["findings"])}

@@ -17,7 +17,7 @@ THREE = ["pve1", "pve2", "pve3"]
 
 
 def verdict(given, seen):
-    return status.judge("prod", parse_pillar(given), as_cluster(seen), [])["verdict"]
+    return status.build_status("prod", parse_pillar(given), as_cluster(seen), [])["verdict"]
 
 
 # ---- a file that was edited by hand, and a reboot ----------------------------------------------------------

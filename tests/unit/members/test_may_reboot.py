@@ -273,7 +273,7 @@ def test_what_keeps_a_node_from_coming_back(path, value, remedy):
     world = changed(observed(3), f"nodes.pve2.{path}", value)
     item = against(world)["reboot-start"]
     assert remedy in item["remedy"] and item["forceable"] == (path == "next_boot.interfaces")
-    status_ = status.judge("prod", parse_pillar(pillar(3)), as_cluster(world), [])
+    status_ = status.build_status("prod", parse_pillar(pillar(3)), as_cluster(world), [])
     assert status_["retcode"] == 1, "status says so by day"
     (row,) = checklist.checklist(as_cluster(world, layout(nodes=3)), ["next start"])
     assert not row["ok"] and "pve2: " in row["seen"], "and so does verify"
@@ -361,11 +361,11 @@ def test_only_a_lost_address_is_an_alarm(cause):
     boot = world["nodes"]["pve2"]["next_boot"]
     boot["addresses"] = dict.fromkeys(own, {"fate": "elsewhere", "cause": "", "names": []})
     assert against(world) == {}
-    assert status.judge("prod", parse_pillar(pillar(3)), as_cluster(world), [])["retcode"] == 0
+    assert status.build_status("prod", parse_pillar(pillar(3)), as_cluster(world), [])["retcode"] == 0
     boot["addresses"] = dict.fromkeys(own, {"fate": "lost", "cause": cause, "names": ["eno7"]})
     item = against(world)["reboot-start"]
     assert item["forceable"] and ("eno7" in item["text"] + item["remedy"]) == (cause != "absent")
-    assert status.judge("prod", parse_pillar(pillar(3)), as_cluster(world), [])["retcode"] == 1
+    assert status.build_status("prod", parse_pillar(pillar(3)), as_cluster(world), [])["retcode"] == 1
 
 
 @pytest.mark.parametrize("nodes", [2, 3])

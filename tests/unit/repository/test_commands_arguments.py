@@ -178,7 +178,7 @@ def printed(number):
     pillar = renamed(outage, {"nominal": names[0], "degraded": names[1 + number // 7 % 2]})
     cluster, seen = NAMES[(number + 3) % len(NAMES)], outage.sim.observed()
     with commands.for_cluster(cluster):
-        report = status.judge("prod", parse_pillar(pillar), as_cluster(seen), [])
+        report = status.build_status("prod", parse_pillar(pillar), as_cluster(seen), [])
     yield from ((pillar, cluster, line) for line in lines_of(report["verdict"], report["findings"]))
     config = load_config(pillar)
     layouts = dict(config.layouts)

@@ -50,7 +50,7 @@ def test_the_way_to_a_public_primary_network_tells_it(text, who):
 
 
 def test_the_status_tells_it_by_day_and_stays_well():
-    found = status.judge("prod", parse_pillar(pillar()), as_cluster(having("migration: insecure")), [])
+    found = status.build_status("prod", parse_pillar(pillar()), as_cluster(having("migration: insecure")), [])
     assert (found["retcode"], found["verdict"]["kind"]) == (0, "healthy")
     (item,) = told(found["findings"])
     assert item["severity"] == "info" and item["data"]["layout"] == "degraded"

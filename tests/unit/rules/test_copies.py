@@ -77,7 +77,9 @@ def test_the_name_of_another_cluster_counts_where_nothing_runs():
 def test_an_empty_file_does_not_hide_the_way_out():
     seen = simulation.Sim({0: "vrack"}, simulated_cluster.NODES, dead={"vrack"}).observed()
     seen["nodes"]["pve1"]["local"] = {"version": None, "sha256": "e3b0", "text": ""}
-    told = status.judge("prod", parse_pillar(simulated_cluster.pillar()), as_cluster(seen), [])["verdict"]
+    told = status.build_status("prod", parse_pillar(simulated_cluster.pillar()), as_cluster(seen), [])[
+        "verdict"
+    ]
     assert told["command"] == "salt-run corosync.failover"
 
 

@@ -44,7 +44,7 @@ def test_an_address_that_was_replaced_in_place():
     """The reload was refused, and both daemons run the old file."""
     world = rewrite(observed(), conf(links=links(ELSEWHERE), version=6))
     assert told(world) == {"pve1, pve2": "no-link"}
-    seen = status.judge("prod", parse_pillar(pillar()), as_cluster(world), [])
+    seen = status.build_status("prod", parse_pillar(pillar()), as_cluster(world), [])
     assert (seen["retcode"], seen["verdict"]["kind"]) == (1, "next-start")
     why = format_message("start-no-link")
     assert seen["verdict"]["text"] == format_message("next", cluster="prod", nodes=["pve1", "pve2"], why=why)
@@ -58,7 +58,7 @@ def test_a_cluster_on_another_layout_stays_there():
     both = links(PUBLIC, VRACK)
     both[1]["options"] = {"knet_link_priority": "10"}
     world = rewrite(observed(text=conf(links=both)), conf(links=links(ELSEWHERE), version=6))
-    verdict = status.judge("prod", parse_pillar(pillar()), as_cluster(world), [])["verdict"]
+    verdict = status.build_status("prod", parse_pillar(pillar()), as_cluster(world), [])["verdict"]
     assert (verdict["kind"], verdict["command"]) == ("next-start", "salt-run corosync.apply degraded")
 
 
@@ -78,7 +78,7 @@ def test_the_file_of_one_node(text, why):
     world = observed(3)
     world["nodes"]["pve2"]["local"] = None if text is None else file_facts(text)
     assert told(world) == {"pve2": why}
-    assert status.judge("prod", parse_pillar(pillar(3)), as_cluster(world), [])["retcode"] == 1
+    assert status.build_status("prod", parse_pillar(pillar(3)), as_cluster(world), [])["retcode"] == 1
 
 
 def test_what_corosync_itself_says_of_the_file():
@@ -127,7 +127,7 @@ def open_links(encrypts=True):
 def test_a_corosync_that_demands_encryption():
     """What runs is the one before the upgrade; a reload and a restart are refused (totem_get_crypto)."""
     assert told(open_links()) == {"pve1, pve2": "encryption"}
-    found = status.judge("prod", parse_pillar(pillar()), as_cluster(open_links()), [])
+    found = status.build_status("prod", parse_pillar(pillar()), as_cluster(open_links()), [])
     assert (found["retcode"], found["verdict"]["kind"]) == (1, "next-start")
     assert "secauth: on" in found["verdict"]["also"][0]
     assert told(open_links(encrypts=False)) == {}, "one that is built to allow it"

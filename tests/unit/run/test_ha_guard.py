@@ -10,7 +10,7 @@ from pve_corosync.api.errors import RunError
 from pve_corosync.cluster import ha
 from pve_corosync.messages import format_message
 from pve_corosync.run import ha_guard
-from pve_corosync.verification import outcomes
+from pve_corosync.verification.ha_release import check_ha_released
 
 from tests.support.clusters import as_cluster
 from tests.support.simulated_cluster import ARMED, NO_HA, NODES, cluster, run, step_calls
@@ -220,13 +220,13 @@ def test_what_a_killed_run_has_released_is_put_in_service_by_the_next_one(strate
     monkeypatch.undo()
     assert {row["undo"][0]["function"] for row in backend.undo.values()} == {"ha_manager.arm"}
     backend.request = replace(backend.request, strategy=strategy)
-    (item,) = outcomes.released(backend.request.layout, as_cluster(backend.gather()[0]))
+    (item,) = check_ha_released(backend.request.layout, as_cluster(backend.gather()[0]))
     assert item["code"] == "ha-left-released" and "arm HA again" in item["text"]
     report = run(backend)
     assert report["result"] == "reached" and ("arm", "pve1") in backend.ha_done, report
     assert (
         backend.undo == {}
-        and outcomes.released(backend.request.layout, as_cluster(backend.gather()[0])) == []
+        and check_ha_released(backend.request.layout, as_cluster(backend.gather()[0])) == []
     )
 
 
@@ -256,5 +256,5 @@ def test_ha_that_somebody_disarmed_by_hand_is_told_and_left():
     backend = cluster("nominal", dead=())
     observed = backend.gather()[0].to_dict()
     observed["nodes"]["pve1"]["ha"]["disarm"] = {"mode": "freeze"}
-    (item,) = outcomes.released(backend.request.layout, as_cluster(observed))
+    (item,) = check_ha_released(backend.request.layout, as_cluster(observed))
     assert item["remedy"].endswith("salt pve1 ha_manager.arm")

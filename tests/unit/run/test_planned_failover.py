@@ -214,7 +214,7 @@ def test_status_and_metrics():
     backend, _ = failed_over(why='a "b"')
     until = backend.request.purpose["until"]
     observed = backend.gather()[0]
-    report = status.judge("prod", parse_pillar(pillar()), as_cluster(observed), [])
+    report = status.build_status("prod", parse_pillar(pillar()), as_cluster(observed), [])
     assert report["planned"] == {
         "layout": "degraded",
         "until": until,

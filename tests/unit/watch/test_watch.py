@@ -524,7 +524,7 @@ def status_of(known, world=None, policy=POLICY):
     given = pillar() | {"watch": policy}
     cluster = as_cluster(world or observed())
     report = summary.add_watch_status(
-        status.judge("prod", parse_pillar(given), cluster, []), load_config(given), known, cluster
+        status.build_status("prod", parse_pillar(given), cluster, []), load_config(given), known, cluster
     )
     found = {item["code"]: item for item in report["findings"]}
     return report, found.get("watch-unheard")

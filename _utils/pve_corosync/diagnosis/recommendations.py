@@ -1,0 +1,147 @@
+"""Recommendations for a healthy cluster: what it still lacks for an outage. Pure."""
+
+from __future__ import annotations
+
+import re
+import time
+from collections.abc import Iterator
+from dataclasses import replace
+from typing import Any
+
+from pve_corosync import commands
+from pve_corosync.cluster import reach
+from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.conf.links import PRECISION
+from pve_corosync.conf.start import list_enabled_options
+from pve_corosync.findings import Finding, found
+from pve_corosync.pillar.layout import Layout, Link
+from pve_corosync.pillar.link_options import MAX_LINK
+from pve_corosync.rules import every, links
+from pve_corosync.rules.nodes import in_clear
+
+#: keys of ``quorum`` with which one of two nodes keeps quorum without an arbiter.
+TIE_BREAKERS = {"two_node", "auto_tie_breaker"}
+#: the round trip that Proxmox asks for (pvecm(1), Network Requirements).
+SLOW_MS = 5
+#: a link that went down more often is unstable; each reboot of a peer is one time.
+MAX_DOWNS = 10
+#: a failover that was rehearsed before that is rehearsed again: firewalls change.
+REHEARSED_S = 31 * 86400
+#: release of Debian -> the worst fault that its newest package of Proxmox mends, and since which version.
+FAULTS = {
+    # corosync-pve, debian/changelog of 3.1.10-pve3; corosync 2ab885ab
+    "trixie": ("3.1.10-pve3", "a node that starts with an old corosync.conf can hang /etc/pve on all nodes"),
+    # corosync-pve, branch stable-8, debian/changelog of 3.1.10-pve2
+    "bookworm": ("3.1.10-pve2~bpo12+1", "a forged packet can end corosync (CVE-2026-35091, CVE-2026-35092)"),
+}
+_VERSION = re.compile(r"(\d+)\.(\d+)\.(\d+)-pve(\d+)")
+
+
+def list_recommendations(
+    layouts: dict[str, Layout], cluster: Cluster, coming: dict[str, Any]
+) -> list[Finding]:
+    """Return the findings, all of severity ``info``.
+
+    :param coming: of ``next_outage.build_report``.
+    """
+    findings = [
+        *_check_packages(cluster),
+        *_check_arbiter(cluster),
+        *_check_second_link(cluster),
+        *_check_link_quality(cluster),
+    ]
+    findings += _check_rehearsal(coming)
+    findings += _check_latency_precision(cluster)
+    for name, layout in layouts.items():
+        if name != cluster.layout.name:
+            findings += in_clear(cluster.toward(layout))
+    return findings
+
+
+def _check_packages(cluster: Cluster) -> Iterator[Finding]:
+    """No node has a fault that is mended in its release."""
+    for release, (mended, fault) in FAULTS.items():
+        old = [
+            name
+            for name, node in cluster.members.items()
+            if node.package.get("release") == release and _is_older(node.package["version"], mended)
+        ]
+        if old:
+            words = {"fault": fault, "minion": cluster.layout.nodes[old[0]].minion}
+            yield found("package-fault", words=words, nodes=old, mended=mended)
+
+
+def _is_older(version: str, mended: str) -> bool:
+    """Tell whether a version of Proxmox's package is older; one of another vendor never is."""
+    have, least = ([tuple(map(int, row)) for row in _VERSION.findall(text)] for text in (version, mended))
+    return bool(have) and have < least
+
+
+def _check_arbiter(cluster: Cluster) -> Iterator[Finding]:
+    """Of two nodes one keeps quorum when the other is gone."""
+    view = cluster.view
+    votes = list(cluster.votes().values())
+    chosen = cluster.layout.device is not None  # it is on its way, or not wanted
+    if chosen or not view or view.qdevice or TIE_BREAKERS & list_enabled_options(view.quorum):
+        return
+    if len(votes) == 2 and votes[0] == votes[1]:
+        yield found("arbiter-none")
+
+
+def _check_second_link(cluster: Cluster) -> Iterator[Finding]:
+    """The layout has a second link, if a network of the pillar can carry one."""
+    layout = cluster.layout
+    if len(cluster.links) != 1:
+        return
+    ((number, link),) = cluster.links.items()
+    other = next(other for other in range(MAX_LINK + 1) if other != number)
+    for network, addresses in layout.networks.items():
+        if network == link.network or not set(layout.nodes) <= set(addresses):
+            continue
+        if links.separate(cluster, addresses) or not reach.can_replace(cluster, network, link.network):
+            continue
+        both = {number: link, other: Link(network, addresses)}
+        goal = cluster.toward(replace(layout, links=both), cluster.skip)
+        if any(item["severity"] != "info" for item in every.found_by(links.RULES, goal)):
+            continue  # one card for both, or an address that is not there
+        yield found("link-alone", layout=layout.name, network=network, link=other)
+        return
+
+
+def _check_link_quality(cluster: Cluster) -> Iterator[Finding]:
+    """No link that is up is slow or unstable; the worst pair of each is named."""
+    for number, link in sorted(cluster.links.items()):
+        rows = {}
+        for name, node in cluster.members.items():
+            for peer, measured in node.measured.items():
+                if measured.get(number, {}).get("connected"):
+                    rows[name, peer] = measured[number]
+        slow = {pair: row["latency_us"] / 1000 for pair, row in rows.items() if row.get("latency_us")}
+        downs = {pair: row["down_count"] for pair, row in rows.items() if row.get("down_count")}
+        data: dict[str, Any] = {"link": number, "network": link.network}
+        if max(slow.values(), default=0) > SLOW_MS:
+            pair = max(slow, key=lambda pair: slow[pair])
+            yield found("link-bad", nodes=sorted(pair), latency_ms=slow[pair], **data)
+        elif max(downs.values(), default=0) > MAX_DOWNS:
+            pair = max(downs, key=lambda pair: downs[pair])
+            yield found("link-bad", "unstable", nodes=sorted(pair), downs=downs[pair], **data)
+
+
+def _check_latency_precision(cluster: Cluster) -> Iterator[Finding]:
+    """Each link would show that it has become slow; those that this project has written do."""
+    for number, link in sorted(cluster.links.items()):
+        if cluster.view and not PRECISION.keys() & cluster.view.interfaces.get(number, {}).keys():
+            yield found("latency-hidden", layout=cluster.layout.name, network=link.network, link=number)
+            return
+
+
+def _check_rehearsal(coming: dict[str, Any]) -> Iterator[Finding]:
+    """The failover was rehearsed lately, or goes to a network that is up.
+
+    :param coming: of ``next_outage.build_report``.
+    """
+    due = coming.get("layout") and not coming["up"]
+    if due and time.time() - (coming["tested"] or 0) > REHEARSED_S:
+        layout = coming["layout"]
+        probe = commands.command("probe", layout)
+        yield found("ports-untested", command=probe, layout=layout, tested=coming["tested"])

@@ -1,0 +1,55 @@
+"""The rounds in which the nodes execute one step of a plan. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+
+from pve_corosync.cluster.step_outcome import (
+    StepOutcome,
+    StepResult,
+    select_outcomes,
+)
+from pve_corosync.findings import Finding
+from pve_corosync.messages import format_message
+from pve_corosync.plan.plan import Step
+
+
+@dataclass(frozen=True)
+class Round:
+    """One round of a step, as it was carried out."""
+
+    step: Step
+    phase: str  #: of a restart, ``files`` or ``restart``; else none
+    begun: float  #: in seconds since the start of the run
+    results: Mapping[str, StepResult]  #: by node
+    failed: list[Finding] = field(default_factory=list)
+
+    @property
+    def outcomes(self) -> dict[str, StepOutcome]:
+        """The results without the errors."""
+        return select_outcomes(self.results)
+
+
+def list_rounds(step: Step, nodes: list[str]) -> list[tuple[str, list[str]]]:
+    """Return the rounds in which a step is carried out: ``[(phase, nodes)]``.
+
+    Before any daemon restarts, every node must have its file; a rolling restart then goes node by node.
+
+    :param step: the step of the plan; ``nodes`` in it limits who takes part.
+    """
+    taking = [name for name in nodes if name in (step.nodes or nodes)]
+    if step.act != "restart":
+        return [("", taking)]
+    groups = [[name] for name in taking] if step.mode == "rolling" else [taking]
+    return [("files", taking), *(("restart", group) for group in groups)]
+
+
+def describe_round(step: Step, phase: str) -> str:
+    """Return what one round of a step does, in words."""
+    return format_message(f"round-{phase}", version=step.version) if phase else step.text
+
+
+def compute_step_timeout(step: Step, times: dict) -> float:
+    """Return how many seconds the answers to a step are waited for."""
+    return float(step.deadline_s) + times["step_margin"]

@@ -1,0 +1,42 @@
+"""HA that is out of service because a dead run or an operator released it. Pure."""
+
+from __future__ import annotations
+
+from pve_corosync import commands
+from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.findings import Finding, found
+from pve_corosync.messages import format_message
+from pve_corosync.pillar.layout import Layout
+
+
+def find_pending_undo(cluster: Cluster) -> tuple[list[dict], dict[str, str]]:
+    """Return what dead runs have left to be undone, and where it is noted: ``([entry], {node: run})``.
+
+    Of two runs the later one counts: it has taken over what the first one left. No run may be under way.
+    """
+    noted = {name: node.undo for name, node in cluster.answered.items() if node.undo}
+    latest: dict = max(noted.values(), key=lambda row: row["since"], default={"undo": []})
+    return list(latest["undo"]), {name: row["txn"] for name, row in noted.items()}
+
+
+def check_ha_released(layout: Layout, cluster: Cluster) -> list[Finding]:
+    """Return the findings on HA that a dead run has released, or an operator."""
+    nodes = cluster.answered
+    if any(node.busy for node in nodes.values()):
+        return []  # a run is under way, which undoes it itself
+    entries, noted = find_pending_undo(cluster)
+    off = {name: node.disarmed for name, node in nodes.items() if node.disarmed}
+    if entries:
+        words = {
+            "runs": sorted(set(noted.values())),
+            "open": [
+                format_message("left-to-undo", text=entry["text"], nodes=entry["nodes"]) for entry in entries
+            ],
+            "apply": commands.command("apply", layout.name),
+        }
+        return [found("ha-left-released", "by-run", words=words, nodes=sorted(noted))]
+    if off:
+        name = min(off)
+        words = {"why": f"mode {off[name].get('mode') or 'unknown'}", "minion": layout.minion(name)}
+        return [found("ha-left-released", words=words, nodes=sorted(off))]
+    return []

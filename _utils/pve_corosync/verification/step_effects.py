@@ -1,0 +1,203 @@
+"""Whether a step has had its effect on each node, by the node's outcome or by its facts. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from typing import Any
+
+from pve_corosync import commands, conf
+from pve_corosync.cluster.answers import STAGED, checked
+from pve_corosync.cluster.compat import TIMED_OUT
+from pve_corosync.cluster.node import Node
+from pve_corosync.cluster.responses import extract_error, shorten_error
+from pve_corosync.cluster.step_outcome import (
+    ObservedState,
+    StepError,
+    StepOutcome,
+    StepResult,
+    make_outcome,
+)
+from pve_corosync.findings import Finding, found
+from pve_corosync.messages import format_message
+from pve_corosync.pillar import link_options
+from pve_corosync.plan.plan import Step
+
+#: codes that a node may give for what it refused.
+NODE_CODES = ("file-edited",)
+
+
+def list_missing_effects(name: str, step: Step, outcome: StepOutcome, phase: str = "") -> list[str]:
+    """Return what a step demands of a node and its outcome does not show, in words.
+
+    The evidence counts, not ``ok`` alone.
+
+    :param phase: ``files`` of a restart step writes only: the file's version is all there is to see.
+    """
+    lacks = [outcome["error"]] if outcome["error"] else []
+    if outcome.get("code") != TIMED_OUT:  # the error of a timeout lists the unmet conditions already
+        lacks += outcome["missing"]
+    if not outcome["ok"]:
+        return lacks or [format_message("lacks")]
+    return list(dict.fromkeys(lacks + _find_lacking_evidence(name, step, outcome["seen"], phase)))
+
+
+def _find_lacking_evidence(name: str, step: Step, seen: ObservedState, phase: str) -> list[str]:
+    """Describe the effects of a step that a node's state does not show."""
+    if phase == "files":
+        have = seen.get("file_version")
+        return [] if have == step.version else [format_message("lacks/file", have=have, version=step.version)]
+    dead, other = _find_unmet_conditions(name, step, seen)
+    return [format_message("lacks/link", link=number, peer=peer) for number, peer in dead] + other
+
+
+def _find_unmet_conditions(
+    name: str, step: Step, seen: ObservedState
+) -> tuple[list[tuple[int, str]], list[Any]]:
+    """Return what a step waits for on a node and is not there: links to peers, and what else, in words."""
+    wait = step.wait
+    linked = seen.get("connected") or {}
+    dead = []
+    for number, pairs in wait.connected.items():
+        peers = [two if one == name else one for one, two in pairs if name in (one, two)]
+        dead += [(number, peer) for peer in peers if not linked.get(number, {}).get(peer)]
+    other = []
+    if seen.get("version") != step.version:
+        other.append(format_message("lacks/version", have=seen.get("version"), version=step.version))
+    if wait.quorate and not seen.get("quorate"):
+        other.append(format_message("lacks/quorate"))
+    if wait.writable and not seen.get("writable"):
+        other.append(format_message("lacks/writable"))
+    return dead, other
+
+
+def is_late(outcome: StepOutcome) -> bool:
+    """Tell whether a step has no other fault on a node than that its time was over before it had an effect.
+
+    Where only facts prove the step, there is no error.
+    """
+    return not outcome["error"] or outcome.get("code") == TIMED_OUT
+
+
+def check_step(
+    step: Step, results: Mapping[str, StepResult], expected: Iterable[str], phase: str = "", layout: str = ""
+) -> list[Finding]:
+    """Return the findings on a step that was carried out; none if every node shows what it demands.
+
+    :param results: by node. :param expected: the nodes that take part.
+    :param phase: of a restart step, ``files`` or ``restart``.
+    """
+    findings = []
+    for name in expected:
+        data: dict[str, Any] = {"node": name, "number": step.number}
+        words = {"step": step.text}
+        result = results.get(name)
+        if result is None:
+            findings.append(found("step-unanswered", words=words, **data))
+        elif isinstance(result, StepError):
+            words = {"step": step.text, "why": shorten_error(result.text)}
+            findings.append(found("step-failed", words=words, **data, error=result.text))
+        elif lacks := list_missing_effects(name, step, result, phase):
+            links, more = _find_unmet_conditions(name, step, result["seen"]) if is_late(result) else ([], [])
+            dead = sorted({number for number, _ in links})
+            more += set(step.remove).intersection(result["seen"].get("connected") or ())
+            data |= {"missing": lacks} | ({"links": dead} if dead and not more else {})
+            code = _choose_code(result.get("code"), "step-failed")
+            words["why"] = "; ".join(lacks)
+            remedy = _format_probe_remedy(step, dead, layout)
+            findings.append(found(code, "in-step", words=words, remedy=remedy, **data))
+    return findings
+
+
+def _choose_code(code: str | None, otherwise: str) -> str:
+    """Return the code that a node gives for what it refused, if it is one of those that a node may give."""
+    return code if code in NODE_CODES else otherwise
+
+
+def _format_probe_remedy(step: Step, dead: list[int], layout: str) -> str:
+    """Return what to ask when a link that the step adds does not connect: its port may be filtered."""
+    if not (added := [number for number in step.add if number in dead]):
+        return ""
+    links = conf.parse(step.conf).links()
+    ports = [f"UDP {link_options.port(number, links[number]['options'])}" for number in added]
+    return format_message("lacks/port", ports=ports, probe=commands.command("probe", layout))
+
+
+def check_staging(answers: dict, minions: dict[str, str]) -> tuple[dict[str, dict], list[Finding]]:
+    """Return what ``corosync.stage`` returned on each node, and the findings on nodes that refuse the files.
+
+    :param answers: ``{minion id: return event}``. :param minions: ``{node: minion id}``, of those asked.
+    """
+    rows: dict[str, dict] = {}
+    findings = []
+    for name, minion in minions.items():
+        code = "stage-failed"
+        answer = answers.get(minion)
+        if answer is None:
+            findings.append(found(code, "silent", node=name))
+            continue
+        row = None
+        error = extract_error(answer)
+        if not error:
+            row, error = checked(answer.get("return"), STAGED)
+        if row:
+            rows[name] = row
+        if row and not row["ok"]:
+            refused = [check for check in row.get("checks") or () if not check["ok"]]
+            code = next((_choose_code(check.get("code"), code) for check in refused), code)
+            texts = dict.fromkeys(str(check.get("text")) for check in refused)
+            error = "; ".join(texts) or format_message("answer/no-reason")
+        if error:
+            findings.append(found(code, words={"why": shorten_error(error)}, node=name, error=error))
+    return rows, findings
+
+
+def derive_outcome(name: str, step: Step, facts: dict, phase: str = "") -> StepOutcome:
+    """Return the outcome of a step on a node, from the facts that were read there after it.
+
+    :param phase: of a restart step; its first half has no other evidence than the file.
+    """
+    node = Node(name, facts)
+    connected: dict[int, dict[str, bool]] = {}
+    for peer, links in node.links.items():
+        for number, up in links.items():
+            connected.setdefault(number, {})[peer] = up
+    copy = node.copies["cluster_file" if step.act == "publish" else "local"]
+    lacks = []
+    if copy.raw != step.conf:
+        lacks.append(format_message("lacks/text", place=copy.place, version=copy.version))
+    if step.act == "cluster":
+        lacks += [
+            format_message("lacks/removal", link=number) for number in step.remove if number in connected
+        ]
+    outcome = make_outcome(name, step.number, step.act, phase)
+    outcome["seen"] = {
+        "version": node.runtime.get("version"),
+        "connected": connected,
+        "quorate": node.quorum.get("quorate"),
+        "ring_id": node.ring_id,
+        "writable": node.pmxcfs.get("writable"),
+        "file_version": node.copies["local"].version,
+    }
+    outcome["missing"] = list(
+        dict.fromkeys(lacks + _find_lacking_evidence(name, step, outcome["seen"], phase))
+    )
+    outcome["ok"] = not outcome["missing"]
+    return outcome
+
+
+def compute_grace_period(by_node: Mapping[str, StepOutcome]) -> float:
+    """Return for how many seconds what a late step lacks may still come: where the answers took their time,
+    the nodes are slow."""
+    return 2 * max((row.get("delivery_s") or 0.0 for row in by_node.values()), default=0.0)
+
+
+def is_only_late(failed: list[Finding], by_node: Mapping[str, StepOutcome]) -> bool:
+    """Tell whether nodes failed in a step only because its time was over before they saw its effect."""
+    rows = [by_node.get(item["data"].get("node", "")) for item in failed]
+    return bool(failed) and all(row is not None and is_late(row) for row in rows)
+
+
+def find_missing_links(failed: list[Finding]) -> set[int]:
+    """Return the links that a failed step lacked, where it lacked nothing else."""
+    links = [item["data"].get("links") or [] for item in failed]
+    return set().union(*links) if all(links) else set()
