@@ -73,23 +73,25 @@ class ManagedCluster(MasterRunBackend):
 
         :param quick: no node waits for ``ifquery``; what it would say may be "not known" then.
         """
-        return base.gather_until_settled(lambda: self._look(quick))
+        return base.gather_until_settled(lambda: self._gather_once(quick))
 
-    def _look(self, quick: bool) -> tuple[Cluster, list[Finding]]:
+    def _gather_once(self, quick: bool) -> tuple[Cluster, list[Finding]]:
         wait = self.settings["gather_timeout"]
         call = {"timeout": compute_facts_timeout(wait), "keep_pillar": True, "quick": quick}
         begun = time.monotonic()
         late = dict[str, float]()
 
         def record_delay(name: str, _event: dict) -> None:
-            if (passed := time.monotonic() - begun) > wait:
-                late[name] = passed
+            if (elapsed := time.monotonic() - begun) > wait:
+                late[name] = elapsed
 
         answers = self.call_nodes(list(self.minions), "corosync.facts", call, wait, record_delay)
         cluster, findings = self.observe(answers)
         if late:
-            look = commands.salt([self.minions[name] for name in sorted(late)], "status.loadavg")
-            findings.append(found("node-slow", nodes=sorted(late), seconds=max(late.values()), command=look))
+            command = commands.salt([self.minions[name] for name in sorted(late)], "status.loadavg")
+            findings.append(
+                found("node-slow", nodes=sorted(late), seconds=max(late.values()), command=command)
+            )
         return cluster, findings
 
     def observe(self, answers: dict[str, dict]) -> tuple[Cluster, list[Finding]]:
@@ -106,7 +108,7 @@ class ManagedCluster(MasterRunBackend):
     def call_nodes(
         self,
         names: Collection[str],
-        fun: str,
+        function: str,
         kwarg: dict,
         wait: float,
         on_response: Callable[[str, dict], None] | None = None,
@@ -123,12 +125,12 @@ class ManagedCluster(MasterRunBackend):
             self.warn("  " + format_message("no-answer-yet/slow" if slow else "no-answer-yet", nodes=nodes))
 
         answers: dict[str, dict] = {}
-        for some, taken in compat.split_call(fun, kwarg, names, self.reported):
-            if reachable := [minion for name in some if (minion := self.minions[name]) in self.accepted]:
+        for group, arguments in compat.split_call(function, kwarg, names, self.reported):
+            if reachable := [minion for name in group if (minion := self.minions[name]) in self.accepted]:
                 answers |= self.master.publish(
                     reachable,
-                    fun,
-                    taken,
+                    function,
+                    arguments,
                     wait,
                     optional={self.minions[name] for name in names if name in self.skip},
                     on_response=on_response and (lambda minion, event: on_response(node_of[minion], event)),
@@ -143,19 +145,19 @@ class ManagedCluster(MasterRunBackend):
         return self.master.publish([minion], function, kwarg, wait).get(minion)
 
     def gather_unlocked(self) -> tuple[Cluster, list[Finding]]:
-        """Return what :meth:`gather` does, without the locks of runs that are dead, for who holds no lock.
+        """Like :meth:`gather`, for a caller without the lock; the locks of dead runs are dropped.
 
-        It waits for ``ifquery``, so it does not belong on the way to quorum.
+        It waits for ``ifquery``, so do not call it while quorum is lost.
         """
-        over = self.dead_runs()
+        dead_runs = self.dead_runs()
         cluster, findings = self.gather(quick=False)
-        cluster, _held, dead = drop_dead_locks(cluster, over)
+        cluster, _held, dead = drop_dead_locks(cluster, dead_runs)
         return cluster, findings + dead
 
 
-def for_status(here: Master, name: str | None, skip: list[str] | None) -> ManagedCluster:
-    """Return a cluster without the nodes that its pillar skips; the rest of that may be wrong."""
-    managed = ManagedCluster(here, name, skip, for_state=True)
+def for_status(master: Master, name: str | None, skip: list[str] | None) -> ManagedCluster:
+    """Return a cluster for ``status``, even if its pillar has errors; a valid pillar adds its ``skip``."""
+    managed = ManagedCluster(master, name, skip, for_state=True)
     if config := managed.parsed_pillar.config:
         managed.skip = list(dict.fromkeys([*managed.skip, *config.skip]))
     return managed
@@ -171,11 +173,11 @@ def request(
     until: float | None = None,
     why: str | None = None,
 ) -> tuple[ManagedCluster, Request]:
-    """Return the cluster and what is asked for; all of it is checked before anything is asked of a node."""
+    """Return the cluster and the validated request. No node has been called yet."""
     managed = ManagedCluster(master, cluster, skip)
     try:
-        wanted = build_request(managed.config, layout, strategy, managed.skip, force or (), until, why)
+        built = build_request(managed.config, layout, strategy, managed.skip, force or (), until, why)
     except schema.LayoutError as exc:
         raise schema.LayoutError([*errors(managed.findings), *exc.findings]) from exc
-    managed.skip = wanted.skip
-    return managed, wanted
+    managed.skip = built.skip
+    return managed, built

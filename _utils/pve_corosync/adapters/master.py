@@ -49,15 +49,15 @@ class Master(JobPublisher):
     def facts(self, minions: Collection[str], function: str, wait: float) -> dict[str, dict]:
         """Return what minions report of their nodes, as return events.
 
-        :param function: that tells the facts. :param wait: seconds for the nodes.
+        :param function: the Salt function that returns the facts. :param wait: seconds for the nodes.
         """
         call = {"timeout": compute_facts_timeout(wait)}
-        most = wait + ANSWER_S * len(minions)
-        return self.publish(sorted(minions), function, call, most) if minions else {}
+        timeout = wait + ANSWER_S * len(minions)
+        return self.publish(sorted(minions), function, call, timeout) if minions else {}
 
     def last_pillars(self, minions: Collection[str]) -> dict[str, dict]:
-        """Return who minions say they are, with their last good pillar, those that do."""
+        """Return the identity and the last good pillar of each minion that reports them."""
         call = {"brief": True}
         events = self.publish(minions, "corosync.fleet_facts", call, LAST_PILLAR_S, grace=PILLAR_GRACE_S)
         answers = {minion: checked(event.get("return"), LAST_PILLAR) for minion, event in events.items()}
-        return {minion: answer for minion, (answer, wrong) in answers.items() if not wrong}
+        return {minion: answer for minion, (answer, problem) in answers.items() if not problem}

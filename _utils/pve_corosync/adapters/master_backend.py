@@ -44,11 +44,11 @@ class MasterRunBackend(base.BaseBackend):
         """Hold the cluster's lock on this master for a run, which begins now.
 
         :param progress: whether it writes what happens to standard error.
-        :param gives_way: whether it ends where an operator's command waits for the lock; other work does not.
+        :param gives_way: whether the run ends early if an operator's command waits for the lock.
         :raises RunError: another run holds it.
         """
-        with cluster_store.locked(self.folder, self.jid, gives_way) as wanted:
-            self.master.gives_way = wanted
+        with cluster_store.locked(self.folder, self.jid, gives_way) as is_preempted:
+            self.master.gives_way = is_preempted
             self.begun = time.monotonic()
             self.progress = progress
             with base.ignore_hangup():
@@ -58,17 +58,16 @@ class MasterRunBackend(base.BaseBackend):
         return self.master.gives_way()
 
     def dead_runs(self) -> frozenset[str]:
-        """Return :attr:`finished_runs` for who holds no lock: none is dead for sure while someone holds
-        it."""
+        """Return :attr:`finished_runs` for a caller without the lock; none while another run holds it."""
         if not cluster_store.is_idle(self.folder):
             return frozenset()
         return self.finished_runs
 
     @property
     def finished_runs(self) -> frozenset[str]:
-        """The names that runs with a journal here have on the nodes, this one's not among them.
+        """The IDs that the nodes know for the earlier runs with a journal on this master.
 
-        For who holds the lock, or knows that nobody does: then none of them is alive any more.
+        They are finished only if the caller holds the lock, or nobody does.
         """
         names = set()
         for path in self._earlier_journals():
@@ -86,8 +85,7 @@ class MasterRunBackend(base.BaseBackend):
         return [path for path in cluster_store.list_journals(self.folder) if path != self.journal]
 
     def read_origin_layouts(self) -> list[str]:
-        """Return the layouts that the last run of this master began with, if it ended half-way: where none is
-        in force, that is where the cluster came from."""
+        """Return the layouts that were active before this master's last run, if that run stopped halfway."""
         for rows in map(cluster_store.read_journal, self._earlier_journals()):
             planned = [row["origin"] for row in rows if row["event"] == "planned" and "origin" in row]
             if planned:
@@ -101,26 +99,26 @@ class MasterRunBackend(base.BaseBackend):
             return []
         return [jid]
 
-    def read_unfinished_attempts(self, does: str, node: str) -> list[dict]:
-        """Return what the runs of one work noted since it was last done, those of the last hours."""
+    def read_unfinished_attempts(self, operation: str, node: str) -> list[dict]:
+        """Return the recent journal lines of an operation on a node since it last succeeded."""
         since = time.time() - RESUME_WINDOW_S
-        noted: list[dict] = []
+        lines: list[dict] = []
         for rows in map(cluster_store.read_journal, self._earlier_journals()):
             if rows and rows[-1]["time"] < since:
                 break
-            if rows and rows[0].get(does) == node:
+            if rows and rows[0].get(operation) == node:
                 if rows[-1].get("result") in SUCCESSFUL and rows[-1]["result"] != "test":
                     break
-                noted = rows + noted
-        return noted
+                lines = rows + lines
+        return lines
 
     def write_journal(self, event: str, tag: str | int = "run", **data: Any) -> None:
         """Write one line to the journal of the run, on disk before anything goes on, and fire it as an
         event."""
-        about = {"jid": self.jid, "cluster": self.name}
+        header = {"jid": self.jid, "cluster": self.name}
         if event == "begun":
-            about |= {"by": self.master.user, "command": self.master.command}
-        row = {"event": event, "time": round(time.time(), 2), "at": self.elapsed()} | about | data
+            header |= {"by": self.master.user, "command": self.master.command}
+        row = {"event": event, "time": round(time.time(), 2), "at": self.elapsed()} | header | data
         files.append_line(self.journal, json.dumps(row, default=str))
         try:
             self.master.fire(row, f"corosync/{self.name}/run/{self.jid}/{tag}")

@@ -68,9 +68,9 @@ def decode_cluster(
     findings = []
     refusals = {}
     for name, minion in minions.items():
-        who: dict[str, Any] = {"node": name, "minion": minion}
+        identity: dict[str, Any] = {"node": name, "minion": minion}
         if accepted is not None and minion not in accepted:
-            findings.append(found("key-missing", severity="warning", **who))
+            findings.append(found("key-missing", severity="warning", **identity))
         if (answer := answers.get(minion)) is None:
             silent.append(name)
             continue
@@ -81,14 +81,14 @@ def decode_cluster(
         if error:
             silent.append(name)
             refusals[name] = NodeError(shorten_error(error.text), error.code)
-            data: dict[str, Any] = who | {"error": error.text}
+            data: dict[str, Any] = identity | {"error": error.text}
             words = {"why": refusals[name].text}
             findings.append(found("node-error", error.code, severity="warning", words=words, **data))
             continue
         nodes[name] = Node(name, facts)
-        if (called := nodes[name].called) not in ("", name):
-            case = "known" if called in minions else ""
-            findings.append(found("node-misnamed", case, **who, seen=called))
+        if (own_name := nodes[name].called) not in ("", name):
+            variant = "known" if own_name in minions else ""
+            findings.append(found("node-misnamed", variant, **identity, seen=own_name))
     compat.restore_keys(node.facts for node in nodes.values())
     if code:
         findings += check_code(minions, nodes, code, skip)
@@ -96,8 +96,6 @@ def decode_cluster(
 
 
 def shorten_error(text: object) -> str:
-    """Return the last line of an error that says something, without control characters; of a traceback that
-    is its message.
-    """
+    """Return an error's last non-empty line, without control characters: of a traceback, its message."""
     lines = [line.strip() for line in clean(str(text)).splitlines() if line.strip()]
     return lines[-1] if lines else format_message("answer/no-text")

@@ -10,17 +10,19 @@ from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.findings import Finding, found
 
 
-def drop_dead_locks(cluster: Cluster, over: Collection[str]) -> tuple[Cluster, dict[str, str], list[Finding]]:
+def drop_dead_locks(
+    cluster: Cluster, finished_runs: Collection[str]
+) -> tuple[Cluster, dict[str, str], list[Finding]]:
     """Return the cluster without the locks of dead runs, ``{node: run}`` of those, and a finding on each run.
 
-    :param over: names of runs that are no longer alive.
+    :param finished_runs: names of runs that are no longer alive.
     """
     nodes = cluster.answered
     findings = []
-    held = {name: str(txn) for name, node in nodes.items() if (txn := node.busy.get("txn")) in over}
+    held = {name: str(txn) for name, node in nodes.items() if (txn := node.busy.get("txn")) in finished_runs}
     for txn in sorted(set(held.values())):
-        where = sorted(name for name in held if held[name] == txn)
-        findings.append(found("run-dead", txn=txn, words={"nodes": where}))
+        holders = sorted(name for name in held if held[name] == txn)
+        findings.append(found("run-dead", txn=txn, words={"nodes": holders}))
     return cluster.with_nodes(*(nodes[name].with_facts(busy=None) for name in held)), held, findings
 
 

@@ -19,22 +19,26 @@ from pve_corosync.pillar.digest import compute_digest
 def check_code(
     minions: dict[str, str], nodes: dict[str, Node], code: dict[str, str | None], skip: Collection[str] = ()
 ) -> list[Finding]:
-    """Return the findings on code that differs from the master's; :func:`decode_cluster` explains the
-    arguments."""
-    theirs = {name: node.code for name, node in nodes.items() if name not in skip}
-    other = [name for name, digest in theirs.items() if any(digest.get(k) != v for k, v in code.items() if v)]
-    here = _format_digest(code)
-    there = {name: _format_digest(theirs[name]) for name in other}
+    """Return the findings on code that differs from the master's.
+
+    ``cluster.responses.decode_cluster`` explains the arguments.
+    """
+    digests = {name: node.code for name, node in nodes.items() if name not in skip}
+    differing = [
+        name for name, digest in digests.items() if any(digest.get(k) != v for k, v in code.items() if v)
+    ]
+    master_digest = _format_digest(code)
+    formatted = {name: _format_digest(digests[name]) for name in differing}
     # without quorum a failover cannot wait for a sync; each release works with the others (tests/compat)
     severity = "warning" if all(node.lost_quorum for node in nodes.values()) else None
-    if len(other) == len(theirs) > 1 and len(set(there.values())) == 1 and theirs[other[0]]:
-        ids = ",".join(minions[name] for name in other)
-        words = {"master": here, "theirs": there[other[0]], "minions": ids}
-        return [found("code-differs", "master", severity=severity, words=words, nodes=other)]
+    if len(differing) == len(digests) > 1 and len(set(formatted.values())) == 1 and digests[differing[0]]:
+        ids = ",".join(minions[name] for name in differing)
+        words = {"master": master_digest, "theirs": formatted[differing[0]], "minions": ids}
+        return [found("code-differs", "master", severity=severity, words=words, nodes=differing)]
     findings = []
-    for name in other:
-        words = {"master": here, "theirs": there[name], "minion": minions[name]}
-        data: dict[str, Any] = {"node": name, "code": theirs[name], "here": code}
+    for name in differing:
+        words = {"master": master_digest, "theirs": formatted[name], "minion": minions[name]}
+        data: dict[str, Any] = {"node": name, "code": digests[name], "here": code}
         findings.append(found("code-differs", severity=severity, words=words, **data))
     return findings
 
@@ -46,18 +50,18 @@ def _format_digest(code: dict) -> str:
 def check_pillar(
     minions: dict[str, str], nodes: dict[str, Node], pillar: object, skip: Collection[str] = ()
 ) -> list[Finding]:
-    """Return the finding on nodes that have another pillar; a node that does not tell it is not compared.
+    """Return the finding on nodes that have another pillar; one that reports no digest is not compared.
 
     A warning: a run goes by the master's pillar alone.
 
     :param pillar: the key `corosync` that the master works with. :param nodes: as for :func:`check_code`.
     """
-    here = compute_digest(pillar)
-    theirs = {name: node.pillar for name, node in nodes.items() if name not in skip}
-    other = [name for name, have in theirs.items() if have not in (None, here)]
-    if not other:
+    master_digest = compute_digest(pillar)
+    digests = {name: node.pillar for name, node in nodes.items() if name not in skip}
+    differing = [name for name, digest in digests.items() if digest not in (None, master_digest)]
+    if not differing:
         return []
-    target = f"{'-L ' if len(other) > 1 else ''}{','.join(minions[name] for name in other)}"
-    words = {"target": target, "minion": minions[other[0]]}
-    case = "" if any(theirs[name] for name in other) else "none"
-    return [found("pillar-differs", case, words=words, nodes=other)]
+    target = f"{'-L ' if len(differing) > 1 else ''}{','.join(minions[name] for name in differing)}"
+    words = {"target": target, "minion": minions[differing[0]]}
+    variant = "" if any(digests[name] for name in differing) else "none"
+    return [found("pillar-differs", variant, words=words, nodes=differing)]

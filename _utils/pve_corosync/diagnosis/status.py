@@ -39,67 +39,71 @@ def build_status(
     :param past: runs, newest first, of ``journal.summarize_run``.
     """
     config = pillar.config
-    broken = pillar.errors
+    pillar_errors = pillar.errors
     findings = ordered(findings)
-    failed = [item for item in errors(findings) if item["code"] == "pillar-render"]
-    if failed:  # what is missing is likely to be in the part that could not be compiled
-        broken = [item for item in broken if item["code"] != "pillar-missing"]
+    render_errors = [item for item in errors(findings) if item["code"] == "pillar-render"]
+    if render_errors:  # what is missing is likely to be in the part that could not be compiled
+        pillar_errors = [item for item in pillar_errors if item["code"] != "pillar-missing"]
     nodes = {name: node.without_texts() for name, node in observed.answered.items()}
-    rows: Report = {
+    report: Report = {
         "cluster": name,
         "state": state_rows.list_node_states(observed),
         "matrix": state_rows.build_link_matrix(observed),
         "in_force": [],
         "observed": {"nodes": nodes, "silent": [*observed.without_facts]},
     }
-    findings = ordered([*findings, *broken])
+    findings = ordered([*findings, *pillar_errors])
     if config:
         skip = list(dict.fromkeys([*skip, *config.skip]))
         layouts = config.layouts
-        wanted = rows["wanted"] = config.default_layout
-        rows["in_force"], wrong = compare_layouts(layouts, wanted, observed, skip)
-        rows["networks"] = state_rows.list_network_states(observed.toward(layouts[wanted], skip))
-        rows["traffic"] = find_traffic_links(observed.toward(layouts[wanted], skip))
-        findings = ordered(findings + wrong)
+        wanted = report["wanted"] = config.default_layout
+        report["in_force"], problems = compare_layouts(layouts, wanted, observed, skip)
+        report["networks"] = state_rows.list_network_states(observed.toward(layouts[wanted], skip))
+        report["traffic"] = find_traffic_links(observed.toward(layouts[wanted], skip))
+        findings = ordered(findings + problems)
         planned = pinned_layout.get_planned_failover(config, observed)
-        rows["planned"] = planned if planned and time.time() < planned["until"] else None
-        how: dict[str, Any] = {"skip": skip, "past": past, "fast": config.fast_ping, "planned": planned}
-        how["edit"] = find_pillar_edit(config, observed, skip)
-        judged = verdict.verdict(observed, layouts, wanted, findings=findings, **how)
+        report["planned"] = planned if planned and time.time() < planned["until"] else None
+        options: dict[str, Any] = {"skip": skip, "past": past, "fast": config.fast_ping, "planned": planned}
+        options["edit"] = find_pillar_edit(config, observed, skip)
+        diagnosed = verdict.verdict(observed, layouts, wanted, findings=findings, **options)
         if run := verdict.at_work(observed, past):
             findings = [every.patient(item, run["txn"]) for item in findings]
-        if judged["kind"] == "healthy":
-            there = observed.toward(layouts[wanted], skip)
-            findings = ordered(findings + list_recommendations(layouts, there, judged["next"]))
+        if diagnosed["kind"] == "healthy":
+            cluster = observed.toward(layouts[wanted], skip)
+            findings = ordered(findings + list_recommendations(layouts, cluster, diagnosed["next"]))
     else:
-        judged = verdict.of_pillar(name, rows["state"], failed + broken)
-    return rows | {"summary": judged["text"]} | conclude_status(judged, findings, rows["state"], skip)
+        diagnosed = verdict.of_pillar(name, report["state"], render_errors + pillar_errors)
+    return (
+        report | {"summary": diagnosed["text"]} | conclude_status(diagnosed, findings, report["state"], skip)
+    )
 
 
 def compare_layouts(
     layouts: dict[str, Layout], wanted: str, cluster: Cluster, skip: Collection[str] = ()
 ) -> tuple[list[str], list[Finding]]:
-    """Return the names of the layouts in force, and what is wrong on the way to the one that counts."""
-    in_force = find_active_layouts(cluster, layouts)
-    held = layouts[choose_reference_layout(in_force or _list_noted(layouts, wanted, cluster), wanted)]
-    return in_force, [*every.check(cluster.toward(held, skip)), *check_ha_released(held, cluster)]
+    """Return the names of the active layouts, and the findings against the reference layout."""
+    active = find_active_layouts(cluster, layouts)
+    reference = layouts[choose_reference_layout(active or _list_recorded(layouts, wanted, cluster), wanted)]
+    return active, [*every.check(cluster.toward(reference, skip)), *check_ha_released(reference, cluster)]
 
 
-def _list_noted(layouts: dict[str, Layout], wanted: str, cluster: Cluster) -> list[str]:
+def _list_recorded(layouts: dict[str, Layout], wanted: str, cluster: Cluster) -> list[str]:
     """Return the layout that the last run reached, if any.
 
     After a failover without some node the links keep their numbers, so no layout is active once it is back.
     """
-    note = cluster.find_newest_note(layouts[wanted].cluster_name)
+    record = cluster.find_newest_note(layouts[wanted].cluster_name)
     return (
-        [note.layout] if note and note.wanted == wanted and Layouts(layouts, wanted).has(note.layout) else []
+        [record.layout]
+        if record and record.wanted == wanted and Layouts(layouts, wanted).has(record.layout)
+        else []
     )
 
 
 def conclude_status(
-    judged: Verdict, findings: list[Finding], state: list[dict], skip: Collection[str] = ()
+    diagnosed: Verdict, findings: list[Finding], state: list[dict], skip: Collection[str] = ()
 ) -> Report:
-    """Return the end of a status: verdict, findings, result and exit code."""
-    bad = bool(alarms(findings)) or state_rows.has_unhealthy_node(state, skip) or not judged["ok"]
-    result, code = ("errors", exit_codes.FAILED) if bad else ("ok", exit_codes.OK)
-    return {"verdict": judged, "findings": ordered(findings), "result": result, "retcode": code}
+    """Return the last keys of a status: verdict, findings, result and exit code."""
+    is_unhealthy = bool(alarms(findings)) or state_rows.has_unhealthy_node(state, skip) or not diagnosed["ok"]
+    result, code = ("errors", exit_codes.FAILED) if is_unhealthy else ("ok", exit_codes.OK)
+    return {"verdict": diagnosed, "findings": ordered(findings), "result": result, "retcode": code}

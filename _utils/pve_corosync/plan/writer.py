@@ -24,7 +24,7 @@ def choose_writer(
         last |= {name: outcome["seen"] for name, outcome in outcomes.items()}
 
     def rank(name: str) -> int:
-        seen = last.get(name, {})
-        return 2 if seen.get("writable") else 1 if seen.get("quorate") else 0
+        state = last.get(name, {})
+        return 2 if state.get("writable") else 1 if state.get("quorate") else 0
 
     return max(candidates, key=rank)

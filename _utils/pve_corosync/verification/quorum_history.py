@@ -11,23 +11,25 @@ from pve_corosync.plan.rounds import Round
 
 def summarize_success(seconds: dict, rings: list[str], lost: dict[str, float]) -> str:
     """Return the summary of a run that reached its layout."""
-    words = []
+    parts = []
     if lost:
-        case = "reached/without" if len(lost) < 5 else "reached/many-without"
-        words.append(format_message(case, nodes=sorted(lost), count=len(lost), seconds=max(lost.values())))
-    words += [
+        message_key = "reached/without" if len(lost) < 5 else "reached/many-without"
+        parts.append(
+            format_message(message_key, nodes=sorted(lost), count=len(lost), seconds=max(lost.values()))
+        )
+    parts += [
         format_message(f"reached/{key}", s=seconds[key]) for key in ("quorate", "writable") if key in seconds
     ]
     if len(rings) == 1 and not lost:
-        words += [format_message("reached/kept")]
-    return format_message("reached", words=[*words, format_message("reached/all", s=seconds["verified"])])
+        parts += [format_message("reached/kept")]
+    return format_message("reached", words=[*parts, format_message("reached/all", s=seconds["verified"])])
 
 
 def list_ring_ids(before: Cluster, rounds: list[Round], after: Cluster) -> list[str]:
     """Return the ids of all memberships seen in a run, in that order; one means that it never changed."""
     ids = [node.ring_id for node in before.answered.values()]
-    for one in rounds:
-        ids += [outcome["seen"].get("ring_id") for outcome in one.outcomes.values()]
+    for step_round in rounds:
+        ids += [outcome["seen"].get("ring_id") for outcome in step_round.outcomes.values()]
     ids += [node.ring_id for node in after.answered.values()]
     return list(dict.fromkeys(filter(None, ids)))
 
@@ -41,15 +43,19 @@ def measure_recovery(rounds: list[Round]) -> dict[str, float]:
         the last in which quorum was lost.
     """
     since: dict[str, float] = {}
-    for one in rounds:
-        finished = one.outcomes.values()
+    for step_round in rounds:
+        finished = step_round.outcomes.values()
         for key in ("quorate", "writable"):
             times = [
-                round(one.begun + (outcome.get("delivery_s") or 0.0) + outcome["seconds"][key], 2)
+                round(step_round.begun + (outcome.get("delivery_s") or 0.0) + outcome["seconds"][key], 2)
                 for outcome in finished
                 if key in outcome["seconds"]
             ]
-            if times and len(times) == len(finished) and (key not in since or measure_quorum_loss([one])):
+            if (
+                times
+                and len(times) == len(finished)
+                and (key not in since or measure_quorum_loss([step_round]))
+            ):
                 since[key] = max(times)
     return since
 
@@ -57,8 +63,8 @@ def measure_recovery(rounds: list[Round]) -> dict[str, float]:
 def measure_quorum_loss(rounds: list[Round]) -> dict[str, float]:
     """Return how long nodes saw no quorum in their steps, in seconds, without those that always saw it."""
     seconds: dict[str, float] = {}
-    for one in rounds:
-        for name, outcome in one.outcomes.items():
+    for step_round in rounds:
+        for name, outcome in step_round.outcomes.items():
             if outcome.get("without_quorum_s"):
                 seconds[name] = round(seconds.get(name, 0.0) + outcome["without_quorum_s"], 2)
     return seconds

@@ -41,31 +41,31 @@ def list_missing_effects(name: str, step: Step, outcome: StepOutcome, phase: str
     return list(dict.fromkeys(lacks + _find_lacking_evidence(name, step, outcome["seen"], phase)))
 
 
-def _find_lacking_evidence(name: str, step: Step, seen: ObservedState, phase: str) -> list[str]:
+def _find_lacking_evidence(name: str, step: Step, state: ObservedState, phase: str) -> list[str]:
     """Describe the effects of a step that a node's state does not show."""
     if phase == "files":
-        have = seen.get("file_version")
+        have = state.get("file_version")
         return [] if have == step.version else [format_message("lacks/file", have=have, version=step.version)]
-    dead, other = _find_unmet_conditions(name, step, seen)
+    dead, other = _find_unmet_conditions(name, step, state)
     return [format_message("lacks/link", link=number, peer=peer) for number, peer in dead] + other
 
 
 def _find_unmet_conditions(
-    name: str, step: Step, seen: ObservedState
+    name: str, step: Step, state: ObservedState
 ) -> tuple[list[tuple[int, str]], list[Any]]:
     """Return what a step waits for on a node and is not there: links to peers, and what else, in words."""
     wait = step.wait
-    linked = seen.get("connected") or {}
+    linked = state.get("connected") or {}
     dead = []
     for number, pairs in wait.connected.items():
         peers = [two if one == name else one for one, two in pairs if name in (one, two)]
         dead += [(number, peer) for peer in peers if not linked.get(number, {}).get(peer)]
     other = []
-    if seen.get("version") != step.version:
-        other.append(format_message("lacks/version", have=seen.get("version"), version=step.version))
-    if wait.quorate and not seen.get("quorate"):
+    if state.get("version") != step.version:
+        other.append(format_message("lacks/version", have=state.get("version"), version=step.version))
+    if wait.quorate and not state.get("quorate"):
         other.append(format_message("lacks/quorate"))
-    if wait.writable and not seen.get("writable"):
+    if wait.writable and not state.get("writable"):
         other.append(format_message("lacks/writable"))
     return dead, other
 

@@ -14,7 +14,8 @@ import time
 from collections.abc import Iterable, Iterator
 from dataclasses import replace
 
-from pve_corosync.adapters import lookup, master
+from pve_corosync.adapters import lookup
+from pve_corosync.adapters.master import Master
 from pve_corosync.cluster import answers
 from pve_corosync.node import files, stored
 from pve_corosync.watch.state import State
@@ -48,10 +49,10 @@ class WatchStore:
     :param name: the cluster's name.
     """
 
-    def __init__(self, here: master.Master, name: str):
-        self.master = here
+    def __init__(self, master: Master, name: str):
+        self.master = master
         self.name = name
-        self.base = here.state_dir()
+        self.base = master.state_dir()
         self.folder = os.path.join(self.base, lookup.folder_name(name))
 
     @contextlib.contextmanager
@@ -81,13 +82,13 @@ class WatchStore:
         """Pause the watch until a time; a time in the past resumes it."""
         files.write_json(self._path(PAUSE), {"until": until})
 
-    def record_check(self, minions: Iterable[str], due: float | None, asked: float) -> None:
+    def record_check(self, minions: Iterable[str], due: float | None, checked_at: float) -> None:
         """Record a check for the reactor: its lock, when the next routine check is due, and when it queried
         the nodes (it missed any later event).
 
         :param minions: ids that passed the pillar's schema, and so are safe in a file name.
         """
-        row = {"lock": self._path(LOCK), "due": due, "looked": asked}
+        row = {"lock": self._path(LOCK), "due": due, "looked": checked_at}
         for minion in minions:
             lookup.write(os.path.join(self.base, NOTES, f"{minion}.json"), row)
 
@@ -118,7 +119,7 @@ class WatchStore:
         return os.path.join(self.folder, name)
 
 
-def read_watch_data(here: master.Master, name: str, minions: dict[str, str]) -> dict:
+def read_watch_data(master: Master, name: str, minions: dict[str, str]) -> dict:
     """Return the master's data on a cluster's watch: ``{"state", "heard", "minions", "now"}``.
 
     ``state`` is from the last check. ``heard`` has, per node and in epoch seconds, when the reactor
@@ -127,14 +128,14 @@ def read_watch_data(here: master.Master, name: str, minions: dict[str, str]) -> 
 
     :param name: the cluster's name. :param minions: ``{node: minion id}``.
     """
-    notes = os.path.join(here.state_dir(), NOTES)
-    started = here.started()
+    notes = os.path.join(master.state_dir(), NOTES)
+    started = master.started()
     last_beacon = {
         node: max(started, files.changed(os.path.join(notes, f"{minion}.seen")))
         for node, minion in minions.items()
     }
     return {
-        "state": WatchStore(here, name).load(),
+        "state": WatchStore(master, name).load(),
         "heard": last_beacon,
         "minions": minions,
         "now": time.time(),
