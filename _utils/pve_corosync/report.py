@@ -183,7 +183,7 @@ class Report(TypedDict, total=False):
     from_version: int | None
     to_version: int | None
     partitions: list[list[str]]
-    steps: Rows
+    steps: Rows  #: in the report of a check of the watch, a dict with ``links`` and ``way``
     diffs: dict[str, str]
 
     # a run to a layout
@@ -285,7 +285,7 @@ class BriefReport(TypedDict, total=False):
 
 def normalize_report(report: Report) -> Report:
     """Return a copy without None values, and with the keys in the order that ``--out=json`` shows."""
-    values = {key: report.get(key) for key in Report.__annotations__}
+    values = {**dict.fromkeys(Report.__annotations__), **report}  # a later release's keys come last
     return cast(Report, {key: value for key, value in values.items() if value is not None})
 
 

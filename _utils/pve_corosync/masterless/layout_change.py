@@ -96,7 +96,7 @@ def _plan_and_execute(run: NodeRun, findings: list[Finding]) -> Result:
     """
     run.txn = run.jid
     earlier_steps = run.acts
-    plan = run.plan(findings)
+    plan = run.record_plan(findings)
     if not plan:
         run.report_disarmed_ha(run.observed)
         return _end_incomplete(run) if earlier_steps else "refused"

@@ -69,7 +69,7 @@ def attempt(run: LayoutRun, rollback: Rollback, findings: list[Finding]) -> Resu
     """Plan from what was seen last, carry the plan out, and prove the layout; return the result."""
     if list_regained_networks(run.observed.toward(run.request.layout)):
         run.observed = ping.add_pings(run.request, run.backend, run.observed)
-    plan = run.plan(findings)
+    plan = run.record_plan(findings)
     if not plan:
         run.report_disarmed_ha(run.observed)
         return "refused"

@@ -18,6 +18,8 @@ from pve_corosync.run.request import Request
 def plan_request(request: Request, observed: Cluster, findings: Iterable[Finding] = ()) -> Plan:
     """Return the plan that takes a cluster to the requested layout.
 
+    Within a run, call ``LayoutRun.make_plan``: a run on a node overrides it.
+
     :param findings: findings about the nodes' responses; they are added to the plan's own.
     """
     cluster = observed.toward(request.layout, request.skip, request.strategy)

@@ -16,10 +16,13 @@ def test_a_run_returns_its_keys_in_a_fixed_order_and_without_none():
     assert json.dumps(normalize_report(filled)) == json.dumps(expected)
 
 
+def test_a_key_of_a_later_release_is_kept():
+    assert list(normalize_report({"new": 1, "cluster": "a"})) == ["cluster", "new"]
+
+
 @pytest.mark.slow
 def test_mypy_rejects_a_misspelt_key_of_get(tmp_path):
     """The plugin depends on mypy's internals, and after an upgrade it might silently check nothing."""
-    pytest.importorskip("mypy")
     source = tmp_path / "reader.py"
     source.write_text(
         "from typing import TypedDict\n"
