@@ -80,7 +80,7 @@ def decode_cluster(
             error = NodeError(problem) if problem else None
         if error:
             silent.append(name)
-            refusals[name] = NodeError(shorten_error(error.text), error.code)
+            refusals[name] = _to_refusal(error)
             data: dict[str, Any] = identity | {"error": error.text}
             words = {"why": refusals[name].text}
             findings.append(found("node-error", error.code, severity="warning", words=words, **data))
@@ -93,6 +93,14 @@ def decode_cluster(
     if code:
         findings += check_code(minions, nodes, code, skip)
     return Cluster(nodes, tuple(sorted(silent)), refusals), findings
+
+
+def _to_refusal(error: NodeError) -> NodeError:
+    """Reduce an error to its last line. Only that line shows missing code: a traceback may quote anything."""
+    message = shorten_error(error.text)
+    if error.code == "no-code" and salt_errors.classify_error(message) != "unavailable":
+        return NodeError(message)
+    return NodeError(message, error.code)
 
 
 def shorten_error(text: object) -> str:

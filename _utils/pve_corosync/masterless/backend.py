@@ -1,4 +1,4 @@
-"""The ports of a run from one node: its own Salt functions here, the others asked over PVE's ssh.
+"""The backend of a run from one node: its own Salt functions here, the others asked over PVE's ssh.
 
 The same as ``adapters.managed_cluster`` for a run of all nodes (see ``run.apply``). A node never
 writes to another one, so what is asked of a peer here changes nothing: whether its corosync takes a file,

@@ -1,7 +1,7 @@
 """The exit checklist: what is to be seen when a layout is reached, item by item.
 
 An item is a function that yields what is wrong with one node (:func:`each`), or one that must find the same
-value everywhere (:func:`alike`). Items with a ``part`` read what ``corosync.exit_facts`` returned;
+value everywhere (:func:`_alike`). Items with a ``part`` read what ``corosync.exit_facts`` returned;
 :func:`attach` puts it into the facts, and without any of it they are left out.
 """
 

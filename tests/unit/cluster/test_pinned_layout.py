@@ -1,4 +1,4 @@
-"""diagnosis.pinned_layout: which layout highstate holds, by what the last runs noted on the nodes."""
+"""cluster.pinned_layout: which layout highstate holds, by what the last runs noted on the nodes."""
 
 import dataclasses
 

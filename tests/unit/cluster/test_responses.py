@@ -1,4 +1,4 @@
-"""diagnosis.situation: who answers, what is in force, what may be dead, whose locks are there."""
+"""The cluster that the nodes' responses describe: errors, state rows, active layouts and locks."""
 
 import json
 
@@ -6,7 +6,7 @@ import pytest
 from pve_corosync import commands, conf
 from pve_corosync.cluster import state_rows
 from pve_corosync.cluster.active_layout import find_active_layouts
-from pve_corosync.cluster.node import Node
+from pve_corosync.cluster.node import Node, Presence
 from pve_corosync.cluster.responses import decode_cluster, extract_error
 from pve_corosync.cluster.run_locks import describe_held_lock
 from pve_corosync.messages import format_message
@@ -52,6 +52,21 @@ LAYOUT = {
         1: {"network": "vrack", "addresses": {"pve1": "10.66.0.1", "pve2": "10.66.0.2"}},
     },
 }
+
+
+@pytest.mark.parametrize(
+    "error, presence",
+    [
+        ("'corosync.facts' is not available.", Presence.NO_CODE),
+        (
+            "Traceback (most recent call last):\n  storage 'x' is not available\nKeyError: 'a'",
+            Presence.REFUSES,
+        ),
+    ],
+)
+def test_only_the_last_line_of_an_error_shows_that_a_node_lacks_the_code(error, presence):
+    cluster, _findings = decode_cluster({"pve1": "pve1"}, {"pve1": answer(error, 1, False)})
+    assert cluster.presence("pve1") is presence
 
 
 def test_observe_sorts_answers_errors_and_silence():

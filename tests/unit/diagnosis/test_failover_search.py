@@ -1,4 +1,4 @@
-"""diagnosis.failover: which layout brings the quorum back, and without whom; what a typed run says of it."""
+"""failover_search: which layout brings the quorum back, and without whom; what a typed run says of it."""
 
 import pytest
 from pve_corosync.diagnosis import failover_search

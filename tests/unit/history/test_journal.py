@@ -1,4 +1,4 @@
-"""diagnosis.journal: a past run in short, also where it has several phases."""
+"""history.journal: a past run in short, also where it has several phases."""
 
 import pytest
 from pve_corosync.history import journal

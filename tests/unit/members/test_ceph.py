@@ -17,7 +17,7 @@ NODES = ("pve1", "pve2", "pve3")
 
 @pytest.fixture
 def backend(tmp_path, monkeypatch):
-    """Three nodes with Ceph; ``ports.stops`` has (node, OSDs that served, flags) for each reboot."""
+    """Three nodes with Ceph; ``backend.stops`` has (node, OSDs that served, flags) for each reboot."""
     backend = cluster("nominal", dead=(), nodes=NODES)
     backend.ceph = site = CephStandIn(NODES, backend.elapsed, backend.sleep)
     backend.stops = []

@@ -1,4 +1,4 @@
-"""diagnosis.phases: what follows the links, decided from answers."""
+"""plan.phases: what follows the links, decided from answers."""
 
 import pytest
 from pve_corosync.messages import format_message

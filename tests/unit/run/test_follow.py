@@ -19,7 +19,7 @@ PUBLIC = {name: simulation.address("public", number) for number, name in enumera
 
 
 def moved(layout="degraded", **request):
-    """The ports of a phase, after the links and nothing else have moved to a layout."""
+    """The backend of a phase, after the links and nothing else have moved to a layout."""
     backend = cluster(layout, dead=())
     assert run(backend)["retcode"] == 0
     return SimulatedCluster(build_request(load_config(pillar()), layout, **request), backend.sim)

@@ -16,7 +16,7 @@ from tests.support.simulated_cluster import ARMED, NODES, SETTINGS, cluster, pil
 
 
 def failed_over(**how):
-    """The ports of a failback: the vRack is repaired."""
+    """The backend of a failback: the vRack is repaired."""
     return cluster("nominal", dead=(), links={0: "public", 1: "vrack"}, **how)
 
 

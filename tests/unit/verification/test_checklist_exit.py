@@ -1,4 +1,4 @@
-"""diagnosis.checklist: each item beyond corosync, true and broken."""
+"""verification.checklist: each item beyond corosync, true and broken."""
 
 import copy
 

@@ -1,4 +1,4 @@
-"""diagnosis.outcomes: what the outcomes of a step mean."""
+"""verification.step_effects: what the outcomes of a step mean."""
 
 import json
 from dataclasses import replace

@@ -1,4 +1,4 @@
-"""ports.node: a run from a node on its own outlives the terminal that it was started in."""
+"""masterless.backend: a run from a node on its own outlives the terminal that it was started in."""
 
 import io
 import json

@@ -1,4 +1,4 @@
-"""diagnosis.situation: a node with other code takes part in nothing, and one with an older pillar is told."""
+"""cluster.sync_state: a node with other code takes part in nothing, and one with an older pillar is told."""
 
 import collections
 
