@@ -2,6 +2,7 @@
 
 import pytest
 from pve_corosync.diagnosis import verdict
+from pve_corosync.messages import format_message
 from pve_corosync.verification.ha_release import check_ha_released
 
 from tests.support import simulation
@@ -24,11 +25,12 @@ def list_lines(ha, dead=()):
 
 
 @pytest.mark.parametrize(
-    "written, when", [(980, "in about 40 s"), (500, "60 s after the loss"), (None, "60 s after the loss")]
+    "written, key, seconds",
+    [(980, "ha/reset", 40), (500, "ha/reset/untimed", 60), (None, "ha/reset/untimed", 60)],
 )
-def test_a_reset_is_the_first_line_after_the_command(written, when):
+def test_a_reset_is_the_first_line_after_the_command(written, key, seconds):
     first = list_lines({"written": written}, dead=["vrack"])[0]
-    assert "pve1 and pve2 reset themselves" in first and when in first
+    assert first == format_message(key, nodes=NODES, seconds=seconds)
 
 
 def test_no_reset_is_announced_with_quorum_or_without_a_watchdog():
@@ -37,7 +39,7 @@ def test_no_reset_is_announced_with_quorum_or_without_a_watchdog():
 
 def test_a_node_in_maintenance_mode_is_named_with_the_command_that_ends_it():
     text, command = list_lines({"maintenance": ["pve2"]})[:2]
-    assert "pve2 is in HA's maintenance mode" in text
+    assert text == format_message("ha/maintenance", node="pve2")
     assert command == "  salt pve1 ha_manager.maintenance pve2 enable=False"
 
 

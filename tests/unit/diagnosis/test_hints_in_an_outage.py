@@ -3,6 +3,7 @@
 import itertools
 
 import pytest
+from pve_corosync.messages import format_finding, format_message
 
 from tests.support.network_designs import DESIGNS, build_site
 from tests.support.simulation import address
@@ -14,6 +15,8 @@ def list_hints(report):
 
 @pytest.mark.parametrize("pillar", ["generated", "old", "bare"])
 def test_a_node_that_was_skipped_follows_the_others(pillar):
+    values = {"node": "pve1", "primary": address("public", 1), "rows": []}
+    _text, move_name = format_finding("names-differ", "", values)
     with build_site(DESIGNS["guide"], 3, pillar) as site:
         late = site.sim.daemons["pve3"]
         site.sim.harm("pve3", "it is off")
@@ -24,7 +27,7 @@ def test_a_node_that_was_skipped_follows_the_others(pillar):
             late.start(file)
             site.sim.settle()
             hints = list_hints(site.status())
-            assert f"set pve1 to {address('public', 1)} in /etc/hosts on all nodes" in hints
+            assert move_name in hints
             assert not [hint for hint in hints if "10.66.0." in hint or "layouts:avoid-" in hint]
         site.type(site.status()["verdict"]["command"])
         assert site.has_quorum() and set(site.traffic().values()) == {"public"}
@@ -55,10 +58,11 @@ def judge_halves(**faults):
 
 def test_a_silent_member_is_not_off():
     verdict = judge_halves(pve2="the minion is silent", pve4="the minion is silent")
-    assert "Corosync runs on pve2 and pve4" in verdict["text"] and " off" not in verdict["text"]
+    assert format_message("blocked/member", nodes=["pve2", "pve4"]) in verdict["text"]
+    assert " off" not in verdict["text"]
     assert verdict["command"] == "salt -L pve2,pve4 test.ping"
 
 
 def test_only_the_node_that_no_link_reaches_may_be_off():
     verdict = judge_halves(pve2="the minion is silent", pve4="it is off")
-    assert "Look at the console of pve4. If it is off" in verdict["text"]
+    assert format_message("blocked/off", nodes=["pve4"]) in verdict["text"]

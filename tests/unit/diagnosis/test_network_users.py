@@ -5,6 +5,7 @@ import pytest
 from pve_corosync import render as show
 from pve_corosync.diagnosis import status
 from pve_corosync.members.reboot import gather_readiness
+from pve_corosync.messages import format_message
 from pve_corosync.pillar.config import load_config, parse_pillar
 from pve_corosync.pillar_generator import adopt
 from pve_corosync.render.progress_screen import ProgressScreen
@@ -17,6 +18,12 @@ from tests.support import simulation
 from tests.support.simulated_cluster import SimulatedCluster, pillar
 
 NODES = ("pve1", "pve2", "pve3")
+#: the users of the subnet in ``site``: those that no failover can move, and all
+FIXED_USERS = [
+    format_message("user/ceph-storages", storages=["guests"]),
+    format_message("user/storage", storage="nas"),
+]
+USERS = [format_message("user/migration"), format_message("user/replication"), *FIXED_USERS]
 
 
 def site(layout="nominal", dead=(), subnet="10.66.0"):
@@ -39,26 +46,29 @@ def judge(backend, tree):
 
 
 def render(do, report):
-    return " ".join(" ".join(show.format_report({"do": do} | report)).split())
+    """Return a screen as one line."""
+    lines = show.format_report({"do": do} | report)
+    return " ".join(word for line in lines for word in line.removesuffix("\\").split())
 
 
 def test_a_healthy_status_names_what_would_stop():
     report = judge(*site(subnet="192.0.2"))
     assert report["retcode"] == 0
-    users = "migration, replication, Ceph (storage guests) and the storage nas"
-    assert f"A failure of third would stop {users}." in render("status", report)
+    risk = format_message("users-risk/both", network="third", users=USERS, fixed=FIXED_USERS)
+    assert risk in render("status", report)
 
 
 def test_the_outage_names_what_no_failover_moves():
     report = judge(*site(dead={"vrack"}))
     assert "corosync.failover" in report["verdict"]["command"]
-    assert "Ceph (storage guests) and the storage nas use vrack, which is down" in render("status", report)
+    assert format_message("users-down", network="vrack", users=FIXED_USERS) in render("status", report)
 
 
 def test_status_notices_a_network_without_a_link():
     report = judge(*site(dead={"third"}, subnet="192.0.2"))
-    assert report["retcode"] and "third is down" in report["verdict"]["text"]
-    assert "migration" in report["verdict"]["text"]
+    down = format_message("down", network="third", nodes=NODES)
+    assert report["retcode"]
+    assert format_message("unreachable-network/cause", down=down, users=USERS) in report["verdict"]["text"]
     assert report["networks"]["pve1"] == {"vrack": "up", "public": "ready", "third": "DOWN"}
 
 
@@ -69,10 +79,9 @@ def test_a_spare_network_that_is_down_is_shown_and_is_no_outage():
 
 def test_the_preview_of_planned_work_names_what_stays():
     backend, _tree = site("degraded")
-    assert "the storage nas stay on vrack" in render("plan", checks.report_plan(backend.request, backend))
-    assert "the storage nas stay on vrack" in render(
-        "apply", failover.preview_failover(backend.request, backend)
-    )
+    warning = format_message("users-stay", network="vrack", users=FIXED_USERS)
+    assert warning in render("plan", checks.report_plan(backend.request, backend))
+    assert warning in render("apply", failover.preview_failover(backend.request, backend))
 
 
 def test_a_failover_succeeds_and_warns_of_the_storage_that_is_still_down():
@@ -80,28 +89,26 @@ def test_a_failover_succeeds_and_warns_of_the_storage_that_is_still_down():
     screen = ProgressScreen(lambda text: None, lambda: backend.clock)
     report = failover.run_failover(backend.request, backend, screen, "salt-run corosync.failover", by="root")
     assert report["retcode"] == 0
-    assert "the storage nas use vrack, which is down" in render("failover", report)
+    assert format_message("users-down", network="vrack", users=FIXED_USERS) in render("failover", report)
 
 
 def test_ready_names_a_network_that_is_down_and_does_not_refuse_for_it():
     backend, _tree = site(dead={"third"}, subnet="192.0.2")
     answer = gather_readiness(backend.request, backend, backend.gather()[0], ["pve1"])["pve1"]
     (check,) = [check for check in answer.checks if check.subject == "networks"]
-    assert "third is down" in check.text and "the storage nas" in check.text and not check.finding
+    assert check.text == format_message("ready-network-down", network="third", users=USERS)
+    assert not check.finding
 
 
 @pytest.mark.parametrize(
-    ("subnet", "links", "said"),
+    ("subnet", "down", "key", "users"),
     [
-        ("192.0.2", {"0": True, "1": False}, "this stops migration, replication, Ceph"),
-        (
-            "10.66.0",
-            {"0": False, "1": False},
-            "no failover can move Ceph (storage guests) and the storage nas",
-        ),
+        ("192.0.2", ["third"], "watch-backup-dead/used", USERS),
+        ("10.66.0", ["vrack", "third"], "cause/fixed-users", FIXED_USERS),
     ],
 )
-def test_the_watch_names_what_is_down_with_a_link(subnet, links, said):
+def test_the_watch_names_what_is_down_with_a_link(subnet, down, key, users):
+    links = {"0": "vrack" not in down, "1": "third" not in down}
     backend, tree = site(subnet=subnet)
     tree["layouts"]["nominal"]["links"][1] = {"network": "third"}
     for daemon in backend.sim.daemons.values():
@@ -113,7 +120,10 @@ def test_the_watch_names_what_is_down_with_a_link(subnet, links, said):
         dict.fromkeys(NODES, snapshot.DaemonStatus("running", 600, links=dict.fromkeys(NODES, links)))
     )
     decision, _state = watch.decide(seen, config.watch, layouts, "nominal", State(), 1000.0)
-    assert said in decision.why["text"]
+    paths = [f"{network} {pair}" for pair in ("pve1-pve2", "pve1-pve3", "pve2-pve3") for network in down]
+    assert (
+        format_message(key, cause=format_message("cause", links=paths), users=users) in decision.why["text"]
+    )
 
 
 @pytest.mark.parametrize(

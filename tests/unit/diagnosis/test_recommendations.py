@@ -5,9 +5,11 @@ from pve_corosync import render
 from pve_corosync.conf.links import PRECISION
 from pve_corosync.diagnosis import status
 from pve_corosync.findings import advice
+from pve_corosync.messages import format_finding, format_message
 from pve_corosync.pillar.config import load_config, parse_pillar
 from pve_corosync.tools import datacenter
 
+from tests.support import golden
 from tests.support.clusters import as_cluster
 from tests.support.random_outages import Site, play
 from tests.support.rules_world import PUBLIC, VRACK, conf, facts, observed, pillar
@@ -166,17 +168,18 @@ def test_a_test_that_failed_is_the_verdict_until_one_passes():
     verdict = report["verdict"]
     assert (verdict["kind"], verdict["next"]["ok"], report["retcode"]) == ("no-failover", False, 0)
     assert verdict["command"] == "salt-run corosync.probe degraded"
-    assert "nothing arrives from pve1 to pve2 (6 h ago)" in verdict["text"]
-    assert "would not work" in told(*careful(), past=[failed])[0]["verdict"]["text"], (
-        "though its links are up"
-    )
+    move = {"network": "vrack", "networks": ["public"]}
+    failure = format_message("network-fails/failed", why=failed["phases"][0]["summary"], ago="6 h", **move)
+    assert failure in verdict["text"]
+    assert failure in told(*careful(), past=[failed])[0]["verdict"]["text"], "though its links are up"
     failed["phases"][0]["codes"] = ["port-filtered"]
-    assert "it is up" in told(*careful(), past=[failed])[0]["verdict"]["next"]["text"], (
-        "it was repaired since"
-    )
+    forecast = told(*careful(), past=[failed])[0]["verdict"]["next"]["text"]
+    assert format_message("network-fails/up", **move) in forecast, "it was repaired since"
     report = told(past=[run(0.1, phase="probe", result="done"), failed])[0]
     assert report["verdict"]["kind"] == "healthy"
-    assert report["verdict"]["next"]["text"].endswith("a failover to public would work: rehearsed 2 h ago")
+    assert report["verdict"]["next"]["text"].endswith(
+        format_message("network-fails/tested", ago="2 h", **move)
+    )
 
 
 def test_a_link_that_proxmox_wrote_shows_its_latency_once_the_recommendation_is_followed():
@@ -201,11 +204,15 @@ def test_the_screen_has_a_line_for_each_recommendation_the_urgent_first():
         row["package"] = PVE | {"version": "3.1.10-pve1"}
         row["datacenter"] = datacenter.settings("migration: insecure")
     report, found = told(world=world, past=())
-    lines = render.format_report({"do": "status"} | report)
+    width = 2 * render.WIDTH if golden.OTHER else render.WIDTH  # only the real words must fit a line
+    lines = render.format_report({"do": "status"} | report, width)
     tips = lines[next(n for n, line in enumerate(lines) if line.startswith("TIP")) :]
     assert all(line.startswith("TIP ") for line in tips) and len(tips) == len(found) == 6
-    assert tips[0] == "TIP the failover to degraded is not rehearsed: salt-run corosync.probe degraded"
-    assert tips[1] == "TIP add a second link: `1: {network: public}` in corosync:layouts:nominal:links"
+    untested = format_message("ports-untested", layout="degraded")
+    assert tips[0] == f"TIP {untested}: salt-run corosync.probe degraded"
+    _text, add_link = format_finding("link-alone", "", {"layout": "nominal", "network": "public", "link": 1})
+    assert tips[1] == f"TIP {add_link}"
+    assert "`1: {network: public}`" in add_link and "corosync:layouts:nominal:links" in add_link
 
 
 @pytest.mark.parametrize(

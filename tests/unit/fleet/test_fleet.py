@@ -6,6 +6,7 @@ import json
 import pytest
 from pve_corosync import render
 from pve_corosync.fleet import fleet
+from pve_corosync.messages import format_message
 from pve_corosync.node.upgrade import UNDER_WAY
 from pve_corosync.render import tables
 from pve_corosync.watch.state import State
@@ -124,7 +125,9 @@ def test_armed_means_that_a_failover_would_work(fault, watch):
     (row,) = report["clusters"]
     assert (row["watch"]["state"], row["watch"]["armed"], report["retcode"]) == (watch, not fault, 0)
     text = "\n".join(render.format_report({"do": "fleet"} | report))
-    assert ("NO FAILOVER" in text) == ("pve2 has no address" in " ".join(text.split())) == bool(fault)
+    addresses = {"value": "198.51.100.2", "own": ["10.66.0.2", "192.0.2.2"]}
+    cause = format_message("address-absent", link=0, network="public", node="pve2", **addresses)
+    assert ("NO FAILOVER" in text) == (cause in " ".join(text.split())) == bool(fault)
 
 
 def test_armed_is_about_the_layout_of_the_watch():

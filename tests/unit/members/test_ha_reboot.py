@@ -2,6 +2,7 @@
 
 import pytest
 from pve_corosync.members import reboot
+from pve_corosync.messages import format_message
 from pve_corosync.pillar.config import load_config
 from pve_corosync.run.request import build_request
 
@@ -80,27 +81,29 @@ def test_a_guest_that_ha_leaves_where_it_is_ends_the_run(backend):
 def test_a_guest_that_does_not_come_back_is_a_note(backend):
     done = reboot_pve1(backend, lambda: {"staying": {"vm:101": "pve2"}})
     (note,) = done["findings"]
-    assert (done["result"], note["severity"]) == ("done", "info") and "vm:101 stays on pve2" in note["text"]
+    assert (done["result"], note["severity"]) == ("done", "info")
+    assert note["text"] == format_message("reboot-stays", node="pve1", service="vm:101", place="pve2")
 
 
 @pytest.mark.parametrize(
-    "reported, maintenance, named",
+    "reported, maintenance, key",
     [
-        ({"obstacles": {"vm:100": ["hostpci0"]}}, True, "hostpci0"),
-        ({"barred": ["vm:100"]}, False, "may leave vm:100 no other node"),
+        ({"obstacles": {"vm:100": ["hostpci0"]}}, True, "reboot-unmovable"),
+        ({"barred": ["vm:100"]}, False, "reboot-unmovable/rules"),
         ({"barred": ["vm:100"]}, True, None),
         ({"unchecked": ["vm:100"]}, False, None),
     ],
 )
-def test_what_may_keep_a_guest_on_its_node_is_said_before(backend, reported, maintenance, named):
+def test_what_may_keep_a_guest_on_its_node_is_said_before(backend, reported, maintenance, key):
     facts = backend.corosync_ready_facts
     guests = {"100": {"kind": "vm", "name": "web", "runs": True, "onboot": True}}
     ha = {"policy": "migrate", "maintenance": False, "services": {"vm:100": "started"}} | reported
     backend.corosync_ready_facts = lambda name, brief=False: facts(name, brief) | {"guests": guests, "ha": ha}
     done = reboot_pve1(backend, dict, maintenance)
-    if named:
+    if key:
         (refusal,) = done["findings"]
-        assert refusal["code"] == "reboot-unmovable" and named in refusal["text"]
+        assert refusal["code"] == "reboot-unmovable"
+        assert refusal["text"] == format_message(key, node="pve1", guests=["vm:100"], obstacles=["hostpci0"])
         assert "stop" not in refusal["remedy"] and not backend.kept_free
         done = reboot_pve1(backend, dict, maintenance, force=["reboot-unmovable"])
     assert done["result"] == "done"

@@ -6,7 +6,7 @@ from pve_corosync.cluster.answers import checked
 from pve_corosync.diagnosis import status
 from pve_corosync.members import ready
 from pve_corosync.members.ready import RebootFacts
-from pve_corosync.messages import format_message
+from pve_corosync.messages import format_finding, format_message
 from pve_corosync.pillar.config import parse_pillar
 from pve_corosync.verification import checklist
 
@@ -103,10 +103,14 @@ def test_a_node_without_quorum_forbids_no_reboot_of_the_others():
     assert "reboot-quorum" in against(world, name="pve1")
 
 
-@pytest.mark.parametrize("due, case", [(1, None), (2, "behind its schedule"), (None, "not known")])
-def test_a_replica_is_compared_with_its_schedule(due, case):
+@pytest.mark.parametrize("due, variant", [(1, None), (2, "old"), (None, "unknown")])
+def test_a_replica_is_compared_with_its_schedule(due, variant):
     found = against(observed(3), {"jobs": {"101-0": JOB | {"age_s": 5 * 86400.0, "due": due}}})
-    assert case in found["reboot-replication"]["text"] if case else found == {}
+    if variant:
+        text = format_message(f"reboot-replication/{variant}", node="pve2", jobs=["101-0"], age="5 days")
+        assert found["reboot-replication"]["text"] == text
+    else:
+        assert found == {}
 
 
 def test_an_armed_node_that_loses_quorum_resets_itself_and_nobody_can_force_that():
@@ -247,7 +251,12 @@ def test_a_link_that_is_down_is_shown_and_is_no_reason():
 
 def test_a_key_that_no_run_corrects_is_named():
     text = conf(nodes=3).replace("quorum {\n", "system {\n  priority: high\n}\n\nquorum {\n")
-    assert "correct or remove system.priority" in against(observed(3, text))["reboot-start"]["remedy"]
+    item = against(observed(3, text))["reboot-start"]
+    values = item["data"] | {
+        "key": "system.priority",
+        "in_file": format_message("in-cluster-file", version=6),
+    }
+    assert item["remedy"] == format_finding("reboot-start", "key", values)[1]
 
 
 NOT_BACK = {
@@ -256,8 +265,8 @@ NOT_BACK = {
         "disabled",
         "salt pve2 service.enable networking",
     ),
-    "it has no key": ("authkey", None, "mode 0400"),
-    "another key": ("authkey.sha256", "cd" * 32, "copy the key"),
+    "it has no key": ("authkey", None, format_finding("authkey-missing", "", {"node": "pve2"})[1]),
+    "another key": ("authkey.sha256", "cd" * 32, format_finding("authkey-differs", "", {"groups": []})[1]),
     "its name leads to the loopback": ("names.pve2", ["127.0.1.1"], "/etc/hosts"),
     "another host name": ("next_boot.name", "debian", "hostnamectl set-hostname pve2"),
     "an address that is gone": (
@@ -290,7 +299,8 @@ def test_what_a_node_does_not_report_of_its_next_boot_is_not_known():
     world = observed(3)
     del world["nodes"]["pve2"]["next_boot"]
     item = against(world)["reboot-unread"]
-    assert item["text"].startswith("not known") and "networking" in item["text"] and item["forceable"]
+    parts = ["corosync", "pve-cluster", "networking", "/etc/hostname", "/etc/network/interfaces"]
+    assert item["text"] == format_message("start-unread", node="pve2", parts=parts) and item["forceable"]
     (row,) = checklist.checklist(as_cluster(world, layout(nodes=3)), ["next start"])
     assert row["ok"], "an earlier release reports none of it"
 

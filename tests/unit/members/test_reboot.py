@@ -4,7 +4,7 @@ import pytest
 from pve_corosync import commands
 from pve_corosync.api.errors import RunError
 from pve_corosync.members import reboot as reboots
-from pve_corosync.messages import format_message
+from pve_corosync.messages import format_finding, format_message
 from pve_corosync.pillar.config import load_config
 from pve_corosync.run.request import build_request
 
@@ -92,8 +92,10 @@ def test_the_command_to_repeat_has_all_arguments_on_the_screen_and_in_the_journa
     backend.boots_for = 1e6
     with commands.for_cluster(None, line=typed):
         report = reboot(with_ha(backend), "pve1", force=["reboot-quorum"], maintenance=True)
+    _text, remedy = format_finding("reboot-failed", "", {"error": "", "again": typed})
+    assert remedy.endswith(typed)
     for item in (report["findings"][0], backend.notes[-1]["findings"][0]):
-        assert (item["code"], item["remedy"]) == ("reboot-failed", f"correct it, then repeat: {typed}")
+        assert (item["code"], item["remedy"]) == ("reboot-failed", remedy)
 
 
 def test_the_same_command_goes_on_where_it_was_interrupted(backend):

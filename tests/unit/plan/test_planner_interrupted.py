@@ -321,7 +321,7 @@ def test_nobody_publishes_for_ever_to_a_stopped_node():
     again = plan_to(goal, sim, force=["corosync-stopped"])
     assert again.steps == [] and not again.complete
     (item,) = [item for item in again.findings if item["code"] == "cluster-file-behind"]
-    assert "on pve3: salt-call --local corosync.apply" in item["remedy"]
+    assert "pve3: salt-call --local corosync.apply rejoin=True" in item["remedy"]
 
 
 def test_who_takes_no_part_is_cut_off_by_force_only():

@@ -1,8 +1,9 @@
 """render: what an operator reads."""
 
 import pytest
-from pve_corosync import commands, render
+from pve_corosync import commands, render, timespec
 from pve_corosync.findings import finding, found, refusal
+from pve_corosync.messages import format_message
 from pve_corosync.pillar.config import WatchPolicy
 from pve_corosync.render import progress, tables
 from pve_corosync.watch import summary
@@ -249,10 +250,12 @@ def test_the_watch_shows_what_it_did_last_and_whether_it_has_looked_at_all():
     state = State(said=said, last={"do": "failover", "layout": "degraded", "ok": True, "time": 5.0})
     screen = render.format_report(report | {"watch": summary.build_watch_status(policy, state, 9.0)})
     assert any(line.startswith("last move: failover to degraded, done ") for line in screen), screen
-    assert "last check: 2 s ago: all is well" in screen
+    last_check = format_message("watch/last", ago="2 s", why="all is well", remedy="")
+    assert f"last check: {last_check}" in screen
     assert "no check yet" not in " ".join(screen)
     paused = summary.build_watch_status(policy, State(said=said, paused_until=600.0), 9.0)
-    assert paused["text"].startswith("paused until ") and not paused["last_check"]
+    assert paused["text"] == format_message("watch/paused", time=timespec.format_short(600.0, 9.0))
+    assert not paused["last_check"]
     off = summary.build_watch_status(None, State(), 9.0)
     assert render.format_report(report | {"summary": off["text"], "watch": off}) == [f"prod: {off['text']}"]
 

@@ -243,9 +243,15 @@ def test_a_test_run_lists_every_phase():
     report = failover.preview_failover(backend.request, backend)
     assert [*report["changes"]["later"]] == PHASES and backend.notes == []
     shown = " ".join(" ".join(render.format_report(report)).split())
-    for text in ("/etc/hosts to public", "restart pve-cluster on pve1, pve2", "migration in datacenter.cfg"):
-        assert text in shown
-    for text in ("renew on pve1,", "keep on pve2", "pveproxy on pve1, pve2", "run job 100-0"):
+    for text in (
+        format_message("forecast/hosts", network="public", nodes=NODES),
+        format_message("forecast/restart", nodes=NODES),
+        format_message("forecast/datacenter"),
+        format_message("forecast/renew", nodes=["pve1"]),
+        format_message("forecast/keep", nodes=["pve2"]),
+        format_message("forecast/reload", nodes=NODES),
+        format_message("forecast/jobs", jobs=["100-0"]),
+    ):
         assert text in shown
 
 

@@ -2,6 +2,7 @@
 
 import pytest
 from pve_corosync.history import journal
+from pve_corosync.messages import format_message
 from pve_corosync.pillar.config import load_config
 from pve_corosync.run import rehearsal
 from pve_corosync.run.request import build_request
@@ -140,7 +141,7 @@ def test_the_first_rehearsal_that_fails_is_the_last():
         site.backend.no_ssh.add("pve2")
         report = probe_failovers(site.backend)
         assert (report["retcode"], report["layouts"]) == (1, ["avoid-private-via-public"])
-        assert report["next"][-1] == "not rehearsed yet: avoid-public-via-private"
+        assert report["next"][-1] == format_message("not-rehearsed", layouts=["avoid-public-via-private"])
         assert not site.backend.rehearsed["pve1"]["ok"]
 
 
@@ -150,7 +151,7 @@ def test_a_cluster_without_any_failover_does_not_pass():
             del node["addresses"]["public"]
         report = probe_failovers(site.backend)
         assert (report["retcode"], report["layouts"]) == (1, ["nominal"])
-        assert "if private fails" in report["summary"]
+        assert format_message("network-fails/none", network="private") in report["summary"]
 
 
 def test_after_a_failover_the_failback_is_tested():

@@ -4,6 +4,7 @@ import pytest
 from pve_corosync import render
 from pve_corosync.diagnosis import verdict
 from pve_corosync.history import journal
+from pve_corosync.messages import format_finding, format_message
 from pve_corosync.render.progress_screen import ProgressScreen
 from pve_corosync.run import checks, failover
 from pve_corosync.verification import checklist, repairs
@@ -45,9 +46,12 @@ def ha(lrm="active", fencing="armed"):
 
 
 NO_ADDRESS = {"set": {}, "networks": {}, "problems": [{"code": "datacenter-network-none", "text": "none"}]}
+CORRECT_INTERFACES = format_finding(
+    "start-address", "", {"node": "pve2", "file": "/etc/network/interfaces", "addresses": []}
+)[1]
 BY_HAND = [
     ("next start", disable_unit, "salt pve2 service.enable corosync"),
-    ("next start", lose_addresses, "on pve2: correct"),
+    ("next start", lose_addresses, CORRECT_INTERFACES),
     ("HA", report_on_pve2(ha=ha(lrm="inactive")), "salt pve2 service.start pve-ha-lrm"),
     ("HA", report_on_pve2(ha=ha(fencing="disarmed")), "salt pve1 ha_manager.arm"),
     ("migration network", report_on_pve2(migration=NO_ADDRESS), "datacenter.cfg"),
@@ -98,5 +102,8 @@ def test_status_names_no_run_for_a_check_that_no_run_repairs():
     daemon = backend.sim.daemons["pve2"]
     daemon.hosts = daemon.hosts | {"pve2": "127.0.1.1"}
     told = verdict.of_request(backend.request, backend.gather()[0])
-    assert (told["kind"], told["command"]) == ("wrong", "") and "no run can repair" in told["text"]
-    assert told["also"] == ["on pve2: set pve2 to 10.66.0.2 in /etc/hosts"]
+    assert (told["kind"], told["command"]) == ("wrong", "")
+    values = {"node": "pve2", "viewer": "pve2", "value": "127.0.1.1", "primary": "10.66.0.2"}
+    cause, remedy = format_finding("name-loopback", "", values)
+    assert format_message("check-by-hand", item="next start", seen=f"pve2: {cause}") in told["text"]
+    assert told["also"] == [remedy]
