@@ -40,7 +40,7 @@ from pve_corosync.masterless.minion import LocalMinion
 from pve_corosync.masterless.node_run import NodeRun
 from pve_corosync.masterless.status import build_status, observe_cluster
 from pve_corosync.node.runs import Txns
-from pve_corosync.pillar import schema
+from pve_corosync.pillar import reader
 from pve_corosync.report import Report
 from salt.exceptions import CommandExecutionError, SaltInvocationError
 
@@ -233,7 +233,7 @@ def apply(
             report = apply_on_node(HighstateRun(request, local, home, **options))
         else:
             report = apply_on_node(NodeRun(request, local, rejoin=rejoin, **options))
-    except (RunError, schema.LayoutError) as exc:
+    except (RunError, reader.LayoutError) as exc:
         report = {
             "findings": minion.explain_refusal(exc.findings),
             "result": "refused",

@@ -21,7 +21,7 @@ from pve_corosync.api.arguments import Path
 from pve_corosync.fleet import metrics as metrics_of
 from pve_corosync.masterless.minion import LocalMinion
 from pve_corosync.node import files, runs
-from pve_corosync.pillar import schema
+from pve_corosync.pillar import reader
 from pve_corosync.pillar.config import load_config
 from salt.exceptions import CommandExecutionError
 
@@ -64,7 +64,7 @@ def metrics(path: Path | None = None) -> str:
         wanted = config.default_layout
         if config.watch:
             watch = {"armed": bool(config.watch.failover), "looked": runs.watch_looked()}
-    except schema.LayoutError:
+    except reader.LayoutError:
         known = {}  # corosync.status reports a wrong pillar; here its layouts are missing
     text = metrics_of.text(
         __salt__["corosync.facts"](),

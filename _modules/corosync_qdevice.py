@@ -25,7 +25,7 @@ from pve_corosync.adapters import salt_module as shell
 from pve_corosync.adapters.salt_module import public
 from pve_corosync.api.arguments import Line, Name, Text
 from pve_corosync.api.public_function import internal
-from pve_corosync.node import children, files
+from pve_corosync.node import files, subprocesses
 from pve_corosync.node.systemd_timer import QDEVICE_UNIT
 from pve_corosync.tools import qdevice
 from salt.exceptions import CommandExecutionError, SaltInvocationError
@@ -70,7 +70,7 @@ def device() -> dict:
         salt 'pve*' corosync.device
     """
     store = f"sql:{files.path(STORE)}"
-    results = children.run_all(
+    results = subprocesses.run_all(
         {
             "active": ["systemctl", "is-active", "--quiet", QDEVICE_UNIT],
             "enabled": ["systemctl", "is-enabled", "--quiet", QDEVICE_UNIT],
@@ -81,7 +81,7 @@ def device() -> dict:
     )
     texts = {key: row.out if row.rc == 0 else "" for key, row in results.items()}
     return {
-        "installed": bool(shutil.which(TOOL, path=children.environment()["PATH"])),
+        "installed": bool(shutil.which(TOOL, path=subprocesses.environment()["PATH"])),
         "active": results["active"].rc == 0,
         "enabled": results["enabled"].rc == 0,
         "authority": qdevice.extract_certificate(texts["authority"]),
@@ -141,7 +141,7 @@ def device_start() -> dict:
 
     Returns the same as ``corosync.device``.
     """
-    children.run(["systemctl", "reset-failed", QDEVICE_UNIT])
+    subprocesses.run(["systemctl", "reset-failed", QDEVICE_UNIT])
     for verb in ("enable", "restart"):
         shell.run(["systemctl", verb, QDEVICE_UNIT], SLOW_TIMEOUT_S)
     return device()
@@ -156,7 +156,7 @@ def device_stop() -> dict:
     """
     if device()["installed"]:
         shell.run(["systemctl", "disable", "--now", QDEVICE_UNIT], SLOW_TIMEOUT_S)
-        children.run(["systemctl", "reset-failed", QDEVICE_UNIT])
+        subprocesses.run(["systemctl", "reset-failed", QDEVICE_UNIT])
     return device()
 
 
@@ -169,7 +169,7 @@ def device_forget() -> dict:
     if device()["active"]:
         raise CommandExecutionError("corosync-qdevice runs: first corosync.device_stop")
     shutil.rmtree(files.path(os.path.dirname(FOLDER)), ignore_errors=True)
-    children.run([sys.executable or "python3", "-I", "-S", "-c", _UNREGISTER])
+    subprocesses.run([sys.executable or "python3", "-I", "-S", "-c", _UNREGISTER])
     return device()
 
 

@@ -19,8 +19,8 @@ from pve_corosync.adapters import salt_caller, salt_master, terminal
 from pve_corosync.adapters.salt_master import public
 from pve_corosync.api.arguments import Count, Data, Flag, Names, one_of
 from pve_corosync.api.errors import refuse_unknown
-from pve_corosync.fleet import many as orchestrations
 from pve_corosync.fleet import overview
+from pve_corosync.fleet import parallel_runs as orchestrations
 from pve_corosync.report import Report
 from pve_corosync.run.run import at_work
 

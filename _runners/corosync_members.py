@@ -20,8 +20,8 @@ from pve_corosync.members import device as device_run
 from pve_corosync.members import reboot as reboot_run
 from pve_corosync.members import rebuild as rebuild_run
 from pve_corosync.members import remove as remove_run
+from pve_corosync.plan.request import build_request
 from pve_corosync.report import Report
-from pve_corosync.run.request import build_request
 
 if TYPE_CHECKING:
     from pve_corosync.adapters.salt_globals import __context__

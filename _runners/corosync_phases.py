@@ -19,7 +19,7 @@ from pve_corosync.adapters import managed_cluster, salt_master
 from pve_corosync.adapters.salt_master import public
 from pve_corosync.api.arguments import Flag, Name, SomeNames, up_to
 from pve_corosync.report import Report
-from pve_corosync.run import follow, rehearsal
+from pve_corosync.run import followup_phases, rehearsal
 
 __virtualname__ = "corosync"
 
@@ -134,7 +134,7 @@ def move_primary(
         salt-run corosync.move_primary degraded
     """
     how = {"test": test, "services": services}
-    return _run(follow.move_primary, progress, layout, skip, force, cluster, **how)
+    return _run(followup_phases.move_primary, progress, layout, skip, force, cluster, **how)
 
 
 @public
@@ -183,7 +183,7 @@ def update_certs(
 
         salt-run corosync.update_certs degraded
     """
-    return _run(follow.update_certs, progress, layout, skip, force, cluster, force=renew)
+    return _run(followup_phases.update_certs, progress, layout, skip, force, cluster, force=renew)
 
 
 @public
@@ -229,7 +229,7 @@ def reload_services(
 
         salt-run corosync.reload_services
     """
-    return _run(follow.reload_services, progress, layout, skip, force, cluster, always=always)
+    return _run(followup_phases.reload_services, progress, layout, skip, force, cluster, always=always)
 
 
 @public
@@ -277,7 +277,7 @@ def replicate(
 
         salt-run corosync.replicate degraded
     """
-    return _run(follow.replicate, progress, layout, skip, force, cluster, timeout=timeout)
+    return _run(followup_phases.replicate, progress, layout, skip, force, cluster, timeout=timeout)
 
 
 def _run(work: Callable[..., Report], progress: bool, *wanted: Any, **how: Any) -> Report:

@@ -39,7 +39,7 @@ from pve_corosync.adapters import salt_caller, terminal
 from pve_corosync.adapters.salt_module import state
 from pve_corosync.api.arguments import Data, Line, Name, one_of
 from pve_corosync.plan import phases
-from pve_corosync.render import states
+from pve_corosync.render import state_comments
 from pve_corosync.report import BriefReport
 from salt.exceptions import CommandExecutionError
 
@@ -133,13 +133,13 @@ def phase(
     elif shows:
         if shows == phases.PHASES["apply"]:
             __context__[FAILOVER] = _report(function, orchestration, _of_pillar(orchestration) | given)
-        ret = states.build_phase_result(__context__.get(FAILOVER), shows)
+        ret = state_comments.build_phase_result(__context__.get(FAILOVER), shows)
     elif __opts__["test"] and __context__.get(OPEN):
-        return {"result": None, "comment": states.NOT_PLANNED_YET}
+        return {"result": None, "comment": state_comments.NOT_PLANNED_YET}
     elif __opts__["test"] and function not in (*DRY, *ASKS):
-        return {"comment": states.NOT_CHECKED}
+        return {"comment": state_comments.NOT_CHECKED}
     else:
-        ret = states.build_function_result(_report(function, orchestration, given), function)
+        ret = state_comments.build_function_result(_report(function, orchestration, given), function)
     if ret["result"] is None:
         __context__[OPEN] = True
     if ret["result"] is False:
@@ -155,14 +155,14 @@ def _carry_out(title: str, function: str, orchestration: str, arguments: dict) -
         __context__[SHARED] = {}
         __context__[FAILOVER] = {}
     if blocked := _find_blocked_phase(title):
-        return states.build_skipped_result(blocked)
+        return state_comments.build_skipped_result(blocked)
     if not (__opts__["test"] and __context__[FAILOVER]):
         more = {"phase": title, "shared": __context__[SHARED]}
         report = _report(function, orchestration, arguments, **more)
         if not report.get("phases"):  # refused before it began
-            return states.build_function_result(report, title)
+            return state_comments.build_function_result(report, title)
         __context__[FAILOVER] = report
-    return states.build_phase_result(__context__[FAILOVER], title)
+    return state_comments.build_phase_result(__context__[FAILOVER], title)
 
 
 def _find_blocked_phase(title: str) -> str:
@@ -209,7 +209,7 @@ def _report(function: str, orchestration: str, arguments: dict, **more: object) 
         keys = ", ".join(map(repr, unknown))
         allowed = ", ".join(ours)
         text = f"orch.{orchestration} knows no pillar key {keys}; allowed: {allowed}. Nothing was done"
-        return {"retcode": 1, "result": "refused", "report": states.wrap_comment(text)}
+        return {"retcode": 1, "result": "refused", "report": state_comments.wrap_comment(text)}
     run = _run(orchestration, given, test)
     call = arguments | {"brief": True, "__run": run | more}
     if test and function in DRY:
@@ -256,7 +256,7 @@ def _called(function: str, call: dict) -> BriefReport:
             raise CommandExecutionError("the master lacks the runner corosync\n  salt-run saltutil.sync_all")
         return runners[name](**call)
     except CommandExecutionError as exc:
-        return {"retcode": 1, "result": "failed", "report": states.wrap_comment(str(exc))}
+        return {"retcode": 1, "result": "failed", "report": state_comments.wrap_comment(str(exc))}
 
 
 def _master() -> dict:

@@ -12,7 +12,7 @@ import json
 from typing import TYPE_CHECKING, Any
 
 import salt.client.ssh
-from pve_corosync.pillar import schema
+from pve_corosync.pillar import reader
 
 if TYPE_CHECKING:
     from pve_corosync.adapters.salt_globals import __context__, __opts__, __pillar__, __salt__
@@ -94,7 +94,7 @@ def apply(layout: Any = None, **more: Any) -> dict:
 
 def _asked(function: str, **given: Any) -> dict:
     """Call a function of the execution module on the node, and return what ``salt-call`` printed there."""
-    pillar = schema.plain(__pillar__.get("corosync"))
+    pillar = reader.plain(__pillar__.get("corosync"))
     if pillar is not None:
         given["pillar"] = pillar
     words = [f"{key}={json.dumps(value)}" for key, value in given.items() if value is not None]

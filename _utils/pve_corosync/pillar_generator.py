@@ -13,16 +13,16 @@ from pve_corosync import addresses as ip
 from pve_corosync.api import exit_codes
 from pve_corosync.api.errors import RunError
 from pve_corosync.cluster import reach
-from pve_corosync.cluster.answers import FACTS, checked
 from pve_corosync.cluster.cluster import Cluster, components
 from pve_corosync.cluster.node import Node
+from pve_corosync.cluster.response_schemas import FACTS, checked
 from pve_corosync.cluster.responses import shorten_error
 from pve_corosync.cluster.topology import Topology
 from pve_corosync.commands import FAILOVER
 from pve_corosync.conf.links import PRECISION
 from pve_corosync.findings import Finding, errors, found
 from pve_corosync.messages import format_message
-from pve_corosync.pillar import link_options, schema
+from pve_corosync.pillar import link_options, reader
 from pve_corosync.pillar.config import load_config
 from pve_corosync.pillar.layout import Link
 from pve_corosync.pillar.validation import NETWORK_NAME
@@ -48,7 +48,7 @@ def adopt(answers: dict, target: str) -> tuple[dict, list[str]]:
 
     :param answers: ``{minion id: what corosync.facts returned there, or an error's text}``.
     :raises RunError: what is in the way, all at once.
-    :raises schema.LayoutError: what is in force breaks the schema.
+    :raises reader.LayoutError: what is in force breaks the schema.
     """
     nodes, wrong = _read(answers)
     if not nodes:
@@ -63,8 +63,8 @@ def adopt(answers: dict, target: str) -> tuple[dict, list[str]]:
     notes: list[str] = []
     try:
         exported = export(cluster, notes)
-    except schema.LayoutError as exc:
-        raise schema.LayoutError([_of_the_file(item, cluster) for item in exc.findings]) from exc
+    except reader.LayoutError as exc:
+        raise reader.LayoutError([_of_the_file(item, cluster) for item in exc.findings]) from exc
     words = {"cluster": exported["cluster_name"], "layout": exported["layout"]}
     silent = [node for node in exported["nodes"] if node not in cluster.answered]
     if silent:
@@ -240,11 +240,11 @@ def export(cluster: Cluster, notes: list[str] | None = None) -> dict:
     :param notes: takes a text for each thing that the pillar does not express: options in force, addresses.
     :returns: the pillar, plain types, valid: nominal has the links and options now in force, and the primary
         network is the one of the names' addresses, so that a plan on it is empty, or does what is left.
-    :raises schema.LayoutError: no copy of corosync.conf parses, or what is in force breaks the
+    :raises reader.LayoutError: no copy of corosync.conf parses, or what is in force breaks the
         schema; with every problem.
     """
     if not cluster.view:
-        raise schema.LayoutError([found("conf-none", "adopt")])
+        raise reader.LayoutError([found("conf-none", "adopt")])
     pillar = _Export(cluster, [] if notes is None else notes).pillar()
     load_config(pillar)
     return pillar

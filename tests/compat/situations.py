@@ -411,7 +411,7 @@ def played(folder, patch, runners, names):
     """Return what the runner and the nodes say on the way of a failover."""
     from pve_corosync.adapters import master, salt_master
     from pve_corosync.api import settings
-    from pve_corosync.fleet import many
+    from pve_corosync.fleet import parallel_runs
     from pve_corosync.node import files
 
     got, cluster, fired = Got(NODES), Cluster(folder), []
@@ -440,7 +440,7 @@ def played(folder, patch, runners, names):
         )
 
     patch.setattr(salt_master, "of", of)
-    patch.setattr(many, "command", lambda *_words: ["true"])
+    patch.setattr(parallel_runs, "command", lambda *_words: ["true"])
     patch.setattr(settings, "FACTS_S", patient(10))
     for name, (function, given) in PLAYED.items():
         runner = next(runner for runner in runners if hasattr(runner, function))

@@ -1,8 +1,9 @@
-"""Contract of ``conf.start``: real daemons do not start with what it names, and do with everything else."""
+"""Contract of ``conf.startup_settings``: real daemons do not start with what it names, and do with everything
+else."""
 
 import pytest
 from contract_nodes import Cluster, reload_fails, wait_for
-from pve_corosync.conf import start
+from pve_corosync.conf import startup_settings
 
 DEVICE = "  device {\n    model: net\n    votes: 1\n    net {\n      host: 192.0.2.7\n    }\n  }\n"
 NO_VOTES = DEVICE.replace("    votes: 1\n", "")
@@ -52,7 +53,8 @@ def nodes(tmp_path_factory):
 
 
 def starts(cluster, edits):
-    """Tell whether Corosync starts with a file that ``corosync -t`` accepts, and what ``conf.start`` says."""
+    """Tell whether Corosync starts with a file that ``corosync -t`` accepts, and what
+    ``conf.startup_settings`` says."""
     text, node = cluster.conf(), cluster.nodes[0]
     for old, new in edits:
         assert old in text
@@ -69,7 +71,7 @@ def starts(cluster, edits):
             "corosync runs, or has ended",
         )
         assert runs
-        return node.ended("corosync") is None, start.find_obstacles(text)
+        return node.ended("corosync") is None, startup_settings.find_obstacles(text)
     finally:
         node.stop("corosync")
 

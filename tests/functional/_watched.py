@@ -6,7 +6,7 @@ import types
 
 from pve_corosync.adapters import managed_cluster, master, salt_master
 from pve_corosync.pillar.config import load_config
-from pve_corosync.run.request import build_request
+from pve_corosync.plan.request import build_request
 from pve_corosync.tools import datacenter
 from pve_corosync.watch import check, store
 

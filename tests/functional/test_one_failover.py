@@ -12,9 +12,9 @@ from _pve_world import REPO
 from _watched import World, plain_pillar
 from pve_corosync import render
 from pve_corosync.adapters import base, managed_cluster, master_backend
-from pve_corosync.fleet import many
+from pve_corosync.fleet import parallel_runs
 from pve_corosync.plan import phases
-from pve_corosync.render import states, tables
+from pve_corosync.render import state_comments, tables
 
 from _runners import corosync, corosync_watch
 from tests.support import simulation
@@ -114,7 +114,7 @@ def the_watch(world, given):
 
 
 def one_of_many(world, given):
-    words = many.command("/etc/salt/master", "failover", given | {"cluster": "prod"})
+    words = parallel_runs.command("/etc/salt/master", "failover", given | {"cluster": "prod"})
     call = json.loads(words[-1])
     assert call["fun"] == "corosync.failover"
     return the_operator(world, call["given"])
@@ -180,7 +180,7 @@ def cut(folder):
         patch.setattr(managed_cluster, "time", clock)
         patch.setattr(master_backend, "time", clock)
         patch.setattr(managed_cluster.ManagedCluster, "sleep", staticmethod(clock.sleep))
-        patch.setattr(states, "COMMENT_WIDTH", tables.WIDTH)
+        patch.setattr(state_comments, "COMMENT_WIDTH", tables.WIDTH)
         for runner in (corosync, corosync_watch):
             patch.setattr(runner, "__context__", {}, raising=False)
             patch.setattr(runner, "__opts__", {}, raising=False)

@@ -9,7 +9,7 @@ import pytest
 import salt.config
 from _pve_world import REPO
 from pve_corosync.adapters import salt_master, salt_pillar
-from pve_corosync.fleet import many
+from pve_corosync.fleet import parallel_runs
 
 OWN = """
 include: [orch.failover]
@@ -144,7 +144,7 @@ def test_time_and_reason_of_an_orchestration_reach_its_first_phase_as_typed(mast
 def test_one_of_many_clusters_is_a_process_that_prints_its_report(master):
     """It knows who typed the command of all, and is one that can be typed itself."""
     given = {"cluster": "123", "why": "it's # 7"}
-    words = many.command(str(master.parent / "master"), "failover", given)
+    words = parallel_runs.command(str(master.parent / "master"), "failover", given)
     environment = os.environ | {"PYTHONPATH": str(REPO / "_utils")}
     done = subprocess.run(words, capture_output=True, text=True, timeout=120, check=False, env=environment)
     report = json.loads(done.stdout)

@@ -8,7 +8,7 @@ import pytest
 from _pve_world import REPO, put
 from _watched import World
 from pve_corosync.adapters import cluster_store
-from pve_corosync.node import data_network, files, last_pillar, services, stored
+from pve_corosync.node import data_network, files, last_pillar, services, stored_records
 from salt.exceptions import CommandExecutionError
 
 from _runners import corosync, corosync_watch
@@ -68,7 +68,7 @@ def test_metrics_go_on_beside_a_damaged_rehearsal(pair):
 def test_the_log_names_a_damaged_file_and_its_backup(tmp_path, caplog, data):
     path = tmp_path / "note.json"
     path.write_bytes(data)
-    assert stored.read(str(path), {"time!": stored.answers.number}) is None
+    assert stored_records.read(str(path), {"time!": stored_records.answers.number}) is None
     (backup,) = tmp_path.glob("note.json.damaged-*")
     assert backup.read_bytes() == path.read_bytes() == data and str(backup) in caplog.text
 
@@ -124,4 +124,4 @@ def test_a_damaged_note_of_a_node_counts_as_missing_and_is_kept(tmp_path, monkey
     monkeypatch.setattr(files, "root", lambda: str(tmp_path))
     files.write_json(files.path(name), [1])
     assert not read()
-    assert [row["path"] for row in stored.find_damaged(str(tmp_path))] == [files.path(name)]
+    assert [row["path"] for row in stored_records.find_damaged(str(tmp_path))] == [files.path(name)]

@@ -13,7 +13,7 @@ import pytest
 from _watched import POLICY, World
 from pve_corosync.adapters import base, managed_cluster, master
 from pve_corosync.pillar.config import load_config
-from pve_corosync.run.request import build_request
+from pve_corosync.plan.request import build_request
 
 from _runners import corosync_watch as runner
 from tests.support import random_outages

@@ -5,7 +5,7 @@ import time
 
 import pytest
 from phases import run
-from pve_corosync.node import children
+from pve_corosync.node import subprocesses
 
 from lab import ceph
 from lab.cluster import Lab, wait_for
@@ -70,7 +70,7 @@ class RealCeph:
 
     def run_all(self, commands):
         start = self.lab.command("pve2", ["timeout", "60", "ceph", "--format", "json"])
-        return children.run_all({key: [*start, *words] for key, words in commands.items()}, 20)
+        return subprocesses.run_all({key: [*start, *words] for key, words in commands.items()}, 20)
 
 
 def test_real_ceph_keeps_the_contract_of_the_stand_in(site):

@@ -7,7 +7,7 @@ runs on the stand-in in CI, and on real Ceph at night (tests/lab/test_ceph.py).
 import json
 from datetime import datetime, timezone
 
-from pve_corosync.node.children import Result
+from pve_corosync.node.subprocesses import Result
 from pve_corosync.tools import ceph
 
 #: seconds until the answers follow a daemon that stopped or started: the slowest that were measured.

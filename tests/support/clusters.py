@@ -8,7 +8,7 @@ from pve_corosync.cluster.responses import decode_error
 from pve_corosync.pillar.config import load_config
 from pve_corosync.pillar.layout import Layout, Link, Member
 from pve_corosync.plan import planner
-from pve_corosync.rules import every
+from pve_corosync.rules import all_rules
 
 from tests.support import simulation
 
@@ -55,7 +55,7 @@ def with_link(layout, number, **changes):
 
 def check(observed, layout, force=(), **how):
     """What the rules find on the way to a layout; ``how`` is for ``Cluster.toward``."""
-    return every.check(as_cluster(observed, layout, **how), force)
+    return all_rules.check(as_cluster(observed, layout, **how), force)
 
 
 def plan_to(layout, observed, skip=(), strategy="live", **how):

@@ -5,7 +5,7 @@ import base64
 from pve_corosync import conf
 from pve_corosync.members.device import device as set_up
 from pve_corosync.pillar.config import load_config
-from pve_corosync.run.request import build_request
+from pve_corosync.plan.request import build_request
 
 from tests.support import simulation
 from tests.support.clusters import as_cluster

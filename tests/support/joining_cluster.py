@@ -6,7 +6,7 @@ from pve_corosync import conf
 from pve_corosync.members import rebuild as rebuilds
 from pve_corosync.pillar.config import load_config
 from pve_corosync.plan.plan import Step
-from pve_corosync.run.request import build_request
+from pve_corosync.plan.request import build_request
 
 from tests.support import pve_form
 from tests.support.simulated_cluster import SimulatedCluster, member, pillar

@@ -2,7 +2,7 @@
 
 from pve_corosync.members.remove import remove as remove_node
 from pve_corosync.pillar.config import load_config
-from pve_corosync.run.request import build_request
+from pve_corosync.plan.request import build_request
 
 from tests.support.simulated_cluster import cluster, pillar
 

@@ -11,9 +11,9 @@ from pve_corosync.diagnosis import status, verdict
 from pve_corosync.highstate.enforced_layout import select_enforced_layout
 from pve_corosync.masterless import local_step, node_request
 from pve_corosync.pillar.config import load_config, parse_pillar
+from pve_corosync.plan.request import build_request
 from pve_corosync.render.progress_screen import ProgressScreen
 from pve_corosync.run import failover, ping
-from pve_corosync.run.request import build_request
 
 from tests.support import simulation
 from tests.support.simulated_cluster import SimulatedCluster, run

@@ -17,7 +17,7 @@ from pve_corosync.diagnosis import status, verdict
 from pve_corosync.masterless import local_step as share
 from pve_corosync.masterless import node_request
 from pve_corosync.pillar.config import load_config, parse_pillar
-from pve_corosync.run.request import build_request
+from pve_corosync.plan.request import build_request
 
 from tests.support import simulation
 from tests.support.clusters import as_cluster

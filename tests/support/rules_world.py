@@ -5,7 +5,7 @@ import dataclasses
 import hashlib
 
 from pve_corosync import conf as corosync_conf
-from pve_corosync.pillar import schema
+from pve_corosync.pillar import reader
 from pve_corosync.pillar.config import load_config
 
 from tests.support import pve_form
@@ -148,4 +148,4 @@ def codes(findings, severity=None):
 
 def problems(given):
     """Every problem of a pillar at once, warnings too."""
-    return schema.check(schema.plain(given))[0]
+    return reader.check(reader.plain(given))[0]

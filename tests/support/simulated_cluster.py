@@ -31,8 +31,8 @@ from pve_corosync.masterless import node_request, node_run
 from pve_corosync.masterless.apply import apply_on_node
 from pve_corosync.pillar.config import load_config
 from pve_corosync.plan.plan import Step
+from pve_corosync.plan.request import build_request
 from pve_corosync.run.apply import apply
-from pve_corosync.run.request import build_request
 from pve_corosync.tools import datacenter
 
 from tests.support import simulation

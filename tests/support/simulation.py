@@ -17,7 +17,7 @@ import hashlib
 import itertools
 import re
 
-from pve_corosync.cluster.servers import describe_servers
+from pve_corosync.cluster.external_servers import describe_servers
 from pve_corosync.pillar.layout import Layout, Link, Member
 
 TEMPLATE = """logging {{

@@ -5,7 +5,7 @@ import itertools
 import json
 
 from pve_corosync.pillar.config import WatchPolicy
-from pve_corosync.watch import watch
+from pve_corosync.watch import decisions
 from pve_corosync.watch.snapshot import ClusterSnapshot, DaemonStatus
 from pve_corosync.watch.state import State
 
@@ -76,7 +76,7 @@ class Watch:
         """One look, some seconds after the last; returns its decision."""
         self.now += after
         state = State.from_dict(json.loads(json.dumps(self.state)))
-        self.decision, state = watch.decide(
+        self.decision, state = decisions.decide(
             as_watched(found), WatchPolicy(**self.policy), self.layouts, self.home, state, self.now
         )
         self.state = state.to_dict()
@@ -87,10 +87,12 @@ class Watch:
 
     def due(self):
         """In how many seconds the next look is due without anything new."""
-        return watch.due(self.decision, State.from_dict(self.state), self.now) - self.now
+        return decisions.due(self.decision, State.from_dict(self.state), self.now) - self.now
 
     def after(self, ok=True, links_ok=None, seconds=10):
         """The act of the last look ended."""
         self.now += seconds
         links_ok = ok if links_ok is None else links_ok
-        self.state = watch.after(State.from_dict(self.state), self.decision, ok, links_ok, self.now).to_dict()
+        self.state = decisions.after(
+            State.from_dict(self.state), self.decision, ok, links_ok, self.now
+        ).to_dict()

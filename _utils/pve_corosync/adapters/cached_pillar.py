@@ -6,11 +6,10 @@ import logging
 from collections.abc import Mapping
 
 from pve_corosync.adapters import salt_module
-from pve_corosync.cluster import copies
+from pve_corosync.cluster import conf_copies
 from pve_corosync.cluster.node import Node
 from pve_corosync.node import daemon, facts, last_pillar
-from pve_corosync.pillar import last_good as decision
-from pve_corosync.pillar import schema
+from pve_corosync.pillar import last_good, reader
 from pve_corosync.pillar.config import load_config
 from pve_corosync.pillar.digest import compute_digest
 
@@ -25,12 +24,12 @@ def describe_pillar(own_pillar: dict) -> dict:
     text = facts.read_local_conf()
     cached = last_pillar.load()
     pillar = salt_module.pillar(own_pillar)
-    if own_pillar.get("_errors") and decision.should_replace(cached.get("pillar"), pillar):
+    if own_pillar.get("_errors") and last_good.should_replace(cached.get("pillar"), pillar):
         pillar = cached["pillar"]
     is_cached = pillar is not None and compute_digest(pillar) == cached.get("digest")
     return {
         "node": daemon.find_own_name(text or None),
-        "cluster": copies.read(text)[0].cluster_name if text else None,
+        "cluster": conf_copies.read(text)[0].cluster_name if text else None,
         "pillar": pillar,
         "since": cached["since"] if is_cached else None,
     }
@@ -53,5 +52,5 @@ def save_pillar(opts: Mapping, own_pillar: dict, node: Node) -> None:
         config = load_config(pillar)
         if config.cluster_name == node.cluster_name and node.called in config.nodes:
             last_pillar.save(pillar, node.pillar)
-    except (schema.LayoutError, OSError) as exc:
+    except (reader.LayoutError, OSError) as exc:
         log.info("the pillar is not kept: %s", exc)

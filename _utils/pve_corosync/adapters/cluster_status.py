@@ -7,12 +7,12 @@ from typing import Any
 from pve_corosync.adapters import cluster_store, managed_cluster
 from pve_corosync.cluster import reach
 from pve_corosync.cluster.cluster import Cluster
-from pve_corosync.diagnosis import status as status_of
-from pve_corosync.node import stored
+from pve_corosync.diagnosis.status import build_status
+from pve_corosync.node import stored_records
+from pve_corosync.plan.request import build_request
 from pve_corosync.report import Report
 from pve_corosync.rules.stored_files import report_damaged
 from pve_corosync.run import checks, ping
-from pve_corosync.run.request import build_request
 
 #: how many past runs are read.
 MAX_PAST_RUNS = 20
@@ -26,8 +26,8 @@ def query_status(managed: managed_cluster.ManagedCluster) -> tuple[Report, Clust
         "past": cluster_store.read_past_runs(managed.folder, MAX_PAST_RUNS),
     }
     findings += managed.master.served()
-    findings += report_damaged(stored.find_damaged(managed.folder))
-    report = status_of.build_status(managed.name, managed.parsed_pillar, observed, findings, **context)
+    findings += report_damaged(stored_records.find_damaged(managed.folder))
+    report = build_status(managed.name, managed.parsed_pillar, observed, findings, **context)
     if report["in_force"]:
         request = build_request(managed.config, report["in_force"][0], skip=managed.skip)
         request = request.with_effective_layout(observed)
@@ -39,7 +39,5 @@ def query_status(managed: managed_cluster.ManagedCluster) -> tuple[Report, Clust
             detailed = checks.add_exit_facts(request, managed, detailed)
         if detailed is not observed:
             observed = detailed
-            report = status_of.build_status(
-                managed.name, managed.parsed_pillar, observed, findings, **context
-            )
+            report = build_status(managed.name, managed.parsed_pillar, observed, findings, **context)
     return report, observed

@@ -13,10 +13,10 @@ from typing import IO
 
 from pve_corosync.api import exit_codes
 from pve_corosync.api.errors import RunError
-from pve_corosync.cluster import answers
+from pve_corosync.cluster import response_schemas
 from pve_corosync.cluster.run_locks import describe_held_lock
 from pve_corosync.history import journal
-from pve_corosync.node import etc_pve_lock, files, stored
+from pve_corosync.node import etc_pve_lock, files, stored_records
 from pve_corosync.report import PastRun
 
 log = logging.getLogger(__name__)
@@ -34,7 +34,7 @@ RECENT_S = 86400
 #: how many rehearsals are skipped in the search for other runs: a month of nightly ones.
 MAX_REHEARSALS = 31
 #: only the head of a line is validated: journals are long, and a fleet has many.
-_LINE_FORM = answers.fits(
+_LINE_FORM = response_schemas.fits(
     "a mapping with an event and its time",
     lambda line: (
         isinstance(line, dict)
@@ -117,8 +117,8 @@ def read_journal(path: str) -> list[dict]:
     with open(path, "rb") as file:
         for number, line in enumerate(file, 1):
             try:
-                rows.append(stored.parse(line, _LINE_FORM))
-            except stored.DamagedRecord as error:
+                rows.append(stored_records.parse(line, _LINE_FORM))
+            except stored_records.DamagedRecord as error:
                 log.warning("%s, line %d is damaged (%s) and is left out", path, number, error)
     return rows
 

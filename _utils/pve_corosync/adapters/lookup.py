@@ -21,7 +21,7 @@ from pve_corosync.api.errors import RunError
 from pve_corosync.findings import Finding, found
 from pve_corosync.messages import format_message
 from pve_corosync.node import files
-from pve_corosync.pillar import last_good, schema
+from pve_corosync.pillar import last_good, reader
 from pve_corosync.pillar.config import parse_pillar
 
 log = logging.getLogger(__name__)
@@ -179,7 +179,7 @@ class _Lookup:
             raise RunError([item, *self.unrendered(lost)])
         name = wanted or next(iter(claims))
         own = self._undisputed(name, claims[name], bool(proven))
-        members = schema.map_minions(own).values()
+        members = reader.map_minions(own).values()
         concerned = [minion for minion in self.broken if minion in members or self.pillars[minion][0] == name]
         self.findings += self.unrendered(concerned, _severity(own))
         return name, own
@@ -202,7 +202,7 @@ class _Lookup:
         for name in sorted(names) if wanted is None else [wanted]:
             for minion in [minion for minion in self.keys if self.known.get(minion) == name]:
                 cluster, own = self._pillar(minion)
-                if cluster == name and minion in schema.map_minions(own).values():
+                if cluster == name and minion in reader.map_minions(own).values():
                     claims[name] = [minion]
                     break
             if len(claims) > 1:  # several for sure; the others are only to be named
@@ -217,7 +217,7 @@ class _Lookup:
     def _pillar(self, minion: str) -> tuple[str | None, Any]:
         """Return ``(cluster, pillar corosync)`` of a minion, and correct the index."""
         if minion not in self.pillars:
-            pillar = schema.plain(self.master.pillar(minion)) or {}
+            pillar = reader.plain(self.master.pillar(minion)) or {}
             own = pillar.get("corosync")
             errors = pillar.get("_errors")
             if errors:
@@ -240,7 +240,7 @@ class _Lookup:
             alike = [other for other in self.keys if self.known.get(other) == self.known.get(minion)]
             self.asked |= set(alike)
             self.last |= self.master.last_pillars(alike)
-        rows = [row for row in self.last.values() if minion in schema.map_minions(row["pillar"]).values()]
+        rows = [row for row in self.last.values() if minion in reader.map_minions(row["pillar"]).values()]
         row = max(rows, key=lambda row: row["since"] or 0, default=None)
         if not row or not last_good.should_replace(row["pillar"], compiled):
             return compiled
@@ -292,7 +292,7 @@ class _Lookup:
         return self._pillar((votes[first] or claims[first])[0])[1]
 
     def _nodes(self, minion: str) -> Nodes:
-        return tuple(sorted(schema.map_minions(self._pillar(minion)[1]).items()))
+        return tuple(sorted(reader.map_minions(self._pillar(minion)[1]).items()))
 
     def unrendered(self, minions: Iterable[str], severity: str = "error") -> list[Finding]:
         """Return the findings on broken pillars; minions with the same error are one finding."""

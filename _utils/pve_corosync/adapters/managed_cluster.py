@@ -19,9 +19,9 @@ from pve_corosync.cluster.run_locks import drop_dead_locks
 from pve_corosync.findings import Finding, errors, found
 from pve_corosync.messages import format_message
 from pve_corosync.node import files
-from pve_corosync.pillar import schema
+from pve_corosync.pillar import reader
 from pve_corosync.pillar.config import ClusterConfig, ParsedPillar, parse_pillar
-from pve_corosync.run.request import Request, build_request
+from pve_corosync.plan.request import Request, build_request
 
 
 class ManagedCluster(MasterRunBackend):
@@ -44,7 +44,7 @@ class ManagedCluster(MasterRunBackend):
         self.skip = list(skip or ())
         known = lookup.cluster(master, self.settings["minions"], cluster, for_state)
         name, self.pillar, self.findings = known
-        self.minions = schema.map_minions(self.pillar)
+        self.minions = reader.map_minions(self.pillar)
         self.reported: dict[str, Collection[str]] = {}  #: ``{node: keys of its facts}``
         unknown = []
         for node in self.skip:
@@ -64,7 +64,7 @@ class ManagedCluster(MasterRunBackend):
 
     @property
     def config(self) -> ClusterConfig:
-        """The cluster's configuration; raises ``schema.LayoutError`` if its pillar has errors."""
+        """The cluster's configuration; raises ``reader.LayoutError`` if its pillar has errors."""
         return self.parsed_pillar.require_config()
 
     def gather(self, quick: bool = True) -> tuple[Cluster, list[Finding]]:
@@ -177,7 +177,7 @@ def request(
     managed = ManagedCluster(master, cluster, skip)
     try:
         built = build_request(managed.config, layout, strategy, managed.skip, force or (), until, why)
-    except schema.LayoutError as exc:
-        raise schema.LayoutError([*errors(managed.findings), *exc.findings]) from exc
+    except reader.LayoutError as exc:
+        raise reader.LayoutError([*errors(managed.findings), *exc.findings]) from exc
     managed.skip = built.skip
     return managed, built

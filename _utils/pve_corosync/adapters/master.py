@@ -12,7 +12,7 @@ from typing import Any
 
 from pve_corosync.adapters.job_publisher import JobPublisher
 from pve_corosync.api.settings import compute_facts_timeout
-from pve_corosync.cluster.answers import LAST_PILLAR, checked
+from pve_corosync.cluster.response_schemas import LAST_PILLAR, checked
 from pve_corosync.findings import Finding
 
 #: in a runner's ``__context__``: ``{"jid", "command"}`` of the orchestration that a function is a phase of.

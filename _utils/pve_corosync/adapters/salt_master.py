@@ -30,8 +30,8 @@ from pve_corosync.api.errors import RunError, refuse_unknown
 from pve_corosync.api.public_function import PublicFunction
 from pve_corosync.findings import Finding, found, refusal
 from pve_corosync.node import files as node_files
-from pve_corosync.pillar import schema
-from pve_corosync.render import states
+from pve_corosync.pillar import reader
+from pve_corosync.render import state_comments
 from pve_corosync.report import BriefReport, Report, add_failure_finding
 from pve_corosync.tools import system
 from salt.exceptions import (
@@ -326,7 +326,7 @@ def reported(
 def _shorten(do: str, report: Report, context: MutableMapping) -> BriefReport:
     """Return the text of a report with its most important keys; a defect here fails the command, too."""
     with _failing_until_done(do, context):
-        brief = states.shorten_report(report)
+        brief = state_comments.shorten_report(report)
     context["retcode"] = brief["retcode"]
     return brief
 
@@ -350,7 +350,7 @@ def _done(work: Callable[[], Report], do: str) -> Report:
         return work()
     except CommandExecutionError:
         raise
-    except (RunError, schema.LayoutError) as exc:
+    except (RunError, reader.LayoutError) as exc:
         findings = exc.findings
         retcode = getattr(exc, "retcode", exit_codes.USAGE)
         more: Report = getattr(exc, "report", Report())

@@ -17,7 +17,7 @@ from typing import Any
 
 from pve_corosync.api.errors import RunError
 from pve_corosync.api.public_function import PublicFunction
-from pve_corosync.node import children, files, upgrade
+from pve_corosync.node import files, subprocesses, upgrade
 from pve_corosync.tools.corosync import OutputError
 from salt.exceptions import CommandExecutionError, SaltInvocationError
 from salt.loader.context import LoaderContext
@@ -66,7 +66,7 @@ def pillar(own: dict, given: Any = None) -> Any:
     :param own: ``__pillar__``.
     :param given: the value of its key ``corosync`` as the caller brought it, also as JSON; it wins.
     """
-    from pve_corosync.pillar import schema  # few jobs look at the pillar
+    from pve_corosync.pillar import reader  # few jobs look at the pillar
 
     if isinstance(given, str):
         try:
@@ -76,7 +76,7 @@ def pillar(own: dict, given: Any = None) -> Any:
                 f"pillar={given[:40]!r}: the value of the pillar key corosync is needed, as YAML or JSON "
                 f"({exc}); nothing was done"
             ) from None
-    return schema.plain(own.get("corosync") if given is None else given)
+    return reader.plain(own.get("corosync") if given is None else given)
 
 
 def public(work: Callable) -> Callable:
@@ -120,17 +120,17 @@ def state(work: Callable) -> Callable:
             said = f"{exc}. Nothing was done"
         except (CommandExecutionError, SaltInvocationError) as exc:
             said = str(exc)
-        from pve_corosync.render import states  # execution modules do without it
+        from pve_corosync.render import state_comments  # execution modules do without it
 
-        return ret | {"result": False, "comment": states.wrap_comment(said)}
+        return ret | {"result": False, "comment": state_comments.wrap_comment(said)}
 
     return function.wrap(answer)
 
 
 def run(argv: Sequence[str], timeout: float = 15.0, data: bytes | None = None) -> str:
-    """Do what ``children.output`` does, for a function that tells Salt's own errors apart."""
+    """Do what ``subprocesses.output`` does, for a function that tells Salt's own errors apart."""
     try:
-        return children.output(argv, timeout, data)
+        return subprocesses.output(argv, timeout, data)
     except files.Failed as exc:
         raise CommandExecutionError(str(exc)) from exc
 

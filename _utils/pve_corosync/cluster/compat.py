@@ -20,7 +20,7 @@ from typing import Any
 
 from pve_corosync import conf
 from pve_corosync.cluster.boot_addresses import BACK, DYNAMIC, ELSEWHERE, LOST, Fate, make_fate
-from pve_corosync.cluster.copies import FILES
+from pve_corosync.cluster.conf_copies import FILES
 from pve_corosync.findings import CODES
 
 #: optional arguments, each with the key in a node's facts that shows that its code accepts the argument.

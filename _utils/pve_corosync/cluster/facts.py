@@ -18,7 +18,7 @@ from collections.abc import Callable
 from typing import Any, NamedTuple
 
 from pve_corosync import conf
-from pve_corosync.cluster import answers, copies, ha, ha_services, layout_record
+from pve_corosync.cluster import conf_copies, ha, ha_services, layout_record, response_schemas
 from pve_corosync.texts import split_lines
 from pve_corosync.tools import corosync, datacenter, hosts, pve, system
 
@@ -68,9 +68,13 @@ PVE_FILES = {
 }
 #: rows of what this project stores on a node, with the form of the keys that are facts.
 RECORDS: dict[str, dict[str, Any]] = {
-    "busy": {"txn! by!": answers.text, "since! until!": answers.number},
-    "undo": {"txn!": answers.text, "since!": answers.number, "undo!": [answers.ENTRY]},
-    "back": {"txn! layout!": answers.text, "due": answers.number},
+    "busy": {"txn! by!": response_schemas.text, "since! until!": response_schemas.number},
+    "undo": {
+        "txn!": response_schemas.text,
+        "since!": response_schemas.number,
+        "undo!": [response_schemas.ENTRY],
+    },
+    "back": {"txn! layout!": response_schemas.text, "due": response_schemas.number},
     "reached": layout_record.FORM,
 }
 #: what runs out of time under timeout(1).
@@ -218,7 +222,7 @@ class _Builder:
     def parse_record(self, name: str) -> dict[str, Any] | None:
         """Return the facts in one of :data:`RECORDS`, None if it is missing or damaged."""
         try:
-            record = answers.shaped(RECORDS[name], json.loads(self.text(name)))
+            record = response_schemas.shaped(RECORDS[name], json.loads(self.text(name)))
         except (ValueError, RecursionError):
             return None
         keys = " ".join(RECORDS[name]).replace("!", "").split()
@@ -254,7 +258,7 @@ class _Builder:
         """Return what :func:`described` does of a copy of the configuration."""
         row = self.rows[name]
         if row.code == 0:
-            return described(row.text, copies.FILES[name], self.problems)
+            return described(row.text, conf_copies.FILES[name], self.problems)
         if name == "local":
             self.problems.append(row.said or "/etc/corosync/corosync.conf does not exist or cannot be read")
         return None
@@ -321,7 +325,7 @@ def _runs(cmap: dict[str, Any], local: dict[str, Any] | None) -> bool:
     """Tell whether a daemon runs the local file, as far as its version and the keys of its start tell."""
     if local is None or local["version"] != cmap.get("totem.config_version"):
         return False
-    totem = copies.read(local["text"])[0].totem
+    totem = conf_copies.read(local["text"])[0].totem
     return all(totem.get(key) == cmap.get(f"totem.{key}") for key in corosync.AT_START)
 
 
@@ -333,7 +337,7 @@ def described(text: str | None, what: str, problems: list) -> dict | None:
     """
     if text is None:
         return None
-    version = copies.read(text)[0].version or None
+    version = conf_copies.read(text)[0].version or None
     if version is None:
         problems.append(f"{what}: no totem.config_version can be read")
     digest = hashlib.sha256(text.encode("latin-1")).hexdigest()

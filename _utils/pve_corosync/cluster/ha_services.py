@@ -14,7 +14,7 @@ import re
 from collections.abc import Mapping
 from dataclasses import dataclass
 
-from pve_corosync.cluster import answers, ha
+from pve_corosync.cluster import ha, response_schemas
 from pve_corosync.texts import split_lines
 
 MANAGER = "ha/manager_status"
@@ -31,12 +31,14 @@ AT_REST = ("stopped", "error")
 #: the states of a service in transition.
 MOVING = ("migrate", "relocate", "fence", "recovery", "request_stop", "request_start_balance")
 _STATUS = {
-    "timestamp": answers.number,
-    "master_node": answers.text,
-    "disarm": {"mode state": answers.text},
-    "node_status": {answers.text: answers.text},
-    "node_request": {answers.text: answers.plain},
-    "service_status": {answers.text: {"state! node! target maintenance_node uid": answers.text}},
+    "timestamp": response_schemas.number,
+    "master_node": response_schemas.text,
+    "disarm": {"mode state": response_schemas.text},
+    "node_status": {response_schemas.text: response_schemas.text},
+    "node_request": {response_schemas.text: response_schemas.plain},
+    "service_status": {
+        response_schemas.text: {"state! node! target maintenance_node uid": response_schemas.text}
+    },
 }
 
 
@@ -70,7 +72,7 @@ class Services:
 
         :raises ValueError: the manager's status cannot be read.
         """
-        status = answers.shaped(_STATUS, json.loads(texts[MANAGER] or "{}"))
+        status = response_schemas.shaped(_STATUS, json.loads(texts[MANAGER] or "{}"))
         nodes = status.get("node_status") or {}
         config = ha.sections(texts.get(RESOURCES) or "")
         rows = []

@@ -10,16 +10,16 @@ import dataclasses
 from dataclasses import dataclass
 from typing import Any
 
-from pve_corosync.cluster import answers
+from pve_corosync.cluster import response_schemas
 
 FORMAT = 1
 FORM = {
-    "format!": answers.one_of(FORMAT),
-    "cluster! layout! wanted! by! run!": answers.text,
-    "version!": answers.COUNT,
-    "time! since!": answers.number,
-    "why": answers.text,
-    "until offset": answers.number,
+    "format!": response_schemas.one_of(FORMAT),
+    "cluster! layout! wanted! by! run!": response_schemas.text,
+    "version!": response_schemas.COUNT,
+    "time! since!": response_schemas.number,
+    "why": response_schemas.text,
+    "until offset": response_schemas.number,
 }
 
 
@@ -46,7 +46,7 @@ class LayoutRecord:
     @classmethod
     def read(cls, stored: Any) -> LayoutRecord | None:
         """Parse a stored record; return None if it is missing or unreadable."""
-        fields = answers.checked(stored, FORM)[0] if stored else None
+        fields = response_schemas.checked(stored, FORM)[0] if stored else None
         return fields and cls(**{field.name: fields.get(field.name) for field in dataclasses.fields(cls)})
 
     def to_dict(self) -> dict[str, Any]:

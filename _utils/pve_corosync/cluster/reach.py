@@ -10,7 +10,7 @@ import itertools
 
 from pve_corosync.addresses import canonical
 from pve_corosync.cluster.cluster import Cluster, Pair
-from pve_corosync.cluster.usage import Usage, find_usage
+from pve_corosync.cluster.network_usage import Usage, find_usage
 
 
 def find_unreachable(cluster: Cluster) -> dict[str, list[Pair]]:

@@ -6,9 +6,9 @@ from collections.abc import Collection
 from typing import Any
 
 from pve_corosync.cluster import compat
-from pve_corosync.cluster.answers import FACTS, checked
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.node import ErrorCode, Node, NodeError
+from pve_corosync.cluster.response_schemas import FACTS, checked
 from pve_corosync.cluster.sync_state import check_code
 from pve_corosync.findings import Finding, found
 from pve_corosync.messages import format_message

@@ -8,7 +8,7 @@ from collections.abc import Collection
 from pve_corosync.addresses import canonical
 from pve_corosync.cluster import reach
 from pve_corosync.cluster.cluster import Cluster
-from pve_corosync.cluster.usage import find_usage
+from pve_corosync.cluster.network_usage import find_usage
 
 
 def has_unhealthy_node(state: list[dict], skip: Collection[str] = ()) -> bool:

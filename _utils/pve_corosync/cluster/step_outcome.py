@@ -9,7 +9,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import TypedDict, cast
 
-from pve_corosync.cluster import answers
+from pve_corosync.cluster import response_schemas
 from pve_corosync.texts import clean
 
 
@@ -96,7 +96,7 @@ def make_outcome(node: str, number: int, act: str, phase: str, txn: str | None =
 
 def decode_outcome(value: object) -> StepOutcome | None:
     """Return a response or a journal's entry as an outcome with all required keys; None if it is not one."""
-    record = answers.checked(value, answers.OUTCOME)[0]
+    record = response_schemas.checked(value, response_schemas.OUTCOME)[0]
     if record is None:
         return None
     defaults = make_outcome("", record["number"], "", "")

@@ -10,7 +10,7 @@ from collections.abc import Collection, Iterable, Iterator
 
 from pve_corosync.cluster import reach
 from pve_corosync.cluster.active_layout import runs_links_of
-from pve_corosync.cluster.usage import Usage, find_usage
+from pve_corosync.cluster.network_usage import Usage, find_usage
 from pve_corosync.diagnosis.diagnosis import Diagnosis
 from pve_corosync.diagnosis.failover_search import Failover, Reason
 from pve_corosync.pillar import derived_layouts

@@ -18,7 +18,7 @@ from typing import Any
 from pve_corosync.cluster.active_layout import is_active
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.topology import Topology
-from pve_corosync.conf.start import list_enabled_options
+from pve_corosync.conf.startup_settings import list_enabled_options
 from pve_corosync.findings import Finding, errors
 from pve_corosync.pillar.layout import Layout
 from pve_corosync.pillar.link_options import FastPing

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection
 
 from pve_corosync.cluster.cluster import Cluster
-from pve_corosync.cluster.usage import Usage, find_unlocated_storages, find_usage
+from pve_corosync.cluster.network_usage import Usage, find_unlocated_storages, find_usage
 from pve_corosync.messages import format_message
 
 

@@ -12,11 +12,11 @@ from pve_corosync import commands
 from pve_corosync.cluster import reach
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.conf.links import PRECISION
-from pve_corosync.conf.start import list_enabled_options
+from pve_corosync.conf.startup_settings import list_enabled_options
 from pve_corosync.findings import Finding, found
 from pve_corosync.pillar.layout import Layout, Link
 from pve_corosync.pillar.link_options import MAX_LINK
-from pve_corosync.rules import every, links
+from pve_corosync.rules import all_rules, links
 from pve_corosync.rules.nodes import in_clear
 
 #: keys of ``quorum`` with which one of two nodes keeps quorum without an arbiter.
@@ -102,7 +102,7 @@ def _check_second_link(cluster: Cluster) -> Iterator[Finding]:
             continue
         both = {number: link, other: Link(network, addresses)}
         goal = cluster.toward(replace(layout, links=both), cluster.skip)
-        if any(item["severity"] != "info" for item in every.found_by(links.RULES, goal)):
+        if any(item["severity"] != "info" for item in all_rules.found_by(links.RULES, goal)):
             continue  # one card for both, or an address that is not there
         yield found("link-alone", layout=layout.name, network=network, link=other)
         return

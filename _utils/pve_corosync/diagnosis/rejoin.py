@@ -10,12 +10,12 @@ from collections.abc import Collection
 
 from pve_corosync import conf
 from pve_corosync.cluster.cluster import Cluster, in_order, texts_of
-from pve_corosync.cluster.copies import Text
+from pve_corosync.cluster.conf_copies import Text
 from pve_corosync.cluster.node import Node
 from pve_corosync.cluster.topology import Topology, address_sets
-from pve_corosync.conf import start
+from pve_corosync.conf import startup_settings
 from pve_corosync.messages import format_message
-from pve_corosync.rules.start import AUTHKEY_CODES, find_rejoin_problems
+from pve_corosync.rules.next_boot import AUTHKEY_CODES, find_rejoin_problems
 
 #: unit states in which the daemon is neither running nor starting.
 STOPPED = ("inactive", "failed")
@@ -128,7 +128,7 @@ def _is_running_file(node: Node, file: Text) -> bool:
 
 def _has_other_encryption(node: Node, file: Text) -> bool:
     """Return whether a node's encryption differs from the file's, which alone keeps its links down."""
-    return start.derive_crypto(node.conf.totem, node.encrypts) != start.derive_crypto(
+    return startup_settings.derive_crypto(node.conf.totem, node.encrypts) != startup_settings.derive_crypto(
         file.view.totem, node.encrypts
     )
 

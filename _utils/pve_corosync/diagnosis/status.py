@@ -19,7 +19,7 @@ from pve_corosync.pillar.config import ParsedPillar
 from pve_corosync.pillar.derived_layouts import Layouts
 from pve_corosync.pillar.layout import Layout, choose_reference_layout
 from pve_corosync.report import PastRun, Report, Verdict
-from pve_corosync.rules import every
+from pve_corosync.rules import all_rules
 from pve_corosync.verification.ha_release import check_ha_released
 
 
@@ -67,7 +67,7 @@ def build_status(
         options["edit"] = find_pillar_edit(config, observed, skip)
         diagnosed = verdict.verdict(observed, layouts, wanted, findings=findings, **options)
         if run := verdict.at_work(observed, past):
-            findings = [every.patient(item, run["txn"]) for item in findings]
+            findings = [all_rules.patient(item, run["txn"]) for item in findings]
         if diagnosed["kind"] == "healthy":
             cluster = observed.toward(layouts[wanted], skip)
             findings = ordered(findings + list_recommendations(layouts, cluster, diagnosed["next"]))
@@ -84,7 +84,7 @@ def compare_layouts(
     """Return the names of the active layouts, and the findings against the reference layout."""
     active = find_active_layouts(cluster, layouts)
     reference = layouts[choose_reference_layout(active or _list_recorded(layouts, wanted, cluster), wanted)]
-    return active, [*every.check(cluster.toward(reference, skip)), *check_ha_released(reference, cluster)]
+    return active, [*all_rules.check(cluster.toward(reference, skip)), *check_ha_released(reference, cluster)]
 
 
 def _list_recorded(layouts: dict[str, Layout], wanted: str, cluster: Cluster) -> list[str]:

@@ -12,8 +12,8 @@ from pve_corosync import commands
 from pve_corosync.api import exit_codes
 from pve_corosync.cluster import pinned_layout, reach
 from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.cluster.network_usage import find_usage
 from pve_corosync.cluster.node import Presence
-from pve_corosync.cluster.usage import find_usage
 from pve_corosync.commands import Console
 from pve_corosync.diagnosis import failover_choice, ha_notes, network_users, next_outage, outage
 from pve_corosync.diagnosis.diagnosis import Diagnosis, RuleResult, list_remedy, summarize_findings
@@ -24,6 +24,7 @@ from pve_corosync.history import journal
 from pve_corosync.messages import format_message, join_names
 from pve_corosync.pillar.layout import Layout
 from pve_corosync.plan import planner
+from pve_corosync.plan.request import Request
 from pve_corosync.report import PastRun, Report, Verdict
 from pve_corosync.results import UNDER_WAY
 from pve_corosync.tools import pve
@@ -84,7 +85,7 @@ def verdict(observed: Cluster, layouts: dict[str, Layout], wanted: str, **more: 
     return answer
 
 
-def of_request(request: Any, observed: Cluster, findings: Iterable[Finding] = (), **more: Any) -> Verdict:
+def of_request(request: Request, observed: Cluster, findings: Iterable[Finding] = (), **more: Any) -> Verdict:
     """Return the verdict on what was observed for a request: see :func:`verdict`."""
     # what the operator has forced does not stand in the way of the work, so it is not the verdict either
     findings = [item for item in findings if item["severity"] != "error" or errors([item], request.force)]
@@ -100,7 +101,7 @@ def of_request(request: Any, observed: Cluster, findings: Iterable[Finding] = ()
 
 
 def attach(
-    report: Report, request: Any, observed: Cluster, kinds: Iterable[str] = DIRE, **more: Any
+    report: Report, request: Request, observed: Cluster, kinds: Iterable[str] = DIRE, **more: Any
 ) -> Report:
     """Put the verdict into a report that does not bring the quorum back, where there is none: it fails then.
 

@@ -15,10 +15,10 @@ from pve_corosync.cluster.responses import decode_cluster, decode_error, shorten
 from pve_corosync.diagnosis import status
 from pve_corosync.findings import advice, reason
 from pve_corosync.messages import pluralize
-from pve_corosync.pillar import schema
+from pve_corosync.pillar import reader
 from pve_corosync.pillar.config import ClusterConfig, parse_pillar
 from pve_corosync.pillar.digest import compute_digest
-from pve_corosync.render.fleet import label_kind
+from pve_corosync.render.fleet_screens import label_kind
 from pve_corosync.report import ClusterRow, PastRun, Report
 from pve_corosync.watch import summary
 
@@ -75,7 +75,7 @@ def judge(
     minions = shlex.quote(",".join(group["minions"]))
     if group["pillar"] is None:
         return _blank(name, group) | _without_pillar(name, group, minions)
-    nodes = schema.map_minions(group["pillar"])
+    nodes = reader.map_minions(group["pillar"])
     cluster, findings = decode_cluster(nodes, group["answers"], accepted)
     with commands.for_cluster(name):
         pillar = parse_pillar(group["pillar"])

@@ -9,7 +9,7 @@ import time
 from pve_corosync.adapters import cluster_store, lookup, master
 from pve_corosync.api.settings import parse_settings
 from pve_corosync.fleet import fleet as fleet_status
-from pve_corosync.pillar import schema
+from pve_corosync.pillar import reader
 from pve_corosync.report import ClusterRow, Report
 from pve_corosync.watch import store
 
@@ -37,7 +37,7 @@ def _build_row(salt_master: master.Master, name: str, group: dict, accepted: set
     try:
         folder = os.path.join(salt_master.state_dir(), lookup.folder_name(name))
         past_runs = cluster_store.read_past_runs(folder, RUNS_PER_CLUSTER)
-        minions = schema.map_minions(group["pillar"]) if group["pillar"] else {}
+        minions = reader.map_minions(group["pillar"]) if group["pillar"] else {}
         watch_status = store.read_watch_data(salt_master, name, minions)
         return fleet_status.judge(name, group, accepted, past_runs, watch_status)
     except Exception as exc:

@@ -13,8 +13,8 @@ from pve_corosync.highstate import noop_proof
 from pve_corosync.highstate.enforced_layout import select_enforced_layout
 from pve_corosync.masterless.minion import LocalMinion
 from pve_corosync.messages import format_message
-from pve_corosync.node import files, stored
-from pve_corosync.pillar import schema
+from pve_corosync.node import files, stored_records
+from pve_corosync.pillar import reader
 
 log = logging.getLogger(__name__)
 
@@ -25,7 +25,7 @@ NOTE_FILE = f"{files.STATE_DIR}/proof.json"
 def check_noop(minion: LocalMinion, layout: str | None, hold: bool, home: bool) -> dict:
     """Check whether a layout is active and nothing needs to change; see ``corosync.proved``."""
     facts = minion.functions["corosync.facts"]()
-    note = stored.read(files.path(NOTE_FILE), noop_proof.NOTE_SCHEMA)
+    note = stored_records.read(files.path(NOTE_FILE), noop_proof.NOTE_SCHEMA)
     version = Node("", facts).runtime.get("version")
     result: dict[str, Any] = {
         "unproved": [],
@@ -43,7 +43,7 @@ def check_noop(minion: LocalMinion, layout: str | None, hold: bool, home: bool) 
         if request.skip:
             return result | {"unproved": [format_message("unproved-skip", nodes=request.skip)]}
         return result | {"unproved": noop_proof.list_unproved(facts, request.layout, request.node_name, note)}
-    except (RunError, schema.LayoutError) as exc:
+    except (RunError, reader.LayoutError) as exc:
         return result | {"unproved": [str(exc)]}
 
 

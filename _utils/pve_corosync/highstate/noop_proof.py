@@ -17,7 +17,7 @@ from typing import Any
 
 from pve_corosync import conf
 from pve_corosync.addresses import canonical
-from pve_corosync.cluster import answers
+from pve_corosync.cluster import response_schemas
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.node import Node
 from pve_corosync.cluster.topology import Topology
@@ -26,16 +26,16 @@ from pve_corosync.findings import errors
 from pve_corosync.masterless.local_step import EXPECTED_CODES
 from pve_corosync.messages import format_message
 from pve_corosync.pillar.layout import Layout
-from pve_corosync.rules import every
+from pve_corosync.rules import all_rules
 from pve_corosync.verification import checklist
 
 #: ``config.reload_status`` of a daemon that runs its file: no reload yet, or a successful one.
 RELOADED = (None, 1)
 #: the schema of a stored note.
 NOTE_SCHEMA = {
-    "authkey! sha256! ring_id!": answers.maybe(answers.text),
-    "version!": answers.maybe(answers.COUNT),
-    "joined": {answers.word: answers.plain},
+    "authkey! sha256! ring_id!": response_schemas.maybe(response_schemas.text),
+    "version!": response_schemas.maybe(response_schemas.COUNT),
+    "joined": {response_schemas.word: response_schemas.plain},
 }
 
 
@@ -70,7 +70,7 @@ def list_unproved(facts: dict, layout: Layout, node_name: str, note: object = No
     # apply the rules and the exit checklist of a full check to this node
     others = [name for name in layout.nodes if name != node_name]
     cluster = Cluster({node_name: node}).toward(layout, others)
-    problems = errors(every.check(cluster))
+    problems = errors(all_rules.check(cluster))
     items = checklist.checklist(cluster, checklist.LINK_ITEMS)
     reasons = [item["text"] for item in problems if item["code"] not in EXPECTED_CODES]
     return reasons + [

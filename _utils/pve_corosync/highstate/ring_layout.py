@@ -6,7 +6,7 @@ from collections.abc import Callable, Mapping
 from typing import Any
 
 from pve_corosync.highstate.rebuild_request import request_rebuild
-from pve_corosync.render import states
+from pve_corosync.render import state_comments
 from pve_corosync.report import Report
 
 
@@ -28,7 +28,7 @@ def enforce_layout(
         proof = functions["corosync.proved"](layout, hold=True, home=options["home"])
     if proof and not proof["unproved"]:
         text = f"already active (config_version {proof['version']})"
-        return {"comment": "\n".join([*states.format_pinned_layout(proof["away"]), text])}
+        return {"comment": "\n".join([*state_comments.format_pinned_layout(proof["away"]), text])}
     # a failover that is written as a state pins its layout, like any other failover
     options = options | {"hold": not (layout and options["degraded"])}
     report: Report = functions["corosync.apply"](layout, test=test, **options)
@@ -38,8 +38,8 @@ def enforce_layout(
     if rebuild_changes and not test:
         report = functions["corosync.apply"](layout, **options)
     comments = [
-        states.wrap_comment(rebuild_comment),
-        "" if rebuild_changes and test else states.format_comment(report),
+        state_comments.wrap_comment(rebuild_comment),
+        "" if rebuild_changes and test else state_comments.format_comment(report),
     ]
     would_change = test and (rebuild_changes or report["result"] == "test")
     return {

@@ -23,8 +23,8 @@ from pve_corosync.cluster.step_outcome import StepOutcome, decode_outcome
 from pve_corosync.findings import INFO
 from pve_corosync.history import journal
 from pve_corosync.messages import pluralize
-from pve_corosync.render.history import align_times
-from pve_corosync.render.parts import group_diffs
+from pve_corosync.render.history_screens import align_times
+from pve_corosync.render.screen_blocks import group_diffs
 from pve_corosync.render.tables import label_check
 from pve_corosync.report import ChecklistItem, PastRun
 from pve_corosync.results import BROKEN_OFF, UNDER_WAY, UNSUCCESSFUL

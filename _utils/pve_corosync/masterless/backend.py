@@ -22,7 +22,7 @@ from pve_corosync.cluster.run_locks import drop_dead_locks
 from pve_corosync.cluster.step_outcome import StepError, StepResult, decode_result, encode_results, is_success
 from pve_corosync.findings import found
 from pve_corosync.masterless import node_request, node_run
-from pve_corosync.node import children, etc_pve_client, peers, runs, syslog, systemd_timer
+from pve_corosync.node import etc_pve_client, peers, runs, subprocesses, syslog, systemd_timer
 from pve_corosync.plan.plan import Step
 from pve_corosync.verification import step_effects
 
@@ -163,7 +163,7 @@ class LocalBackend(base.BaseBackend):
     def start(self) -> str:
         """Start the unit of corosync; one that runs stays as it is. Return what went wrong, or ""."""
         begun = time.time()
-        result = children.run(["systemctl", "start", "corosync.service"], timeout=START_TIMEOUT)
+        result = subprocesses.run(["systemctl", "start", "corosync.service"], timeout=START_TIMEOUT)
         if result.rc:
             return f"systemctl start corosync: {result.complaint}{syslog.describe_start_failure(begun)}"
         systemd_timer.start_qdevice()

@@ -21,9 +21,9 @@ from pve_corosync.messages import format_message
 from pve_corosync.plan.plan import Plan
 from pve_corosync.results import Result
 from pve_corosync.run.layout_run import NOT_GATHERED, make_not_reached_finding
-from pve_corosync.run.merge import Merge
 from pve_corosync.run.plan_report import describe_plan, describe_steps
 from pve_corosync.run.request_commands import format_command, format_master_command
+from pve_corosync.run.split_brain import Merge
 from pve_corosync.verification import checklist
 from pve_corosync.verification.acceptance import check_layout
 

@@ -9,7 +9,7 @@ from dataclasses import dataclass, replace
 
 from pve_corosync import commands, conf
 from pve_corosync.addresses import canonical
-from pve_corosync.cluster import copies
+from pve_corosync.cluster import conf_copies
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.node import Node
 from pve_corosync.cluster.topology import Topology
@@ -135,7 +135,7 @@ def _nodes_run_step(step: Step, observed: Cluster, request: NodeRequest) -> bool
     nodes = view.cluster.answered
     texts = set()
     for node in nodes.values():
-        texts |= {node.copies[kind].raw for kind in copies.FILES}
+        texts |= {node.copies[kind].raw for kind in conf_copies.FILES}
     try:
         actual, wanted = (signatures(conf.parse(text)) for text in (next(iter(texts)) or "", step.conf))
     except conf.ConfError:
@@ -178,7 +178,7 @@ def diagnose_pending_nodes(request: NodeRequest, observed: Cluster) -> Verdict |
     """
     local_node = request.get_local_node(observed)
     name = request.node_name
-    files = [copies.Text(local_node.text(kind) or "") for kind in copies.FILES]
+    files = [conf_copies.Text(local_node.text(kind) or "") for kind in conf_copies.FILES]
     if local_node.quorate or not local_node.runs or not all(file.text for file in files):
         return None
     local, shared = ({row.get(name) for row in file.links.values()} for file in files)

@@ -13,7 +13,7 @@ from pve_corosync.commands import Console
 from pve_corosync.findings import Finding, found
 from pve_corosync.pillar.config import load_config
 from pve_corosync.pillar.layout import Layout
-from pve_corosync.run.request import Request, build_request, list_participants
+from pve_corosync.plan.request import Request, build_request, list_participants
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -58,7 +58,7 @@ def build_node_request(
 
     :param minion: this minion's id. :param host: this node's name in corosync, or its host name.
     :param over_ssh: the report is read on a master that uses salt-ssh.
-    :raises schema.LayoutError: bad pillar, or unknown layout.
+    :raises reader.LayoutError: bad pillar, or unknown layout.
     :raises RunError: no pillar, or one without this node.
     """
     if pillar is None:

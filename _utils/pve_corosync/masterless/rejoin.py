@@ -6,7 +6,7 @@ from pve_corosync.cluster.active_layout import find_active_layouts
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.diagnosis.rejoin import is_stopped
 from pve_corosync.findings import Finding, found
-from pve_corosync.masterless import start
+from pve_corosync.masterless import safe_start
 from pve_corosync.masterless.layout_change import change_layout
 from pve_corosync.masterless.node_planning import plan_on_node
 from pve_corosync.masterless.node_run import NodeRun, build_single_step_plan
@@ -30,9 +30,12 @@ def start_corosync(run: NodeRun, findings: list[Finding]) -> Result:
         return run.ends("refused", format_message("alone-no-cluster"), not_member(run.node_name))
     if not run.local_node.runs and not is_stopped(run.local_node):
         return run.ends(
-            "refused", format_message("alone-unreadable"), *findings, start.report_unreadable(run.local_node)
+            "refused",
+            format_message("alone-unreadable"),
+            *findings,
+            safe_start.report_unreadable(run.local_node),
         )
-    step, reasons = start.plan_safe_start(run.request, run.observed)
+    step, reasons = safe_start.plan_safe_start(run.request, run.observed)
     if step and run.test:
         return _preview_start(run, findings, step)
     failed: list[Finding] = []
@@ -42,7 +45,7 @@ def start_corosync(run: NodeRun, findings: list[Finding]) -> Result:
         findings = run.refresh_and_select_layout()
     if reasons or not step:
         run.verdict = {}
-        item, run.report["next"] = start.explain_unsafe_start(
+        item, run.report["next"] = safe_start.explain_unsafe_start(
             run.request, run.observed, reasons, run.rejoin_only
         )
         return run.ends("refused", format_message("alone-stopped"), *findings, item)
@@ -95,7 +98,7 @@ def _start_with_file(run: NodeRun, step: Step) -> tuple[Step, list[Finding], lis
         run.refresh_and_select_layout()
         if run.local_node.runs:
             return step, [], []  # someone else has started it
-        current_step, reasons = start.plan_safe_start(run.request, run.observed)
+        current_step, reasons = safe_start.plan_safe_start(run.request, run.observed)
         if current_step is None:
             return step, [], reasons
         if current_step.conf == step.conf:
@@ -121,7 +124,7 @@ def _start_daemon(run: NodeRun, step: Step) -> list[Finding]:
 
 def _preview_start(run: NodeRun, findings: list[Finding], step: Step) -> Result:
     """Report the start that a run would make, and the steps after it."""
-    predicted = None if run.rejoin_only else start.predict_cluster(run.request, run.observed, step)
+    predicted = None if run.rejoin_only else safe_start.predict_cluster(run.request, run.observed, step)
     later_steps: list[Step] = []
     if predicted:
         plan = plan_on_node(run.request, predicted, findings)

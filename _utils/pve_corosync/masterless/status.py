@@ -8,12 +8,12 @@ from pve_corosync.api.errors import RunError
 from pve_corosync.cluster import state_rows
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.node import Node
-from pve_corosync.diagnosis import status as status_of
 from pve_corosync.diagnosis import verdict
+from pve_corosync.diagnosis.status import compare_layouts, conclude_status
 from pve_corosync.findings import Finding
 from pve_corosync.masterless import backend, local_step
 from pve_corosync.masterless.minion import LocalMinion
-from pve_corosync.pillar import schema
+from pve_corosync.pillar import reader
 from pve_corosync.report import Report, add_failure_finding
 
 
@@ -33,21 +33,19 @@ def build_status(minion: LocalMinion, pillar: Any = None) -> Report:
         observed, findings = backend.Sight(request, minion.functions["corosync.facts"]).gather(facts)
         wanted = request.layout.name
         skip = request.skip
-        in_force, differences = status_of.compare_layouts(request.config.layouts, wanted, observed, skip)
+        in_force, differences = compare_layouts(request.config.layouts, wanted, observed, skip)
         report |= {"wanted": wanted, "in_force": in_force}
         findings += differences
         conclusion = local_step.diagnose_pending_nodes(request, observed) or verdict.of_request(
             request, observed, findings, on_node=request.console
         )
-    except (RunError, schema.LayoutError) as exc:
+    except (RunError, reader.LayoutError) as exc:
         findings = minion.explain_refusal(exc.findings)
         conclusion = verdict.of_pillar(facts["node"], state_rows.list_node_states(observed), findings)
     report = _describe_local_node(facts) | report
     report["state"] = state_rows.list_node_states(observed)
     report["matrix"] = state_rows.build_link_matrix(observed)
-    return add_failure_finding(
-        report | status_of.conclude_status(conclusion, findings, report["state"], skip)
-    )
+    return add_failure_finding(report | conclude_status(conclusion, findings, report["state"], skip))
 
 
 def _describe_local_node(facts: dict) -> Report:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any, cast
 
-from pve_corosync.cluster import answers
+from pve_corosync.cluster import response_schemas
 from pve_corosync.cluster.responses import extract_error, shorten_error
 from pve_corosync.findings import Finding, found
 from pve_corosync.members.device_state import get_arbiter_address
@@ -39,7 +39,7 @@ class Arbiter:
         event = self.run.backend.call_outside_minion(self.minion, function, kwarg, wait)
         if event is None:
             raise Stopped(format_message("arbiter-silent", minion=self.minion))
-        value, problem = answers.checked(event.get("return"))
+        value, problem = response_schemas.checked(event.get("return"))
         if problem or not event.get("success", True) or event.get("retcode"):
             error = shorten_error(problem or extract_error(event) or str(value))
             raise Stopped(format_message("arbiter-failed", minion=self.minion, what=function, error=error))

@@ -5,16 +5,16 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
-from pve_corosync.cluster import answers
+from pve_corosync.cluster import response_schemas
 from pve_corosync.findings import found
 from pve_corosync.members.ready_check import Check
 from pve_corosync.messages import format_message
 
 #: the schema of a node's Ceph survey; without Ceph it has only ``configured``.
 SURVEY_SCHEMA = {
-    "configured!": answers.flag,
-    "osds noout up refusals unanswered lagging": [answers.text],
-    "steady_s": answers.number,
+    "configured!": response_schemas.flag,
+    "osds noout up refusals unanswered lagging": [response_schemas.text],
+    "steady_s": response_schemas.number,
 }
 #: seconds after an OSD went up or down during which an ok-to-stop is not trusted. Up to 20 were measured.
 SETTLE_S = 30

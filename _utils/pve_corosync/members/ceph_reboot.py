@@ -8,14 +8,14 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any
 
-from pve_corosync.cluster.answers import checked
+from pve_corosync.cluster.response_schemas import checked
 from pve_corosync.findings import errors
 from pve_corosync.members.ceph import SURVEY_SCHEMA, check_ceph
 from pve_corosync.members.procedure import Procedure, Stopped
 from pve_corosync.messages import format_message
 from pve_corosync.plan import phases
+from pve_corosync.plan.request import Request
 from pve_corosync.run.backend import MasterBackend
-from pve_corosync.run.request import Request
 
 #: seconds for a survey, and between two of them.
 SURVEY_S = 45

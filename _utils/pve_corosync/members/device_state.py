@@ -12,10 +12,10 @@ from pve_corosync import addresses
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.topology import Topology
 from pve_corosync.findings import Finding, found
-from pve_corosync.members.entry import find_read_only
+from pve_corosync.members.nodelist_entry import find_read_only
 from pve_corosync.messages import format_message
 from pve_corosync.pillar.layout import Layout, QuorumDevice
-from pve_corosync.rules import start
+from pve_corosync.rules import next_boot
 
 SECTION = "quorum.device"
 #: a valid certificate name, also used in a file name: ``corosync-qnetd-certutil -n``.
@@ -98,18 +98,18 @@ def check_device(view: Topology, layout: Layout, wanted: QuorumDevice) -> list[F
     return findings
 
 
-def _find_start_blockers(cluster: Cluster, settings: dict[str, str | None]) -> list[start.StartReason]:
+def _find_start_blockers(cluster: Cluster, settings: dict[str, str | None]) -> list[next_boot.StartReason]:
     """Return the new reasons why Corosync would not start with these settings."""
     if not cluster.base:
         return []
     document = cluster.document()
-    existing = start.check_file(document.text)
+    existing = next_boot.check_file(document.text)
     for path, value in settings.items():
         if value is None:
             document.remove(path)
         else:
             document.set(path, value)
-    return [reason for reason in start.check_file(document.text) if reason not in existing]
+    return [reason for reason in next_boot.check_file(document.text) if reason not in existing]
 
 
 def find_shared_network(view: Topology, layout: Layout, host: str) -> str:

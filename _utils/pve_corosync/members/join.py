@@ -9,7 +9,7 @@ from pve_corosync import addresses as ip
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.node import Node
 from pve_corosync.findings import Finding, errors, found
-from pve_corosync.members.entry import (
+from pve_corosync.members.nodelist_entry import (
     check_same_config,
     collect_digests,
     find_device_users,

@@ -14,12 +14,12 @@ from pve_corosync.findings import Finding, found
 from pve_corosync.history import journal
 from pve_corosync.messages import format_message
 from pve_corosync.plan.plan import Step
+from pve_corosync.plan.request import Request
 from pve_corosync.report import ChecklistItem, DoneRow, Report, normalize_report
 from pve_corosync.results import Result
 from pve_corosync.run.backend import MasterBackend
 from pve_corosync.run.checks import add_exit_facts
 from pve_corosync.run.planning import select_active_layout
-from pve_corosync.run.request import Request
 from pve_corosync.run.run import Run, texts_by_node
 from pve_corosync.verification import checklist
 from pve_corosync.verification.acceptance import check_layout

@@ -13,11 +13,11 @@ from typing import Any, TypeVar
 
 from pve_corosync import commands
 from pve_corosync.api import exit_codes
-from pve_corosync.cluster import answers, reach
+from pve_corosync.cluster import reach, response_schemas
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.loss import Loss, predict_loss
+from pve_corosync.cluster.network_usage import find_usage
 from pve_corosync.cluster.topology import Topology
-from pve_corosync.cluster.usage import find_usage
 from pve_corosync.diagnosis.network_users import list_users
 from pve_corosync.findings import Finding, errors, found, ordered
 from pve_corosync.members.ceph import SURVEY_SCHEMA, check_ceph
@@ -26,20 +26,20 @@ from pve_corosync.members.ready_guests import GUESTS_SCHEMA, HA_SCHEMA, Guest, G
 from pve_corosync.members.replicas import JOBS_SCHEMA, Job, ReplicaChecks
 from pve_corosync.messages import format_message
 from pve_corosync.report import Report
-from pve_corosync.rules import start
-from pve_corosync.rules.copies import in_file
+from pve_corosync.rules import next_boot
+from pve_corosync.rules.conf_copies import in_file
 from pve_corosync.tools import salt_errors
 
 #: the schema of ``corosync.ready_facts``; a field that could not be read is None.
 FACTS_SCHEMA = {
-    "boot!": answers.text,
+    "boot!": response_schemas.text,
     "guests": GUESTS_SCHEMA,
     "jobs": JOBS_SCHEMA,
     "ceph": SURVEY_SCHEMA,
     "ha": HA_SCHEMA,
-    "tasks packages": [answers.text],
-    "incoming": answers.flag,
-    "problems!": {answers.text: answers.text},
+    "tasks packages": [response_schemas.text],
+    "incoming": response_schemas.flag,
+    "problems!": {response_schemas.text: response_schemas.text},
 }
 #: console tasks, which last as long as the console is open.
 CONSOLES = ("vncproxy", "vncshell", "spiceproxy", "spiceshell", "termproxy")
@@ -249,7 +249,7 @@ class _RebootChecks(NodeChecks):
     def _check_next_start(self) -> Iterator[Check]:
         """Check that the node will be a full member again after the reboot."""
         subject = "next start"
-        reasons = start.find_rejoin_problems(self.cluster).get(self.node.name, ())
+        reasons = next_boot.find_rejoin_problems(self.cluster).get(self.node.name, ())
         params = {"layout": self.cluster.layout.name, "in_file": in_file(self.cluster)}
         for reason in reasons:
             data: dict[str, Any] = {"node": self.node.name, "why": reason.text}
@@ -260,7 +260,7 @@ class _RebootChecks(NodeChecks):
                     "reboot-start", "key", words=params | {"key": reason.key}, forceable=False, **data
                 )
             else:
-                forceable = reason.reason == start.ADDRESS  # the operator may know what sets it
+                forceable = reason.reason == next_boot.ADDRESS  # the operator may know what sets it
                 finding = found(
                     "reboot-start", remedy=reason.remedy, words=params, forceable=forceable, **data
                 )

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 
-from pve_corosync.cluster import answers
+from pve_corosync.cluster import response_schemas
 from pve_corosync.cluster.ha_services import MOVING
 from pve_corosync.cluster.loss import Loss
 from pve_corosync.findings import Finding
@@ -15,18 +15,18 @@ from pve_corosync.messages import format_message
 
 #: the schemas of ``pve_guests.list`` and ``ha_manager.at_reboot``.
 GUESTS_SCHEMA = {
-    answers.text: {
-        "kind!": answers.one_of("vm", "ct"),
-        "name!": answers.text,
-        "runs! onboot!": answers.flag,
+    response_schemas.text: {
+        "kind!": response_schemas.one_of("vm", "ct"),
+        "name!": response_schemas.text,
+        "runs! onboot!": response_schemas.flag,
     }
 }
 HA_SCHEMA = {
-    "policy! disarmed": answers.text,
-    "maintenance!": answers.flag,
-    "services! unsettled": {answers.text: answers.text},
-    "stuck barred unchecked": [answers.text],
-    "obstacles": {answers.text: [answers.text]},
+    "policy! disarmed": response_schemas.text,
+    "maintenance!": response_schemas.flag,
+    "services! unsettled": {response_schemas.text: response_schemas.text},
+    "stuck barred unchecked": [response_schemas.text],
+    "obstacles": {response_schemas.text: [response_schemas.text]},
 }
 #: the shutdown policy with which HA moves its guests away.
 MIGRATE = "migrate"

@@ -11,10 +11,10 @@ from typing import Any
 
 from pve_corosync.api.errors import RunError, bad_argument
 from pve_corosync.cluster.active_layout import find_active_layouts
-from pve_corosync.cluster.answers import checked
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.ha import list_armed_nodes
 from pve_corosync.cluster.loss import predict_loss
+from pve_corosync.cluster.response_schemas import checked
 from pve_corosync.diagnosis import verdict
 from pve_corosync.findings import Finding, check_force, found
 from pve_corosync.members import ceph_reboot, ha_reboot, ready
@@ -22,6 +22,7 @@ from pve_corosync.members.procedure import Procedure, Stopped, procedure
 from pve_corosync.members.ready import RebootFacts, RebootReadiness
 from pve_corosync.messages import format_message
 from pve_corosync.plan import phases
+from pve_corosync.plan.request import Request
 from pve_corosync.report import ChecklistItem, Report
 from pve_corosync.results import Result
 from pve_corosync.run.backend import MasterBackend
@@ -29,7 +30,6 @@ from pve_corosync.run.ha_guard import HaGuard
 from pve_corosync.run.ping import ping_networks
 from pve_corosync.run.plan_report import describe_request
 from pve_corosync.run.planning import select_active_layout
-from pve_corosync.run.request import Request
 from pve_corosync.verification.acceptance import check_layout
 
 #: seconds for a node to report its reboot facts: up to four PVE programs at once, and ``pvesr status`` alone

@@ -9,7 +9,6 @@ from pve_corosync.cluster.active_layout import find_active_layouts
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.findings import Finding, errors, found
 from pve_corosync.members import device
-from pve_corosync.members.entry import find_device_users
 from pve_corosync.members.join import (
     Join,
     check_guests_unchanged,
@@ -18,6 +17,7 @@ from pve_corosync.members.join import (
     is_half_joined,
     plan_join,
 )
+from pve_corosync.members.nodelist_entry import find_device_users
 from pve_corosync.members.old_keys import find_old_keys
 from pve_corosync.members.procedure import WAIT, Procedure, Stopped, procedure
 from pve_corosync.messages import format_message

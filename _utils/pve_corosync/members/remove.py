@@ -11,7 +11,7 @@ from pve_corosync import commands
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.node import Node
 from pve_corosync.findings import Finding, errors, found
-from pve_corosync.members.entry import (
+from pve_corosync.members.nodelist_entry import (
     check_same_config,
     find_device_users,
     find_read_only,
@@ -25,7 +25,7 @@ from pve_corosync.messages import format_message
 from pve_corosync.pillar.layout import Layout
 from pve_corosync.plan.writer import choose_writer
 from pve_corosync.results import Result
-from pve_corosync.rules.every import yielding
+from pve_corosync.rules.all_rules import yielding
 from pve_corosync.rules.nodes import busy
 from pve_corosync.run.ssh_ports import ask_ssh_ports
 

@@ -11,18 +11,18 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from pve_corosync.cluster import answers
+from pve_corosync.cluster import response_schemas
 from pve_corosync.members.ready_check import Check, NodeChecks
 from pve_corosync.messages import format_message
 from pve_corosync.texts import lasting
 
 #: as :func:`describe_jobs` returns them.
 JOBS_SCHEMA = {
-    answers.text: {
-        "target!": answers.text,
-        "failed!": answers.flag,
-        "age_s!": answers.maybe(answers.number),
-        "due": answers.COUNT,
+    response_schemas.text: {
+        "target!": response_schemas.text,
+        "failed!": response_schemas.flag,
+        "age_s!": response_schemas.maybe(response_schemas.number),
+        "due": response_schemas.COUNT,
     }
 }
 #: the values of ``due``. Masters of 05c8d87c read them as the number of runs that were missed.

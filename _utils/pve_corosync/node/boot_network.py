@@ -16,7 +16,7 @@ from typing import Any
 
 from pve_corosync.cluster import boot_addresses
 from pve_corosync.cluster.boot_addresses import Config, NetDevice
-from pve_corosync.node import children, files
+from pve_corosync.node import files, subprocesses
 from pve_corosync.tools import corosync, interfaces
 
 INTERFACES = "/etc/network/interfaces"
@@ -76,14 +76,14 @@ def _load_config(path: str, links: list[NetDevice], may_query: bool, timeout: fl
 def _query_and_cache(path: str, links: list[NetDevice], timeout: float) -> Config:
     started = time.time()
     commands, inputs = interfaces.build_commands(path)
-    results = children.run_all(commands, timeout, inputs)
+    results = subprocesses.run_all(commands, timeout, inputs)
     sources = interfaces.parse_sources(_decode_output(results["auto"].err))
     record = {"sources": sources}
     _write_cache(record | {"fingerprint": ""})  # the next call finds an unreadable source without ifquery
     contents = [_read_regular_file(source) for source in _expand_sources(path, sources)]
     hotplug = []
     if any(b"allow-hotplug" in content for content in contents):
-        hotplug = children.run(interfaces.build_hotplug_command(path), timeout).out.split()
+        hotplug = subprocesses.run(interfaces.build_hotplug_command(path), timeout).out.split()
     config = _build_config(results, hotplug)
     fingerprint = _take_fingerprint(path, sources, links)
     if all(files.changed(source) <= started for source in _list_inputs(path, sources)):
@@ -91,7 +91,7 @@ def _query_and_cache(path: str, links: list[NetDevice], timeout: float) -> Confi
     return config
 
 
-def _build_config(results: dict[str, children.Result], hotplug: list[str]) -> Config:
+def _build_config(results: dict[str, subprocesses.Result], hotplug: list[str]) -> Config:
     refusal = interfaces.parse_refusal(results["auto"].err)
     applied = interfaces.parse_applied(results["applied"].out)
     if refusal or (refusal is not None and not hotplug):

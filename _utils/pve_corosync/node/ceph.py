@@ -6,8 +6,8 @@ import time
 from collections.abc import Sequence
 from typing import Any
 
-from pve_corosync.cluster import answers
-from pve_corosync.node import children, files, stored
+from pve_corosync.cluster import response_schemas
+from pve_corosync.node import files, stored_records, subprocesses
 from pve_corosync.tools import ceph
 
 CONF = "/etc/pve/ceph.conf"
@@ -21,8 +21,8 @@ TIMEOUT_S = 12.0
 def survey() -> dict[str, Any]:
     """Return the state of this node's daemons."""
 
-    def run_all(commands: dict[str, list[str]]) -> dict[str, children.Result]:
-        return children.run_all({key: _build_command(args) for key, args in commands.items()}, TIMEOUT_S)
+    def run_all(commands: dict[str, list[str]]) -> dict[str, subprocesses.Result]:
+        return subprocesses.run_all({key: _build_command(args) for key, args in commands.items()}, TIMEOUT_S)
 
     return ceph.survey_daemons(files.host(), run_all, time.time())
 
@@ -30,7 +30,7 @@ def survey() -> dict[str, Any]:
 def read_undo_record() -> list[str]:
     """Return the OSDs from which ``noout`` still has to be removed."""
     try:
-        note = stored.read(files.path(UNDO), {"noout!": [answers.text]})
+        note = stored_records.read(files.path(UNDO), {"noout!": [response_schemas.text]})
     except OSError:  # it must not keep the node from reporting its facts
         return []
     return note["noout"] if note else []
@@ -39,13 +39,13 @@ def read_undo_record() -> list[str]:
 def set_noout(osds: Sequence[str]) -> None:
     """Set the flag. The note comes first: the run may be killed between the two."""
     files.write_json(files.path(UNDO), {"noout": sorted({*read_undo_record(), *osds})})
-    children.output(_build_command(["osd", "set-group", "noout", *osds]), TIMEOUT_S)
+    subprocesses.output(_build_command(["osd", "set-group", "noout", *osds]), TIMEOUT_S)
 
 
 def unset_noout() -> None:
     """Remove the flag where a run has set it, and nowhere else."""
     if osds := read_undo_record():
-        children.output(_build_command(["osd", "unset-group", "noout", *osds]), TIMEOUT_S)
+        subprocesses.output(_build_command(["osd", "unset-group", "noout", *osds]), TIMEOUT_S)
     files.remove(files.path(UNDO))
 
 

@@ -13,7 +13,7 @@ import ssl
 import time
 from dataclasses import dataclass
 
-from pve_corosync.node import children, cluster_file, etc_pve_client, files
+from pve_corosync.node import cluster_file, etc_pve_client, files, subprocesses
 
 log = logging.getLogger(__name__)
 
@@ -76,7 +76,7 @@ def update(force: bool) -> CertificateUpdate:
         backup = files.back_up(BACKUP, old.encode("latin-1")) if old else None
         start = time.monotonic()
         try:
-            children.output(command, UPDATE_TIMEOUT_S)
+            subprocesses.output(command, UPDATE_TIMEOUT_S)
             seconds = round(time.monotonic() - start, 3)
             after = etc_pve_client.read(names, cluster_file.READ_TIMEOUT)
             _check_files(after)

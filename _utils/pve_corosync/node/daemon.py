@@ -12,9 +12,9 @@ from collections.abc import Callable
 from typing import Any
 
 from pve_corosync.api.settings import FACTS_S
+from pve_corosync.cluster import external_servers
 from pve_corosync.cluster import facts as node_facts
-from pve_corosync.cluster import servers
-from pve_corosync.node import children, etc_pve, etc_pve_client, files
+from pve_corosync.node import etc_pve, etc_pve_client, files, subprocesses
 from pve_corosync.tools import corosync, system
 
 #: timeout for all queries together; a healthy node answers each in milliseconds. It must be well below the
@@ -30,7 +30,7 @@ MIN_ATTEMPT_S = 0.5
 STDERR_DISABLED = re.compile(rb"to_stderr\s*:\s*no\b")
 
 
-def query(*keys: str, timeout: float = TIMEOUT) -> dict[str, children.Result]:
+def query(*keys: str, timeout: float = TIMEOUT) -> dict[str, subprocesses.Result]:
     """Run the given queries in parallel. Daemon queries use the same commands as on a peer."""
     command_lines = dict(node_facts.COMMANDS)
     pmxcfs_commands = {
@@ -38,12 +38,12 @@ def query(*keys: str, timeout: float = TIMEOUT) -> dict[str, children.Result]:
         "mount": etc_pve_client.look_command(),
     }
     commands = {key: pmxcfs_commands.get(key) or shlex.split(command_lines[key]) for key in keys}
-    names = [*node_facts.PVE_FILES.values(), *servers.PVE_FILES]
+    names = [*node_facts.PVE_FILES.values(), *external_servers.PVE_FILES]
     request = {"do": "read", "names": names, "base": files.path(etc_pve.BASE)}
-    return children.run_all(commands, timeout=timeout, data={"pve": json.dumps(request).encode()})
+    return subprocesses.run_all(commands, timeout=timeout, data={"pve": json.dumps(request).encode()})
 
 
-def parse_output(parse: Callable, result: children.Result) -> Any:
+def parse_output(parse: Callable, result: subprocesses.Result) -> Any:
     """Parse a tool's output; return None if it timed out, or the output is empty or invalid.
 
     A daemon that is starting or stopping gives partial output.
@@ -54,13 +54,13 @@ def parse_output(parse: Callable, result: children.Result) -> Any:
         return None
 
 
-def parse_runtime(results: dict[str, children.Result]) -> dict | None:
+def parse_runtime(results: dict[str, subprocesses.Result]) -> dict | None:
     """Return the daemon's runtime configuration from cmap; None if it is not running."""
     cmap = parse_output(corosync.cmap, results["cmap"])
     return corosync.runtime(cmap) if cmap else None
 
 
-def parse_links(results: dict[str, children.Result], running: dict | None) -> dict:
+def parse_links(results: dict[str, subprocesses.Result], running: dict | None) -> dict:
     """Return the status of the links to every peer, as the running daemon reports it."""
     stats = parse_output(corosync.cmap, results["stats"])
     return corosync.link_stats(stats, running) if running and stats else {}
@@ -68,7 +68,7 @@ def parse_links(results: dict[str, children.Result], running: dict | None) -> di
 
 def read_running_version() -> int | None:
     """Return the daemon's config version, None if it is not running. Costs one short process."""
-    result = children.run(["corosync-cmapctl", "totem.config_version"], timeout=TIMEOUT)
+    result = subprocesses.run(["corosync-cmapctl", "totem.config_version"], timeout=TIMEOUT)
     return (parse_output(corosync.cmap, result) or {}).get("totem.config_version")
 
 
@@ -105,7 +105,7 @@ def check_config(data: bytes, timeout: float = CHECK_TIMEOUT) -> dict:
             # errors other than syntax errors go to the log, so send the log to stderr (measured)
             file.write(STDERR_DISABLED.sub(b"to_stderr: yes", data))
         os.symlink(files.path("/etc/corosync/uidgid.d"), os.path.join(folder, "uidgid.d"))
-        result = children.run(["corosync", "-t", "-c", path], timeout=timeout)
+        result = subprocesses.run(["corosync", "-t", "-c", path], timeout=timeout)
     if result.late:
         reason = f"corosync -t: no answer within {timeout:g} s: is a resolver of some ringX_addr dead?"
         return {"ok": False, "text": reason, "rc": None, "warnings": []}
@@ -123,7 +123,9 @@ def reload(timeout: float = RELOAD_TIMEOUT) -> dict:
     start = time.monotonic()
     end = start + timeout
     while True:
-        result = children.run(["corosync-cfgtool", "-R"], timeout=max(MIN_ATTEMPT_S, end - time.monotonic()))
+        result = subprocesses.run(
+            ["corosync-cfgtool", "-R"], timeout=max(MIN_ATTEMPT_S, end - time.monotonic())
+        )
         status = corosync.reload_result(result.out, result.err, result.rc)
         if result.late or not status["later"] or time.monotonic() + RETRY_PAUSE_S >= end:
             break

@@ -5,8 +5,8 @@ from __future__ import annotations
 import json
 from collections.abc import Collection
 
-from pve_corosync.cluster import answers
-from pve_corosync.node import cluster_file, etc_pve_client, files, stored
+from pve_corosync.cluster import response_schemas
+from pve_corosync.node import cluster_file, etc_pve_client, files, stored_records
 from pve_corosync.tools import datacenter
 
 CONFIG = "datacenter.cfg"
@@ -15,7 +15,7 @@ CONFIG = "datacenter.cfg"
 RECORD = "priv/pve-corosync-datacenter.json"
 #: a damaged record is saved here, so that a failover can write a new one.
 DAMAGED_RECORD = f"{RECORD}.damaged"
-_RECORD_SCHEMA = {answers.text: {"value! layout!": answers.text}}
+_RECORD_SCHEMA = {response_schemas.text: {"value! layout!": response_schemas.text}}
 #: the lock that PVE's API holds to write datacenter.cfg (PVE/Cluster.pm cfs_lock_file).
 LOCK = "file-datacenter_cfg"
 WRITE_TIMEOUT = 30.0
@@ -28,8 +28,8 @@ def switch_networks(layout: str, home: str, left: Collection[str], test: bool) -
     record = texts[RECORD]
     damaged = None if texts[DAMAGED_RECORD] is None else DAMAGED_RECORD
     try:
-        replaced = {} if record is None else stored.parse(record, _RECORD_SCHEMA)
-    except stored.DamagedRecord:
+        replaced = {} if record is None else stored_records.parse(record, _RECORD_SCHEMA)
+    except stored_records.DamagedRecord:
         replaced = {}
         damaged = RECORD
     new, still_replaced = datacenter.follow(old, replaced, layout, home, left)

@@ -11,19 +11,19 @@ from collections.abc import Callable
 from typing import Any
 
 from pve_corosync import conf
+from pve_corosync.cluster import external_servers
 from pve_corosync.cluster import facts as node_facts
-from pve_corosync.cluster import servers
 from pve_corosync.cluster.node import Node
 from pve_corosync.node import (
     boot_network,
     ceph,
-    children,
     daemon,
     database,
     etc_pve_client,
     files,
     runs,
-    stored,
+    stored_records,
+    subprocesses,
     systemd_timer,
 )
 from pve_corosync.tools import system
@@ -75,12 +75,12 @@ def read_local_conf() -> str:
     return _read_file_row(files.LOCAL_CONF).text
 
 
-def _find_damaged() -> list[stored.DamagedFile]:
+def _find_damaged() -> list[stored_records.DamagedFile]:
     """Return the stored files that are or were damaged. Files that hold facts are validated now."""
     for row, name in _locate_records().items():
         with contextlib.suppress(OSError):  # an unreadable file cannot be backed up either
-            stored.read(files.path(name), node_facts.RECORDS[row])
-    return stored.find_damaged(files.path(files.STATE_DIR), files.path(files.RUN_DIR))
+            stored_records.read(files.path(name), node_facts.RECORDS[row])
+    return stored_records.find_damaged(files.path(files.STATE_DIR), files.path(files.RUN_DIR))
 
 
 def _locate_records() -> dict[str, str]:
@@ -93,12 +93,12 @@ def _locate_records() -> dict[str, str]:
     }
 
 
-def _describe_servers(node: Node, rows: dict[str, node_facts.Row], routes: str) -> servers.Servers:
-    storage_cfg = rows[servers.STORAGE_CFG].text
-    return servers.describe_servers(
+def _describe_servers(node: Node, rows: dict[str, node_facts.Row], routes: str) -> external_servers.Servers:
+    storage_cfg = rows[external_servers.STORAGE_CFG].text
+    return external_servers.describe_servers(
         node.name,
         storage_cfg,
-        rows[servers.CEPH_CONF].text,
+        rows[external_servers.CEPH_CONF].text,
         arbiter=node.conf.device.get("net.host", ""),
         hosts_file=rows["hosts"].text,
         mounts=_read_file_row("/proc/mounts").text if storage_cfg else "",
@@ -106,15 +106,15 @@ def _describe_servers(node: Node, rows: dict[str, node_facts.Row], routes: str) 
     )
 
 
-def _to_row(result: children.Result) -> node_facts.Row:
+def _to_row(result: subprocesses.Result) -> node_facts.Row:
     """Convert a child process's result to a row of facts."""
     return node_facts.Row(result.rc, result.out, "" if result.late else result.complaint)
 
 
-def _build_pve_rows(result: children.Result, timeout: float) -> dict[str, node_facts.Row]:
+def _build_pve_rows(result: subprocesses.Result, timeout: float) -> dict[str, node_facts.Row]:
     """Return the rows read from ``/etc/pve``. If the child process hung, every row is an error."""
     Row = node_facts.Row
-    names = node_facts.PVE_FILES | {name: name for name in servers.PVE_FILES}
+    names = node_facts.PVE_FILES | {name: name for name in external_servers.PVE_FILES}
     try:
         answer = etc_pve_client.answered(result, timeout)
     except etc_pve_client.NoAnswer as exc:
@@ -181,7 +181,7 @@ def _query_routes(running: dict | None, links: dict) -> list[dict]:
     if not running:
         return []
     down_links = system.dead_links(running, links)
-    results = children.run_all(dict(enumerate(map(system.route_command, down_links))), timeout=1.0)
+    results = subprocesses.run_all(dict(enumerate(map(system.route_command, down_links))), timeout=1.0)
     return [
         link | {"dev": system.route_device(results[number].out)} for number, link in enumerate(down_links)
     ]

@@ -10,22 +10,22 @@ from __future__ import annotations
 import time
 from typing import Any
 
-from pve_corosync.cluster import answers
-from pve_corosync.node import files, stored
+from pve_corosync.cluster import response_schemas
+from pve_corosync.node import files, stored_records
 
 PATH = f"{files.STATE_DIR}/pillar.json"
 FORMAT = 1
 _SCHEMA = {
-    "format!": answers.one_of(FORMAT),
-    "since!": answers.number,
-    "digest": answers.text,
-    "pillar!": answers.fits("a mapping", lambda value: isinstance(value, dict)),
+    "format!": response_schemas.one_of(FORMAT),
+    "since!": response_schemas.number,
+    "digest": response_schemas.text,
+    "pillar!": response_schemas.fits("a mapping", lambda value: isinstance(value, dict)),
 }
 
 
 def load() -> dict[str, Any]:
     """Return ``{"pillar", "since", "digest"}``; empty if there is no readable copy."""
-    return stored.read(files.path(PATH), _SCHEMA) or {}
+    return stored_records.read(files.path(PATH), _SCHEMA) or {}
 
 
 def save(pillar: dict, digest: str) -> None:

@@ -11,7 +11,7 @@ from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
 from pve_corosync.cluster.ha_services import AT_REST, Services
-from pve_corosync.node import children, files
+from pve_corosync.node import files, subprocesses
 from pve_corosync.tools import migration
 
 log = logging.getLogger(__name__)
@@ -84,7 +84,7 @@ def _query_api(path: str, timeout: float, *options: str) -> Any:
         return None
     try:
         return json.loads(
-            children.output(["pvesh", "get", path, *options, "--output-format", "json"], timeout)
+            subprocesses.output(["pvesh", "get", path, *options, "--output-format", "json"], timeout)
         )
     except (files.Failed, ValueError) as exc:
         log.info("pvesh get %s: %s", path, exc)

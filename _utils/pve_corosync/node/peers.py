@@ -18,7 +18,7 @@ from typing import TypeVar
 from pve_corosync import addresses
 from pve_corosync.cluster import facts as node_facts
 from pve_corosync.cluster.node import Node
-from pve_corosync.node import children, etc_pve_client, runs
+from pve_corosync.node import etc_pve_client, runs, subprocesses
 from pve_corosync.tools import corosync, ssh
 
 CONNECT_TIMEOUT = 5
@@ -41,15 +41,16 @@ def _failed(text: str) -> dict:
     return {"return": text, "retcode": 1, "success": False}
 
 
-def patiently(line: list[str], timeout: float, data: bytes | None = None) -> children.Result:
-    """Run an ssh to a peer as ``children.run`` does, again where its sshd has too many connections to log in.
+def patiently(line: list[str], timeout: float, data: bytes | None = None) -> subprocesses.Result:
+    """Run an ssh to a peer as ``subprocesses.run`` does, again where its sshd has too many connections to log
+    in.
 
     :param line: the command line. :param timeout: seconds, for all tries.
     :param data: for its standard input.
     """
     end = time.monotonic() + timeout
     for left in reversed(range(TRIES)):
-        result = children.run(line, timeout=max(0.1, end - time.monotonic()), data=data)
+        result = subprocesses.run(line, timeout=max(0.1, end - time.monotonic()), data=data)
         pause = random.uniform(0.1, PAUSE_S)
         busy = ssh.turned_away(result.err, result.rc)
         if not busy or not left or time.monotonic() + pause >= end:
@@ -141,7 +142,7 @@ class Peers:
 
     def _ask(
         self, name: str, address: str, command: list[str], timeout: float, data: bytes
-    ) -> children.Result:
+    ) -> subprocesses.Result:
         """Run a fixed command as root on another node, as PVE does.
 
         :param command: words without blanks or anything that a shell reads.

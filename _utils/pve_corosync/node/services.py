@@ -6,8 +6,8 @@ import contextlib
 import os
 from collections.abc import Iterable
 
-from pve_corosync.cluster import answers
-from pve_corosync.node import certificate, children, cluster_file, files, stored
+from pve_corosync.cluster import response_schemas
+from pve_corosync.node import certificate, cluster_file, files, stored_records, subprocesses
 from pve_corosync.tools import system
 
 #: memoises the local network in its process (PVE/Firewall.pm local_network). A reload re-executes it and
@@ -21,7 +21,7 @@ RELOADED = ("pvestatd", "pvedaemon", "pveproxy")
 
 def read_units(names: Iterable[str]) -> dict[str, dict]:
     """Return the state of systemd units. See ``pve_node.units`` for the result."""
-    return system.show(children.output(system.command(names), 10.0))
+    return system.show(subprocesses.output(system.command(names), 10.0))
 
 
 def list_tasks() -> list[str]:
@@ -67,7 +67,12 @@ def reload() -> dict:
 
 def read_reload_stamp() -> int | None:
     """Return the start time of pve-cluster as of the last reload of pve-firewall; None if unknown."""
-    stamp = stored.read(files.path(STAMP), {"boot": answers.text, "pve_cluster": answers.number}) or {}
+    stamp = (
+        stored_records.read(
+            files.path(STAMP), {"boot": response_schemas.text, "pve_cluster": response_schemas.number}
+        )
+        or {}
+    )
     return stamp.get("pve_cluster") if stamp.get("boot") == files.boot_id() else None
 
 
@@ -88,7 +93,7 @@ def _reload_service(name: str, unit: dict, unwritable_reason: str) -> dict:
         )
     if reason:
         return {"done": "left alone", "why": reason}
-    result = children.run(["systemctl", "reload-or-restart", system.full_name(name)], timeout=60.0)
+    result = subprocesses.run(["systemctl", "reload-or-restart", system.full_name(name)], timeout=60.0)
     return {
         "done": "reloaded" if unit["can_reload"] else "restarted",
         "why": "" if result.rc == 0 else result.complaint,

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from pve_corosync.node import children
+from pve_corosync.node import subprocesses
 from pve_corosync.tools import ssh
 
 TIMEOUT_S = 5.0
@@ -17,8 +17,8 @@ def find_ports(nodes: Mapping[str, str], timeout: float = TIMEOUT_S) -> dict[str
     """
     commands = {address: ssh.build_config_command(node, address) for address, node in nodes.items()}
     return {
-        address: ssh.DEFAULT_PORT if result.rc == children.NOT_FOUND else ssh.parse_port(result.out)
-        for address, result in children.run_all(commands, timeout).items()
+        address: ssh.DEFAULT_PORT if result.rc == subprocesses.NOT_FOUND else ssh.parse_port(result.out)
+        for address, result in subprocesses.run_all(commands, timeout).items()
     }
 
 

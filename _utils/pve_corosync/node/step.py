@@ -13,7 +13,7 @@ import time
 from pve_corosync import conf
 from pve_corosync.cluster.compat import TIMED_OUT
 from pve_corosync.cluster.step_outcome import StepOutcome, make_outcome
-from pve_corosync.node import children, cluster_file, daemon, files, runs, syslog, systemd_timer
+from pve_corosync.node import cluster_file, daemon, files, runs, subprocesses, syslog, systemd_timer
 from pve_corosync.node.wait import MAX_DEADLINE, wait
 from pve_corosync.tools.corosync import OutputError
 
@@ -195,7 +195,7 @@ class StepExecutor:
                 " every node first; a daemon that starts with an older file than its peers exits"
             )
         limit = self.remaining() + self.grace()
-        result = children.run(["systemctl", "restart", "corosync"], timeout=limit)
+        result = subprocesses.run(["systemctl", "restart", "corosync"], timeout=limit)
         self.record_time("restart")
         if result.rc != 0:
             timeout_text = f"did not end within {limit:.0f} s, and goes on: see journalctl -u corosync"

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from pve_corosync.node import children
+from pve_corosync.node import subprocesses
 from pve_corosync.texts import split_lines
 from pve_corosync.tools import corosync
 
@@ -10,7 +10,7 @@ from pve_corosync.tools import corosync
 def read_errors(since: float) -> list[str]:
     """Return the last error lines logged after ``since``, in seconds since the epoch."""
     argv = ["journalctl", "-t", "corosync", f"--since=@{int(since)}", "-o", "cat", "--no-pager", "-n", "200"]
-    result = children.run(argv, timeout=5.0)
+    result = subprocesses.run(argv, timeout=5.0)
     return corosync.list_log_errors(split_lines(result.out))
 
 

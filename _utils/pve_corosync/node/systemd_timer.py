@@ -9,8 +9,8 @@ from __future__ import annotations
 import time
 from dataclasses import dataclass
 
-from pve_corosync.cluster import answers
-from pve_corosync.node import children, files, stored
+from pve_corosync.cluster import response_schemas
+from pve_corosync.node import files, stored_records, subprocesses
 
 TIMEOUT = 20.0
 
@@ -44,7 +44,7 @@ class SystemdTimer:
 
     def read_record(self) -> dict | None:
         """Return the record, None if no call is pending."""
-        return stored.read(files.path(self.locate_record()), self.schema)
+        return stored_records.read(files.path(self.locate_record()), self.schema)
 
     def arm(self, record: dict, command: list[str], after: float) -> None:
         """Schedule a command to run after some seconds, replacing any pending call.
@@ -59,7 +59,7 @@ class SystemdTimer:
             raise NotArmed(files.why(exc)) from exc
         options = ["--quiet", "--collect", f"--unit={self.unit}", f"--on-active={after:g}"]
         options += ["--timer-property=AccuracySec=1s", "--property=Type=oneshot"]  # default accuracy: 1 min
-        result = children.run(["systemd-run", *options, *command], timeout=TIMEOUT)
+        result = subprocesses.run(["systemd-run", *options, *command], timeout=TIMEOUT)
         if result.rc != 0:
             self.delete_record()
             raise NotArmed(f"systemd-run: {result.complaint}")
@@ -74,7 +74,7 @@ class SystemdTimer:
             units = [f"{self.unit}.timer"]
             if stop_running:
                 units.append(f"{self.unit}.service")
-            children.run(["systemctl", "stop", *units], timeout=TIMEOUT)
+            subprocesses.run(["systemctl", "stop", *units], timeout=TIMEOUT)
             self.delete_record()
         return record
 
@@ -88,14 +88,14 @@ class SystemdTimer:
 FIREWALL = SystemdTimer(
     "pve-corosync-firewall-undo",
     f"{files.RUN_DIR}/undo/firewall.json",
-    {"text!": answers.maybe(answers.raw), "confirm": answers.number},
+    {"text!": response_schemas.maybe(response_schemas.raw), "confirm": response_schemas.number},
 )
 #: rolls back to the previous layout if a run is abandoned: ``corosync.go_back``.
 #: Record: ``{"txn", "layout", "pillar", "quorate", "quiet", "confirm", "due"}``.
 ROLLBACK = SystemdTimer(
     "pve-corosync-back",
     f"{files.RUN_DIR}/back.json",
-    {"txn! layout!": answers.text, "due quiet": answers.number},
+    {"txn! layout!": response_schemas.text, "due quiet": response_schemas.number},
     f"{files.STATE_DIR}/back.json",
 )
 
@@ -115,5 +115,5 @@ def start_qdevice() -> None:
     leaves it stopped (measured: corosync 3.1.7). At the next split, the other side would get its vote. The
     device's vote is read back with the quorum, so a service that fails to start is detected there.
     """
-    if children.run(["systemctl", "is-enabled", "--quiet", QDEVICE_UNIT]).rc == 0:
-        children.run(["systemctl", "start", "--no-block", QDEVICE_UNIT])
+    if subprocesses.run(["systemctl", "is-enabled", "--quiet", QDEVICE_UNIT]).rc == 0:
+        subprocesses.run(["systemctl", "start", "--no-block", QDEVICE_UNIT])

@@ -6,7 +6,7 @@ from dataclasses import dataclass, field, replace
 from typing import Any, Literal
 
 from pve_corosync.findings import Finding, errors, found
-from pve_corosync.pillar import derived_layouts, schema
+from pve_corosync.pillar import derived_layouts, reader
 from pve_corosync.pillar.derived_layouts import Layouts
 from pve_corosync.pillar.layout import Layout, Link, Member, QuorumDevice
 from pve_corosync.pillar.link_options import FastPing
@@ -57,7 +57,7 @@ class ClusterConfig:
     def get_layout(self, name: str | None = None) -> Layout:
         """Return a defined or derived layout; by default the pillar's.
 
-        :raises schema.LayoutError: unknown layout.
+        :raises reader.LayoutError: unknown layout.
         """
         name = self.default_layout if name is None else name
         if name in self.layouts:
@@ -69,7 +69,7 @@ class ClusterConfig:
         allowed = sorted(self.layouts)
         if name.startswith(derived_layouts.PREFIX):
             allowed += derived_layouts.list_names(base, like=name)
-        raise schema.LayoutError([found("layout-unknown", value=name, allowed=allowed)])
+        raise reader.LayoutError([found("layout-unknown", value=name, allowed=allowed)])
 
     def with_minion(self, node: str, minion: str) -> ClusterConfig:
         """Return a copy in which a node has another minion id."""
@@ -88,16 +88,16 @@ class ParsedPillar:
     def require_config(self) -> ClusterConfig:
         """Return the configuration.
 
-        :raises schema.LayoutError: the pillar has errors.
+        :raises reader.LayoutError: the pillar has errors.
         """
         if self.config is None:
-            raise schema.LayoutError(self.errors)
+            raise reader.LayoutError(self.errors)
         return self.config
 
 
 def parse_pillar(pillar: Any) -> ParsedPillar:
     """Parse the value of the pillar key ``corosync`` into a configuration, or else its errors."""
-    findings, values = schema.check(schema.plain(pillar))
+    findings, values = reader.check(reader.plain(pillar))
     if refused := errors(findings):
         return ParsedPillar(None, refused)
     return ParsedPillar(_build_config(values, pillar), [])
@@ -106,13 +106,13 @@ def parse_pillar(pillar: Any) -> ParsedPillar:
 def load_config(pillar: Any) -> ClusterConfig:
     """Parse the value of the pillar key ``corosync``.
 
-    :raises schema.LayoutError: the pillar has errors.
+    :raises reader.LayoutError: the pillar has errors.
     """
     return parse_pillar(pillar).require_config()
 
 
 def _build_config(values: dict[str, Any], raw_pillar: dict[str, Any]) -> ClusterConfig:
-    """Build the configuration from the values that ``schema.check`` accepted."""
+    """Build the configuration from the values that ``reader.check`` accepted."""
     shared = Layout(
         cluster_name=values["cluster_name"],
         nodes={name: Member(row["nodeid"], row["minion"]) for name, row in values["nodes"].items()},

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import hashlib
 
-from pve_corosync.pillar import schema
+from pve_corosync.pillar import reader
 
 #: of the digest of a pillar.
 DIGITS = 12
@@ -18,7 +18,7 @@ def compute_digest(pillar: object) -> str:
     """
     if pillar is None:
         return ""
-    text = repr(_sort_keys(schema.plain(pillar)))
+    text = repr(_sort_keys(reader.plain(pillar)))
     return hashlib.sha256(text.encode("utf-8", "surrogatepass")).hexdigest()[:DIGITS]
 
 

@@ -10,7 +10,7 @@ from collections.abc import Callable
 from typing import Any, ClassVar
 
 from pve_corosync import addresses as ip
-from pve_corosync import timers
+from pve_corosync import corosync_timers
 from pve_corosync.findings import Finding, errors, found
 from pve_corosync.messages import format_message
 from pve_corosync.pillar import link_options
@@ -399,16 +399,18 @@ class Reading:
             self.add("option-port-shared", f"{here}:port", port, allowed, "", words, value=port)
 
     def ping_timeouts(self) -> None:
-        """Report links whose timers would keep Corosync from starting (``conf.start``), and take the highest
-        number of pongs with which it starts: no failover may fail on it."""
+        """Report links whose timers would keep Corosync from starting (``conf.startup_settings``), and take
+        the highest number of pongs with which it starts: no failover may fail on it."""
         for name, layout in self.cluster["layouts"].items():
-            token = timers.token_timeout(self.cluster["totem"] | layout["totem"], len(self.cluster["nodes"]))
+            token = corosync_timers.token_timeout(
+                self.cluster["totem"] | layout["totem"], len(self.cluster["nodes"])
+            )
             for number, link in layout["links"].items():
-                if timers.ping_timeout(link["options"], token) < timers.MIN_PING_TIMEOUT:
+                if corosync_timers.ping_timeout(link["options"], token) < corosync_timers.MIN_PING_TIMEOUT:
                     place = f"corosync:layouts:{name}:links:{number}:pong_count"
                     value = int(link["options"]["knet_pong_count"])
-                    most = max(1, token // timers.MIN_PING_TIMEOUT)
-                    words = {"token": token, "most": most, "least": value * timers.MIN_PING_TIMEOUT}
+                    most = max(1, token // corosync_timers.MIN_PING_TIMEOUT)
+                    words = {"token": token, "most": most, "least": value * corosync_timers.MIN_PING_TIMEOUT}
                     self.add("option-range", place, value, f"1 to {most}", "pongs", words, value=value)
                     self.findings[-1]["severity"] = "warning"
                     link["options"]["knet_pong_count"] = str(most)

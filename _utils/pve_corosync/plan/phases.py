@@ -10,8 +10,8 @@ from __future__ import annotations
 
 from collections.abc import Collection
 
-from pve_corosync.cluster.answers import checked
 from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.cluster.response_schemas import checked
 from pve_corosync.cluster.responses import extract_error, shorten_error
 from pve_corosync.findings import Finding
 from pve_corosync.messages import format_message

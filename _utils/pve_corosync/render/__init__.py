@@ -9,29 +9,29 @@ from __future__ import annotations
 import re
 from collections.abc import Callable
 
-from pve_corosync.render import about, cluster, fleet, history, members
-from pve_corosync.render.parts import Block
+from pve_corosync.render import about_screen, cluster_screens, fleet_screens, history_screens, member_screens
 from pve_corosync.render.progress import format_interruption
+from pve_corosync.render.screen_blocks import Block
 from pve_corosync.render.tables import WIDTH, limit_width
 from pve_corosync.report import Report, normalize_report
 from pve_corosync.texts import clean
 
 #: runner function -> (the report key that its screen requires, the screen)
 SCREENS: dict[str, tuple[str, Callable[[Report], list[Block]]]] = {
-    "about": ("version", about.format_about),
-    "status": ("state", cluster.format_status),
-    "plan": ("steps", cluster.format_plan),
-    "apply": ("steps", cluster.format_apply),
-    "failover": ("phases", cluster.format_failover),
-    "failback": ("phases", cluster.format_failover),
-    "restart": ("steps", cluster.format_apply),
+    "about": ("version", about_screen.format_about),
+    "status": ("state", cluster_screens.format_status),
+    "plan": ("steps", cluster_screens.format_plan),
+    "apply": ("steps", cluster_screens.format_apply),
+    "failover": ("phases", cluster_screens.format_failover),
+    "failback": ("phases", cluster_screens.format_failover),
+    "restart": ("steps", cluster_screens.format_apply),
     "report": ("text", lambda report: [report["text"].splitlines()]),
-    "watch": ("watch", cluster.format_watch),
-    "fleet": ("clusters", fleet.format_fleet),
-    "many": ("clusters", fleet.format_many),
-    "journal": ("runs", history.format_journal),
-    "ready": ("nodes", members.format_readiness),
-    "reboot": ("nodes", members.format_readiness),
+    "watch": ("watch", cluster_screens.format_watch),
+    "fleet": ("clusters", fleet_screens.format_fleet),
+    "many": ("clusters", fleet_screens.format_many),
+    "journal": ("runs", history_screens.format_journal),
+    "ready": ("nodes", member_screens.format_readiness),
+    "reboot": ("nodes", member_screens.format_readiness),
 }
 #: the patterns that colour a line; the first one that matches wins.
 COLOURS = {
@@ -45,9 +45,9 @@ COLOURS = {
 def format_report(report: Report, width: int = WIDTH) -> list[str]:
     """Render any report of the runner or of a node as lines for a terminal."""
     report = normalize_report(report)
-    key, render_screen = SCREENS.get(report.get("do", ""), ("", cluster.format_operation))
+    key, render_screen = SCREENS.get(report.get("do", ""), ("", cluster_screens.format_operation))
     if key not in report or report.get("phase"):
-        render_screen = cluster.format_operation
+        render_screen = cluster_screens.format_operation
     with limit_width(width):
         if report.get("result") == "interrupted" and report.get("again") is not None:
             blocks = [format_interruption(report.get("summary", ""), report["again"])]

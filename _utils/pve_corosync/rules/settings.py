@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from pve_corosync.cluster.cluster import Cluster
-from pve_corosync.conf.start import find_obstacles, list_enabled_options, waits_for_all
+from pve_corosync.conf.startup_settings import find_obstacles, list_enabled_options, waits_for_all
 from pve_corosync.findings import Finding, found
-from pve_corosync.rules.copies import in_file, place
+from pve_corosync.rules.conf_copies import in_file, place
 from pve_corosync.texts import parse_integer
 
 #: below this many milliseconds, a token timeout is too short for the timers of knet.

@@ -13,22 +13,22 @@ from pve_corosync import commands
 from pve_corosync.api.settings import compute_facts_timeout
 from pve_corosync.cluster import pinned_layout
 from pve_corosync.cluster.active_layout import list_regained_networks
-from pve_corosync.cluster.answers import FACTS, checked
 from pve_corosync.cluster.node import Node
+from pve_corosync.cluster.response_schemas import FACTS, checked
 from pve_corosync.findings import Finding, found
 from pve_corosync.messages import format_message
 from pve_corosync.plan.plan import Plan, Step
+from pve_corosync.plan.request import Request
 from pve_corosync.report import Report
 from pve_corosync.results import SUCCESSFUL, Result
 from pve_corosync.run import ping, probe
 from pve_corosync.run.backend import Observation, RunBackend
 from pve_corosync.run.ha_guard import HaGuard
 from pve_corosync.run.layout_run import LayoutRun
-from pve_corosync.run.merge import Merge
-from pve_corosync.run.request import Request
 from pve_corosync.run.request_commands import format_command
 from pve_corosync.run.rollback import Rollback
 from pve_corosync.run.run import texts_by_node
+from pve_corosync.run.split_brain import Merge
 
 #: what the names of a run's second attempt and of its rollback end in.
 AGAIN = "-again"

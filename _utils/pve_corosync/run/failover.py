@@ -16,15 +16,15 @@ from pve_corosync.cluster import state_rows
 from pve_corosync.diagnosis import verdict
 from pve_corosync.findings import Finding, ordered
 from pve_corosync.plan import phases
+from pve_corosync.plan.request import Request
 from pve_corosync.render import progress
 from pve_corosync.render.progress_screen import ProgressScreen
 from pve_corosync.report import PhaseRow, Report
-from pve_corosync.run import checks, follow, ping
+from pve_corosync.run import checks, followup_phases, ping
 from pve_corosync.run.apply import apply
 from pve_corosync.run.backend import MasterBackend, Observation
 from pve_corosync.run.forecast import forecast_phases
 from pve_corosync.run.progress_backend import ProgressBackend
-from pve_corosync.run.request import Request
 
 #: report keys taken from the failed phase, or else from the last phase.
 INHERITED_KEYS = ("cluster", "layout", "skip", "force", "summary", "verdict", "checklist", "done")
@@ -75,7 +75,7 @@ def _preview_first_phase(request: Request, backend: MasterBackend) -> Report:
     if report["retcode"] or report["steps"]:
         return checks.to_test_report(report) | {"do": "apply", "phases": rows}
     with backend.lock():
-        report = follow.move_primary(request, backend, test=True)
+        report = followup_phases.move_primary(request, backend, test=True)
     rows.append(_summarize_phase("move_primary", report))
     if not report["retcode"] and not any(report["changes"].values()):
         report = checks.verify_layout(request, backend, ends_run=True) | {"do": "verify"}
@@ -102,10 +102,10 @@ class Phases:
         self.backend = ProgressBackend(backend, screen)
         self.functions: dict[str, Callable[..., Report]] = {
             "apply": partial(apply, seen=seen, command=command, **journal_fields),
-            "move_primary": partial(follow.move_primary, services=False),
-            "update_certs": follow.update_certs,
-            "reload_services": follow.reload_services,
-            "replicate": partial(follow.replicate, timeout=replication_timeout),
+            "move_primary": partial(followup_phases.move_primary, services=False),
+            "update_certs": followup_phases.update_certs,
+            "reload_services": followup_phases.reload_services,
+            "replicate": partial(followup_phases.replicate, timeout=replication_timeout),
             "verify": checks.run_verify_phase,
         }
         #: ``{runner function: its report}``.

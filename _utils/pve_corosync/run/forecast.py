@@ -5,9 +5,9 @@ from __future__ import annotations
 from pve_corosync.cluster import certificates
 from pve_corosync.messages import format_message
 from pve_corosync.plan import phases
+from pve_corosync.plan.request import Request
 from pve_corosync.run.backend import MasterBackend
-from pve_corosync.run.follow import describe_data_move
-from pve_corosync.run.request import Request
+from pve_corosync.run.followup_phases import describe_data_move
 from pve_corosync.run.run import Run
 
 

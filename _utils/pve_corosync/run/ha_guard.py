@@ -12,7 +12,7 @@ from pve_corosync.cluster import ha
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.findings import Finding, found
 from pve_corosync.messages import format_message
-from pve_corosync.run.request import Request
+from pve_corosync.plan.request import Request
 from pve_corosync.run.request_commands import format_command
 from pve_corosync.run.run import Run
 from pve_corosync.verification.ha_release import find_pending_undo

@@ -7,13 +7,13 @@ from typing import Any
 from pve_corosync.cluster import state_rows
 from pve_corosync.diagnosis import verdict
 from pve_corosync.plan import phases
+from pve_corosync.plan.request import Request
 from pve_corosync.render import progress
 from pve_corosync.render.progress_screen import ProgressScreen
 from pve_corosync.report import Report
 from pve_corosync.run.apply import apply
 from pve_corosync.run.backend import MasterBackend
 from pve_corosync.run.progress_backend import ProgressBackend
-from pve_corosync.run.request import Request
 
 
 def change_links(

@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from pve_corosync.cluster import answers
+from pve_corosync.cluster import response_schemas
 from pve_corosync.cluster.active_layout import list_regained_networks
 from pve_corosync.cluster.cluster import Cluster
-from pve_corosync.cluster.usage import find_usage
+from pve_corosync.cluster.network_usage import find_usage
+from pve_corosync.plan.request import Request
 from pve_corosync.run.backend import RunBackend
-from pve_corosync.run.request import Request
 
 #: seconds to wait for the nodes; each gives up its pings long before.
 WAIT_S = 3.0
@@ -27,7 +27,7 @@ def ping_networks(backend: RunBackend, cluster: Cluster) -> Cluster:
     responses = backend.call_nodes([*cluster.members], "corosync.ping", {"networks": targets}, WAIT_S)
     nodes = []
     for name, answer in responses.items():
-        pings, _error = answers.checked(answer.get("return"), answers.PINGS)
+        pings, _error = response_schemas.checked(answer.get("return"), response_schemas.PINGS)
         if pings:
             nodes.append(cluster.members[name].with_facts(pings=pings))
     return cluster.with_nodes(*nodes)

@@ -12,8 +12,8 @@ from pve_corosync.findings import errors, refusal
 from pve_corosync.messages import format_message
 from pve_corosync.plan import planner
 from pve_corosync.plan.plan import Plan, Step
+from pve_corosync.plan.request import Request
 from pve_corosync.report import Report
-from pve_corosync.run.request import Request
 from pve_corosync.run.request_commands import suggest_command
 from pve_corosync.verification import quorum_history
 

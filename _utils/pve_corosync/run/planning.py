@@ -12,7 +12,7 @@ from pve_corosync.findings import Finding, found, ordered
 from pve_corosync.pillar.layout import choose_reference_layout
 from pve_corosync.plan import planner
 from pve_corosync.plan.plan import Plan
-from pve_corosync.run.request import Request
+from pve_corosync.plan.request import Request
 
 
 def plan_request(request: Request, observed: Cluster, findings: Iterable[Finding] = ()) -> Plan:

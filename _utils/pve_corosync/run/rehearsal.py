@@ -13,13 +13,13 @@ from pve_corosync.history import journal
 from pve_corosync.messages import format_message
 from pve_corosync.plan import phases
 from pve_corosync.plan.plan import Plan
+from pve_corosync.plan.request import Request
 from pve_corosync.report import Report
 from pve_corosync.results import Result
 from pve_corosync.run.backend import MasterBackend
-from pve_corosync.run.follow import Phase, phase
+from pve_corosync.run.followup_phases import Phase, phase
 from pve_corosync.run.planning import plan_request
 from pve_corosync.run.probe import LinkTest, alive, dead, fresh, judge, measure
-from pve_corosync.run.request import Request
 from pve_corosync.run.ssh_ports import ask_ssh_ports
 
 Row = TypeVar("Row")

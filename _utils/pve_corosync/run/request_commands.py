@@ -5,7 +5,7 @@ from __future__ import annotations
 from pve_corosync import commands
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.diagnosis.pillar_edit import find_pillar_edit
-from pve_corosync.run.request import Request
+from pve_corosync.plan.request import Request
 
 
 def format_call(request: Request, function: str) -> str:

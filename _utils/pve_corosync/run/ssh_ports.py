@@ -2,17 +2,17 @@
 
 from __future__ import annotations
 
-from pve_corosync.cluster import answers
+from pve_corosync.cluster import response_schemas
 from pve_corosync.run.run import Run
 from pve_corosync.tools.ssh import DEFAULT_PORT
 
 WAIT_S = 15.0
-FORM = {"port! current!": answers.COUNT}
+FORM = {"port! current!": response_schemas.COUNT}
 
 
 def ask_ssh_ports(run: Run, source: str, target: str, address: str) -> dict[str, int]:
     """Return what ``pvesr.find_ssh_ports`` does on a node. One with an older release counts as port 22."""
     call = {"target": target, "address": address}
     returned = run.ask([source], "pvesr.find_ssh_ports", call, WAIT_S)[0]
-    ports, _error = answers.checked(returned.get(source), FORM)
+    ports, _error = response_schemas.checked(returned.get(source), FORM)
     return ports or {"port": DEFAULT_PORT, "current": DEFAULT_PORT}

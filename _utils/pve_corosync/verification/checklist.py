@@ -12,17 +12,17 @@ from functools import cached_property
 from typing import Any, NamedTuple
 
 from pve_corosync import addresses as ip
-from pve_corosync.cluster.answers import EXIT, checked
 from pve_corosync.cluster.certificates import accept_all_kept
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.node import Node
+from pve_corosync.cluster.response_schemas import EXIT, checked
 from pve_corosync.cluster.responses import shorten_error
 from pve_corosync.conf.links import has_options
 from pve_corosync.findings import Finding, found
 from pve_corosync.pillar import link_options
 from pve_corosync.plan import phases
 from pve_corosync.report import ChecklistItem
-from pve_corosync.rules import nodes, start
+from pve_corosync.rules import next_boot, nodes
 
 #: the items of the links, some of which may be dead, of /etc/pve, which a node may lack, and of what a
 #: change of the pillar alone leaves open
@@ -68,9 +68,9 @@ class World:
         self.with_etc_pve = World(cluster.toward(layout, [*cluster.skip, *unmounted])) if unmounted else self
 
     @cached_property
-    def not_back(self) -> dict[str, list[start.StartReason]]:
+    def not_back(self) -> dict[str, list[next_boot.StartReason]]:
         """Why nodes would not come back from a reboot."""
-        return start.find_rejoin_problems(self.cluster)
+        return next_boot.find_rejoin_problems(self.cluster)
 
     def reported(self, part: str) -> dict[str, Any]:
         """Return ``{node: that part of its exit facts}`` of the nodes that have it."""

@@ -14,15 +14,15 @@ from pve_corosync.cluster.node import Node
 from pve_corosync.findings import Finding, found
 from pve_corosync.messages import format_message
 from pve_corosync.report import ChecklistItem
-from pve_corosync.rules import start
-from pve_corosync.rules.copies import in_file
+from pve_corosync.rules import next_boot
+from pve_corosync.rules.conf_copies import in_file
 from pve_corosync.verification.checklist import World
 
 
 def _advise_on_next_start(world: World, node: Node) -> list[str]:
     """A run writes corosync.conf, but leaves the settings in it that the layout does not name."""
     wanted = world.cluster.wanted_file
-    lasting_reasons = start.check_file(wanted.text, node.encrypts) if wanted else []
+    lasting_reasons = next_boot.check_file(wanted.text, node.encrypts) if wanted else []
     remedies = []
     for reason in world.not_back.get(node.name, ()):
         if reason in lasting_reasons:

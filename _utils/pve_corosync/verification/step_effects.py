@@ -6,9 +6,9 @@ from collections.abc import Iterable, Mapping
 from typing import Any
 
 from pve_corosync import commands, conf
-from pve_corosync.cluster.answers import STAGED, checked
 from pve_corosync.cluster.compat import TIMED_OUT
 from pve_corosync.cluster.node import Node
+from pve_corosync.cluster.response_schemas import STAGED, checked
 from pve_corosync.cluster.responses import extract_error, shorten_error
 from pve_corosync.cluster.step_outcome import (
     ObservedState,

@@ -9,12 +9,12 @@ from dataclasses import dataclass, field, replace
 from typing import Any
 
 from pve_corosync import addresses as ip
-from pve_corosync.cluster import answers as answers_of_nodes
+from pve_corosync.cluster import response_schemas
 from pve_corosync.cluster.active_layout import find_active_layouts
 from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.cluster.network_usage import Usage, find_usage
 from pve_corosync.cluster.node import Node
 from pve_corosync.cluster.responses import extract_error
-from pve_corosync.cluster.usage import Usage, find_usage
 from pve_corosync.diagnosis.failover_search import search_failover
 from pve_corosync.pillar.layout import Layout
 
@@ -147,7 +147,7 @@ def parse_responses(minions: dict[str, str], answers: dict) -> tuple[dict, dict]
     for name, minion in minions.items():
         if (event := answers.get(minion)) is None:
             continue
-        value, error = _validate(event, answers_of_nodes.WATCHED)
+        value, error = _validate(event, response_schemas.WATCHED)
         if value:
             values[name] = value
         facts[minion] = event | {"return": value["facts"] if value else error or event.get("return")}
@@ -165,7 +165,7 @@ def refresh_status(minions: dict[str, str], values: dict, status_events: dict) -
     """
     fresh = {}
     for name, old in values.items():
-        if status := _validate(status_events.get(minions[name]), answers_of_nodes.LOOK)[0]:
+        if status := _validate(status_events.get(minions[name]), response_schemas.LOOK)[0]:
             if status["state"] != "busy" and not _is_unchanged(old, status):
                 return None
             fresh[name] = old | {"look": status, "ago": 0}
@@ -187,7 +187,7 @@ def _validate(event: dict | None, shape: Any) -> tuple[Any, str]:
     """Validate a node's return value against a shape; return ``(value, "")`` or ``(None, error)``."""
     if not event or extract_error(event):
         return None, ""
-    return answers_of_nodes.checked(event.get("return"), shape)
+    return response_schemas.checked(event.get("return"), shape)
 
 
 def choose_nodes_to_skip(

@@ -16,8 +16,8 @@ from dataclasses import replace
 
 from pve_corosync.adapters import lookup
 from pve_corosync.adapters.master import Master
-from pve_corosync.cluster import answers
-from pve_corosync.node import files, stored
+from pve_corosync.cluster import response_schemas
+from pve_corosync.node import files, stored_records
 from pve_corosync.watch.state import State
 
 STATE = "watch.json"
@@ -30,16 +30,24 @@ REPEAT_AFTER_S = 300
 #: seconds until the next check of a cluster that is not watched, or whose pillar is broken.
 IDLE_S = 600
 
-_PAUSE_SHAPE = {"until!": answers.number}
+_PAUSE_SHAPE = {"until!": response_schemas.number}
 _STATE_SHAPE = {
-    "suspect": {"kind!": answers.text, "first! seen! since! due!": answers.number, "links!": [answers.plain]},
-    "goal": {"layout! kind!": answers.text, "next! tries": answers.number, "skip": answers.TEXTS},
-    "away healthy": {"since!": answers.number},
-    "told lost": answers.number,
-    "last": {"do!": answers.text, "time!": answers.number},
-    "failovers": [answers.number],
-    "said": {"code!": answers.text, "time!": answers.number},
-    "times": {answers.text: answers.maybe(answers.number)},
+    "suspect": {
+        "kind!": response_schemas.text,
+        "first! seen! since! due!": response_schemas.number,
+        "links!": [response_schemas.plain],
+    },
+    "goal": {
+        "layout! kind!": response_schemas.text,
+        "next! tries": response_schemas.number,
+        "skip": response_schemas.TEXTS,
+    },
+    "away healthy": {"since!": response_schemas.number},
+    "told lost": response_schemas.number,
+    "last": {"do!": response_schemas.text, "time!": response_schemas.number},
+    "failovers": [response_schemas.number],
+    "said": {"code!": response_schemas.text, "time!": response_schemas.number},
+    "times": {response_schemas.text: response_schemas.maybe(response_schemas.number)},
 }
 
 
@@ -69,8 +77,8 @@ class WatchStore:
 
     def load(self) -> State:
         """Return the state of the last check, or a new state if the file is missing or unreadable."""
-        pause = stored.read(self._path(PAUSE), _PAUSE_SHAPE) or {"until": 0.0}
-        saved = stored.read(self._path(STATE), _STATE_SHAPE) or {}
+        pause = stored_records.read(self._path(PAUSE), _PAUSE_SHAPE) or {"until": 0.0}
+        saved = stored_records.read(self._path(STATE), _STATE_SHAPE) or {}
         known = {key: value for key, value in saved.items() if value is not None}
         return State.from_dict(known | {"paused_until": float(pause["until"])})
 

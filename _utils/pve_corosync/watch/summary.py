@@ -15,7 +15,7 @@ from pve_corosync.messages import format_message
 from pve_corosync.pillar.config import ClusterConfig, WatchPolicy
 from pve_corosync.report import Report, WatchStatus
 from pve_corosync.texts import lasting
-from pve_corosync.watch.fitting import can_choose_layout
+from pve_corosync.watch.auto_layout import can_choose_layout
 from pve_corosync.watch.state import State
 
 

@@ -7,7 +7,7 @@ import pytest
 from pve_corosync.adapters import lookup
 from pve_corosync.api.errors import RunError
 from pve_corosync.messages import format_message
-from pve_corosync.pillar import schema
+from pve_corosync.pillar import reader as schema
 
 
 def pillar(cluster, *nodes):

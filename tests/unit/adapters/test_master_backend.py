@@ -24,7 +24,7 @@ from pve_corosync.api.errors import RunError
 from pve_corosync.diagnosis import status
 from pve_corosync.findings import finding
 from pve_corosync.messages import format_message
-from pve_corosync.pillar import schema
+from pve_corosync.pillar import reader
 from pve_corosync.pillar.config import parse_pillar
 from salt.exceptions import SaltClientError, SaltReqTimeoutError
 
@@ -53,7 +53,7 @@ def test_a_part_of_the_pillar_that_failed_is_told_first_where_the_key_is_wrong(t
     """What is missing in the key is likely to be there: a run names it, and so does the status."""
     master = master_of(tmp_path, _errors=["Rendering SLS 'nodes' failed"])
     master.last_pillars = lambda minions: {}
-    with pytest.raises(schema.LayoutError) as error:
+    with pytest.raises(reader.LayoutError) as error:
         managed_cluster.request(master)
     codes = [item["code"] for item in error.value.findings]
     assert codes[0] == "pillar-render" and len(codes) > 1

@@ -3,7 +3,7 @@
 import pytest
 from pve_corosync.api.errors import RunError
 from pve_corosync.api.settings import parse_settings
-from pve_corosync.pillar import schema
+from pve_corosync.pillar import reader
 
 
 def test_settings_have_defaults_and_take_values():
@@ -49,4 +49,4 @@ def test_settings_must_be_a_mapping():
     ],
 )
 def test_members_of_a_pillar_that_may_be_wrong(pillar, expected):
-    assert schema.map_minions(pillar) == expected
+    assert reader.map_minions(pillar) == expected

@@ -9,9 +9,9 @@ from pve_corosync import pillar_generator
 from pve_corosync.api.errors import RunError
 from pve_corosync.cluster.node import Node
 from pve_corosync.messages import format_message
-from pve_corosync.pillar import schema
+from pve_corosync.pillar import reader
 from pve_corosync.pillar.config import load_config
-from pve_corosync.rules import every
+from pve_corosync.rules import all_rules
 from pve_corosync.verification import checklist
 
 from tests.support import node_answers as door
@@ -285,7 +285,7 @@ def test_no_changed_value_is_a_traceback(part):
     for path, value in tries[:: 1 if len(tries) < 60 else STEP]:
         try:
             pillar_generator.adopt(told | {"pve2": door.changed(told["pve2"], path, value)}, "*")
-        except (RunError, schema.LayoutError) as exc:
+        except (RunError, reader.LayoutError) as exc:
             assert exc.findings, (path, value)
 
 
@@ -325,7 +325,7 @@ def links(**options):
 def test_nothing_is_to_be_done_for_an_exported_cluster(nodes):
     world = observed(nodes)
     goal = load_config(pillar_generator.export(as_cluster(world))).get_layout()
-    assert every.check(as_cluster(world, goal)) == []
+    assert all_rules.check(as_cluster(world, goal)) == []
     assert checklist.passed(checklist.checklist(as_cluster(world, goal)))
     plan = plan_to(goal, world)
     assert (plan.path, plan.steps) == ("none", [])
@@ -429,15 +429,15 @@ def test_addresses_that_every_node_has_alike_are_no_network():
 
 def test_a_host_name_that_nobody_resolves_is_told():
     text = conf().replace("ring0_addr: 10.66.0.2", "ring0_addr: nohost")
-    with pytest.raises(schema.LayoutError, match="nohost"):
+    with pytest.raises(reader.LayoutError, match="nohost"):
         pillar_generator.export(as_cluster(observed(text=text)))
 
 
 def test_without_a_file_that_parses_it_says_so():
     world = rewrite(observed(), "totem {\n")
-    with pytest.raises(schema.LayoutError, match=format_message("conf-none/adopt")):
+    with pytest.raises(reader.LayoutError, match=format_message("conf-none/adopt")):
         pillar_generator.export(as_cluster(world))
-    with pytest.raises(schema.LayoutError, match=format_message("conf-none/adopt")):
+    with pytest.raises(reader.LayoutError, match=format_message("conf-none/adopt")):
         pillar_generator.export(as_cluster({"nodes": {}, "silent": ["pve1"]}))
 
 

@@ -5,7 +5,7 @@ import resource
 
 import pytest
 from pve_corosync import conf, render
-from pve_corosync.cluster import copies, facts
+from pve_corosync.cluster import conf_copies, facts
 from pve_corosync.diagnosis import status
 from pve_corosync.pillar.config import load_config, parse_pillar
 from pve_corosync.watch import summary
@@ -66,5 +66,5 @@ def test_a_file_that_pmxcfs_would_not_take_is_not_read():
 
 
 def test_what_a_copy_says_otherwise_is_told_in_few_words():
-    told = copies.difference(ODD["values of two words"], GOOD)
+    told = conf_copies.difference(ODD["values of two words"], GOOD)
     assert len(told) == 11 and told[-1] == "19990 more"

@@ -5,7 +5,7 @@ from pve_corosync import conf as corosync_conf
 from pve_corosync.diagnosis import status
 from pve_corosync.findings import errors
 from pve_corosync.messages import format_message
-from pve_corosync.pillar import schema
+from pve_corosync.pillar import reader
 from pve_corosync.pillar.config import load_config, parse_pillar
 
 from tests.support import reported
@@ -119,7 +119,7 @@ def test_the_ids_are_those_that_run():
 
 def test_what_no_pillar_can_say_is_corrected_in_corosync_conf():
     text = conf(cluster_name="prod").replace("10.66.0.2", "fe80::2")
-    with pytest.raises(schema.LayoutError) as error:
+    with pytest.raises(reader.LayoutError) as error:
         adopted(observed(text=text))
     for item in error.value.findings:
         assert "corosync:" not in item["text"] + item["remedy"] and "pillar" not in item["remedy"]

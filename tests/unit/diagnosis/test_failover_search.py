@@ -6,8 +6,8 @@ from pve_corosync.masterless import node_request, node_run
 from pve_corosync.masterless.apply import apply_on_node
 from pve_corosync.messages import format_message
 from pve_corosync.pillar.config import load_config
+from pve_corosync.plan.request import build_request
 from pve_corosync.run.apply import apply
-from pve_corosync.run.request import build_request
 
 from tests.support.clusters import as_cluster, layouts_of
 from tests.support.random_outages import Site, play

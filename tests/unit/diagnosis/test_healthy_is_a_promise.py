@@ -8,10 +8,10 @@ import os
 import random
 
 import pytest
-from pve_corosync.cluster import answers
+from pve_corosync.cluster import response_schemas
 from pve_corosync.diagnosis import status
 from pve_corosync.pillar.config import load_config, parse_pillar
-from pve_corosync.run.request import build_request
+from pve_corosync.plan.request import build_request
 from pve_corosync.verification.acceptance import check_layout
 
 from tests.support.checklist_facts import exit_facts
@@ -69,14 +69,18 @@ def spoiled(number):
             value = value[key]
         new = rng.choice(OTHER.get(type(value), [value]))
         other = changed(facts, path, new)
-        if answers.checked({**other, "exit": None}, answers.FACTS)[0] and other.get("exit") and _exit(other):
+        if (
+            response_schemas.checked({**other, "exit": None}, response_schemas.FACTS)[0]
+            and other.get("exit")
+            and _exit(other)
+        ):
             seen["nodes"][name] = other
             told.append(f"{name}: {'.'.join(map(str, path))} is {new!r}, was {str(value)[:60]!r}")
     return seen, told
 
 
 def _exit(facts):
-    return answers.checked(facts["exit"], answers.EXIT)[0]
+    return response_schemas.checked(facts["exit"], response_schemas.EXIT)[0]
 
 
 def test_a_healthy_cluster_is_one_in_both():

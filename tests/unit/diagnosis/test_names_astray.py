@@ -4,7 +4,7 @@ import pytest
 from pve_corosync.diagnosis import status
 from pve_corosync.messages import format_message
 from pve_corosync.pillar.config import parse_pillar
-from pve_corosync.rules import every
+from pve_corosync.rules import all_rules
 from pve_corosync.verification import checklist
 
 from tests.support import reported
@@ -66,7 +66,7 @@ def test_the_own_name_of_a_node_is_an_alarm_as_its_pmxcfs_starts_with_it(own):
 
 
 def astray(goal, world):
-    return [item for item in every.check(as_cluster(world, goal)) if item["code"] == "name-astray"]
+    return [item for item in all_rules.check(as_cluster(world, goal)) if item["code"] == "name-astray"]
 
 
 def test_names_on_another_network_of_the_nodes_are_no_matter_of_that():

@@ -8,10 +8,10 @@ from pve_corosync.members.reboot import gather_readiness
 from pve_corosync.messages import format_message
 from pve_corosync.pillar.config import load_config, parse_pillar
 from pve_corosync.pillar_generator import adopt
+from pve_corosync.plan.request import build_request
 from pve_corosync.render.progress_screen import ProgressScreen
 from pve_corosync.run import checks, failover, ping
-from pve_corosync.run.request import build_request
-from pve_corosync.watch import snapshot, watch
+from pve_corosync.watch import decisions, snapshot
 from pve_corosync.watch.state import State
 
 from tests.support import simulation
@@ -119,7 +119,7 @@ def test_the_watch_names_what_is_down_with_a_link(subnet, down, key, users):
     seen.nodes.update(
         dict.fromkeys(NODES, snapshot.DaemonStatus("running", 600, links=dict.fromkeys(NODES, links)))
     )
-    decision, _state = watch.decide(seen, config.watch, layouts, "nominal", State(), 1000.0)
+    decision, _state = decisions.decide(seen, config.watch, layouts, "nominal", State(), 1000.0)
     paths = [f"{network} {pair}" for pair in ("pve1-pve2", "pve1-pve3", "pve2-pve3") for network in down]
     assert (
         format_message(key, cause=format_message("cause", links=paths), users=users) in decision.why["text"]

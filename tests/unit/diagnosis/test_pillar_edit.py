@@ -4,10 +4,10 @@ import pytest
 from pve_corosync import render
 from pve_corosync.messages import format_message
 from pve_corosync.pillar.config import load_config
+from pve_corosync.plan.request import build_request
 from pve_corosync.render.progress_screen import ProgressScreen
 from pve_corosync.run import checks, failover
 from pve_corosync.run.link_change import change_links
-from pve_corosync.run.request import build_request
 
 from tests.support.random_outages import Site, play
 from tests.support.simulated_cluster import SimulatedCluster

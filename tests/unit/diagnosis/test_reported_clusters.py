@@ -6,7 +6,7 @@ from pve_corosync.findings import errors
 from pve_corosync.members import reboot
 from pve_corosync.messages import format_message
 from pve_corosync.pillar.config import load_config, parse_pillar
-from pve_corosync.run.request import build_request
+from pve_corosync.plan.request import build_request
 
 from tests.support import random_outages, reported, rules_world, simulation
 from tests.support.adoption import adopted

@@ -10,11 +10,11 @@ from pve_corosync.diagnosis import verdict
 from pve_corosync.findings import errors
 from pve_corosync.messages import format_message
 from pve_corosync.pillar.config import load_config
-from pve_corosync.rules import every
+from pve_corosync.plan.request import build_request
+from pve_corosync.rules import all_rules
 from pve_corosync.run.apply import apply
 from pve_corosync.run.plan_report import describe_plan
 from pve_corosync.run.planning import plan_request
-from pve_corosync.run.request import build_request
 
 from tests.support import simulated_cluster
 from tests.support.clusters import as_cluster, plan_to
@@ -33,7 +33,7 @@ def test_what_a_verdict_names_is_what_a_run_would_go(links, dead, silent):
     """No quorum without a command, and no command that the plan refuses or that ends where it began."""
     world = sim(links, THREE, dead=dead, silent=silent)
     observed, known = world.observed(), all_layouts(THREE)
-    findings = every.check(as_cluster(observed, known["nominal"]))
+    findings = all_rules.check(as_cluster(observed, known["nominal"]))
     told = judge(world, THREE, findings=findings)
     lost = not all(row["quorum"]["quorate"] for row in observed["nodes"].values())
     assert told["ok"] is False or not lost

@@ -7,7 +7,7 @@ from pve_corosync.commands import Console
 from pve_corosync.diagnosis import verdict
 from pve_corosync.findings import errors, finding
 from pve_corosync.messages import format_message
-from pve_corosync.rules import every
+from pve_corosync.rules import all_rules
 
 from tests.support import simulation
 from tests.support.clusters import as_cluster, layouts_of, plan_to
@@ -159,7 +159,7 @@ def test_who_a_node_is_comes_before_what_it_does():
     rows["nodes"]["pve2"]["nodeid"] = 4
     known = layouts_of(rows)
     observed = sim(nodes=THREE, dead={"vrack"}).observed()
-    findings = every.check(as_cluster(observed, known["nominal"]))
+    findings = all_rules.check(as_cluster(observed, known["nominal"]))
     told = verdict.verdict(as_cluster(observed), known, "nominal", findings=findings)
     (item,) = errors(findings)
     assert (item["code"], item["data"]["node"]) == ("nodeid-mismatch", "pve2")

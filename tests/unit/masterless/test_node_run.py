@@ -4,7 +4,7 @@ import itertools
 from dataclasses import replace
 
 import pytest
-from pve_corosync.masterless import local_step, node_request, start
+from pve_corosync.masterless import local_step, node_request, safe_start
 from pve_corosync.masterless.apply import diff_files
 from pve_corosync.masterless.node_planning import plan_on_node
 from pve_corosync.messages import format_message
@@ -74,7 +74,7 @@ def test_a_daemon_that_is_started_again_replaces_only_the_file_that_was_seen(sim
     seen["nodes"]["pve3"] |= {"runtime": None, "quorum": None, "corosync": {"state": "failed"}}
     theirs = seen["nodes"]["pve1"]["local"]
     seen["nodes"]["pve3"]["local"] = dict(theirs, version=4, text="", sha256="f")
-    step, why = start.plan_safe_start(request("pve3"), as_cluster(seen))
+    step, why = safe_start.plan_safe_start(request("pve3"), as_cluster(seen))
     assert why == [] and set(step.starts_from) == {"f", theirs["sha256"]}
 
 

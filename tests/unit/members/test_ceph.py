@@ -3,9 +3,9 @@
 import pytest
 from pve_corosync.members import reboot as reboots
 from pve_corosync.node import ceph as node_ceph
-from pve_corosync.node import children, files
+from pve_corosync.node import files, subprocesses
 from pve_corosync.pillar.config import load_config
-from pve_corosync.run.request import build_request
+from pve_corosync.plan.request import build_request
 from pve_corosync.tools import ceph
 from pve_corosync.tools.corosync import OutputError
 
@@ -22,7 +22,7 @@ def backend(tmp_path, monkeypatch):
     backend.ceph = site = CephStandIn(NODES, backend.elapsed, backend.sleep)
     backend.stops = []
     ready_facts, reboot_node = backend.corosync_ready_facts, backend.corosync_reboot_node
-    monkeypatch.setattr(children, "run", lambda argv, *_: site.run(argv[3:-2]))
+    monkeypatch.setattr(subprocesses, "run", lambda argv, *_: site.run(argv[3:-2]))
 
     def enter(name):
         monkeypatch.setattr(files, "root", lambda: str(tmp_path / name))

@@ -3,8 +3,8 @@
 import pytest
 from pve_corosync import conf
 from pve_corosync.messages import format_message
+from pve_corosync.plan.request import build_request
 from pve_corosync.run.apply import apply
-from pve_corosync.run.request import build_request
 
 from tests.support import simulation
 from tests.support.device_cluster import (

@@ -4,7 +4,7 @@ import pytest
 from pve_corosync.members import reboot
 from pve_corosync.messages import format_message
 from pve_corosync.pillar.config import load_config
-from pve_corosync.run.request import build_request
+from pve_corosync.plan.request import build_request
 
 from tests.support.simulated_cluster import ARMED, cluster, pillar
 

@@ -4,7 +4,7 @@ from dataclasses import replace
 
 import pytest
 from pve_corosync import conf
-from pve_corosync.members import entry, join
+from pve_corosync.members import join, nodelist_entry
 from pve_corosync.pillar.config import load_config
 from pve_corosync.pillar.layout import QuorumDevice
 
@@ -43,7 +43,7 @@ def test_the_links_are_those_in_force_not_those_of_the_pillars_layout(listed):
     seen = observed(listed=listed)
     assert against(seen) == []
     assert join.resolve_links(LAYOUT, "pve3", as_cluster(seen)) == (LINKS, [])
-    assert entry.is_listed(as_cluster(seen), "pve3") is listed
+    assert nodelist_entry.is_listed(as_cluster(seen), "pve3") is listed
 
 
 def test_a_link_on_an_unknown_network_is_refused():
@@ -84,7 +84,7 @@ def test_without_quorum_the_others_drop_the_node_locally_and_publish_the_same_by
     seen = observed(quorate=False)
     assert join.choose_entry_action(LAYOUT, "pve3", as_cluster(seen), LINKS) == "local"
     assert join.choose_entry_action(LAYOUT, "pve3", as_cluster(observed()), LINKS) == "keep"
-    local, publish = entry.plan_removal(LAYOUT, "pve3", as_cluster(seen))
+    local, publish = nodelist_entry.plan_removal(LAYOUT, "pve3", as_cluster(seen))
     assert (local.act, publish.act, local.version) == ("local", "publish", 8)
     assert local.conf == publish.conf and local.nodes == ["pve1", "pve2"]
     doc = conf.parse(local.conf)
@@ -111,7 +111,7 @@ def test_a_quorum_device_goes_before_a_new_node_comes():
 def test_the_steps_that_drop_a_node_replace_only_what_was_seen(only_publish):
     seen = observed(quorate=False)
     hand = seen["nodes"]["pve2"]["cluster_file"]["sha256"] = "f" * 64
-    made = entry.plan_removal(LAYOUT, "pve3", as_cluster(seen), only_publish)
+    made = nodelist_entry.plan_removal(LAYOUT, "pve3", as_cluster(seen), only_publish)
     known = sorted([seen["nodes"]["pve1"]["local"]["sha256"], hand])
     assert [step.starts_from for step in made] == [known] * len(made)
 

@@ -2,7 +2,7 @@
 
 import pytest
 from pve_corosync import commands, render
-from pve_corosync.cluster.answers import checked
+from pve_corosync.cluster.response_schemas import checked
 from pve_corosync.diagnosis import status
 from pve_corosync.members import ready
 from pve_corosync.members.ready import RebootFacts

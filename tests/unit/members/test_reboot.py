@@ -6,7 +6,7 @@ from pve_corosync.api.errors import RunError
 from pve_corosync.members import reboot as reboots
 from pve_corosync.messages import format_finding, format_message
 from pve_corosync.pillar.config import load_config
-from pve_corosync.run.request import build_request
+from pve_corosync.plan.request import build_request
 
 from tests.support.simulated_cluster import ARMED, cluster, pillar
 from tests.support.simulation import fresh

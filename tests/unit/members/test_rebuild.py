@@ -9,7 +9,7 @@ from pve_corosync.members.procedure import Stopped
 from pve_corosync.messages import format_message
 from pve_corosync.pillar.config import load_config
 from pve_corosync.pillar.layout import Member
-from pve_corosync.run.request import build_request
+from pve_corosync.plan.request import build_request
 
 from tests.support.clusters import as_cluster
 from tests.support.joining_cluster import CLUSTERS, VOTES, Cut, Joining, rebuild

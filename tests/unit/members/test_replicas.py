@@ -3,7 +3,7 @@
 import time
 
 import pytest
-from pve_corosync.cluster.answers import checked
+from pve_corosync.cluster.response_schemas import checked
 from pve_corosync.members import replicas
 from pve_corosync.tools import pve
 

@@ -10,7 +10,7 @@ from pve_corosync import findings, messages
 from pve_corosync.cluster import topology
 from pve_corosync.members import device_state
 from pve_corosync.messages import members_device
-from pve_corosync.pillar import schema
+from pve_corosync.pillar import reader
 from pve_corosync.pillar.config import load_config
 from pve_corosync.run import probe, rehearsal
 
@@ -125,7 +125,7 @@ def test_findings_on_a_pillar(written):
         "too many pongs": pillars.put(link, {"network": "vrack", "pong_count": 30}),
     }
     found = {case: rules_world.problems(pillar) for case, pillar in given.items()}
-    with pytest.raises(schema.LayoutError) as error:
+    with pytest.raises(reader.LayoutError) as error:
         load_config(rules_world.pillar()).get_layout("spare")
     keep(messages.pillar, found | {"no such layout": error.value.findings}, written)
 

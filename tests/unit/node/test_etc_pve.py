@@ -4,7 +4,7 @@ import os
 import stat
 
 import pytest
-from pve_corosync.node import children, etc_pve, etc_pve_lock
+from pve_corosync.node import etc_pve, etc_pve_lock, subprocesses
 from pve_corosync.tools import pve
 
 
@@ -169,7 +169,7 @@ def test_a_lock_of_another_node_is_waited_for_where_pmxcfs_refuses_the_request_t
 
 
 def ask(base, **request):
-    told = children.run(etc_pve.command(), data=json.dumps({"base": str(base), **request}).encode())
+    told = subprocesses.run(etc_pve.command(), data=json.dumps({"base": str(base), **request}).encode())
     assert told.rc == 0, told
     return json.loads(told.out)
 

@@ -3,19 +3,19 @@
 import socket
 
 from pve_corosync.cluster.node import Node
-from pve_corosync.node import children, ping, ssh_ports
+from pve_corosync.node import ping, ssh_ports, subprocesses
 from pve_corosync.tools import ssh
 
 
 def let_ssh_answer(monkeypatch, rc, out=""):
-    monkeypatch.setattr(children, "run", lambda *_call: children.Result(rc, out, "", 0.0))
+    monkeypatch.setattr(subprocesses, "run", lambda *_call: subprocesses.Result(rc, out, "", 0.0))
 
 
 def test_a_port_that_ssh_does_not_tell_is_not_known_unless_there_is_no_ssh(monkeypatch):
     let_ssh_answer(monkeypatch, None)
     assert ssh_ports.find_ports({"127.0.0.2": "pve2"}) == {"127.0.0.2": None}
     assert ssh_ports.find_port("pve2", "127.0.0.2") == 22
-    let_ssh_answer(monkeypatch, children.NOT_FOUND)
+    let_ssh_answer(monkeypatch, subprocesses.NOT_FOUND)
     assert ssh_ports.find_ports({"127.0.0.2": "pve2"}) == {"127.0.0.2": 22}
 
 

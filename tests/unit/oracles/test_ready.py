@@ -12,7 +12,7 @@ import random
 
 import pytest
 from pve_corosync.cluster.active_layout import find_active_layouts
-from pve_corosync.cluster.answers import checked
+from pve_corosync.cluster.response_schemas import checked
 from pve_corosync.members import ready
 from pve_corosync.pillar.config import load_config
 from pve_corosync.pillar.layout import choose_reference_layout

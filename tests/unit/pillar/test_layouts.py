@@ -3,7 +3,7 @@
 import json
 
 import pytest
-from pve_corosync.pillar import schema
+from pve_corosync.pillar import reader
 from pve_corosync.pillar.config import FirewallPolicy, load_config
 from pve_corosync.pillar.layout import Link, Member
 
@@ -54,7 +54,7 @@ def types(obj):
 
 def test_plain_takes_every_mask_off():
     data = pillar() | {"skip": ["pve1"], "extra": (True, None, 1.5, {"a"})}
-    bare = schema.plain(masked(data))
+    bare = reader.plain(masked(data))
     assert types(bare) <= {dict, list, str, int, float, bool, type(None)}
     assert bare == data | {"extra": [True, None, 1.5, ["a"]]}
     assert "***" not in json.dumps(bare) + repr(bare)
@@ -62,7 +62,7 @@ def test_plain_takes_every_mask_off():
 
 def test_plain_copies():
     data = pillar()
-    schema.plain(data)["nodes"]["pve1"]["addresses"]["vrack"] = "x"
+    reader.plain(data)["nodes"]["pve1"]["addresses"]["vrack"] = "x"
     assert data == pillar()
 
 
@@ -194,6 +194,6 @@ def test_resolve_writes_addresses_in_one_spelling():
 
 
 def test_resolve_refuses_an_unknown_layout():
-    with pytest.raises(schema.LayoutError, match="'normal'.*degraded, nominal") as caught:
+    with pytest.raises(reader.LayoutError, match="'normal'.*degraded, nominal") as caught:
         layout("normal")
     assert [item["code"] for item in caught.value.findings] == ["layout-unknown"]

@@ -2,7 +2,7 @@
 
 import pytest
 from pve_corosync.findings import errors
-from pve_corosync.pillar import schema
+from pve_corosync.pillar import reader
 from pve_corosync.pillar.config import load_config
 
 from tests.support.faulty_pillars import CASES, GONE, put
@@ -19,7 +19,7 @@ def test_each_problem(case):
     assert said in first["text"] + " -> " + first["remedy"]
     assert all(item["remedy"] for item in found)
     if refused := errors(found):
-        with pytest.raises(schema.LayoutError) as caught:
+        with pytest.raises(reader.LayoutError) as caught:
             load_config(data)
         assert caught.value.findings == refused
         assert all(item["text"] in str(caught.value) for item in refused)

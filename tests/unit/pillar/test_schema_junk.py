@@ -5,7 +5,7 @@ import datetime
 
 import pytest
 from pve_corosync.findings import errors
-from pve_corosync.pillar import schema
+from pve_corosync.pillar import reader
 from pve_corosync.pillar.config import load_config
 
 from tests.support.rules_world import pillar, problems
@@ -101,12 +101,12 @@ def with_value(path, value):
 def told(pillar):
     """Validate, and hold the findings to their form; the master looks for the nodes before it validates."""
     if isinstance(pillar, dict):
-        schema.map_minions(schema.plain(pillar))
+        reader.map_minions(reader.plain(pillar))
     found = problems(pillar)
     for item in found:
         assert item["code"] and item["text"] and str(item["data"]["place"]).startswith("corosync"), item
     if errors(found):
-        with pytest.raises(schema.LayoutError):
+        with pytest.raises(reader.LayoutError):
             load_config(pillar)
     else:
         assert load_config(pillar).get_layout().links
@@ -162,7 +162,7 @@ LONG = "x" * 1_000_000
     ids=["name", "layout", "key", "skip", "keys", "node"],
 )
 def test_a_pillar_with_any_text_has_a_short_error(change):
-    with pytest.raises(schema.LayoutError) as caught:
+    with pytest.raises(reader.LayoutError) as caught:
         load_config(pillar() | change)
     assert 0 < len(caught.value.findings) <= 21
     assert len(str(caught.value)) < 25_000 and len(repr(caught.value.findings)) < 100_000
@@ -172,5 +172,5 @@ def test_a_pillar_that_is_nested_without_end_is_read_to_a_depth():
     deep = value = {}
     for _ in range(900):
         value["a"] = value = {}
-    with pytest.raises(schema.LayoutError):
+    with pytest.raises(reader.LayoutError):
         load_config(pillar() | {"nodes": deep})

@@ -6,10 +6,10 @@ import pytest
 from pve_corosync import conf
 from pve_corosync.findings import errors
 from pve_corosync.messages import format_message
-from pve_corosync.pillar import schema
+from pve_corosync.pillar import reader
 from pve_corosync.pillar.config import load_config
-from pve_corosync.rules import every
-from pve_corosync.run.request import build_request
+from pve_corosync.plan.request import build_request
+from pve_corosync.rules import all_rules
 from pve_corosync.verification import checklist
 
 from tests.support import reported, simulation
@@ -29,7 +29,7 @@ def wanted(name="nominal", nodes=2, layout=None, **cluster):
 @pytest.mark.parametrize("value", [999, 300001, "x", None, True, -1, "²"])
 @pytest.mark.parametrize("place", ["cluster", "layout"])
 def test_a_token_out_of_range_is_refused(place, value):
-    with pytest.raises(schema.LayoutError) as error:
+    with pytest.raises(reader.LayoutError) as error:
         wanted(**{"layout": {"token": value}} if place == "layout" else {"token": value})
     assert [item["code"] for item in error.value.findings] == ["option-range"]
     assert "1000 to 300000" in str(error.value)
@@ -77,9 +77,11 @@ def test_the_arithmetic_of_ha_follows():
     for row in seen["nodes"].values():
         row["ha"] = {"armed": True, "configured": True}
     assert "ha-slow-token" not in {
-        item["code"] for item in every.check(as_cluster(seen, wanted(token=10000)))
+        item["code"] for item in all_rules.check(as_cluster(seen, wanted(token=10000)))
     }
-    (item,) = [i for i in every.check(as_cluster(seen, wanted(token=22500))) if i["code"] == "ha-slow-token"]
+    (item,) = [
+        i for i in all_rules.check(as_cluster(seen, wanted(token=22500))) if i["code"] == "ha-slow-token"
+    ]
     assert "50 s" in item["text"]
 
 
@@ -88,7 +90,7 @@ def test_a_bad_token_of_the_file_is_cured_by_the_pillar():
     text = seen["nodes"]["pve1"]["local"]["text"].replace("  version: 2", "  token: 20\n  version: 2")
     for row in seen["nodes"].values():
         row["local"]["text"] = row["cluster_file"]["text"] = text
-    assert errors(every.check(as_cluster(seen, wanted(token=3000)))) == []
+    assert errors(all_rules.check(as_cluster(seen, wanted(token=3000)))) == []
 
 
 def test_a_link_that_is_optional_may_be_down():
@@ -104,7 +106,7 @@ def test_a_link_that_is_optional_may_be_down():
     goal = with_link(goal, 0, optional=True)
     accepted, told = checklist.accept_dead_backups(as_cluster(seen, goal), items)
     assert checklist.passed(accepted) and [item["severity"] for item in told] == ["info"]
-    lost = [item for item in every.check(as_cluster(seen, goal)) if item["code"] == "redundancy-lost"]
+    lost = [item for item in all_rules.check(as_cluster(seen, goal)) if item["code"] == "redundancy-lost"]
     assert [item["severity"] for item in lost] == ["info"]
 
 
@@ -141,7 +143,7 @@ def test_a_plan_that_leads_over_an_optional_link_waits_for_it():
 def test_optional_is_yes_or_no():
     given = pillar()
     given["layouts"]["nominal"]["links"][0]["optional"] = "maybe"
-    with pytest.raises(schema.LayoutError, match="true or false"):
+    with pytest.raises(reader.LayoutError, match="true or false"):
         load_config(given)
 
 
@@ -154,7 +156,7 @@ def test_pongs_leave_a_ping_timeout_with_which_corosync_starts(pongs, token, mos
     given = pillar()
     given["layouts"]["nominal"]["links"][0]["pong_count"] = pongs
     given |= {"token": token} if token else {}
-    findings, _values = schema.check(given)
+    findings, _values = reader.check(given)
     place = "corosync:layouts:nominal:links:0:pong_count"
     row = {"place": place, "allowed": f"1 to {most}", "value": pongs}
     assert [(item["severity"], item["data"]) for item in findings] == ([("warning", row)] if most else [])

@@ -12,12 +12,12 @@ from pve_corosync.diagnosis import verdict
 from pve_corosync.findings import finding
 from pve_corosync.history.journal import summarize_run as past_row
 from pve_corosync.pillar.config import load_config
-from pve_corosync.render import states, tables
-from pve_corosync.rules import every
+from pve_corosync.plan.request import build_request
+from pve_corosync.render import state_comments, tables
+from pve_corosync.rules import all_rules
 from pve_corosync.run.apply import apply
 from pve_corosync.run.plan_report import describe_plan, describe_request
 from pve_corosync.run.planning import plan_request
-from pve_corosync.run.request import build_request
 
 from tests.support import simulation
 from tests.support.clusters import as_cluster
@@ -44,7 +44,7 @@ def world(count, dead, silent=()):
 def test_status_and_plan_fit(count, dead):
     sim = world(count, dead, silent=names(count)[-1:] if count > 3 else ())
     observed, request = sim.observed(), build_request(load_config(pillar(names(count))), "degraded")
-    findings = every.check(as_cluster(observed, request.layout))
+    findings = all_rules.check(as_cluster(observed, request.layout))
     status = {
         "do": "status",
         "cluster": "prod",
@@ -128,7 +128,7 @@ def test_an_orchestration_fits_behind_what_salt_puts_before_it(nodes, fails):
         report |= {"next": [f"go on:   {ORCHESTRATION}"], "steps": []}
     else:
         report |= apply(request, SimulatedCluster(request, sim), jid="20261126030000000000")
-    lines = render.format_report(report, states.COMMENT_WIDTH)
+    lines = render.format_report(report, state_comments.COMMENT_WIDTH)
     assert [line for line in lines if len(line) > 66] == [] and lines
     assert not fails or nodes[0] != "pve1" or "READ-ONLY" in "\n".join(lines), "no word of a table breaks"
     assert tables._CURRENT_WIDTH.get() == tables.WIDTH, "and nothing else becomes narrow by it"
@@ -182,7 +182,7 @@ def test_a_state_that_leaves_the_cluster_where_it_is_says_why_and_how_it_ends():
 
 
 def test_a_comment_of_a_state_fits_and_its_commands_are_whole():
-    text = states.wrap_comment(
+    text = state_comments.wrap_comment(
         "prod has NO QUORUM: pve1 and pve2 do not reach each other over vrack. Way out, over public:\n"
         f"  {ORCHESTRATION}\n"
         "another thing that has its remedy in words -> correct corosync:nodes:pve1:minion in the pillar"
@@ -191,7 +191,10 @@ def test_a_comment_of_a_state_fits_and_its_commands_are_whole():
     assert max(map(len, lines)) <= 66
     assert "  salt-run state.orchestrate orch.failover \\" in lines
     assert " ".join(text.split()).endswith("corosync:nodes:pve1:minion in the pillar")
-    assert states.wrap_comment("") == "" and states.wrap_comment("reached already") == "reached already"
+    assert (
+        state_comments.wrap_comment("") == ""
+        and state_comments.wrap_comment("reached already") == "reached already"
+    )
 
 
 def test_what_an_orchestration_is_given_stays_in_one_piece():
@@ -199,7 +202,7 @@ def test_what_an_orchestration_is_given_stays_in_one_piece():
         remedy = f"salt pve2 test.ping; to go on without it: {commands.argument('skip', 'pve2')}"
     item = finding("node-silent", "pve2 is silent", remedy=remedy)
     report = {"do": "x", "summary": "s", "findings": [item], "command": ORCHESTRATION}
-    for width in (tables.WIDTH, states.COMMENT_WIDTH):
+    for width in (tables.WIDTH, state_comments.COMMENT_WIDTH):
         lines = render.format_report(report, width)
         assert [line for line in lines if """pillar='{"skip": ["pve2"]}'""" in line]
         assert max(map(len, lines)) <= width

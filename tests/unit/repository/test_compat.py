@@ -16,12 +16,10 @@ import interface  # noqa: E402
 import pve_corosync  # noqa: E402
 import record  # noqa: E402
 from pve_corosync.api import arguments
-from pve_corosync.pillar import schema
+from pve_corosync.pillar import reader
 from pve_corosync.pillar.config import load_config
+from pve_corosync.plan.request import build_request
 from pve_corosync.run import probe  # noqa: E402
-from pve_corosync.run.request import (
-    build_request,
-)
 
 from tests.support import simulation  # noqa: E402
 from tests.support.simulated_cluster import pillar  # noqa: E402
@@ -148,7 +146,7 @@ def test_a_pillar_that_was_taken_is_not_refused():
     own = pillar()
     own["nodes"]["pve1"]["minion"] = "pve(1)"
     own["layouts"]["degraded"]["links"][0]["port"] = 700
-    findings, _values = schema.check(own)
+    findings, _values = reader.check(own)
     assert [(item["code"], item["severity"]) for item in findings] == [
         ("pillar-type", "warning"),
         ("option-range", "warning"),

@@ -45,4 +45,4 @@ def test_a_call_that_a_run_waits_for_loads_no_planner(function):
     (last,) = (number for number, path in enumerate(files) if f"\ndef {function}(" in path.read_text())
     imported = loaded(*files[: last + 1])
     assert CORE / "node/step.py" in imported, "the imports were followed"
-    assert not imported & {CORE / "plan/planner.py", CORE / "pillar/schema.py"}
+    assert not imported & {CORE / "plan/planner.py", CORE / "pillar/reader.py"}

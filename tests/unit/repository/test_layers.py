@@ -18,7 +18,7 @@ LAYERS = (
     "commands",
     "messages",
     "addresses",
-    "timers",
+    "corosync_timers",
     "results",
     "findings",
     "report",
@@ -44,7 +44,7 @@ ALLOWED["adapters"].add("node")
 ALLOWED |= {layer: {*LAYERS, "node", *others} for layer, others in OPTIONAL.items()}
 #: the files of optional packages that read, write or start something.
 FILES_WITH_IO = {
-    "fleet/many.py",
+    "fleet/parallel_runs.py",
     "fleet/overview.py",
     "highstate/noop_check.py",
     "masterless/backend.py",

@@ -3,7 +3,7 @@
 import pytest
 from pve_corosync import conf
 from pve_corosync.findings import errors
-from pve_corosync.rules import every
+from pve_corosync.rules import all_rules
 
 from tests.support import reported
 from tests.support.clusters import as_cluster, check, plan_to
@@ -30,7 +30,7 @@ def test_the_two_blocks_of_one_link_are_written_anew(dead, links):
     if dead:
         reported.cut(seen, *dead)
     wanted = reported.goal(NODES, links)
-    found = every.check(as_cluster(seen, wanted), force=["primary-dead", "no-network-alive"])
+    found = all_rules.check(as_cluster(seen, wanted), force=["primary-dead", "no-network-alive"])
     assert errors(found) == [], reported.says(errors(found))
     for step in plan_to(wanted, seen).steps:
         assert conf.lint(step.conf) == []
@@ -81,7 +81,7 @@ def test_one_address_in_two_entries_is_cured_by_the_layout():
 def test_an_address_that_really_is_the_other_nodes_stays_refused():
     seen = reported.cut(reported.world(reported.text("one-address-for-both"), ONE_CARDS))
     seen["nodes"]["pve1"]["addresses"]["eno2"].append("10.66.0.2/24")
-    found = every.check(as_cluster(seen, reported.goal(ONE, {0: "vrack"})), force=["address-in-use"])
+    found = all_rules.check(as_cluster(seen, reported.goal(ONE, {0: "vrack"})), force=["address-in-use"])
     assert [item["code"] for item in errors(found, ["address-in-use"])] == ["address-in-use"]
 
 
@@ -109,12 +109,14 @@ def test_a_node_with_one_address_for_both_links_is_served():
 def test_lost_redundancy_is_a_finding():
     seen = reported.world(reported.text("two-rings-of-pve5"), CARDS)
     wanted = reported.goal(NODES, {0: "vrack", 1: "public"})
-    assert "redundancy-lost" not in {item["code"] for item in every.check(as_cluster(seen, wanted))}
+    assert "redundancy-lost" not in {item["code"] for item in all_rules.check(as_cluster(seen, wanted))}
     reported.cut(seen, 0)
-    (item,) = [item for item in every.check(as_cluster(seen, wanted)) if item["code"] == "redundancy-lost"]
+    (item,) = [
+        item for item in all_rules.check(as_cluster(seen, wanted)) if item["code"] == "redundancy-lost"
+    ]
     assert item["severity"] == "warning" and item["data"]["pairs"] == ["pve1-pve2"]
     reported.cut(seen, 0, 1)
-    assert "redundancy-lost" not in {item["code"] for item in every.check(as_cluster(seen, wanted))}
+    assert "redundancy-lost" not in {item["code"] for item in all_rules.check(as_cluster(seen, wanted))}
 
 
 def test_the_votes_of_a_device_are_counted_as_cast():
@@ -125,9 +127,9 @@ def test_the_votes_of_a_device_are_counted_as_cast():
     seen["nodes"]["pve1"]["quorum"] |= quorum
     del seen["nodes"]["pve2"]
     wanted = reported.goal(nodes, {0: "lan"})
-    assert errors(every.check(as_cluster(seen, wanted, skip=["pve2"]))) == []
+    assert errors(all_rules.check(as_cluster(seen, wanted, skip=["pve2"]))) == []
     seen["nodes"]["pve1"]["quorum"] |= {"quorate": False, "total": 1, "qdevice_votes": 0}
-    assert [item["code"] for item in errors(every.check(as_cluster(seen, wanted, skip=["pve2"])))] == [
+    assert [item["code"] for item in errors(all_rules.check(as_cluster(seen, wanted, skip=["pve2"])))] == [
         "skip-no-quorum"
     ]
 
@@ -140,7 +142,7 @@ def test_two_nodelists_that_contradict_each_other_are_told_without_false_causes(
     alone = reported.world(reported.text("repaired-to-one-node"), ONE_CARDS)["nodes"]["pve1"]
     seen["nodes"]["pve1"] = alone
     seen["nodes"]["pve2"]["quorum"] |= {"quorate": False, "members": [2], "total": 1, "ring_id": "2.9"}
-    found = every.check(as_cluster(seen, reported.goal(ONE, {0: "vrack"})))
+    found = all_rules.check(as_cluster(seen, reported.goal(ONE, {0: "vrack"})))
     told = {item["code"]: item for item in found}
     assert "expected-votes" not in told and "corosync.rebuild" not in told["node-not-in-cluster"]["remedy"]
     assert errors(found)
@@ -155,7 +157,7 @@ def test_a_device_in_every_section_has_no_vote():
     }
     seen = reported.world(text, cards)
     nodes = {name: {"lan": rows["a"].split("/")[0]} for name, rows in cards.items()}
-    found = every.check(as_cluster(seen, reported.goal(nodes, {0: "lan"}, cluster="cluster01")))
+    found = all_rules.check(as_cluster(seen, reported.goal(nodes, {0: "lan"}, cluster="cluster01")))
     told = {item["data"]["section"] for item in found if item["code"] == "conf-section-unknown"}
     assert told == {"logging.qdevice", "nodelist.qdevice", "quorum.qdevice", "totem.qdevice"}
 
@@ -175,8 +177,8 @@ def test_what_pve_alone_does_not_read_yields_to_a_force(old, new, codes):
     for row in seen["nodes"].values():
         row["local"]["text"] = row["cluster_file"]["text"] = text.replace(old, new)
     wanted = reported.goal(ONE, {0: "vrack"})
-    assert "conf-grammar" in {item["code"] for item in errors(every.check(as_cluster(seen, wanted)))}
-    forced = every.check(as_cluster(seen, wanted), force=["conf-grammar", "no-network-alive"])
+    assert "conf-grammar" in {item["code"] for item in errors(all_rules.check(as_cluster(seen, wanted)))}
+    forced = all_rules.check(as_cluster(seen, wanted), force=["conf-grammar", "no-network-alive"])
     assert [item["code"] for item in errors(forced) if item["code"] == "conf-grammar"] == codes
 
 
@@ -187,6 +189,6 @@ def test_skip_is_offered_only_where_it_would_not_be_refused(quorate):
     del world["nodes"]["pve2"]
     world["silent"] = ["pve2"]
     world["nodes"]["pve1"]["quorum"]["quorate"] = quorate
-    found = every.check(as_cluster(world, layout("degraded")))
+    found = all_rules.check(as_cluster(world, layout("degraded")))
     (remedy,) = [item["remedy"] for item in found if item["code"] == "node-silent"]
     assert remedy.startswith("salt pve2 test.ping") and ("skip=pve2" in remedy) == quorate

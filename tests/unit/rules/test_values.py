@@ -2,7 +2,7 @@
 
 import pytest
 from pve_corosync.findings import errors
-from pve_corosync.rules import every
+from pve_corosync.rules import all_rules
 
 from tests.support.clusters import as_cluster, check, plan_to
 from tests.support.reported import cut
@@ -38,7 +38,7 @@ def test_an_unknown_provider_stops_a_start_and_no_reload():
     rewrite(world, text)
     for row in world["nodes"].values():
         row["runtime"] = None
-    assert "conf-value" in {item["code"] for item in errors(every.check(as_cluster(world, layout())))}
+    assert "conf-value" in {item["code"] for item in errors(all_rules.check(as_cluster(world, layout())))}
     (item,) = judged(text.replace("other", "corosync_ykd"), strategy="restart")[0]
     assert (item["severity"], item["data"]["value"]) == ("warning", "corosync_ykd")
 
@@ -65,7 +65,7 @@ def test_a_failover_goes_through_with_what_runs(text):
     rewrite(world, text)
     cut(world)
     made = plan_to(layout("degraded"), world)
-    assert errors([*every.check(as_cluster(world, layout("degraded"))), *made.findings]) == []
+    assert errors([*all_rules.check(as_cluster(world, layout("degraded"))), *made.findings]) == []
     assert made.path == "degraded" and made.steps and made.complete
 
 
@@ -84,7 +84,7 @@ def test_a_remedy_can_be_done_with_quorum_and_without(code):
     rewrite(world, ERRORS[code])
 
     def remedy():
-        found = every.check(as_cluster(world, layout("degraded")))
+        found = all_rules.check(as_cluster(world, layout("degraded")))
         return next(item["remedy"] for item in found if item["code"] == code and item["severity"] == "error")
 
     assert "/etc/pve/corosync.conf" in remedy() and "/etc/corosync/" not in remedy()

@@ -8,8 +8,8 @@ from pve_corosync.api.errors import RunError
 from pve_corosync.cluster.active_layout import find_active_layouts
 from pve_corosync.messages import format_message
 from pve_corosync.pillar.config import load_config
+from pve_corosync.plan.request import build_request
 from pve_corosync.run.planning import select_active_layout
-from pve_corosync.run.request import build_request
 from pve_corosync.run.request_commands import format_command
 
 from tests.support import simulation

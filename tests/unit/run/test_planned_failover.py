@@ -13,9 +13,9 @@ from pve_corosync.fleet import metrics
 from pve_corosync.history import outage_report
 from pve_corosync.messages import format_message
 from pve_corosync.pillar.config import load_config, parse_pillar
-from pve_corosync.render import states
-from pve_corosync.run import follow
-from pve_corosync.run.request import build_request
+from pve_corosync.plan.request import build_request
+from pve_corosync.render import state_comments
+from pve_corosync.run import followup_phases
 from pve_corosync.run.request_commands import format_command, format_master_command
 
 from tests.support.clusters import as_cluster
@@ -120,7 +120,7 @@ def again(backend, request):
 def failed_over(**how):
     backend = again(cluster(dead=()), planned(**how))
     report = run(backend)
-    follow.move_primary(backend.request, backend)
+    followup_phases.move_primary(backend.request, backend)
     return backend, report
 
 
@@ -234,7 +234,7 @@ def test_status_and_metrics():
 def test_highstate_shows_both():
     backend, _ = failed_over()
     away = pinned_layout.find_pin(backend.request.config, as_cluster(backend.gather()[0]))
-    lines = " ".join(states.format_pinned_layout(away.to_dict() | {"command": "x"}))
+    lines = " ".join(state_comments.format_pinned_layout(away.to_dict() | {"command": "x"}))
     assert WHY in lines and "until" in lines
 
 

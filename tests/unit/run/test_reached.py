@@ -4,9 +4,9 @@ import pytest
 from pve_corosync.cluster import pinned_layout
 from pve_corosync.cluster.active_layout import find_active_layouts
 from pve_corosync.pillar.config import load_config
+from pve_corosync.plan.request import build_request
 from pve_corosync.run.apply import apply
 from pve_corosync.run.planning import plan_request
-from pve_corosync.run.request import build_request
 
 from tests.support.clusters import as_cluster
 from tests.support.simulated_cluster import SimulatedCluster, cluster, pillar, run

@@ -4,8 +4,8 @@ import pytest
 from pve_corosync.history import journal
 from pve_corosync.messages import format_message
 from pve_corosync.pillar.config import load_config
+from pve_corosync.plan.request import build_request
 from pve_corosync.run import rehearsal
-from pve_corosync.run.request import build_request
 
 from tests.support.network_designs import DESIGNS, build_site
 from tests.support.simulated_cluster import NODES, SimulatedCluster, cluster, pillar, run

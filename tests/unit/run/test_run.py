@@ -8,7 +8,7 @@ from pve_corosync.members.procedure import Procedure, Stopped
 from pve_corosync.messages import format_message
 from pve_corosync.pillar.config import load_config
 from pve_corosync.plan.plan import Step
-from pve_corosync.run.request import build_request
+from pve_corosync.plan.request import build_request
 from pve_corosync.run.run import Run
 from pve_corosync.run.step_call import SILENCE_S
 

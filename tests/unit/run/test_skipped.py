@@ -3,8 +3,8 @@
 import pytest
 from pve_corosync.messages import format_message
 from pve_corosync.pillar.config import load_config
+from pve_corosync.plan.request import build_request
 from pve_corosync.run.apply import apply
-from pve_corosync.run.request import build_request
 
 from tests.support.simulated_cluster import SimulatedCluster, pillar
 from tests.support.simulation import Sim, version_of

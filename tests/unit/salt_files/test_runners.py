@@ -9,8 +9,8 @@ from pve_corosync import commands, render
 from pve_corosync.findings import finding
 from pve_corosync.messages import format_message
 from pve_corosync.pillar.config import load_config
+from pve_corosync.plan.request import build_request
 from pve_corosync.run import checks
-from pve_corosync.run.request import build_request
 
 from tests.support import simulation
 from tests.support.clusters import as_cluster

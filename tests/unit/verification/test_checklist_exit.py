@@ -3,7 +3,7 @@
 import copy
 
 import pytest
-from pve_corosync.cluster import answers
+from pve_corosync.cluster import response_schemas
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.node import Node
 from pve_corosync.messages import format_message
@@ -200,9 +200,9 @@ def rows(told):
 
 def test_what_a_real_node_tells_passes_unchanged():
     for node in ADDRESSES:
-        assert answers.shaped(answers.EXIT, told_by(node)) == told_by(node) and answers.shaped(
-            answers.EXIT, exit_facts(node)
-        )
+        assert response_schemas.shaped(response_schemas.EXIT, told_by(node)) == told_by(
+            node
+        ) and response_schemas.shaped(response_schemas.EXIT, exit_facts(node))
 
 
 @pytest.mark.parametrize("part", [None, *sorted(told_by("pve2"))])

@@ -15,7 +15,7 @@ import random
 
 import pytest
 from pve_corosync.pillar.config import WatchPolicy
-from pve_corosync.watch import watch
+from pve_corosync.watch import decisions
 from pve_corosync.watch.state import State
 
 from tests.support.watch_world import LINKS, POLICY, as_watched, layouts
@@ -203,7 +203,7 @@ class Day:
     def look(self, life):
         if life != self.life:
             return
-        decision, self.state = watch.decide(
+        decision, self.state = decisions.decide(
             as_watched(self.seen()),
             WatchPolicy(**self.policy),
             self.layouts,
@@ -212,11 +212,11 @@ class Day:
             self.now,
         )
         again = decision.again_in
-        self.due = watch.due(decision, self.state, self.now)
+        self.due = decisions.due(decision, self.state, self.now)
         if decision.do == "wait" and again <= 45:
             self.at(max(0.1, again), self.look, life)
             return
-        if decision.do not in watch.ACTS:
+        if decision.do not in decisions.ACTS:
             self.busy = False
             return
         self.check(decision)
@@ -261,7 +261,7 @@ class Day:
         if life != self.life:
             return
         ok = links_ok and self.random.random() < 0.9  # a job of replication may fail
-        self.state = watch.after(self.kept(), decision, ok, links_ok, self.now)
+        self.state = decisions.after(self.kept(), decision, ok, links_ok, self.now)
         self.running = self.busy = False
         self.event()
 
@@ -274,7 +274,7 @@ class Day:
             and not self.off | self.mute
             and self.now >= self.state.paused_until
             and self.carries("public")
-            and all(self.now - born > watch.FRESH_S + 5 for born in self.born.values())
+            and all(self.now - born > decisions.FRESH_S + 5 for born in self.born.values())
         )
         helpless = free and not self.carries("vrack") and "public" not in self.links.values()
         self.wrong_since = (self.wrong_since or self.now) if helpless else None

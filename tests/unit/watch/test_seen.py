@@ -3,10 +3,10 @@
 import copy
 
 import pytest
-from pve_corosync.cluster import answers
+from pve_corosync.cluster import response_schemas
 from pve_corosync.cluster.responses import decode_cluster
 from pve_corosync.pillar.config import WatchPolicy
-from pve_corosync.watch import snapshot, watch
+from pve_corosync.watch import decisions, snapshot
 from pve_corosync.watch.state import State
 
 from tests.support.node_answers import VALUES, changed, places, world
@@ -44,7 +44,7 @@ def look(rows):
     known, facts = snapshot.parse_responses(MINIONS, events)
     cluster = decode_cluster(MINIONS, facts)[0]
     seen = snapshot.build_snapshot(LAYOUTS, ["nominal"], list(NODES), cluster).with_status(known)
-    watch.decide(seen, WatchPolicy(**POLICY), LAYOUTS, "nominal", State(), 1_800_000_000.0)
+    decisions.decide(seen, WatchPolicy(**POLICY), LAYOUTS, "nominal", State(), 1_800_000_000.0)
     good = {name: {"return": row["look"]} for name, row in GOOD.items()}
     snapshot.refresh_status(MINIONS, known, good)
     bad = {name: {"return": row.get("look") if isinstance(row, dict) else row} for name, row in rows.items()}
@@ -94,6 +94,6 @@ def test_a_bad_look_is_told_as_such():
 def test_what_a_real_node_tells_passes_unchanged():
     rows = told()
     for row in rows.values():
-        assert answers.shaped(answers.WATCHED, row) == row
+        assert response_schemas.shaped(response_schemas.WATCHED, row) == row
     for state in ({"state": "busy", "for": 0.0}, {"state": "stopped", "local": None, "why": "x"}):
-        assert answers.shaped(answers.LOOK, state) == state
+        assert response_schemas.shaped(response_schemas.LOOK, state) == state

@@ -9,7 +9,7 @@ from typing import Any
 
 from pve_corosync import addresses as ip
 from pve_corosync import conf
-from pve_corosync.node import children, cluster_file, etc_pve_client, files, services
+from pve_corosync.node import cluster_file, etc_pve_client, files, services, subprocesses
 from pve_corosync.node.wait import poll_until
 from pve_corosync.texts import split_lines
 from pve_corosync.tools import corosync, hosts, pve
@@ -73,7 +73,7 @@ def resolve(name: str) -> list[str]:
 
     :raises files.Failed: the name does not resolve.
     """
-    result = children.run(["getent", "ahosts", name], timeout=RESOLVE_TIMEOUT)
+    result = subprocesses.run(["getent", "ahosts", name], timeout=RESOLVE_TIMEOUT)
     first_fields = [line.split()[0] for line in split_lines(result.out) if line.strip()]
     if addresses := [word for word in dict.fromkeys(first_fields) if ip.parse(word) is not None]:
         return addresses
@@ -141,12 +141,12 @@ def restart(address: str, timeout: float, always: bool) -> dict:
         return "; ".join(missing)
 
     try:
-        children.output(["systemctl", "restart", "pve-cluster.service"], timeout)
+        subprocesses.output(["systemctl", "restart", "pve-cluster.service"], timeout)
         seconds["restart"] = _seconds_since(start)
         poll_until(find_obstacle, timeout - seconds["restart"], PAUSE)
     except files.Failed as exc:
         command = ["journalctl", "-u", "pve-cluster", "-n", "5", "-o", "cat", "--no-pager"]
-        journal = children.run(command, timeout=5.0).out.strip().replace("\n", " | ")
+        journal = subprocesses.run(command, timeout=5.0).out.strip().replace("\n", " | ")
         raise files.Failed(
             f"pve-cluster is not whole again after its restart: {exc}; its journal ends with: {journal}"
         ) from exc
@@ -163,7 +163,7 @@ def read_interfaces(up: bool = False) -> dict[str, list[str]]:
     command = ["ip", "-j", "address", "show"]
     if up:
         command.append("up")
-    return corosync.ip_addresses(children.output(command, 5.0))
+    return corosync.ip_addresses(subprocesses.output(command, 5.0))
 
 
 def _seconds_since(start: float) -> float:

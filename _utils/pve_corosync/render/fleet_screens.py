@@ -5,7 +5,7 @@ from __future__ import annotations
 import time
 from collections.abc import Sequence
 
-from pve_corosync.render.parts import Block, format_verdict
+from pve_corosync.render.screen_blocks import Block, format_verdict
 from pve_corosync.render.tables import format_command_lines, format_flag, format_table, get_width, wrap_text
 from pve_corosync.report import ClusterRow, Report, WatchStatus
 

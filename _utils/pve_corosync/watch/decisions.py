@@ -26,7 +26,7 @@ from pve_corosync.pillar.config import WatchPolicy
 from pve_corosync.pillar.derived_layouts import Layouts
 from pve_corosync.pillar.layout import Layout
 from pve_corosync.texts import on_purpose
-from pve_corosync.watch import fitting
+from pve_corosync.watch import auto_layout
 from pve_corosync.watch.snapshot import ClusterSnapshot, WatchedLink
 from pve_corosync.watch.state import DAY_S, Goal, State, Suspicion
 
@@ -118,7 +118,7 @@ class Situation:
 
     @property
     def may_choose(self) -> bool:
-        return fitting.can_choose_layout(self.policy, self.layouts)
+        return auto_layout.can_choose_layout(self.policy, self.layouts)
 
     @property
     def failover_layout(self) -> str | None:

@@ -4,15 +4,15 @@ import copy
 import json
 
 import pytest
-from pve_corosync.cluster import answers, state_rows
 from pve_corosync.cluster import facts as node_facts
+from pve_corosync.cluster import response_schemas, state_rows
 from pve_corosync.cluster.active_layout import find_active_layouts
 from pve_corosync.cluster.facts import Row
 from pve_corosync.cluster.responses import decode_cluster
 from pve_corosync.cluster.run_locks import drop_dead_locks
 from pve_corosync.plan import planner
 from pve_corosync.plan.writer import choose_writer
-from pve_corosync.rules import every
+from pve_corosync.rules import all_rules
 from pve_corosync.verification import quorum_history
 from pve_corosync.verification.ha_release import check_ha_released, find_pending_undo
 
@@ -32,7 +32,7 @@ STEP = 7
 def look(nodes):
     """Do what runner and status do with answers; return what was observed."""
     cluster, found = decode_cluster(MINIONS, {name: {"return": facts} for name, facts in nodes.items()})
-    every.check(cluster.toward(LAYOUTS["degraded"]))
+    all_rules.check(cluster.toward(LAYOUTS["degraded"]))
     planner.plan(cluster.toward(LAYOUTS["degraded"]))
     planner.plan(cluster.toward(LAYOUTS["nominal"], strategy="restart"))
     find_active_layouts(cluster, LAYOUTS)
@@ -45,7 +45,7 @@ def look(nodes):
     apart = copy.deepcopy(observed)
     for number, facts in enumerate(apart["nodes"].values(), 1):  # each of them is quorate alone
         facts["quorum"] = facts.get("quorum") and facts["quorum"] | {"quorate": True, "members": [number]}
-    every.check(as_cluster(apart, LAYOUTS["degraded"]))
+    all_rules.check(as_cluster(apart, LAYOUTS["degraded"]))
     json.dumps([state_rows.build_link_matrix(cluster), observed, found])
     return observed, found
 
@@ -72,9 +72,9 @@ def test_no_changed_value_is_a_traceback_and_none_costs_another_node(part, dead)
 
 def test_good_facts_pass_unchanged():
     for facts in world().values():
-        assert answers.shaped(answers.FACTS, facts) == facts
+        assert response_schemas.shaped(response_schemas.FACTS, facts) == facts
     over_json = json.loads(json.dumps(world()["pve2"]))
-    assert answers.shaped(answers.FACTS, over_json) == world()["pve2"], (
+    assert response_schemas.shaped(response_schemas.FACTS, over_json) == world()["pve2"], (
         "link numbers and node ids are numbers again"
     )
 
@@ -112,7 +112,7 @@ def test_control_characters_stay_outside_and_files_keep_their_bytes():
     facts["problems"] = ["\x1b[31mred\x1b]0;title\x07 \x9b2J\u202etxt\tand\nmore\r\x00"]
     facts["new"] = {"\x1b[1mkey": ["\x07v"]}
     facts["local"]["text"] += "# \x1b[31m caf\xe9\n"
-    told = answers.shaped(answers.FACTS, facts)
+    told = response_schemas.shaped(response_schemas.FACTS, facts)
     assert told["problems"] == ["red 2Jtxt\tand\nmore"] and told["new"] == {"key": ["v"]}
     assert told["local"]["text"] == facts["local"]["text"]
     error = {"return": "\x1b[2Jboom", "success": False}
@@ -124,8 +124,8 @@ def test_what_is_nested_without_end_is_refused():
     deep = []
     for _ in range(50):
         deep = [deep]
-    with pytest.raises(answers.BadAnswer, match="extra.*plain data"):
-        answers.shaped(answers.FACTS, world()["pve2"] | {"extra": deep})
+    with pytest.raises(response_schemas.BadAnswer, match="extra.*plain data"):
+        response_schemas.shaped(response_schemas.FACTS, world()["pve2"] | {"extra": deep})
 
 
 # ---- what the answers of a node's tools are worth ----------------------------------------------------------

@@ -99,7 +99,7 @@ def build_request(
     """Validate the arguments of a run, and return its request.
 
     :param layout: by default the pillar's. :param skip: nodes to skip besides those that the pillar skips.
-    :raises schema.LayoutError: unknown layout.
+    :raises reader.LayoutError: unknown layout.
     :raises RunError: ``until`` is given for the pillar's layout.
     """
     target = config.get_layout(layout)

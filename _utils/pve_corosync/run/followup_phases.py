@@ -16,10 +16,10 @@ from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.findings import Finding, errors, found
 from pve_corosync.messages import format_message
 from pve_corosync.plan import phases
+from pve_corosync.plan.request import Request
 from pve_corosync.report import Changes, Report, normalize_report
 from pve_corosync.results import Result
 from pve_corosync.run.backend import MasterBackend
-from pve_corosync.run.request import Request
 from pve_corosync.run.request_commands import format_command
 from pve_corosync.run.run import Run
 from pve_corosync.tools import pve

@@ -3,7 +3,7 @@
 import pytest
 from pve_corosync.cluster.cluster import STRATEGIES
 from pve_corosync.findings import TABLE, errors
-from pve_corosync.rules import every
+from pve_corosync.rules import all_rules
 
 from tests.support.clusters import as_cluster, check
 from tests.support.rules_cases import every_case
@@ -45,11 +45,11 @@ def test_each_rule_broken_once(case):
 @pytest.mark.parametrize("nodes", [1, 2, 3])
 @pytest.mark.parametrize("strategy", STRATEGIES)
 def test_a_healthy_cluster_has_no_finding(nodes, strategy):
-    assert every.check(as_cluster(observed(nodes), layout("nominal", nodes), strategy=strategy)) == []
+    assert all_rules.check(as_cluster(observed(nodes), layout("nominal", nodes), strategy=strategy)) == []
 
 
 def test_the_way_to_degraded_is_free():
-    found = every.check(as_cluster(observed(3), layout("degraded", 3)))
+    found = all_rules.check(as_cluster(observed(3), layout("degraded", 3)))
     assert codes(found) == ["name-not-primary"]
 
 
@@ -65,18 +65,18 @@ def test_many_faults_are_told_at_once():
     for breaker in ("pvecm_expected", "corosync_stopped", "another_run", "authkey_differs", "copies_clash"):
         CASES[breaker][0](goal, world)
     assert {"run-busy", "corosync-stopped", "authkey-differs", "copies-clash"} <= set(
-        codes(every.check(as_cluster(world, goal)))
+        codes(all_rules.check(as_cluster(world, goal)))
     )
 
 
 def test_nobody_answers():
-    found = every.check(as_cluster({"nodes": {}, "silent": ["pve1", "pve2"]}, layout()))
+    found = all_rules.check(as_cluster({"nodes": {}, "silent": ["pve1", "pve2"]}, layout()))
     assert codes(found) == ["node-silent"]
 
 
 def test_unknown_strategy():
     with pytest.raises(ValueError, match="'roll'.*live, restart"):
-        every.check(as_cluster(observed(), layout(), strategy="roll"))
+        all_rules.check(as_cluster(observed(), layout(), strategy="roll"))
 
 
 def test_link_numbers_may_be_text_as_json_has_them():
@@ -85,7 +85,7 @@ def test_link_numbers_may_be_text_as_json_has_them():
     for row in world["nodes"].values():
         for node in row["runtime"]["nodes"].values():
             node["addresses"] = {str(number): a for number, a in node["addresses"].items()}
-    assert codes(every.check(as_cluster(world, goal))) == ["name-not-primary"]
+    assert codes(all_rules.check(as_cluster(world, goal))) == ["name-not-primary"]
 
 
 def test_the_cut_of_the_story_is_not_refused():
@@ -93,7 +93,7 @@ def test_the_cut_of_the_story_is_not_refused():
     goal, world = layout("degraded"), observed()
     CASES["split"][0](goal, world)
     CASES["lost_card"][0](goal, world)
-    assert [item for item in every.check(as_cluster(world, goal)) if item["severity"] == "error"] == []
+    assert [item for item in all_rules.check(as_cluster(world, goal)) if item["severity"] == "error"] == []
 
 
 def test_the_base_is_what_runs_and_the_cluster_file_at_equal_versions():
@@ -124,14 +124,14 @@ def test_without_a_daemon_the_base_is_what_ran_last():
 )
 def test_if_no_file_can_be_used_the_base_is_what_the_daemons_run(old, new):
     world = rewrite(observed(), conf(version=6).replace(old, new), version=6)
-    assert errors(every.check(as_cluster(world, layout("degraded")))), (
+    assert errors(all_rules.check(as_cluster(world, layout("degraded")))), (
         "an older node does not report it: no guess"
     )
     for row in world["nodes"].values():
         row["runtime"]["text"] = conf()
     context = as_cluster(world, layout())
     assert context.base.text == conf() and context.highest == 6
-    assert errors(every.check(as_cluster(world, layout("degraded")))) == []
+    assert errors(all_rules.check(as_cluster(world, layout("degraded")))) == []
 
 
 def test_a_skipped_node_that_answers_counts_for_the_version():

@@ -2,8 +2,8 @@
 that.
 
 A refused reload leaves a daemon with its old configuration, and everything works until a reboot. A starting
-daemon exits when it sees a higher config_version (corosync 3.1.7 ``exec/cmap.c``). ``conf.start`` finds the
-faults in a file that ``corosync -t`` accepts.
+daemon exits when it sees a higher config_version (corosync 3.1.7 ``exec/cmap.c``). ``conf.startup_settings``
+finds the faults in a file that ``corosync -t`` accepts.
 """
 
 from __future__ import annotations
@@ -13,16 +13,16 @@ from dataclasses import dataclass, replace
 from statistics import multimode
 from typing import Any
 
-from pve_corosync.cluster import compat, copies
+from pve_corosync.cluster import compat, conf_copies
 from pve_corosync.cluster.boot_addresses import LOST, Fate
 from pve_corosync.cluster.cluster import Cluster, in_order
 from pve_corosync.cluster.node import Node
 from pve_corosync.cluster.topology import Topology
-from pve_corosync.conf import start
+from pve_corosync.conf import startup_settings
 from pve_corosync.findings import Finding, found
 from pve_corosync.messages import format_finding
 from pve_corosync.rules import nodes, totem
-from pve_corosync.rules.copies import in_file
+from pve_corosync.rules.conf_copies import in_file
 from pve_corosync.tools import system
 
 #: the reason for facts that were not reported.
@@ -90,7 +90,7 @@ def check_file(text: str, encrypts: bool = False) -> list[StartReason]:
     """Return the reasons why Corosync would not start with a file that ``corosync -t`` accepts."""
     return [
         _make_reason(entry.reason, entry.path, **entry.values)
-        for entry in start.find_obstacles(text, encrypts)
+        for entry in startup_settings.find_obstacles(text, encrypts)
     ]
 
 
@@ -103,7 +103,7 @@ def find_rejoin_problems(cluster: Cluster) -> dict[str, list[StartReason]]:
         if not node.conf:
             continue
         reasons[name] += check_file(node.text("local") or "", node.encrypts)
-        if start.derive_crypto(node.conf.totem, node.encrypts) != start.derive_crypto(
+        if startup_settings.derive_crypto(node.conf.totem, node.encrypts) != startup_settings.derive_crypto(
             cluster.view.totem, node.encrypts
         ):
             reasons[name].append(_make_reason("crypto"))
@@ -188,7 +188,7 @@ def _check_local_file(view: Topology, node: Node) -> StartReason | None:
     if node.text("local") is None:
         return _make_reason("no-file", lacking=node.lacking("local"))
     if not node.conf:
-        first = copies.read(node.text("local") or "")[1][0]
+        first = conf_copies.read(node.text("local") or "")[1][0]
         return _make_reason("unparsable", line=first["line"], text=first["text"])
     if node.refused:
         return _make_reason("refused", reason=node.refused)

@@ -5,7 +5,7 @@ from pve_corosync.diagnosis import status
 from pve_corosync.findings import errors
 from pve_corosync.messages import format_message
 from pve_corosync.pillar.config import parse_pillar
-from pve_corosync.rules import every
+from pve_corosync.rules import all_rules
 
 from tests.support import reported
 from tests.support.clusters import as_cluster, plan_to
@@ -34,7 +34,7 @@ def links(*networks, nodes=2):
 
 def told(world, goal=None):
     """``{nodes: reason}`` of the findings."""
-    found = every.check(as_cluster(world, goal or layout(nodes=len(world["nodes"]))))
+    found = all_rules.check(as_cluster(world, goal or layout(nodes=len(world["nodes"]))))
     rows = [item for item in found if item["code"] == "next-start"]
     assert all(item["severity"] == "warning" for item in rows)
     return {", ".join(item["data"]["nodes"]): item["data"]["reason"] for item in rows}

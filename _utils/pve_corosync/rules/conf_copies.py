@@ -12,9 +12,9 @@ from typing import Any
 
 from pve_corosync import addresses as ip
 from pve_corosync import commands, conf
-from pve_corosync.cluster import copies
+from pve_corosync.cluster import conf_copies
 from pve_corosync.cluster.cluster import MAX_VERSION, Cluster
-from pve_corosync.cluster.copies import Text
+from pve_corosync.cluster.conf_copies import Text
 from pve_corosync.conf.links import UNUSED
 from pve_corosync.findings import Finding, found
 from pve_corosync.messages import format_message
@@ -59,7 +59,7 @@ def parsable(cluster: Cluster) -> Iterator[Finding]:
     """Each copy parses; one of them at least is there."""
     for text in cluster.texts:
         if not text.view:
-            problems = copies.read(text.text)[1]
+            problems = conf_copies.read(text.text)[1]
             local = any(which == "local" for _, which in text.places)
             path = "/etc/corosync/corosync.conf" if local else "/etc/pve/corosync.conf"
             words = {"path": path, "rows": map(_problem, problems)}
@@ -226,7 +226,7 @@ def dropped(cluster: Cluster) -> Iterator[Finding]:
     for text in cluster.parsed:
         if text is base or text.version < base.version:
             continue
-        if differs := copies.difference(text.text, base.text):
+        if differs := conf_copies.difference(text.text, base.text):
             yield of_copy(cluster, text, "copy-dropped", version=text.version, differs=differs)
 
 

@@ -6,8 +6,8 @@ import time
 
 from pve_corosync.findings import SEVERITIES, advice
 from pve_corosync.messages import format_message
-from pve_corosync.render import parts
-from pve_corosync.render.parts import Block
+from pve_corosync.render import screen_blocks
+from pve_corosync.render.screen_blocks import Block
 from pve_corosync.render.tables import (
     format_command_lines,
     format_done_table,
@@ -42,16 +42,16 @@ def format_status(report: Report) -> list[Block]:
     findings = [item for item in findings if item not in tips]
     if verdict.get("kind") == "healthy":  # a healthy cluster needs no info findings
         findings = [item for item in findings if item["severity"] != "info"]
-    lines = parts.format_findings(report | {"findings": findings})
+    lines = screen_blocks.format_findings(report | {"findings": findings})
     for tip in tips:
         command = tip.get("command")
         lines += wrap_text(f"TIP {tip['text']}: {command}" if command else f"TIP {tip['remedy']}", "    ")
     return [
-        parts.format_verdict(verdict),
+        screen_blocks.format_verdict(verdict),
         overview,
         *_format_cluster_tables(report),
         lines,
-        parts.format_next_steps(report),
+        screen_blocks.format_next_steps(report),
     ]
 
 
@@ -83,8 +83,8 @@ def _format_cluster_tables(report: Report) -> list[Block]:
 
 def format_watch(report: Report) -> list[Block]:
     return [
-        parts.format_headline(report) + _format_watch_history(report.get("watch", {})),
-        parts.format_findings(report),
+        screen_blocks.format_headline(report) + _format_watch_history(report.get("watch", {})),
+        screen_blocks.format_findings(report),
     ]
 
 
@@ -106,15 +106,15 @@ def _format_watch_history(watch: WatchStatus) -> Block:
 def format_plan(report: Report) -> list[Block]:
     """Render the steps to a layout, or the reason why there are none."""
     return [
-        parts.format_report_verdict(report),
-        parts.format_headline(report),
+        screen_blocks.format_report_verdict(report),
+        screen_blocks.format_headline(report),
         format_steps_table(report.get("steps", [])),
-        parts.format_ha(report),
-        *parts.format_diffs(report),
+        screen_blocks.format_ha(report),
+        *screen_blocks.format_diffs(report),
         _format_later_phases(report),
         format_matrix_table(report.get("matrix", {})),
-        parts.format_findings(report),
-        parts.format_next_steps(report),
+        screen_blocks.format_findings(report),
+        screen_blocks.format_next_steps(report),
     ]
 
 
@@ -132,22 +132,25 @@ def format_apply(report: Report) -> list[Block]:
     if report.get("networks") and report.get("verdict"):
         return _format_applied(report, report["verdict"])
     blocks = [
-        parts.format_report_verdict(report),
-        parts.format_headline(report),
+        screen_blocks.format_report_verdict(report),
+        screen_blocks.format_headline(report),
         format_done_table(report.get("done", [])),
     ]
     if report.get("expected_loss_s"):
-        blocks.append(parts.format_ha(report))
+        blocks.append(screen_blocks.format_ha(report))
     if report.get("verdict", {}).get("kind") == "waiting":
         # only the other nodes' commands are pending, and the layout cannot be reached without them
-        blocks.append(parts.format_findings(report, ("error",)))
+        blocks.append(screen_blocks.format_findings(report, ("error",)))
     else:
-        blocks += [parts.format_checklist(report), parts.format_findings(report, ("error", "warning"))]
+        blocks += [
+            screen_blocks.format_checklist(report),
+            screen_blocks.format_findings(report, ("error", "warning")),
+        ]
     # the confirmation comes last, because it is the next command to type
     return [
         *blocks,
-        *parts.format_final_state(report),
-        parts.format_next_steps(report),
+        *screen_blocks.format_final_state(report),
+        screen_blocks.format_next_steps(report),
         _format_confirmation(report),
     ]
 
@@ -155,10 +158,10 @@ def format_apply(report: Report) -> list[Block]:
 def _format_applied(report: Report, verdict: Verdict) -> list[Block]:
     """Render a successful link change: the checklist, and the cluster's current state."""
     return [
-        parts.format_headline(report) + parts.format_checklist(report),
-        parts.format_verdict(verdict) + _format_next_outage(verdict),
-        parts.format_ha(report) if report.get("expected_loss_s") else [],
-        parts.format_findings(report, ("error", "warning")),
+        screen_blocks.format_headline(report) + screen_blocks.format_checklist(report),
+        screen_blocks.format_verdict(verdict) + _format_next_outage(verdict),
+        screen_blocks.format_ha(report) if report.get("expected_loss_s") else [],
+        screen_blocks.format_findings(report, ("error", "warning")),
         *_format_cluster_tables(report),
         _format_confirmation(report),
     ]
@@ -177,36 +180,37 @@ def format_failover(report: Report) -> list[Block]:
     again = report.get("again", "")
     text = f"{report.get('cluster', '')}, {failed}: {report.get('summary', '')}"
     blocks = [
-        parts.format_report_verdict(report, again) or parts.format_failure(text, report, again),
+        screen_blocks.format_report_verdict(report, again)
+        or screen_blocks.format_failure(text, report, again),
         _format_next_outage(report.get("verdict", {})),
     ]
     if failed:
         blocks += [
             format_done_table(report.get("done", [])),
-            parts.format_checklist(report),
-            parts.format_findings(report, ("error",)),
+            screen_blocks.format_checklist(report),
+            screen_blocks.format_findings(report, ("error",)),
         ]
     else:
-        blocks.append(parts.format_findings(report, ("error", "warning")))
+        blocks.append(screen_blocks.format_findings(report, ("error", "warning")))
     return blocks + _format_cluster_tables(report)
 
 
 def format_operation(report: Report) -> list[Block]:
     """Render any other operation on one cluster, or an early refusal, from the fields its report has."""
-    blocks = [parts.format_report_verdict(report), parts.format_headline(report)]
+    blocks = [screen_blocks.format_report_verdict(report), screen_blocks.format_headline(report)]
     if report.get("ways"):
         blocks.append(format_probe_table(report["ways"]))
     elif report.get("result") in ("failed", "interrupted"):
         blocks.append(format_done_table(report.get("done", [])))
     if report.get("result") == "test":
-        blocks += [*parts.format_diffs(report), _format_later_phases(report)]
+        blocks += [*screen_blocks.format_diffs(report), _format_later_phases(report)]
     severities = ("error", "warning") if report.get("phase") else SEVERITIES
     blocks += [
-        parts.format_ha(report),
-        parts.format_checklist(report),
-        parts.format_findings(report, severities),
+        screen_blocks.format_ha(report),
+        screen_blocks.format_checklist(report),
+        screen_blocks.format_findings(report, severities),
     ]
-    blocks += parts.format_final_state(report)
+    blocks += screen_blocks.format_final_state(report)
     if report.get("open"):
         blocks.append(["still open: " + ", ".join(report["open"])])
-    return [*blocks, parts.format_next_steps(report)]
+    return [*blocks, screen_blocks.format_next_steps(report)]

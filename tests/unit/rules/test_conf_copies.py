@@ -4,9 +4,9 @@ import pytest
 from pve_corosync.cluster.active_layout import find_active_layouts
 from pve_corosync.diagnosis import status
 from pve_corosync.findings import errors
-from pve_corosync.masterless import start
+from pve_corosync.masterless import safe_start
 from pve_corosync.pillar.config import parse_pillar
-from pve_corosync.rules import every
+from pve_corosync.rules import all_rules
 
 from tests.support import masterless_request, reported, simulated_cluster, simulation
 from tests.support.clusters import as_cluster, layouts_of, plan_to
@@ -49,12 +49,12 @@ def test_no_fault_of_a_copy_that_is_replaced_stops_the_plan(name, text, cut):
 def test_a_file_without_a_word_counts_like_a_missing_one(text):
     for kinds in (["local"], ["cluster_file"]):
         world = rewrite(observed(), text, which=kinds)
-        found = {item["code"]: item for item in every.check(as_cluster(world, layout()))}
+        found = {item["code"]: item for item in all_rules.check(as_cluster(world, layout()))}
         code = "local-file-missing" if kinds == ["local"] else "cluster-file-missing"
         assert found[code]["severity"] == "warning"
         assert plan_to(layout(), world).steps
     world = rewrite(observed(), text)
-    assert [item["code"] for item in errors(every.check(as_cluster(world, layout())))] == ["conf-none"]
+    assert [item["code"] for item in errors(all_rules.check(as_cluster(world, layout())))] == ["conf-none"]
 
 
 def test_a_deleted_cluster_file_is_written_anew():
@@ -70,7 +70,7 @@ def test_the_name_of_another_cluster_counts_where_nothing_runs():
     """That file is all that tells whose node it is."""
     world = rewrite(observed(), conf(cluster_name="lab"), "pve2")
     world["nodes"]["pve2"] |= {"runtime": None, "quorum": None, "links": {}}
-    found = every.check(as_cluster(world, layout(), strategy="restart"))
+    found = all_rules.check(as_cluster(world, layout(), strategy="restart"))
     assert "cluster-other" in [item["code"] for item in errors(found)]
 
 
@@ -88,7 +88,7 @@ def test_an_empty_file_of_a_running_node_keeps_no_other_from_starting():
     seen = simulation.Sim({0: "vrack"}, masterless_request.NODES).observed()
     seen["nodes"]["pve3"] |= {"runtime": None, "quorum": None, "corosync": {"state": "failed"}}
     seen["nodes"]["pve2"]["local"] = {"version": None, "sha256": "e3b0", "text": ""}
-    step, why = start.plan_safe_start(masterless_request.request("pve3"), as_cluster(seen))
+    step, why = safe_start.plan_safe_start(masterless_request.request("pve3"), as_cluster(seen))
     assert why == [] and step.conf == seen["nodes"]["pve1"]["local"]["text"]
 
 
@@ -117,11 +117,13 @@ def test_a_key_that_only_a_replaced_copy_needs_may_be_missing():
     world = observed(text=conf(totem={"secauth": "off"}))
     for row in world["nodes"].values():
         row["authkey"] = None
-    assert errors(every.check(as_cluster(world, layout()))) == []
+    assert errors(all_rules.check(as_cluster(world, layout()))) == []
     rewrite(world, conf(version=4), "pve2", ["local"])
-    assert errors(every.check(as_cluster(world, layout()))) == []
+    assert errors(all_rules.check(as_cluster(world, layout()))) == []
     rewrite(world, conf())
-    assert {item["code"] for item in errors(every.check(as_cluster(world, layout())))} == {"authkey-missing"}
+    assert {item["code"] for item in errors(all_rules.check(as_cluster(world, layout())))} == {
+        "authkey-missing"
+    }
 
 
 def test_an_address_that_a_replaced_copy_gives_to_another_node_is_free():
@@ -130,5 +132,5 @@ def test_an_address_that_a_replaced_copy_gives_to_another_node_is_free():
     rewrite(world, conf(version=4).replace("10.66.0.2", PUBLIC["pve1"]), "pve1", ["local"])
     world["nodes"]["pve2"]["addresses"] = None
     del world["nodes"]["pve1"]["addresses"]["eno1"]
-    found = every.check(as_cluster(world, layout("degraded")), force=["address-absent"])
+    found = all_rules.check(as_cluster(world, layout("degraded")), force=["address-absent"])
     assert "address-in-use" not in [item["code"] for item in found]

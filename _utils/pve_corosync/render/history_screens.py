@@ -6,7 +6,7 @@ import re
 import time
 from typing import Any
 
-from pve_corosync.render.parts import Block
+from pve_corosync.render.screen_blocks import Block
 from pve_corosync.render.tables import format_seconds, format_table, wrap_text
 from pve_corosync.report import PastRun, Report, Rows
 

@@ -7,7 +7,7 @@ from typing import Any
 
 from pve_corosync import commands
 from pve_corosync.findings import errors
-from pve_corosync.render.parts import Block
+from pve_corosync.render.screen_blocks import Block
 from pve_corosync.render.tables import (
     format_command_lines,
     format_done_table,

@@ -10,7 +10,7 @@ from pve_corosync.findings import CODES
 from pve_corosync.fleet import fleet
 from pve_corosync.pillar.config import WatchPolicy, load_config, parse_pillar
 from pve_corosync.render import tables
-from pve_corosync.watch import summary, watch
+from pve_corosync.watch import decisions, summary
 from pve_corosync.watch.state import State
 
 from tests.support.clusters import as_cluster, with_link
@@ -394,7 +394,7 @@ def test_a_move_that_ended_half_way_is_gone_on_with_and_backs_off():
 
 def test_what_follows_the_links_is_tried_some_times_only():
     made = failing_over()
-    for _ in range(watch.REST_TRIES):
+    for _ in range(decisions.REST_TRIES):
         made.after(ok=False, links_ok=True)
         decision = made.look(seen(layout="degraded", dead=["vrack"]), 600)
     assert decision["code"] == "watch-healing" and made.state["away"]
@@ -403,7 +403,7 @@ def test_what_follows_the_links_is_tried_some_times_only():
 def test_what_follows_the_links_has_tries_of_its_own():
     """The public network was dead, too, for some minutes: five tries of the links had failed by then."""
     made = failing_over()
-    for _ in range(watch.REST_TRIES):
+    for _ in range(decisions.REST_TRIES):
         made.after(ok=False)
     made.after(ok=False, links_ok=True)
     assert made.look(seen(layout="degraded", dead=["vrack"]), 10)["do"] == "go-on"
@@ -493,16 +493,16 @@ def test_ha_is_never_released_and_bears_no_longer_loss():
     found = seen(**CUT)
     found["nodes"]["pve1"]["armed"] = True
     now = 1000.0
-    assert watch.ha_refuses(0, as_watched(found), State(lost=900.0), now) is None
-    assert watch.ha_refuses(10, as_watched(found), State(lost=990.0), now) is None
-    late = watch.ha_refuses(10, as_watched(found), State(lost=960.0), now)
+    assert decisions.ha_refuses(0, as_watched(found), State(lost=900.0), now) is None
+    assert decisions.ha_refuses(10, as_watched(found), State(lost=990.0), now) is None
+    late = decisions.ha_refuses(10, as_watched(found), State(lost=960.0), now)
     assert late["code"] == "watch-ha" and " 5 s" in late["text"]
-    assert watch.ha_refuses(1, as_watched(found), State(lost=None), now)["code"] == "watch-ha"
-    assert watch.ha_refuses(50, as_watched(seen(**CUT)), State(lost=None), now) is None, "nobody is armed"
+    assert decisions.ha_refuses(1, as_watched(found), State(lost=None), now)["code"] == "watch-ha"
+    assert decisions.ha_refuses(50, as_watched(seen(**CUT)), State(lost=None), now) is None, "nobody is armed"
 
 
 def test_every_code_of_the_watch_can_be_given():
-    code = pathlib.Path(watch.__file__).read_text()
+    code = pathlib.Path(decisions.__file__).read_text()
     names = {name for name, row in CODES.items() if row["subject"] == "Watch"}
     elsewhere = {"watch-value", "watch-refused", "watch-pillar"}
     assert {name for name in names - elsewhere if f'"{name}"' not in code} == set()

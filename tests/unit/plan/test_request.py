@@ -5,7 +5,7 @@ from dataclasses import FrozenInstanceError
 import pytest
 from pve_corosync.masterless.node_request import build_node_request
 from pve_corosync.pillar.config import load_config
-from pve_corosync.run.request import build_request
+from pve_corosync.plan.request import build_request
 
 from tests.support.simulated_cluster import pillar
 

@@ -8,7 +8,7 @@ import logging
 import os
 from typing import Any, TypedDict
 
-from pve_corosync.cluster import answers
+from pve_corosync.cluster import response_schemas
 from pve_corosync.node import files
 
 log = logging.getLogger(__name__)
@@ -32,13 +32,13 @@ class DamagedRecord(ValueError):
 def parse(data: bytes | str, schema: Any) -> Any:
     """Return a record as it was stored. Keys outside the schema are accepted: a later release wrote them.
 
-    :param schema: as for :func:`.cluster.answers.shaped`.
+    :param schema: as for :func:`.cluster.response_schemas.shaped`.
     :raises DamagedRecord: it is not JSON, or does not match the schema.
     """
     try:
         record = json.loads(data)
-        answers.shaped(schema, record)
-    except answers.BadAnswer as error:
+        response_schemas.shaped(schema, record)
+    except response_schemas.BadAnswer as error:
         raise DamagedRecord(str(error)) from None
     except (ValueError, RecursionError):
         raise DamagedRecord("it is not JSON") from None

@@ -9,7 +9,7 @@ from collections.abc import Collection, Iterable
 from dataclasses import replace
 
 from pve_corosync import commands, conf
-from pve_corosync.cluster import copies
+from pve_corosync.cluster import conf_copies
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.node import Node
 from pve_corosync.findings import Finding, found
@@ -36,7 +36,7 @@ def find_entries(others: dict[str, Node], node: str, *kinds: str) -> list[dict]:
     rows = []
     for kind in kinds:
         for peer in others.values():
-            rows += copies.read(peer.text(kind) or "")[0].nodes
+            rows += conf_copies.read(peer.text(kind) or "")[0].nodes
     return [row for row in rows if row["name"] == node]
 
 
@@ -107,7 +107,7 @@ def links_without(links: dict[int, dict[str, str]], *excluded: str) -> dict[int,
 
 def is_listed(cluster: Cluster, node: str) -> bool:
     """Return whether a file of any other running node still lists the node."""
-    return bool(find_entries(get_running_peers(cluster, node), node, *copies.FILES))
+    return bool(find_entries(get_running_peers(cluster, node), node, *conf_copies.FILES))
 
 
 def get_votes(cluster: Cluster, node: str) -> int:

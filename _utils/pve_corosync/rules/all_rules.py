@@ -7,16 +7,16 @@ from collections.abc import Callable, Collection, Iterable, Iterator
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.findings import Finding, check_force, errors, ordered
 from pve_corosync.messages import format_message
-from pve_corosync.rules import copies, links, nodes, settings, start, totem, votes
+from pve_corosync.rules import conf_copies, links, next_boot, nodes, settings, totem, votes
 
 RULES = (
     *nodes.RULES,
     *links.RULES,
-    *copies.RULES,
+    *conf_copies.RULES,
     *totem.RULES,
     *settings.RULES,
     *votes.RULES,
-    *start.RULES,
+    *next_boot.RULES,
     nodes.in_clear,
 )
 #: what a freshly installed node lacks, and has when it has joined.

@@ -1,4 +1,4 @@
-"""run.follow: the phases after the links as sequences, against nodes that answer what the test says."""
+"""The phases after the links as sequences, against nodes that answer what the test says."""
 
 from dataclasses import replace
 
@@ -8,8 +8,8 @@ from pve_corosync.api.settings import parse_settings
 from pve_corosync.findings import finding
 from pve_corosync.messages import format_message
 from pve_corosync.pillar.config import load_config
-from pve_corosync.run import checks, follow
-from pve_corosync.run.request import build_request
+from pve_corosync.plan.request import build_request
+from pve_corosync.run import checks, followup_phases
 
 from tests.support import simulation
 from tests.support.simulated_cluster import NODES, SimulatedCluster, cluster, pillar, run
@@ -48,10 +48,10 @@ def test_a_phase_that_fails_tells_that_a_dead_run_left_ha_released(do):
     backend = moved()
     backend.certified["pve1"] = "10.9.9.9"
     backend.returns = {(FAILING[do], "pve1"): "disk full"}
-    report = getattr(follow, do)(backend.request, backend)
+    report = getattr(followup_phases, do)(backend.request, backend)
     assert report["retcode"] == 1 and "ha-left-released" not in [row["code"] for row in report["findings"]]
     backend.undo["pve1"] = LEFT
-    report = getattr(follow, do)(backend.request, backend)
+    report = getattr(followup_phases, do)(backend.request, backend)
     (item,) = [row for row in report["findings"] if row["code"] == "ha-left-released"]
     assert format_message("ha-left-released/by-run", runs=["7"], open=["arm HA again (pve1)"]) in item["text"]
     assert item["remedy"].endswith(" salt-run corosync.apply degraded")
@@ -61,7 +61,7 @@ def test_a_hung_etc_pve_keeps_only_its_node_from_new_certificates():
     backend = moved()
     move(backend)
     backend.sim.harm("pve2", "/etc/pve hangs")
-    report = follow.update_certs(backend.request, backend)
+    report = followup_phases.update_certs(backend.request, backend)
     assert (report["result"], [row["nodes"] for row in report["done"]]) == ("done", [{"pve1": "ok"}] * 4)
     (item,) = report["findings"]
     assert (item["code"], item["severity"], item["data"]["node"]) == ("pve-hung", "warning", "pve2")
@@ -71,7 +71,7 @@ def test_where_every_etc_pve_hangs_there_are_no_new_certificates():
     backend = moved()
     for name in NODES:
         backend.sim.harm(name, "/etc/pve hangs")
-    item = follow.update_certs(backend.request, backend)["findings"][0]
+    item = followup_phases.update_certs(backend.request, backend)["findings"][0]
     assert "pve1: /etc/pve did not answer: pmxcfs hangs" in item["text"] and "quor" not in item["text"]
     assert item["remedy"].endswith(" pve1: journalctl -u pve-cluster -n 20")
 
@@ -83,8 +83,8 @@ def renewals(backend):
 def test_certificates_are_renewed_one_node_at_a_time_and_only_once():
     backend = moved()
     move(backend)
-    assert follow.update_certs(backend.request, backend)["result"] == "done"
-    assert follow.update_certs(backend.request, backend)["result"] == "already"
+    assert followup_phases.update_certs(backend.request, backend)["result"] == "done"
+    assert followup_phases.update_certs(backend.request, backend)["result"] == "already"
     assert renewals(backend) == [["pve1"], ["pve2"]] and backend.certified == PUBLIC
 
 
@@ -92,11 +92,11 @@ def test_a_foreign_certificate_stays_with_a_warning_unless_a_new_one_is_asked_fo
     backend = moved()
     backend.foreign = {"pve2"}
     move(backend)
-    report = follow.update_certs(backend.request, backend)
+    report = followup_phases.update_certs(backend.request, backend)
     (item,) = report["findings"]
     assert (item["code"], item["severity"], item["data"]["node"]) == ("certificate-kept", "warning", "pve2")
     assert report["retcode"] == 0 and renewals(backend) == [["pve1"]]
-    follow.update_certs(backend.request, backend, force=True)
+    followup_phases.update_certs(backend.request, backend, force=True)
     assert backend.certified == PUBLIC
 
 
@@ -105,7 +105,7 @@ def test_the_pillar_keeps_certificates_and_the_exit_checklist_accepts_them():
         build_request(load_config(pillar() | {"certificates": "keep"}), "degraded"), moved().sim
     )
     move(backend)
-    report = follow.update_certs(backend.request, backend)
+    report = followup_phases.update_certs(backend.request, backend)
     assert (report["result"], renewals(backend), backend.certified) == ("already", [], VRACK)
     assert checks.verify_layout(backend.request, backend)["retcode"] == 0
     assert checks.verify_layout(build_request(load_config(pillar()), "degraded"), backend)["retcode"] == 1
@@ -122,7 +122,7 @@ def test_certificates_wait_for_an_etc_pve_that_answers_again():
         return gather()
 
     backend.gather = later
-    report = follow.update_certs(backend.request, backend)
+    report = followup_phases.update_certs(backend.request, backend)
     assert len(looks) >= 3 and not [row for row in report["findings"] if "hangs" in row["text"]]
 
 
@@ -133,10 +133,10 @@ def test_what_was_forced_does_not_fail_the_phases_after_the_links(do, monkeypatc
     seen, found = backend.gather()
     other = finding("code-differs", "pve2 has other code", data={"node": "pve2"})
     monkeypatch.setattr(backend, "gather", lambda: (seen, [*found, other]))
-    refused = getattr(follow, do)(backend.request, backend)
+    refused = getattr(followup_phases, do)(backend.request, backend)
     assert refused["result"] == "refused" and refused["retcode"]
     backend.request = replace(backend.request, force=["code-differs"])
-    report = getattr(follow, do)(backend.request, backend)
+    report = getattr(followup_phases, do)(backend.request, backend)
     assert report["retcode"] == 0, report
     assert "code-differs" in [item["code"] for item in report["findings"]], "and it stays in sight"
 
@@ -144,12 +144,12 @@ def test_what_was_forced_does_not_fail_the_phases_after_the_links(do, monkeypatc
 def test_a_phase_that_is_done_says_nothing_of_ha():
     backend = moved()
     backend.undo["pve1"] = LEFT
-    report = follow.reload_services(backend.request, backend)
+    report = followup_phases.reload_services(backend.request, backend)
     assert report["retcode"] == 0 and report["findings"] == []
 
 
 def move(backend, **more):
-    return follow.move_primary(backend.request, backend, **more)
+    return followup_phases.move_primary(backend.request, backend, **more)
 
 
 def test_names_first_then_one_node_after_the_other_behind_a_gate_then_services():
@@ -285,7 +285,7 @@ def replicate(told):
     """``told`` is what pve1 returns."""
     backend = moved()
     backend.ran["pve1"] = told
-    return follow.replicate(backend.request, backend)
+    return followup_phases.replicate(backend.request, backend)
 
 
 def test_a_job_is_done():
@@ -351,8 +351,8 @@ def test_a_replication_network_is_named():
 def test_the_wait_for_a_job_is_a_setting_and_an_argument():
     backend = moved()
     backend.settings = parse_settings({"replication_timeout": 300})
-    follow.replicate(backend.request, backend)
-    follow.replicate(backend.request, backend, timeout=900)
+    followup_phases.replicate(backend.request, backend)
+    followup_phases.replicate(backend.request, backend, timeout=900)
     asked = [kwarg for function, _, kwarg in backend.calls if function == "pvesr.run_all"]
     assert [(row["timeout"], row["budget"]) for row in asked] == [(300, 580), (900, 900)]
 

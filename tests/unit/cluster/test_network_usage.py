@@ -4,8 +4,8 @@ import json
 
 import pytest
 from pve_corosync.cluster import reach
-from pve_corosync.cluster.servers import describe_servers
-from pve_corosync.cluster.usage import Usage, find_unlocated_storages, find_usage
+from pve_corosync.cluster.external_servers import describe_servers
+from pve_corosync.cluster.network_usage import Usage, find_unlocated_storages, find_usage
 from pve_corosync.run.ping import ping_networks
 from pve_corosync.tools import corosync
 

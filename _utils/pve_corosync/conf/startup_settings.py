@@ -11,7 +11,7 @@ import functools
 import re
 from typing import Any, NamedTuple
 
-from pve_corosync import timers
+from pve_corosync import corosync_timers
 from pve_corosync.conf import grammar
 from pve_corosync.conf.document import parse
 from pve_corosync.texts import parse_integer
@@ -47,7 +47,7 @@ def find_obstacles(text: str, encrypts: bool = False) -> tuple[Obstacle, ...]:
     problems += _check_votequorum(quorum, votes, device)
     if not re.fullmatch(r"max|min|\s*[+-]?\d*", priority := document.get("system.priority") or ""):
         problems.append(Obstacle("system.priority", "priority", {"value": priority}))
-    token = timers.token_timeout(totem, len(votes))
+    token = corosync_timers.token_timeout(totem, len(votes))
     if len(votes) > 1:
         links = {number: link["options"] for number, link in document.links().items()}
         problems += _check_ping_timeouts(links, token)
@@ -82,7 +82,7 @@ def _check_ping_timeouts(links: dict[int, dict[str, str]], token: int) -> list[O
     """Return the ping timeouts that knet rejects as too short, whether set or derived from the token."""
     problems = []
     for number, options in links.items():
-        if (timeout := timers.ping_timeout(options, token)) < timers.MIN_PING_TIMEOUT:
+        if (timeout := corosync_timers.ping_timeout(options, token)) < corosync_timers.MIN_PING_TIMEOUT:
             explicit = [
                 key for key in ("knet_ping_timeout", "knet_pong_count") if parse_integer(options.get(key))
             ]

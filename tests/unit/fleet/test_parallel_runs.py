@@ -1,4 +1,4 @@
-"""fleet.many: many clusters side by side, one summary."""
+"""fleet.parallel_runs: many clusters side by side, one summary."""
 
 import json
 import pathlib
@@ -10,7 +10,7 @@ import time
 import pytest
 from pve_corosync import render
 from pve_corosync.api.errors import RunError
-from pve_corosync.fleet import many
+from pve_corosync.fleet import parallel_runs
 from pve_corosync.render import tables
 
 from lab.patience import patient
@@ -31,7 +31,7 @@ def test_one_that_fails_stops_no_other_and_what_it_said_is_kept(tmp_path):
         {"do": "failover", "result": "x", "retcode": 3, "summary": "no way", "cluster": "a"}
     )
     commands = {"a": shell(f"echo '{reported}'; echo err >&2; exit 3"), "b": ["/nosuch"], "c": shell("true")}
-    ended = many.side_by_side(commands, 2, tmp_path / "logs", told.append)
+    ended = parallel_runs.side_by_side(commands, 2, tmp_path / "logs", told.append)
     assert {name: row["retcode"] for name, row in ended.items()} == {"a": 3, "b": 127, "c": 0}
     assert kept(ended["a"]) == ["err", "a: no way"] and ended["a"]["said"] == ["a: no way"]
     assert ended["b"]["said"] == ["/nosuch: No such file or directory"] and ended["c"]["said"] == []
@@ -41,7 +41,9 @@ def test_one_that_fails_stops_no_other_and_what_it_said_is_kept(tmp_path):
 def test_no_more_than_so_many_are_under_way(tmp_path):
     """Each notes itself while it runs, and how many it sees."""
     text = f"cd {tmp_path}; touch on-$$; ls on-* | wc -l >> seen; sleep 0.3; rm on-$$"
-    many.side_by_side({str(n): shell(text) for n in range(7)}, 3, tmp_path / "logs", lambda text: None)
+    parallel_runs.side_by_side(
+        {str(n): shell(text) for n in range(7)}, 3, tmp_path / "logs", lambda text: None
+    )
     seen = [int(line) for line in (tmp_path / "seen").read_text().split()]
     assert len(seen) == 7 and max(seen) <= 3
 
@@ -57,7 +59,9 @@ def test_who_interrupts_it_ends_those_under_way_and_begins_no_other(tmp_path):
     signal.setitimer(signal.ITIMER_REAL, 1)
     try:
         with pytest.raises(KeyboardInterrupt):
-            many.side_by_side(dict.fromkeys("abc", shell(text)), 2, tmp_path / "logs", lambda text: None)
+            parallel_runs.side_by_side(
+                dict.fromkeys("abc", shell(text)), 2, tmp_path / "logs", lambda text: None
+            )
     finally:
         signal.signal(signal.SIGALRM, before)
     assert time.monotonic() - begun < patient(5)
@@ -68,15 +72,17 @@ def test_who_interrupts_it_ends_those_under_way_and_begins_no_other(tmp_path):
 
 def test_names_that_are_no_file_names_have_logs(tmp_path):
     names = ["a/b", "a b", "..", "x" * 300, "-"]
-    ended = many.side_by_side({n: shell("echo $0 >&2") for n in names}, 8, tmp_path, lambda text: None)
+    ended = parallel_runs.side_by_side(
+        {n: shell("echo $0 >&2") for n in names}, 8, tmp_path, lambda text: None
+    )
     assert len({row["log"] for row in ended.values()}) == len(names)
     assert all(map(kept, ended.values()))
 
 
 def test_the_oldest_logs_go(tmp_path):
-    for name in range(100, 100 + many.KEPT + 2):
+    for name in range(100, 100 + parallel_runs.KEPT + 2):
         (tmp_path / str(name)).mkdir()
-    many.side_by_side({}, 1, str(tmp_path / "999"), print)
+    parallel_runs.side_by_side({}, 1, str(tmp_path / "999"), print)
     assert sorted(path.name for path in tmp_path.iterdir())[:2] == ["102", "103"]
 
 
@@ -88,46 +94,48 @@ def test_those_that_need_it_go_the_way_that_the_fleet_shows():
     def rows():
         return [cluster("a", {"skip": ["pve3"]}), cluster("b", None)]
 
-    assert many.chosen(["needed"], "failover", {}, rows) == {"a": {"cluster": "a", "skip": ["pve3"]}}
-    assert many.chosen(["needed"], "failover", {"skip": []}, rows)["a"]["skip"] == []
+    assert parallel_runs.chosen(["needed"], "failover", {}, rows) == {"a": {"cluster": "a", "skip": ["pve3"]}}
+    assert parallel_runs.chosen(["needed"], "failover", {"skip": []}, rows)["a"]["skip"] == []
     with pytest.raises(RunError, match="never needed"):
-        many.chosen(["needed"], "nominal", {}, rows)
+        parallel_runs.chosen(["needed"], "nominal", {}, rows)
 
 
 def test_clusters_are_named_or_refused():
     for named in ("failover", "nominal"):
-        found = many.chosen(["a", "b"], named, {"layout": "spare"}, list)
+        found = parallel_runs.chosen(["a", "b"], named, {"layout": "spare"}, list)
         assert found == {name: {"layout": "spare", "cluster": name} for name in "ab"}
     with pytest.raises(RunError, match="no name"):
-        many.chosen([], "failover", {}, list)
+        parallel_runs.chosen([], "failover", {}, list)
 
 
 def test_where_no_orchestration_is_named_clusters_are_left_alone_that_need_none():
     """``salt-run corosync.many a,b`` failed over healthy clusters."""
     rows = [cluster("a", {"skip": ["pve3"]}), cluster("b", None) | {"ok": True}, cluster("c", None)]
-    found = many.chosen(["a", "b", "c", "typo"], many.UNNAMED, {"force": ["x"]}, lambda: rows)
+    found = parallel_runs.chosen(
+        ["a", "b", "c", "typo"], parallel_runs.UNNAMED, {"force": ["x"]}, lambda: rows
+    )
     assert found == {
         "a": {"cluster": "a", "skip": ["pve3"], "force": ["x"]},
         "typo": {"cluster": "typo", "force": ["x"]},  # it says itself that there is none
     }
-    assert many.left_alone(["a", "b", "c", "typo"], found, lambda: rows) == rows[1:]
-    assert many.left_alone(["needed"], found, None) == []
+    assert parallel_runs.left_alone(["a", "b", "c", "typo"], found, lambda: rows) == rows[1:]
+    assert parallel_runs.left_alone(["needed"], found, None) == []
 
 
 def test_the_summary_names_the_clusters_that_were_left_alone():
-    report = many.report("failover", {}, {}, left=[cluster("b", None) | {"ok": True}])
+    report = parallel_runs.report("failover", {}, {}, left=[cluster("b", None) | {"ok": True}])
     assert (report["retcode"], report["result"]) == (0, "done")
     assert report["summary"] == "orch.failover for 0 clusters: none needs it; left alone: b"
-    report = many.report("failover", {}, {}, left=[cluster("c", None)])
+    report = parallel_runs.report("failover", {}, {}, left=[cluster("c", None)])
     assert report["retcode"] == 1, "something else is wrong there"
     assert report["summary"].endswith("c needs something else: salt-run corosync.fleet")
 
 
 def test_a_name_is_data_in_the_command(monkeypatch):
     """And the process is one that Ctrl-C of the whole ends as its own would."""
-    monkeypatch.setattr(many, "PROGRAM", "import sys; print(sys.argv[2])")
+    monkeypatch.setattr(parallel_runs, "PROGRAM", "import sys; print(sys.argv[2])")
     given = {"cluster": "x'; rm -rf / #", "skip": ["pve3", "pve4"], "why": "123"}
-    words = many.command("/etc/salt/master", "nominal", given, test=True)
+    words = parallel_runs.command("/etc/salt/master", "nominal", given, test=True)
     assert words[0] == sys.executable
     call = json.loads(subprocess.run(words, capture_output=True, text=True, check=True).stdout)
     assert (call["fun"], call["given"]) == ("corosync.failback", given | {"test": True})
@@ -166,25 +174,25 @@ def ended(tmp_path, monkeypatch):
         for name, report in reports.items():
             (tmp_path / name).write_text(json.dumps(report))
             commands[name] = shell(f"cat {tmp_path}/{name}; exit {report['retcode']}")
-        return many.side_by_side(commands, 9, "logs", lambda text: None)
+        return parallel_runs.side_by_side(commands, 9, "logs", lambda text: None)
 
     return made
 
 
 def test_a_test_run_says_what_each_would_do_and_only_that(ended):
-    told = many.report("failover", ended(a=PLAN, b=NOTHING), {}, test=True)
+    told = parallel_runs.report("failover", ended(a=PLAN, b=NOTHING), {}, test=True)
     assert (told["result"], told["retcode"]) == ("test", 0)
     assert [step["text"] for step in told["steps"]] == ["orch.failover of a"]
     text = "\n".join(render.format_report(told | {"do": "many"}))
     assert "1 would be changed, nothing was written" in text and "- ring0_addr" in text
     assert "b: all of it" not in text
-    assert many.report("failover", ended(a=NOTHING), {}, test=True)["result"] == "done"
+    assert parallel_runs.report("failover", ended(a=NOTHING), {}, test=True)["result"] == "done"
 
 
 def test_a_long_plan_is_cut_and_says_so(ended):
     long = PLAN | {"diffs": {"cluster": "\n".join(map(str, range(200)))}}
-    (row,) = many.report("failover", ended(a=long), {}, test=True)["clusters"]
-    assert len(row["said"]) == many.PLAN + 1
+    (row,) = parallel_runs.report("failover", ended(a=long), {}, test=True)["clusters"]
+    assert len(row["said"]) == parallel_runs.PLAN + 1
     assert row["said"][-1].startswith("… ") and row["said"][-1].endswith(" lines more")
 
 
@@ -193,15 +201,15 @@ def test_of_a_failed_one_the_summary_has_the_report(ended):
     long = REFUSED | {"findings": [item | {"text": str(number)} for number in range(40)]}
     told = {
         row["cluster"]: row["said"]
-        for row in many.report("nominal", ended(a=REFUSED, b=long), {})["clusters"]
+        for row in parallel_runs.report("nominal", ended(a=REFUSED, b=long), {})["clusters"]
     }
     assert " ".join(told["a"]) == f"corosync.failover: {REFUSED['summary']}"
-    assert (len(told["b"]), told["b"][1], told["b"][-1].strip()) == (many.TAIL, "…", "ERROR x: 39")
+    assert (len(told["b"]), told["b"][1], told["b"][-1].strip()) == (parallel_runs.TAIL, "…", "ERROR x: 39")
 
 
 def test_the_summary_has_the_failed_ones_first_and_says_what_they_are_in(ended):
     after = {"a": {"kind": "healthy", "text": "a is healthy"}}
-    told = many.report("failover", ended(a=DONE, b=REFUSED), after) | {"do": "many"}
+    told = parallel_runs.report("failover", ended(a=DONE, b=REFUSED), after) | {"do": "many"}
     assert [(row["cluster"], row["changed"]) for row in told["clusters"]] == [("b", False), ("a", True)]
     assert (told["retcode"], told["summary"]) == (1, "orch.failover for 2 clusters: 1 failed, 1 done")
     lines = render.format_report(told)
@@ -209,4 +217,4 @@ def test_the_summary_has_the_failed_ones_first_and_says_what_they_are_in(ended):
     assert any(line.startswith("b: all of it is in logs/") for line in lines) and any(
         "healthy" in line for line in lines
     )
-    assert many.report("failover", {}, {})["retcode"] == 0
+    assert parallel_runs.report("failover", {}, {})["retcode"] == 0

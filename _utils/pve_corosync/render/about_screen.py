@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from pve_corosync.render.parts import Block
+from pve_corosync.render.screen_blocks import Block
 from pve_corosync.render.tables import wrap_text
 from pve_corosync.report import Report
 

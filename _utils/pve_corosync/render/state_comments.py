@@ -6,8 +6,8 @@ import time
 from typing import Any, cast
 
 from pve_corosync import timespec
-from pve_corosync.render import format_report, parts
-from pve_corosync.render.parts import Block
+from pve_corosync.render import format_report, screen_blocks
+from pve_corosync.render.screen_blocks import Block
 from pve_corosync.render.tables import WIDTH, format_command_lines, limit_width, wrap_text
 from pve_corosync.report import BriefReport, Report, normalize_report
 from pve_corosync.texts import clean
@@ -32,7 +32,7 @@ def format_comment(report: Report) -> str:
     report = normalize_report(report)
     findings = report.get("findings", [])
     with limit_width(COMMENT_WIDTH):
-        lines = parts.format_report_verdict(report) + wrap_text(report.get("summary", ""))
+        lines = screen_blocks.format_report_verdict(report) + wrap_text(report.get("summary", ""))
         problems = [item for item in findings if item["severity"] == "error"]
         if report.get("result") not in ("waiting", "failed", "refused"):
             lines = format_pinned_layout(report.get("away")) + lines
@@ -43,7 +43,7 @@ def format_comment(report: Report) -> str:
             lines += wrap_text(item["text"])
             lines += format_command_lines(command, "-> ") if command else wrap_text(f"-> {item['remedy']}")
         if report.get("result") != "test":
-            lines += parts.format_next_steps(report)
+            lines += screen_blocks.format_next_steps(report)
         return "\n".join(map(clean, lines))
 
 
@@ -89,7 +89,7 @@ def shorten_report(report: Report) -> BriefReport:
         short["steps"] = [step["text"] for step in report.get("steps", [])]
     else:
         short["steps"] = [row["text"] for row in done if row.get("ok", True) and row.get("changed", True)]
-    if diffs := parts.collect_diffs(report):
+    if diffs := screen_blocks.collect_diffs(report):
         short["diffs"] = diffs
     if later := report.get("changes", {}).get("later"):
         short["later"] = later
@@ -156,9 +156,9 @@ def format_ending(report: Report) -> list[str]:
     cluster = report.get("cluster", "")
     if report.get("open") and not report.get("retcode"):  # shown last only if no later state runs
         stopped = f"{cluster}: STOPPED HALF-WAY, not carried out: {', '.join(report['open'])}"
-        return parts.format_failure(stopped, report, command)
+        return screen_blocks.format_failure(stopped, report, command)
     if report.get("verdict"):
-        return parts.format_report_verdict(report, command)
+        return screen_blocks.format_report_verdict(report, command)
     if report.get("result") == "test":
         return ["Nothing was changed. To do it:", *format_command_lines(command)]
     name = cluster or "corosync"
@@ -167,7 +167,7 @@ def format_ending(report: Report) -> list[str]:
     if report.get("retcode"):
         phases = {"apply": "links", "verify": "exit checklist"}
         phase = report.get("failed") or report.get("phase") or phases.get(function, function)
-        return parts.format_failure(f"{name}, {phase}: {text}", report, command)
+        return screen_blocks.format_failure(f"{name}, {phase}: {text}", report, command)
     checklist = report.get("checklist")
     if not checklist or function not in ("apply", "restart", "verify"):
         return wrap_text(f"{name}: {text}.")
