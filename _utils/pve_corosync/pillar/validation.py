@@ -483,7 +483,7 @@ class Reading:
                     self.add("device-value", f"{place}:{what}", good[what], allowed, "on-node", words)
         return good
 
-    #: who reads each kind of ``pillar_keys``: ``(reading, value, place, key)``.
+    #: who reads each kind of ``pillar.keys``: ``(reading, value, place, key)``.
     KINDS: ClassVar[dict[str, Callable[..., Any]]] = {
         "number": _number,
         "choice": _choice,
