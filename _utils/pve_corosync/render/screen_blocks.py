@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterable, Mapping, Sequence
 
 from pve_corosync import commands
@@ -16,6 +17,9 @@ from pve_corosync.render.tables import (
 )
 from pve_corosync.report import BaseVerdict, Report
 from pve_corosync.texts import split_lines
+
+#: the program of each command among a report's next steps; the others are sentences.
+_SALT_PROGRAM = re.compile(r"\bsalt(-run|-call|-ssh)? ")
 
 #: a group of lines; blocks are separated by a blank line.
 Block = list[str]
@@ -115,7 +119,8 @@ def format_next_steps(report: Report) -> Block:
     for text in report.get("next", []):
         label, _colon, rest = text.partition(":")
         title = f"{label}:{' ' * (len(rest) - len(rest.lstrip()))}"
-        lines += format_command_lines(rest.strip(), title) if rest else wrap_text(text)
+        is_command = bool(_SALT_PROGRAM.search(rest))
+        lines += format_command_lines(rest.strip(), title) if is_command else wrap_text(text)
     return lines
 
 

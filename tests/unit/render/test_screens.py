@@ -6,6 +6,7 @@ from pve_corosync.findings import finding, found, refusal
 from pve_corosync.messages import format_message
 from pve_corosync.pillar.config import WatchPolicy
 from pve_corosync.render import progress, tables
+from pve_corosync.render.screen_blocks import format_next_steps
 from pve_corosync.watch import summary
 from pve_corosync.watch.state import State
 
@@ -309,7 +310,7 @@ def test_no_control_character_reaches_the_terminal():
     """Whatever came past the doors: lines end, and nothing else happens."""
     item = finding("stage-failed", EVIL, remedy=EVIL)
     for report in (
-        {"do": "x", "summary": EVIL, "findings": [item], "next": [f"go on: {EVIL}"]},
+        {"do": "x", "summary": EVIL, "findings": [item], "next": [f"go on: salt-run {EVIL}"]},
         {"do": "report", "text": f"{EVIL}\n{EVIL}"},
     ):
         text = "\n".join(render.format_report(report))
@@ -338,3 +339,15 @@ def test_a_refusal_gives_its_reason_once(cluster, reason):
     text = " ".join(render.format_report(report | {"summary": refusal([item])}))
     assert "refused, nothing was changed" in text
     assert text.count("the reason") == 1
+
+
+@pytest.mark.parametrize(
+    "step, is_continued",
+    [
+        ("WARNING: " + "storage backup and " * 5 + "Ceph stay on vrack.", False),
+        ("go on: salt-run corosync.apply degraded " + "skip=pve2 " * 8, True),
+    ],
+)
+def test_only_a_command_among_the_next_steps_is_continued_with_a_backslash(step, is_continued):
+    first, _second = format_next_steps({"next": [step]})
+    assert first.endswith("\\") == is_continued
