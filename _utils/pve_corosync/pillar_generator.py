@@ -27,7 +27,7 @@ from pve_corosync.pillar.config import load_config
 from pve_corosync.pillar.layout import Link
 from pve_corosync.pillar.validation import NETWORK_NAME
 from pve_corosync.plan import planner
-from pve_corosync.render import tables
+from pve_corosync.render import wrapping
 from pve_corosync.rules import links
 from pve_corosync.texts import parse_integer
 
@@ -79,9 +79,9 @@ def adopt(answers: dict, target: str) -> tuple[dict, list[str]]:
         *notes,
     ]
     head = []
-    with tables.limit_width(100):
+    with wrapping.limit_width(100):
         for text in texts:
-            head += [f"# {line}" for line in tables.wrap_text(text)]
+            head += [f"# {line}" for line in wrapping.wrap_text(text)]
     return exported, head
 
 

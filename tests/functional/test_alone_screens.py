@@ -3,14 +3,14 @@
 import pytest
 import salt.pillar
 from pve_corosync import render
-from pve_corosync.render import tables
+from pve_corosync.render import wrapping
 
 DEGRADED = "salt-call --local corosync.apply degraded degraded=True"
 
 
 def screen(pair, function, *args, **kwargs):
     lines = render.format_report(pair.call(f"corosync.{function}", *args, **kwargs))
-    assert max(map(len, lines)) <= tables.WIDTH
+    assert max(map(len, lines)) <= wrapping.WIDTH
     return lines
 
 

@@ -14,7 +14,7 @@ from pve_corosync import render
 from pve_corosync.adapters import base, managed_cluster, master_backend
 from pve_corosync.fleet import parallel_runs
 from pve_corosync.plan import phases
-from pve_corosync.render import state_comments, tables
+from pve_corosync.render import state_comments, wrapping
 
 from _runners import corosync, corosync_watch
 from tests.support import simulation
@@ -180,7 +180,7 @@ def cut(folder):
         patch.setattr(managed_cluster, "time", clock)
         patch.setattr(master_backend, "time", clock)
         patch.setattr(managed_cluster.ManagedCluster, "sleep", staticmethod(clock.sleep))
-        patch.setattr(state_comments, "COMMENT_WIDTH", tables.WIDTH)
+        patch.setattr(state_comments, "COMMENT_WIDTH", wrapping.WIDTH)
         for runner in (corosync, corosync_watch):
             patch.setattr(runner, "__context__", {}, raising=False)
             patch.setattr(runner, "__opts__", {}, raising=False)

@@ -12,7 +12,7 @@ from collections.abc import Callable
 from pve_corosync.render import about_screen, cluster_screens, fleet_screens, history_screens, member_screens
 from pve_corosync.render.progress import format_interruption
 from pve_corosync.render.screen_blocks import Block
-from pve_corosync.render.tables import WIDTH, limit_width
+from pve_corosync.render.wrapping import WIDTH, limit_width
 from pve_corosync.report import Report, normalize_report
 from pve_corosync.texts import clean
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from pve_corosync.render.screen_blocks import Block
-from pve_corosync.render.tables import wrap_text
+from pve_corosync.render.wrapping import wrap_text
 from pve_corosync.report import Report
 
 #: the functions of the runner that a person types, by task.

@@ -8,16 +8,9 @@ from pve_corosync.findings import SEVERITIES, advice
 from pve_corosync.messages import format_message
 from pve_corosync.render import screen_blocks
 from pve_corosync.render.screen_blocks import Block
-from pve_corosync.render.tables import (
-    format_command_lines,
-    format_done_table,
-    format_flag,
-    format_matrix_table,
-    format_probe_table,
-    format_state_table,
-    format_steps_table,
-    wrap_text,
-)
+from pve_corosync.render.status_tables import format_matrix_table, format_state_table
+from pve_corosync.render.tables import format_done_table, format_flag, format_probe_table, format_steps_table
+from pve_corosync.render.wrapping import format_command_lines, wrap_text
 from pve_corosync.report import Report, Verdict, WatchStatus
 
 #: the verdict kinds in which all links are up.

@@ -6,7 +6,8 @@ import time
 from collections.abc import Sequence
 
 from pve_corosync.render.screen_blocks import Block, format_verdict
-from pve_corosync.render.tables import format_command_lines, format_flag, format_table, get_width, wrap_text
+from pve_corosync.render.tables import format_flag, format_table
+from pve_corosync.render.wrapping import format_command_lines, get_width, wrap_text
 from pve_corosync.report import ClusterRow, Report, WatchStatus
 
 #: the maximum widths of names in the fleet table.

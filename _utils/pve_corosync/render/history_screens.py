@@ -7,7 +7,8 @@ import time
 from typing import Any
 
 from pve_corosync.render.screen_blocks import Block
-from pve_corosync.render.tables import format_seconds, format_table, wrap_text
+from pve_corosync.render.tables import format_seconds, format_table
+from pve_corosync.render.wrapping import wrap_text
 from pve_corosync.report import PastRun, Report, Rows
 
 #: display labels for some results; the values themselves must stay, as programs rely on them.

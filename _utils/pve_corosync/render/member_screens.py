@@ -8,13 +8,8 @@ from typing import Any
 from pve_corosync import commands
 from pve_corosync.findings import errors
 from pve_corosync.render.screen_blocks import Block
-from pve_corosync.render.tables import (
-    format_command_lines,
-    format_done_table,
-    format_flag,
-    format_table,
-    wrap_text,
-)
+from pve_corosync.render.tables import format_done_table, format_flag, format_table
+from pve_corosync.render.wrapping import format_command_lines, wrap_text
 from pve_corosync.report import Report
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import time
 from collections.abc import Sequence
 
-from pve_corosync.render.tables import wrap_text
+from pve_corosync.render.wrapping import wrap_text
 from pve_corosync.report import Report
 from pve_corosync.texts import clean
 

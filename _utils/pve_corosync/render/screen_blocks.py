@@ -8,13 +8,9 @@ from collections.abc import Iterable, Mapping, Sequence
 from pve_corosync import commands
 from pve_corosync.findings import SEVERITIES, VERDICTS, errors, refusal
 from pve_corosync.render.progress import format_overrides
-from pve_corosync.render.tables import (
-    format_checklist_table,
-    format_command_lines,
-    format_matrix_table,
-    format_state_table,
-    wrap_text,
-)
+from pve_corosync.render.status_tables import format_matrix_table, format_state_table
+from pve_corosync.render.tables import format_checklist_table
+from pve_corosync.render.wrapping import format_command_lines, wrap_text
 from pve_corosync.report import BaseVerdict, Report
 from pve_corosync.texts import split_lines
 

@@ -8,7 +8,7 @@ from typing import Any, cast
 from pve_corosync import timespec
 from pve_corosync.render import format_report, screen_blocks
 from pve_corosync.render.screen_blocks import Block
-from pve_corosync.render.tables import WIDTH, format_command_lines, limit_width, wrap_text
+from pve_corosync.render.wrapping import WIDTH, format_command_lines, limit_width, wrap_text
 from pve_corosync.report import BriefReport, Report, normalize_report
 from pve_corosync.texts import clean
 

@@ -1,19 +1,15 @@
-"""Text wrapping and tables for reports, limited to the terminal width. Pure."""
+"""Tables that fit the terminal's width, and those of a run: steps, link tests and checklist. Pure."""
 
 from __future__ import annotations
 
-import contextlib
-import contextvars
 import itertools
-import re
 import textwrap
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Sequence
 from typing import Any
 
+from pve_corosync.render.wrapping import WIDTH, get_width, wrap_text
 from pve_corosync.report import ChecklistItem, DoneRow
 
-WIDTH = 80
-_CURRENT_WIDTH = contextvars.ContextVar("room", default=WIDTH)
 #: the minimum width to which a column is shrunk.
 MIN_COLUMN_WIDTH = 6
 #: display names of some checks; programs rely on their ``item``.
@@ -23,62 +19,6 @@ CHECK_LABELS = {
     "same bytes": "identical files",
     "next start": "survives a reboot",
 }
-#: a short command, which is never wrapped, even in text from a node or an older release.
-_COMMAND = re.compile(
-    r"pillar='[^']*'|systemctl \w+ \S+|salt (?:-L )?\S+ \w+\.\w+"
-    r"|(?:salt-run|salt-call --local) [\w.]+(?: [\w.-]+)?(?: \w+=[^\s';]+)*"
-)
-#: a word of a command line, including its quoted parts.
-_WORD = re.compile(r"(?:'[^']*'|[^\s'])+")
-
-
-@contextlib.contextmanager
-def limit_width(width: int) -> Iterator[None]:
-    """Limit the width of all lines rendered in this context."""
-    token = _CURRENT_WIDTH.set(width)
-    try:
-        yield
-    finally:
-        _CURRENT_WIDTH.reset(token)
-
-
-def get_width() -> int:
-    """Return the maximum line width in this context."""
-    return _CURRENT_WIDTH.get()
-
-
-def wrap_text(text: str, indent: str = "", first: str = "") -> list[str]:
-    """Wrap a text to the current width, without breaking words or commands.
-
-    :param indent: the prefix of continuation lines. :param first: the prefix of the first line.
-    """
-    lines = textwrap.wrap(
-        _COMMAND.sub(lambda match: match[0].replace(" ", "\0"), text),
-        get_width(),
-        initial_indent=first,
-        subsequent_indent=indent,
-        break_long_words=False,
-        break_on_hyphens=False,
-    )
-    return [line.replace("\0", " ") for line in lines]
-
-
-def split_command(line: str) -> list[str]:
-    """Split a command line into words as a shell does, but keep the quotes."""
-    return _WORD.findall(line)
-
-
-def format_command_lines(command: str, title: str = "  ") -> list[str]:
-    """Return the lines of a command after its title; a long command is continued with a backslash."""
-    if not command:
-        return []
-    lines = [title[:-1]]
-    for part in split_command(command):
-        if len(lines[-1]) + len(part) + 3 > get_width() and lines[-1] != title[:-1]:
-            lines[-1] += " \\"
-            lines.append("     ")
-        lines[-1] += f" {part}"
-    return lines
 
 
 def format_table(
@@ -120,93 +60,6 @@ def format_flag(value: Any, yes: str = "yes", no: str = "NO", unknown: str = "?"
 def format_seconds(value: float | None) -> str:
     """Format a duration as a table cell; "?" for None."""
     return "?" if value is None else f"{value:.1f} s"
-
-
-def format_state_table(state: Sequence[dict], networks: dict[str, dict[str, str]] | None = None) -> list[str]:
-    """Return the node table: quorum, /etc/pve, HA, and the three config versions if they differ.
-
-    :param state: from ``cluster.state_rows.list_node_states``.
-    :param networks: from ``cluster.state_rows.list_network_states``; each network is a column.
-    """
-    if not state:
-        return []
-    versions = set()
-    for row in state:
-        versions |= {row["runtime"], row["local"], row["cluster_file"]} - {None}
-    reloads = {row["reload"] for row in state} - {None, 1}
-    unknown = dict.fromkeys(next(iter((networks or {}).values()), {}), "?")
-    rows = []
-    for row in state:
-        known = {key: "?" if value is None else value for key, value in row.items()}
-        reload_note = f" (reload {row['reload']})" if row["reload"] not in (None, 1) else ""
-        cells = {
-            "node": row["node"],
-            "corosync": row["corosync"] or "?",
-            "quorate": format_flag(row["quorate"]),
-            "votes": f"{known['total']}/{known['expected']}",
-        }
-        if len(versions) > 1 or reloads:
-            cells |= {"runs": f"{known['runtime']}{reload_note}", "local": known["local"]}
-            cells["cluster"] = known["cluster_file"]
-        cells |= {
-            "/etc/pve": format_flag(row["writable"], "writable", "READ-ONLY"),
-            "HA": format_flag(row["ha"], "armed", "-"),
-        }
-        cells |= unknown | (networks or {}).get(row["node"], {})
-        if not row["answers"]:
-            answer = "AN ERROR" if row.get("error") else "NO ANSWER"
-            cells = dict.fromkeys(cells, "?") | {"node": row["node"], "corosync": answer}
-        rows.append(cells)
-    return format_table([*rows[0]], (cells.values() for cells in rows))
-
-
-def format_matrix_table(matrix: dict | None) -> list[str]:
-    """Return the link matrix: each row has one node's link states to every other node.
-
-    If it is too wide, return one line per link instead, with the pairs that are down.
-
-    :param matrix: from ``cluster.state_rows.build_link_matrix``.
-    """
-    if not matrix:
-        return []
-    if not any(matrix.values()):
-        return ["no node reports its links"]
-    names = set(matrix)
-    for peer_links in filter(None, matrix.values()):
-        names.update(peer_links)
-    peers = sorted(names)
-    rows = [
-        [name, *("." if name == peer else _format_links(row, peer) for peer in peers)]
-        for name, row in matrix.items()
-    ]
-    with limit_width(10_000):
-        lines = format_table(["link from \\ to", *peers], rows)
-    return lines if max(map(len, lines)) <= get_width() else _format_down_pairs(matrix)
-
-
-def _format_links(row: dict | None, peer: str) -> str:
-    if row is None:
-        return "?"
-    links = row.get(peer) or {}
-    states = (f"{link} {'ok' if state == 'connected' else state.upper()}" for link, state in links.items())
-    return ", ".join(states) or "none"
-
-
-def _format_down_pairs(matrix: dict[str, Any]) -> list[str]:
-    links: dict[int, list[tuple[str, str]]] = {}
-    for source, row in matrix.items():
-        for peer, states in (row or {}).items():
-            for number, state in states.items():
-                links.setdefault(number, []).append((f"{source}->{peer}", state))
-    lines = []
-    for number, rows in sorted(links.items()):
-        down_pairs = [pair for pair, state in rows if state != "connected"]
-        down = f"; DOWN: {', '.join(down_pairs)}" if down_pairs else ""
-        text = f"link {number}: {len(rows) - len(down_pairs)} of {len(rows)} ways connected{down}"
-        lines += wrap_text(text, "    ")
-    if unreported := [name for name, row in matrix.items() if row is None]:
-        lines += wrap_text(f"no report from {', '.join(unreported)}", "    ")
-    return lines
 
 
 def format_steps_table(steps: Sequence[dict]) -> list[str]:

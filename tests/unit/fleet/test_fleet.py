@@ -8,7 +8,7 @@ from pve_corosync import render
 from pve_corosync.fleet import fleet
 from pve_corosync.messages import format_message
 from pve_corosync.node.upgrade import UNDER_WAY
-from pve_corosync.render import tables
+from pve_corosync.render import wrapping
 from pve_corosync.watch.state import State
 
 from tests.support import simulation
@@ -165,7 +165,7 @@ def test_no_line_is_wider_than_the_screen_whatever_the_names():
     answers = cluster("dark", sim(dead={"vrack"})) | cluster("away", sim({0: "public"}))
     told = look(answers, "away", "dark", name)
     lines = render.format_report(told)
-    assert [line for line in lines if len(line) > tables.WIDTH and "xxxx" not in line] == []
+    assert [line for line in lines if len(line) > wrapping.WIDTH and "xxxx" not in line] == []
     assert lines[0] == told["summary"] and len(lines) < 40
 
 

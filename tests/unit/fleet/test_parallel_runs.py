@@ -11,7 +11,7 @@ import pytest
 from pve_corosync import render
 from pve_corosync.api.errors import RunError
 from pve_corosync.fleet import parallel_runs
-from pve_corosync.render import tables
+from pve_corosync.render import wrapping
 
 from lab.patience import patient
 
@@ -213,7 +213,7 @@ def test_the_summary_has_the_failed_ones_first_and_says_what_they_are_in(ended):
     assert [(row["cluster"], row["changed"]) for row in told["clusters"]] == [("b", False), ("a", True)]
     assert (told["retcode"], told["summary"]) == (1, "orch.failover for 2 clusters: 1 failed, 1 done")
     lines = render.format_report(told)
-    assert max(map(len, lines)) <= tables.WIDTH
+    assert max(map(len, lines)) <= wrapping.WIDTH
     assert any(line.startswith("b: all of it is in logs/") for line in lines) and any(
         "healthy" in line for line in lines
     )

@@ -5,7 +5,7 @@ import sys
 
 import pytest
 from pve_corosync.findings import finding
-from pve_corosync.render import state_comments, tables
+from pve_corosync.render import state_comments, wrapping
 
 AGAIN = "salt-run state.orchestrate orch.failover"
 HEAD = {"cluster": "prod", "layout": "degraded", "command": AGAIN, "findings": [], "retcode": 0}
@@ -55,7 +55,7 @@ VERDICT = {"kind": "no-quorum", "text": "prod has NO QUORUM. Way out:", "command
 def test_the_last_line(report, lines):
     told = HEAD | {"result": "done", "summary": ""} | report
     assert state_comments.format_ending(told) == lines
-    assert max(map(len, lines)) <= tables.WIDTH
+    assert max(map(len, lines)) <= wrapping.WIDTH
 
 
 def test_it_comes_behind_all_that_the_process_prints():

@@ -5,7 +5,7 @@ from pve_corosync import commands, render, timespec
 from pve_corosync.findings import finding, found, refusal
 from pve_corosync.messages import format_message
 from pve_corosync.pillar.config import WatchPolicy
-from pve_corosync.render import progress, tables
+from pve_corosync.render import progress, status_tables, tables, wrapping
 from pve_corosync.render.screen_blocks import format_next_steps
 from pve_corosync.watch import summary
 from pve_corosync.watch.state import State
@@ -29,11 +29,11 @@ def state(**more):
 
 
 def test_state_table_aligns_and_shouts():
-    lines = tables.format_state_table([state(), state(node="pve2", answers=False), state(reload=2)])
+    lines = status_tables.format_state_table([state(), state(node="pve2", answers=False), state(reload=2)])
     assert lines[0].startswith("node  corosync") and set(lines[1]) <= {"-", " "}
     assert lines[2].split() == ["pve1", "active", "yes", "2/2", "6", "6", "?", "READ-ONLY", "armed"]
     assert "NO ANSWER" in lines[3]
-    assert "AN ERROR" in tables.format_state_table([state(answers=False, error="no code")])[2], (
+    assert "AN ERROR" in status_tables.format_state_table([state(answers=False, error="no code")])[2], (
         "it did answer"
     )
     assert "6 (reload 2)" in lines[4]
@@ -41,7 +41,7 @@ def test_state_table_aligns_and_shouts():
 
 def test_versions_stand_only_where_they_differ_and_networks_are_columns():
     same, networks = state(cluster_file=6, writable=True), {"pve1": {"vrack": "up", "public": "NO ADDRESS"}}
-    lines = tables.format_state_table([same, same | {"node": "pve2", "answers": False}], networks)
+    lines = status_tables.format_state_table([same, same | {"node": "pve2", "answers": False}], networks)
     assert lines[0].split() == ["node", "corosync", "quorate", "votes", "/etc/pve", "HA", "vrack", "public"]
     assert lines[2].split(None, 7)[4:] == ["writable", "armed", "up", "NO ADDRESS"]
     assert lines[3].split() == ["pve2", "NO", "ANSWER", *"??????"]
@@ -49,20 +49,20 @@ def test_versions_stand_only_where_they_differ_and_networks_are_columns():
 
 def test_matrix_has_a_row_for_each_of_few_nodes_and_one_for_each_link_of_many():
     few = {"pve1": {"pve2": {0: "connected", 1: "down"}}, "pve2": None}
-    lines = tables.format_matrix_table(few)
+    lines = status_tables.format_matrix_table(few)
     assert lines[2].split(None, 2) == ["pve1", ".", "0 ok, 1 DOWN"]
     assert lines[3].split() == ["pve2", "?", "."]
     names = [f"n{n:02}" for n in range(12)]
     many = {a: {b: {0: "connected", 1: "down"} for b in names if b != a} for a in names}
-    lines = tables.format_matrix_table(many | {"n11": None})
+    lines = status_tables.format_matrix_table(many | {"n11": None})
     assert lines[0] == "link 0: 121 of 121 ways connected"
     assert lines[1].startswith("link 1: 0 of 121 ways connected; DOWN: n00->n01, ")
     assert lines[-1] == "no report from n11"
 
 
 def test_matrix_of_nodes_that_tell_nothing():
-    assert tables.format_matrix_table({"pve1": None}) == ["no node reports its links"]
-    assert tables.format_matrix_table({"pve1": {"pve2": {}}, "pve2": None})[2].split() == [
+    assert status_tables.format_matrix_table({"pve1": None}) == ["no node reports its links"]
+    assert status_tables.format_matrix_table({"pve1": {"pve2": {}}, "pve2": None})[2].split() == [
         "pve1",
         ".",
         "none",
@@ -72,7 +72,7 @@ def test_matrix_of_nodes_that_tell_nothing():
 def test_findings_wrap_and_tell_the_remedy():
     item = finding("stage-failed", "word " * 40, remedy="do this", forceable=True)
     lines = render.format_report({"do": "x", "findings": [item]})[2:]
-    assert all(len(line) <= tables.WIDTH for line in lines)
+    assert all(len(line) <= wrapping.WIDTH for line in lines)
     assert lines[0].startswith("ERROR stage-failed: word")
     assert lines[-1] == "    -> do this; or go on anyway: force=stage-failed"
 
@@ -219,7 +219,7 @@ def test_the_journal_never_breaks_a_run_that_is_to_be_copied():
     row = {"jid": jid, "cluster": "prod-with-a-name", "layout": "degraded", "result": "interrupted"}
     row |= {"seconds": 1234.5, "begun": "2026-11-26 17:13:07"}
     lines = render.format_report({"do": "journal", "runs": [row]})
-    assert lines[2].startswith(f"{jid}  ") and max(map(len, lines)) <= tables.WIDTH
+    assert lines[2].startswith(f"{jid}  ") and max(map(len, lines)) <= wrapping.WIDTH
 
 
 def test_progress_and_answers():

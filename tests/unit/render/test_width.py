@@ -13,7 +13,7 @@ from pve_corosync.findings import finding
 from pve_corosync.history.journal import summarize_run as past_row
 from pve_corosync.pillar.config import load_config
 from pve_corosync.plan.request import build_request
-from pve_corosync.render import state_comments, tables
+from pve_corosync.render import state_comments, wrapping
 from pve_corosync.rules import all_rules
 from pve_corosync.run.apply import apply
 from pve_corosync.run.plan_report import describe_plan, describe_request
@@ -33,7 +33,7 @@ def names(count):
 
 
 def wide(report):
-    return [line for line in render.format_report(report) if len(line) > tables.WIDTH]
+    return [line for line in render.format_report(report) if len(line) > wrapping.WIDTH]
 
 
 def world(count, dead, silent=()):
@@ -79,7 +79,7 @@ def test_a_run_and_its_journal_fit(count, fails):
     run = past_row(notes, True)
     assert wide({"do": "journal", "findings": [], "runs": [run]}) == []
     lines = render.format_report({"do": "journal", "findings": [], "runs": [run | {"notes": notes}]})
-    assert [line for line in lines if len(line) > tables.WIDTH] == []
+    assert [line for line in lines if len(line) > wrapping.WIDTH] == []
     assert any("ended" in line for line in lines)
     assert fails or any("step 1 begun" in line for line in lines)
 
@@ -131,7 +131,7 @@ def test_an_orchestration_fits_behind_what_salt_puts_before_it(nodes, fails):
     lines = render.format_report(report, state_comments.COMMENT_WIDTH)
     assert [line for line in lines if len(line) > 66] == [] and lines
     assert not fails or nodes[0] != "pve1" or "READ-ONLY" in "\n".join(lines), "no word of a table breaks"
-    assert tables._CURRENT_WIDTH.get() == tables.WIDTH, "and nothing else becomes narrow by it"
+    assert wrapping._CURRENT_WIDTH.get() == wrapping.WIDTH, "and nothing else becomes narrow by it"
 
 
 ORCHESTRATION = """salt-run state.orchestrate orch.failover pillar='{"cluster": "prod", "skip": ["pve3"]}'"""
@@ -202,7 +202,7 @@ def test_what_an_orchestration_is_given_stays_in_one_piece():
         remedy = f"salt pve2 test.ping; to go on without it: {commands.argument('skip', 'pve2')}"
     item = finding("node-silent", "pve2 is silent", remedy=remedy)
     report = {"do": "x", "summary": "s", "findings": [item], "command": ORCHESTRATION}
-    for width in (tables.WIDTH, state_comments.COMMENT_WIDTH):
+    for width in (wrapping.WIDTH, state_comments.COMMENT_WIDTH):
         lines = render.format_report(report, width)
         assert [line for line in lines if """pillar='{"skip": ["pve2"]}'""" in line]
         assert max(map(len, lines)) <= width
@@ -213,13 +213,13 @@ def test_what_an_orchestration_is_given_stays_in_one_piece():
 )
 def test_a_short_command_in_a_sentence_stays_in_one_piece(command):
     for before in range(60):
-        lines = tables.wrap_text("x " * before + command + "; and so on")
-        assert command in "\n".join(lines) and max(map(len, lines)) <= tables.WIDTH
+        lines = wrapping.wrap_text("x " * before + command + "; and so on")
+        assert command in "\n".join(lines) and max(map(len, lines)) <= wrapping.WIDTH
 
 
 def test_a_long_command_can_be_copied():
     command = 'salt-run state.orchestrate orch.failover pillar=\'{"skip": ["' + "a" * 30 + "\"]}' " + "b" * 40
-    lines = tables.format_command_lines(command)
+    lines = wrapping.format_command_lines(command)
     assert all(line.endswith(" \\") for line in lines[:-1]) and len(lines) > 1
     assert " ".join(" ".join(line.removesuffix(" \\").split()) for line in lines) == command
 

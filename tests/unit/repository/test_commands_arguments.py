@@ -19,7 +19,7 @@ from pve_corosync import commands
 from pve_corosync.api import arguments
 from pve_corosync.diagnosis import status, verdict
 from pve_corosync.pillar.config import load_config, parse_pillar
-from pve_corosync.render import tables
+from pve_corosync.render import wrapping
 from salt.utils import args as salt_args
 
 from tests.support import printed_commands as sources
@@ -116,7 +116,7 @@ def typed(line):
 def find_commands(text):
     """Yield each command of a text that can be tried: its words, and the index of its function."""
     for match in IN_TEXT.finditer(text):
-        words = tables.split_command(match[0].strip(" .:"))
+        words = wrapping.split_command(match[0].strip(" .:"))
         first = 1 if words[0] in ("salt-run", "salt-call") else 2
         first += sum(word.startswith("-") for word in words)
         if len(words) <= first or not re.fullmatch(r"[a-z_]+\.[a-z_]+", words[first]):

@@ -6,7 +6,7 @@ import pytest
 from pve_corosync import render
 from pve_corosync.history import journal, outage_report
 from pve_corosync.messages import format_message
-from pve_corosync.render import tables
+from pve_corosync.render import wrapping
 from pve_corosync.render.progress_screen import ProgressScreen
 from pve_corosync.run import failover
 from pve_corosync.run.apply import apply
@@ -54,7 +54,7 @@ def test_the_screen_ends_with_where_the_cluster_is_and_fits_a_terminal():
     assert (
         lines[-1] == ""
         and 15 <= len(lines) + len(shown) <= 25
-        and max(map(len, lines + shown)) <= tables.WIDTH
+        and max(map(len, lines + shown)) <= wrapping.WIDTH
     )
 
 

@@ -7,7 +7,7 @@ from types import SimpleNamespace
 import pve_corosync
 from pve_corosync import render
 from pve_corosync.adapters import installation, lookup
-from pve_corosync.render import about_screen, tables
+from pve_corosync.render import about_screen, wrapping
 
 REPO = pathlib.Path(__file__).resolve().parents[3]
 ANSWERS = {
@@ -59,4 +59,4 @@ def test_each_node_has_a_version_or_a_reason_and_all_fits_one_screen(tmp_path):
     }
     lines = render.format_report({"do": "about", "salt": "3008.6", "nodes": nodes} | folders)
     assert any(line.endswith("pve1, pve2: 0.4.0") for line in lines)
-    assert len(lines) <= 24 and max(map(len, lines)) <= tables.WIDTH
+    assert len(lines) <= 24 and max(map(len, lines)) <= wrapping.WIDTH

@@ -9,7 +9,7 @@ from pve_corosync.diagnosis import status
 from pve_corosync.findings import CODES
 from pve_corosync.fleet import fleet
 from pve_corosync.pillar.config import WatchPolicy, load_config, parse_pillar
-from pve_corosync.render import tables
+from pve_corosync.render import wrapping
 from pve_corosync.watch import decisions, summary
 from pve_corosync.watch.state import State
 
@@ -588,7 +588,7 @@ def test_the_fleet_has_a_column_for_it(known, cell):
     row = fleet.judge("prod", clusters["prod"], set(NODES), kept=known)
     report = fleet.report([row], {}, NOW)
     lines = render.format_report({"do": "fleet"} | report)
-    assert report["retcode"] == 0 and max(map(len, lines)) <= tables.WIDTH
+    assert report["retcode"] == 0 and max(map(len, lines)) <= wrapping.WIDTH
     assert ("watch" in lines[2]) == bool(cell) and (not cell or cell in lines[4])
     assert any(line.startswith("The watch of prod is ") for line in lines) == (cell == "SILENT")
     assert lines[-1] == "corosync.status has recommendations for prod"

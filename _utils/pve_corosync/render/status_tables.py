@@ -1,0 +1,96 @@
+"""The tables of status: the state of each node, and of each link between two nodes. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Any
+
+from pve_corosync.render.tables import format_flag, format_table
+from pve_corosync.render.wrapping import get_width, limit_width, wrap_text
+
+
+def format_state_table(state: Sequence[dict], networks: dict[str, dict[str, str]] | None = None) -> list[str]:
+    """Return the node table: quorum, /etc/pve, HA, and the three config versions if they differ.
+
+    :param state: from ``cluster.state_rows.list_node_states``.
+    :param networks: from ``cluster.state_rows.list_network_states``; each network is a column.
+    """
+    if not state:
+        return []
+    versions = set()
+    for row in state:
+        versions |= {row["runtime"], row["local"], row["cluster_file"]} - {None}
+    reloads = {row["reload"] for row in state} - {None, 1}
+    unknown = dict.fromkeys(next(iter((networks or {}).values()), {}), "?")
+    rows = []
+    for row in state:
+        known = {key: "?" if value is None else value for key, value in row.items()}
+        reload_note = f" (reload {row['reload']})" if row["reload"] not in (None, 1) else ""
+        cells = {
+            "node": row["node"],
+            "corosync": row["corosync"] or "?",
+            "quorate": format_flag(row["quorate"]),
+            "votes": f"{known['total']}/{known['expected']}",
+        }
+        if len(versions) > 1 or reloads:
+            cells |= {"runs": f"{known['runtime']}{reload_note}", "local": known["local"]}
+            cells["cluster"] = known["cluster_file"]
+        cells |= {
+            "/etc/pve": format_flag(row["writable"], "writable", "READ-ONLY"),
+            "HA": format_flag(row["ha"], "armed", "-"),
+        }
+        cells |= unknown | (networks or {}).get(row["node"], {})
+        if not row["answers"]:
+            answer = "AN ERROR" if row.get("error") else "NO ANSWER"
+            cells = dict.fromkeys(cells, "?") | {"node": row["node"], "corosync": answer}
+        rows.append(cells)
+    return format_table([*rows[0]], (cells.values() for cells in rows))
+
+
+def format_matrix_table(matrix: dict | None) -> list[str]:
+    """Return the link matrix: each row has one node's link states to every other node.
+
+    If it is too wide, return one line per link instead, with the pairs that are down.
+
+    :param matrix: from ``cluster.state_rows.build_link_matrix``.
+    """
+    if not matrix:
+        return []
+    if not any(matrix.values()):
+        return ["no node reports its links"]
+    names = set(matrix)
+    for peer_links in filter(None, matrix.values()):
+        names.update(peer_links)
+    peers = sorted(names)
+    rows = [
+        [name, *("." if name == peer else _format_links(row, peer) for peer in peers)]
+        for name, row in matrix.items()
+    ]
+    with limit_width(10_000):
+        lines = format_table(["link from \\ to", *peers], rows)
+    return lines if max(map(len, lines)) <= get_width() else _format_down_pairs(matrix)
+
+
+def _format_links(row: dict | None, peer: str) -> str:
+    if row is None:
+        return "?"
+    links = row.get(peer) or {}
+    states = (f"{link} {'ok' if state == 'connected' else state.upper()}" for link, state in links.items())
+    return ", ".join(states) or "none"
+
+
+def _format_down_pairs(matrix: dict[str, Any]) -> list[str]:
+    links: dict[int, list[tuple[str, str]]] = {}
+    for source, row in matrix.items():
+        for peer, states in (row or {}).items():
+            for number, state in states.items():
+                links.setdefault(number, []).append((f"{source}->{peer}", state))
+    lines = []
+    for number, rows in sorted(links.items()):
+        down_pairs = [pair for pair, state in rows if state != "connected"]
+        down = f"; DOWN: {', '.join(down_pairs)}" if down_pairs else ""
+        text = f"link {number}: {len(rows) - len(down_pairs)} of {len(rows)} ways connected{down}"
+        lines += wrap_text(text, "    ")
+    if unreported := [name for name, row in matrix.items() if row is None]:
+        lines += wrap_text(f"no report from {', '.join(unreported)}", "    ")
+    return lines

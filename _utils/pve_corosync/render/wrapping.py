@@ -1,0 +1,68 @@
+"""Wrapping texts and commands to the terminal's width. Pure."""
+
+from __future__ import annotations
+
+import contextlib
+import contextvars
+import re
+import textwrap
+from collections.abc import Iterator
+
+WIDTH = 80
+_CURRENT_WIDTH = contextvars.ContextVar("width", default=WIDTH)
+#: a short command, which is never wrapped, even in text from a node or an older release.
+_COMMAND = re.compile(
+    r"pillar='[^']*'|systemctl \w+ \S+|salt (?:-L )?\S+ \w+\.\w+"
+    r"|(?:salt-run|salt-call --local) [\w.]+(?: [\w.-]+)?(?: \w+=[^\s';]+)*"
+)
+#: a word of a command line, including its quoted parts.
+_WORD = re.compile(r"(?:'[^']*'|[^\s'])+")
+
+
+@contextlib.contextmanager
+def limit_width(width: int) -> Iterator[None]:
+    """Limit the width of all lines rendered in this context."""
+    token = _CURRENT_WIDTH.set(width)
+    try:
+        yield
+    finally:
+        _CURRENT_WIDTH.reset(token)
+
+
+def get_width() -> int:
+    """Return the maximum line width in this context."""
+    return _CURRENT_WIDTH.get()
+
+
+def wrap_text(text: str, indent: str = "", first: str = "") -> list[str]:
+    """Wrap a text to the current width, without breaking words or commands.
+
+    :param indent: the prefix of continuation lines. :param first: the prefix of the first line.
+    """
+    lines = textwrap.wrap(
+        _COMMAND.sub(lambda match: match[0].replace(" ", "\0"), text),
+        get_width(),
+        initial_indent=first,
+        subsequent_indent=indent,
+        break_long_words=False,
+        break_on_hyphens=False,
+    )
+    return [line.replace("\0", " ") for line in lines]
+
+
+def split_command(line: str) -> list[str]:
+    """Split a command line into words as a shell does, but keep the quotes."""
+    return _WORD.findall(line)
+
+
+def format_command_lines(command: str, title: str = "  ") -> list[str]:
+    """Return the lines of a command after its title; a long command is continued with a backslash."""
+    if not command:
+        return []
+    lines = [title[:-1]]
+    for part in split_command(command):
+        if len(lines[-1]) + len(part) + 3 > get_width() and lines[-1] != title[:-1]:
+            lines[-1] += " \\"
+            lines.append("     ")
+        lines[-1] += f" {part}"
+    return lines
