@@ -48,7 +48,7 @@ def judge(backend, tree):
 def render(do, report):
     """Return a screen as one line."""
     lines = show.format_report({"do": do} | report)
-    return " ".join(word for line in lines for word in line.removesuffix("\\").split())
+    return " ".join(word for line in lines for word in line.split())
 
 
 def test_a_healthy_status_names_what_would_stop():
