@@ -11,7 +11,7 @@ import types
 
 import pytest
 from _watched import POLICY, World
-from pve_corosync.adapters import base, managed_cluster, master
+from pve_corosync.adapters import base, job_publisher, managed_cluster, master_backend
 from pve_corosync.pillar.config import load_config
 from pve_corosync.plan.request import build_request
 
@@ -31,7 +31,8 @@ def fault(number, tmp_path, monkeypatch):
     world.sim, world.given = sim, outage.pillar | {"watch": POLICY}
     world.nodes = SimulatedCluster(build_request(load_config(outage.pillar)), sim)
     clock = {"time": lambda: world.clock, "monotonic": lambda: world.clock, "sleep": world.sleep}
-    for module in (base, master):  # a run waits for what never comes true, too
+    # a run waits for what never comes true, too
+    for module in (base, job_publisher, managed_cluster, master_backend):
         monkeypatch.setattr(module, "time", types.SimpleNamespace(**vars(time) | clock))
     monkeypatch.setattr(managed_cluster.ManagedCluster, "sleep", staticmethod(world.sleep))
     for _ in range(3):
