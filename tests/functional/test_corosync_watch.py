@@ -296,7 +296,7 @@ def test_a_process_that_is_killed_in_an_act_leaves_a_look_that_is_due(world, mon
     def killed(*_words, **_how):
         raise SystemExit(1)
 
-    monkeypatch.setattr(failover.follow, "move_primary", killed)
+    monkeypatch.setattr(failover.followup_phases, "move_primary", killed)
     with pytest.raises(SystemExit):
         runner.watch_look(minion="pve1")
     assert world.due() is not None and world.due() <= world.clock + 10

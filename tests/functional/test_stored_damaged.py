@@ -8,6 +8,7 @@ import pytest
 from _pve_world import REPO, put
 from _watched import World
 from pve_corosync.adapters import cluster_store
+from pve_corosync.cluster import response_schemas
 from pve_corosync.node import data_network, files, last_pillar, services, stored_records
 from salt.exceptions import CommandExecutionError
 
@@ -68,7 +69,7 @@ def test_metrics_go_on_beside_a_damaged_rehearsal(pair):
 def test_the_log_names_a_damaged_file_and_its_backup(tmp_path, caplog, data):
     path = tmp_path / "note.json"
     path.write_bytes(data)
-    assert stored_records.read(str(path), {"time!": stored_records.answers.number}) is None
+    assert stored_records.read(str(path), {"time!": response_schemas.number}) is None
     (backup,) = tmp_path.glob("note.json.damaged-*")
     assert backup.read_bytes() == path.read_bytes() == data and str(backup) in caplog.text
 
