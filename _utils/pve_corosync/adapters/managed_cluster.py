@@ -27,7 +27,7 @@ from pve_corosync.plan.request import Request, build_request
 class ManagedCluster(MasterRunBackend):
     """One cluster with its pillar and its nodes; the backend of its runs (see ``run.backend``).
 
-    :param cluster: the cluster's name; None if there is to be one only.
+    :param cluster: the cluster's name; None if the master has only one.
     :param skip: nodes that are not waited for.
     :param for_state: its state can be shown without a good pillar, too.
     :raises RunError: no such cluster, unknown nodes, bad settings.

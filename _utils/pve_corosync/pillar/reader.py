@@ -12,7 +12,7 @@ from pve_corosync.findings import Finding, ordered
 from pve_corosync.messages import format_message
 from pve_corosync.pillar.validation import Reading
 
-#: so many problems are told; no pillar is nested deeper.
+#: the maximum number of reported problems, and the maximum nesting depth of a pillar.
 FEW = 20
 DEEPEST = 50
 

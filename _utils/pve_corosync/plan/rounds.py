@@ -36,7 +36,7 @@ def list_rounds(step: Step, nodes: list[str]) -> list[tuple[str, list[str]]]:
 
     Before any daemon restarts, every node must have its file; a rolling restart then goes node by node.
 
-    :param step: the step of the plan; ``nodes`` in it limits who takes part.
+    :param step: the step of the plan; if it has ``nodes``, only those execute it.
     """
     taking = [name for name in nodes if name in (step.nodes or nodes)]
     if step.act != "restart":

@@ -83,7 +83,7 @@ def check_step(
 ) -> list[Finding]:
     """Return the findings on a step that was carried out; none if every node shows what it demands.
 
-    :param results: by node. :param expected: the nodes that take part.
+    :param results: by node. :param expected: the nodes that were to execute the step.
     :param phase: of a restart step, ``files`` or ``restart``.
     """
     findings = []
