@@ -13,16 +13,23 @@ import os
 import pathlib
 import shutil
 import sys
+import time
 
 import salt.config
 import salt.loader
 
 NAMES = ("corosync", "pvecm.", "pve_", "pmxcfs.", "pvesr.", "ha_manager.")
 KINDS = ("modules", "states", "utils")
+#: seconds between two syncs. Python takes a file of the same size and the same second for the one that it has
+#: compiled, and releases do have such files; no real upgrade follows another one so soon.
+SYNC_INTERVAL_S = 86400
 
 
-def sync(tree, folder):
-    """Replace what is different, and remove what is gone, file by file (salt/utils/extmods.py)."""
+def sync(tree, folder, age):
+    """Replace what is different, and remove what is gone, file by file (salt/utils/extmods.py).
+
+    :param age: seconds by which the new files are dated back.
+    """
     for kind in KINDS:
         source, target = tree / f"_{kind}", folder / kind
         wanted = {path.relative_to(source) for path in source.rglob("*.py")}
@@ -34,6 +41,8 @@ def sync(tree, folder):
             if not old.exists() or old.read_bytes() != new:
                 old.parent.mkdir(parents=True, exist_ok=True)
                 old.write_bytes(new)
+                written = time.time() - age
+                os.utime(old, (written, written))
 
 
 def loaders(folder):
@@ -82,8 +91,8 @@ def told(loader):
 def main(folder, *trees):
     """Go through the trees."""
     tools(folder / "bin")
-    for tree in trees:
-        sync(tree, folder)
+    for number, tree in enumerate(trees, 1):
+        sync(tree, folder, age=(len(trees) - number) * SYNC_INTERVAL_S)
         functions, states = loaders(folder)
         rows = {"modules": told(functions), "states": told(states)}
     shutil.rmtree(folder / "bin")
