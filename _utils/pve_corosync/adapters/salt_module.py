@@ -97,6 +97,8 @@ def public(work: Callable) -> Callable:
             error = CommandExecutionError(files.why(exc))
             error.code = getattr(exc, "code", None)  # of the finding that it is
             raise error from exc
+        except SaltInvocationError:  # a TypeError, but never one of an upgrade
+            raise
         except (AttributeError, ImportError, TypeError) as exc:
             if upgrade.is_under_way(work.__globals__):  # the core lacks what this file uses
                 raise CommandExecutionError(upgrade.UNDER_WAY) from exc

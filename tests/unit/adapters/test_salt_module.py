@@ -33,3 +33,13 @@ def test_a_function_that_came_before_the_core_says_so(tmp_path, old, error):
     exec(path.read_text(), salts)
     with pytest.raises(error, match="under way" if not old else "not_there_yet"):
         module.public(salts["look"])()
+
+
+def test_a_bad_argument_is_not_blamed_on_an_upgrade(tmp_path):
+    """Salt's error for a bad argument is a TypeError, as that of a call to an older core is."""
+    path = tmp_path / "corosync.py"
+    path.write_text("def look(): raise SaltInvocationError('node=pve9')")
+    namespace = {"__file__": str(path), "SaltInvocationError": SaltInvocationError}
+    exec(path.read_text(), namespace)
+    with pytest.raises(SaltInvocationError, match="node=pve9"):
+        module.public(namespace["look"])()
