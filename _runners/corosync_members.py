@@ -131,7 +131,9 @@ def remove(
         salt-run corosync.remove pve3
         salt-run state.orchestrate orch.remove pillar='{"node": "pve3"}'
     """
-    managed, request = managed_cluster.request(salt_master.of(globals()), force=force, cluster=cluster)
+    managed, request = managed_cluster.load_with_request(
+        salt_master.of(globals()), force=force, cluster=cluster
+    )
     with managed.lock(progress):
         return remove_run.remove(request, managed, node, test=test)
 
@@ -178,7 +180,9 @@ def device(
         salt-run corosync.device test=True
         salt-run state.orchestrate orch.device
     """
-    managed, request = managed_cluster.request(salt_master.of(globals()), force=force, cluster=cluster)
+    managed, request = managed_cluster.load_with_request(
+        salt_master.of(globals()), force=force, cluster=cluster
+    )
     with managed.lock(progress):
         return device_run.device(request, managed, test=test)
 
@@ -227,7 +231,9 @@ def ready(
         salt-run corosync.ready pve2
         salt-run corosync.ready pve2 --out=json | grep '"result": "ready"' && salt pve2 system.reboot
     """
-    managed, request = managed_cluster.request(salt_master.of(globals()), None, skip, force, cluster)
+    managed, request = managed_cluster.load_with_request(
+        salt_master.of(globals()), None, skip, force, cluster
+    )
     return reboot_run.report_readiness(
         request, managed, managed.gather_unlocked()[0], [node] if node else None
     )
@@ -292,7 +298,9 @@ def reboot(
         salt-run corosync.reboot pve1,pve2
         salt-run state.orchestrate orch.reboot pillar='{"nodes": ["pve1", "pve2"]}'
     """
-    managed, request = managed_cluster.request(salt_master.of(globals()), force=force, cluster=cluster)
+    managed, request = managed_cluster.load_with_request(
+        salt_master.of(globals()), force=force, cluster=cluster
+    )
     with managed.lock(progress, gives_way=True):
         nodes = reboot_run.select_nodes(request, nodes)
         return reboot_run.reboot(

@@ -282,7 +282,7 @@ def replicate(
 
 def _run(work: Callable[..., Report], progress: bool, *wanted: Any, **how: Any) -> Report:
     """Do what follows the links of the layout that is asked for."""
-    managed, request = managed_cluster.request(salt_master.of(globals()), *wanted)
+    managed, request = managed_cluster.load_with_request(salt_master.of(globals()), *wanted)
     is_rehearsal = work in (rehearsal.probe, rehearsal.probe_failovers)
     with managed.lock(progress, gives_way=is_rehearsal):  # a failover waits for its end
         return work(request, managed, **how)

@@ -155,7 +155,7 @@ class ManagedCluster(MasterRunBackend):
         return cluster, findings + dead
 
 
-def for_status(master: Master, name: str | None, skip: list[str] | None) -> ManagedCluster:
+def load_for_status(master: Master, name: str | None, skip: list[str] | None) -> ManagedCluster:
     """Return a cluster for ``status``, even if its pillar has errors; a valid pillar adds its ``skip``."""
     managed = ManagedCluster(master, name, skip, for_state=True)
     if config := managed.parsed_pillar.config:
@@ -163,7 +163,7 @@ def for_status(master: Master, name: str | None, skip: list[str] | None) -> Mana
     return managed
 
 
-def request(
+def load_with_request(
     master: Master,
     layout: str | None = None,
     skip: Iterable[str] | None = None,

@@ -54,7 +54,7 @@ def test_a_part_of_the_pillar_that_failed_is_told_first_where_the_key_is_wrong(t
     master = master_of(tmp_path, _errors=["Rendering SLS 'nodes' failed"])
     master.last_pillars = lambda minions: {}
     with pytest.raises(reader.LayoutError) as error:
-        managed_cluster.request(master)
+        managed_cluster.load_with_request(master)
     codes = [item["code"] for item in error.value.findings]
     assert codes[0] == "pillar-render" and len(codes) > 1
     seen = {"nodes": {}, "silent": ["pve1"]}
@@ -371,7 +371,7 @@ def test_the_first_line_of_a_run_says_who_ran_what(tmp_path):
 
 def test_a_master_without_a_pillar_says_one_sentence_and_the_command_that_writes_one(tmp_path):
     master = master_of(tmp_path, corosync=None)
-    report = salt_master.reported("status", lambda: managed_cluster.for_status(master, None, None), {})
+    report = salt_master.reported("status", lambda: managed_cluster.load_for_status(master, None, None), {})
     (item,) = report["findings"]
     text = " ".join(" ".join(render.format_report(report)).split())
     assert text == f"corosync.status: {item['text']} -> {item['remedy']}" and "corosync.pillar" in text
