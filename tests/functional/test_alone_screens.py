@@ -95,3 +95,8 @@ def test_a_wrong_indent_in_the_pillar_is_named_with_its_line(pair, tmp_path, whe
         text = " ".join(" ".join(lines).split())
         assert said in text and f"correct it in {tmp_path}" in text
         assert "pillar-none" not in "\n".join(lines) and "pillar-missing" not in "\n".join(lines)
+
+
+def test_the_status_of_a_node_has_the_warnings_of_the_pillar(pair):
+    pair.pillar["layouts"]["degraded"]["links"]["0"]["pong_count"] = 200
+    assert "corosync:layouts:degraded:links:0:pong_count" in "\n".join(screen(pair, "status"))

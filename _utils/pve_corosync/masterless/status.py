@@ -39,6 +39,7 @@ def build_status(minion: LocalMinion, pillar: Any = None) -> Report:
         conclusion = local_step.diagnose_pending_nodes(request, observed) or verdict.of_request(
             request, observed, findings, on_node=request.console
         )
+        findings = request.config.add_warnings(findings)
     except (RunError, reader.LayoutError) as exc:
         findings = minion.explain_refusal(exc.findings)
         conclusion = verdict.of_pillar(facts["node"], state_rows.list_node_states(observed), findings)

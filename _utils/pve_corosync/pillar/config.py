@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass, field, replace
 from typing import Any, Literal
 
-from pve_corosync.findings import Finding, errors, found
+from pve_corosync.findings import Finding, errors, found, ordered
 from pve_corosync.pillar import derived_layouts, reader
 from pve_corosync.pillar.derived_layouts import Layouts
 from pve_corosync.pillar.layout import Layout, Link, Member, QuorumDevice
@@ -53,6 +53,7 @@ class ClusterConfig:
     device: QuorumDevice | Literal[False] | None  #: None leaves the device unchanged, False means no device
     #: the pillar as it was given, to send to a node; a node of another release parses it itself.
     raw_pillar: dict[str, Any] = field(compare=False, repr=False)
+    warnings: list[Finding] = field(compare=False, repr=False)  #: about the pillar's values
 
     def get_layout(self, name: str | None = None) -> Layout:
         """Return a defined or derived layout; by default the pillar's.
@@ -70,6 +71,15 @@ class ClusterConfig:
         if name.startswith(derived_layouts.PREFIX):
             allowed += derived_layouts.list_names(base, like=name)
         raise reader.LayoutError([found("layout-unknown", value=name, allowed=allowed)])
+
+    def add_warnings(self, findings: list[Finding]) -> list[Finding]:
+        """Return the findings with the pillar's warnings, for status and plan; a run keeps to its own work.
+
+        The rules check the link options of one layout, too; what they have reported is not repeated.
+        """
+        reported = [_identify_problem(item) for item in findings]
+        missing = [item for item in self.warnings if _identify_problem(item) not in reported]
+        return ordered([*findings, *missing])
 
     def with_minion(self, node: str, minion: str) -> ClusterConfig:
         """Return a copy in which a node has another minion id."""
@@ -100,7 +110,7 @@ def parse_pillar(pillar: Any) -> ParsedPillar:
     findings, values = reader.check(reader.plain(pillar))
     if refused := errors(findings):
         return ParsedPillar(None, refused)
-    return ParsedPillar(_build_config(values, pillar), [])
+    return ParsedPillar(_build_config(values, pillar, findings), [])
 
 
 def load_config(pillar: Any) -> ClusterConfig:
@@ -111,7 +121,14 @@ def load_config(pillar: Any) -> ClusterConfig:
     return parse_pillar(pillar).require_config()
 
 
-def _build_config(values: dict[str, Any], raw_pillar: dict[str, Any]) -> ClusterConfig:
+def _identify_problem(item: Finding) -> tuple[str, dict[str, Any]]:
+    """Return a finding's code and data without its place, which the rules and the pillar name differently."""
+    return item["code"], item["data"] | {"place": None}
+
+
+def _build_config(
+    values: dict[str, Any], raw_pillar: dict[str, Any], warnings: list[Finding]
+) -> ClusterConfig:
     """Build the configuration from the values that ``reader.check`` accepted."""
     shared = Layout(
         cluster_name=values["cluster_name"],
@@ -135,6 +152,7 @@ def _build_config(values: dict[str, Any], raw_pillar: dict[str, Any]) -> Cluster
         watch=values["watch"] and WatchPolicy(**values["watch"]),
         device=shared.device,
         raw_pillar=raw_pillar,
+        warnings=warnings,
     )
 
 
