@@ -33,7 +33,7 @@ from pve_corosync.api import exit_codes
 from pve_corosync.api.arguments import Document, Flag, Name, Seconds, SomeNames
 from pve_corosync.api.errors import RunError, bad_argument
 from pve_corosync.api.public_function import internal
-from pve_corosync.highstate.highstate_run import HighstateRun
+from pve_corosync.highstate.enforced_layout_run import HighstateRun
 from pve_corosync.masterless import backend
 from pve_corosync.masterless.apply import apply_on_node
 from pve_corosync.masterless.minion import LocalMinion

@@ -16,7 +16,7 @@ from pve_corosync.adapters import managed_cluster, master, salt_master
 from pve_corosync.adapters.salt_master import public
 from pve_corosync.api.arguments import Flag, Name, Names, SomeNames, up_to
 from pve_corosync.api.public_function import inserted_argument
-from pve_corosync.members import device as device_run
+from pve_corosync.members import qdevice
 from pve_corosync.members import reboot as reboot_run
 from pve_corosync.members import rebuild as rebuild_run
 from pve_corosync.members import remove as remove_run
@@ -184,7 +184,7 @@ def device(
         salt_master.of(globals()), force=force, cluster=cluster
     )
     with managed.lock(progress):
-        return device_run.device(request, managed, test=test)
+        return qdevice.device(request, managed, test=test)
 
 
 @public

@@ -20,7 +20,7 @@ renew(globals())
 
 from pve_corosync.adapters.salt_module import state
 from pve_corosync.api.arguments import Flag, Name, Path, Seconds, SomeNames
-from pve_corosync.highstate.ring_layout import enforce_layout
+from pve_corosync.highstate.ring_layout_state import enforce_layout
 
 if TYPE_CHECKING:
     from pve_corosync.adapters.salt_globals import __opts__, __salt__

@@ -3,7 +3,7 @@
 import base64
 
 from pve_corosync import conf
-from pve_corosync.members.device import device as set_up
+from pve_corosync.members.qdevice import device as set_up
 from pve_corosync.pillar.config import load_config
 from pve_corosync.plan.request import build_request
 

@@ -26,7 +26,7 @@ from pve_corosync import conf
 from pve_corosync.api.settings import parse_settings
 from pve_corosync.cluster import certificates
 from pve_corosync.cluster.step_outcome import make_outcome
-from pve_corosync.highstate.highstate_run import HighstateRun
+from pve_corosync.highstate.enforced_layout_run import HighstateRun
 from pve_corosync.masterless import node_request, node_run
 from pve_corosync.masterless.apply import apply_on_node
 from pve_corosync.pillar.config import load_config

@@ -7,8 +7,8 @@ from typing import Any, cast
 from pve_corosync.cluster import response_schemas
 from pve_corosync.cluster.responses import extract_error, shorten_error
 from pve_corosync.findings import Finding, found
-from pve_corosync.members.device_state import get_arbiter_address
 from pve_corosync.members.procedure import WAIT, Procedure, Stopped
+from pve_corosync.members.qdevice_state import get_arbiter_address
 from pve_corosync.messages import format_message
 from pve_corosync.pillar.layout import QuorumDevice
 from pve_corosync.texts import split_lines

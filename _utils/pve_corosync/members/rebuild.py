@@ -8,7 +8,7 @@ from pve_corosync import commands
 from pve_corosync.cluster.active_layout import find_active_layouts
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.findings import Finding, errors, found
-from pve_corosync.members import device
+from pve_corosync.members import qdevice
 from pve_corosync.members.join import (
     Join,
     check_guests_unchanged,
@@ -210,7 +210,7 @@ def _use_quorum_device(run: Procedure, node: str) -> None:
     if not (wanted and wanted.minion and find_device_users(run.observe_cluster().answered)):
         return
     try:
-        device.set_up_on_node(run, node, wanted)
+        qdevice.set_up_on_node(run, node, wanted)
     except Stopped as exc:
         run.add_findings(found("rebuild-qdevice", "open", nodes=[node], words={"error": str(exc)}))
 

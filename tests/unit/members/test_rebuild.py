@@ -2,7 +2,7 @@
 
 import pytest
 from pve_corosync import conf
-from pve_corosync.members import device
+from pve_corosync.members import qdevice
 from pve_corosync.members import rebuild as rebuilds
 from pve_corosync.members.join import check_join, choose_entry_action, is_half_joined
 from pve_corosync.members.procedure import Stopped
@@ -253,7 +253,7 @@ def test_a_rebuilt_node_takes_part_in_the_quorum_device_and_a_dead_arbiter_undoe
         if dead:
             raise Stopped("arbiter does not answer")
 
-    monkeypatch.setattr(device, "set_up_on_node", equip)
+    monkeypatch.setattr(qdevice, "set_up_on_node", equip)
     monkeypatch.setattr("pve_corosync.members.rebuild.find_device_users", lambda there: ["pve1"])
     backend = Joining("quorum")
     report = rebuild(backend, device={"host": "192.0.2.7", "minion": "arbiter"})

@@ -8,7 +8,7 @@ from dataclasses import replace
 import pytest
 from pve_corosync import findings, messages
 from pve_corosync.cluster import topology
-from pve_corosync.members import device_state
+from pve_corosync.members import qdevice_state
 from pve_corosync.messages import members_device
 from pve_corosync.pillar import reader
 from pve_corosync.pillar.config import load_config
@@ -105,13 +105,15 @@ def test_findings_on_a_quorum_device(written):
     for name, wanted in {"none": None, "no minion": {"host": devices.HOST}, "shared": shared}.items():
         found[name] = devices.carry_out(devices.cluster(wanted))["findings"]
     backend = devices.cluster()
-    found["no layout"] = device_state.check_all_healthy(
+    found["no layout"] = qdevice_state.check_all_healthy(
         topology.Topology(as_cluster(backend.gather()[0], backend.request.layout)), []
     )
     view = topology.Topology(
         as_cluster(backend.gather()[0], replace(backend.request.layout, cluster_name="-"))
     )
-    found["odd name"] = device_state.check_device(view, backend.request.layout, backend.request.config.device)
+    found["odd name"] = qdevice_state.check_device(
+        view, backend.request.layout, backend.request.config.device
+    )
     keep(members_device, found, written)
 
 

@@ -21,7 +21,8 @@ from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.topology import Topology
 from pve_corosync.findings import errors, found, refusal
 from pve_corosync.members.arbiter import INSTALL_WAIT, QNETD, Arbiter
-from pve_corosync.members.device_state import (
+from pve_corosync.members.procedure import Procedure, Stopped, procedure
+from pve_corosync.members.qdevice_state import (
     SECTION,
     build_settings,
     check_all_healthy,
@@ -30,7 +31,6 @@ from pve_corosync.members.device_state import (
     find_uncertified,
     get_device_votes,
 )
-from pve_corosync.members.procedure import Procedure, Stopped, procedure
 from pve_corosync.messages import format_message
 from pve_corosync.pillar.layout import QuorumDevice
 from pve_corosync.plan.plan import Step
