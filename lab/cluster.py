@@ -21,6 +21,7 @@ from pathlib import Path
 from lab import base, cgroups, host, keeper, layer, pve, seed
 from lab.network import ALL_NETWORKS, MASTER_ADDRESS, PUBLIC, Network, check_name
 from lab.node import Machine
+from lab.patience import SYNC_S, patient
 from lab.shell import LabError, note, wait_for
 from lab.state import MASTER, Record, node_names
 
@@ -287,9 +288,10 @@ class Lab:
         """Sync the minions, and tell whether each of them has a module of ours now.
 
         Salt's exit code is no proof of it: under load a minion answers late, or misses the refresh that
-        follows, and goes on without what it has on its disk.
+        follows, and goes on without what it has on its disk. Salt must not give up on a slow minion: each
+        new sync would run beside the earlier ones, and make all of them slower.
         """
-        to = ("--out=json", "--static", "-L", ",".join(self.nodes))
+        to = ("--out=json", "--static", f"--timeout={patient(SYNC_S):.0f}", "-L", ",".join(self.nodes))
         self.salt(*to, "saltutil.sync_all")
         try:
             told = json.loads(self.salt(*to, "corosync.unit").stdout)

@@ -17,6 +17,8 @@ VARIABLE = "PVE_COROSYNC_PATIENCE"
 #: seconds that :data:`PROBE` takes on two quiet cores.
 QUIET = 0.15
 PROBE = "import asyncio, http.server, unittest.mock, xml.dom.minidom"
+#: seconds that ``saltutil.sync_all`` may take on the minions of a lab, while other labs start.
+SYNC_S = 40
 
 
 @functools.cache

@@ -24,6 +24,7 @@ from lab import seed
 from lab.host import REPO
 from lab.marks import Keeper
 from lab.network import NETWORKS, address, check_name
+from lab.patience import SYNC_S, patient
 from lab.shell import LabError, note, run, wait_for
 from lab.simulated_node import programs
 from lab.simulated_node import world as cluster
@@ -251,7 +252,7 @@ class Lab:
     def sync(self) -> None:
         """Bring the project's code to the master and to all minions."""
         with ThreadPoolExecutor() as pool:
-            tasks = [pool.submit(self._sync_master), pool.submit(wait_for, self._synced, 30)]
+            tasks = [pool.submit(self._sync_master), pool.submit(self._sync_minions)]
             for task in tasks:
                 task.result()
 
@@ -268,13 +269,21 @@ class Lab:
     def _sync_master(self):
         self.exec(MASTER, ["salt-run", "--out=quiet", "saltutil.sync_all"], 60, check=True)
 
-    def _synced(self):
-        words = ["salt", "--out=json", "--static", "--timeout=15", "-L", ",".join(self.nodes)]
-        told = self.exec(MASTER, [*words, "saltutil.sync_all"], 60)
+    def _sync_minions(self) -> None:
+        """Sync once, when all minions take jobs: a repeated sync would run beside the slow one."""
+        wait_for(lambda: self._call_all("test.ping", 3, bool), 30, what="the minions to answer")
+        if not self._call_all("saltutil.sync_all", patient(SYNC_S), dict):
+            raise LabError(f"not all of {', '.join(self.nodes)} have synced within {patient(SYNC_S):.0f} s")
+
+    def _call_all(self, function: str, timeout: float, result_type: type) -> bool:
+        """Call a function on all minions, and return whether each gave a result; errors come as text."""
+        words = ["salt", "--out=json", "--static", f"--timeout={timeout:.0f}", "-L", ",".join(self.nodes)]
+        done = self.exec(MASTER, [*words, function])
         try:
-            return all(isinstance(json.loads(told.stdout).get(node), dict) for node in self.nodes)
+            results = json.loads(done.stdout)
         except ValueError:
             return False
+        return all(isinstance(results.get(node), result_type) for node in self.nodes)
 
 
 def free_ports(count: int) -> list[int]:
