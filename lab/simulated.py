@@ -256,6 +256,10 @@ class Lab:
             for task in tasks:
                 task.result()
 
+    def wait_minions(self) -> None:
+        """Wait until every minion answers the master."""
+        wait_for(lambda: self._call_all("test.ping", 3, bool), 30, what="the minions to answer")
+
     def _connected(self):
         """Tell whether a connection of each minion to the publisher of the master is there (proc(5))."""
         for machine, daemon in self.daemons.items():
@@ -271,7 +275,7 @@ class Lab:
 
     def _sync_minions(self) -> None:
         """Sync once, when all minions take jobs: a repeated sync would run beside the slow one."""
-        wait_for(lambda: self._call_all("test.ping", 3, bool), 30, what="the minions to answer")
+        self.wait_minions()
         if not self._call_all("saltutil.sync_all", patient(SYNC_S), dict):
             raise LabError(f"not all of {', '.join(self.nodes)} have synced within {patient(SYNC_S):.0f} s")
 

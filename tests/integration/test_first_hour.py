@@ -13,6 +13,7 @@ import salt.utils.yaml
 from _gitfs import PAGE, git, gitfs_lines
 from conftest import REPO, SIM, Site
 
+from lab.patience import SYNC_S, patient
 from lab.shell import wait_for
 
 TEXT = PAGE.read_text()
@@ -33,6 +34,17 @@ def wanted(text):
     return salt.utils.yaml.safe_dump(top)
 
 
+class UnsyncedSite(Site):
+    """A master and minions that get the code only by the commands of the page."""
+
+    def __init__(self, *args):
+        super().__init__(*args)
+        self.settings["timeout"] = round(patient(SYNC_S))  # of `salt`, which the page types without one
+
+    def sync(self):
+        self.wait_minions()
+
+
 @pytest.fixture(
     params=["checkout", *(pytest.param(way, marks=pytest.mark.nightly) for way in ("package", "gitfs"))]
 )
@@ -44,15 +56,15 @@ def master(request, tmp_path):
         (folder / f"{name}.sls").write_text(text)
         (folder / "top.sls").write_text(f"base:\n  'pve*':\n    - {name}\n")
     forking = request.getfixturevalue("forking")
-    site = Site(sys.executable, forking, pillar, [srv, SIM, REPO / "states"])
+    site = UnsyncedSite(sys.executable, forking, pillar, [srv, SIM, REPO / "states"])
     if request.param == "package":
         python, packages = request.getfixturevalue("installed")
-        site = Site(python, python, pillar, [srv, SIM, packages / "saltext/pve_corosync/sls"])
+        site = UnsyncedSite(python, python, pillar, [srv, SIM, packages / "saltext/pve_corosync/sls"])
     elif request.param == "gitfs":
         clone = tmp_path / "clone"
         subprocess.run(["git", "clone", "-q", "--bare", str(REPO), str(clone)], check=True)
         git(clone, "branch", "-f", "main", "HEAD")
-        site = Site(sys.executable, forking, pillar, [srv, SIM])
+        site = UnsyncedSite(sys.executable, forking, pillar, [srv, SIM])
         site.settings |= gitfs_lines(f"file://{clone}")
     with site:
         if request.param == "gitfs":
