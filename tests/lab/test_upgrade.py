@@ -11,6 +11,7 @@ from phases import PUBLIC, VRACK, failing, heal, members, run, starts
 from watching import acted, brought, forgotten, in_force, policy, restart_master, runs, said, watch
 
 from lab.host import REPO
+from lab.patience import SYNC_S, patient
 from lab.seed import MASTER, SOURCE
 
 sys.path.insert(0, str(REPO / "tests/compat"))
@@ -62,9 +63,10 @@ def sync(lab):
     """Bring the code that the master serves to itself and the nodes; print what they answer meanwhile."""
     lab.salt_run("fileserver.clear_file_list_cache", check=True)  # as docs/install.md says
     answers, begun = {node: [] for node in lab.nodes}, time.monotonic()
+    wait = f"--timeout={patient(SYNC_S):.0f}"  # or Salt returns while a slow minion still syncs
     with ThreadPoolExecutor() as pool:
         syncs = [
-            pool.submit(lab.salt, "pve*", "saltutil.sync_all", timeout=300, check=True),
+            pool.submit(lab.salt, wait, "pve*", "saltutil.sync_all", timeout=300, check=True),
             pool.submit(lab.salt_run, "saltutil.sync_all", check=True),
         ]
         over = False
@@ -74,6 +76,8 @@ def sync(lab):
                 if [text] != [last for _at, last in answers[node][-1:]]:
                     answers[node].append((round(time.monotonic() - begun), text))
     print(json.dumps(answers, indent=1))
+    for job in syncs:
+        job.result()
 
 
 def asked(lab):
