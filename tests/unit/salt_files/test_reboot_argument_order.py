@@ -35,7 +35,7 @@ def reboot():
 
     module.__context__ = {}
     module.salt_master = SimpleNamespace(of=lambda _globals: None)
-    module.managed_cluster = SimpleNamespace(request=request)
+    module.managed_cluster = SimpleNamespace(load_with_request=request)
     module.reboot_run = SimpleNamespace(select_nodes=lambda _request, nodes: nodes, reboot=run)
     return module.reboot
 
