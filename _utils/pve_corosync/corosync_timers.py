@@ -14,6 +14,8 @@ DEFAULT_COEFFICIENT = 650  # for each node above two
 DEFAULT_PONG_COUNT = 2
 #: knet refuses a shorter ping timeout, since 1.27 (``libknet/links.c``, knet_link_set_ping_timers).
 MIN_PING_TIMEOUT = 200
+#: knet sends pings and checks timeouts only at these ticks (``libknet/threads_common.h``).
+KNET_TICK = 200
 
 
 def token_timeout(totem: dict[str, Any], nodes: int) -> int:
@@ -36,3 +38,18 @@ def ping_timeout(options: dict[str, Any], token: int) -> int:
     """
     pongs = parse_integer(options.get("knet_pong_count")) or DEFAULT_PONG_COUNT
     return parse_integer(options.get("knet_ping_timeout")) or token // pongs
+
+
+def compute_ping_interval(options: dict[str, Any], token: int) -> int:
+    """Return a link's ping interval: the configured one, else half of the default ping timeout."""
+    pongs = parse_integer(options.get("knet_pong_count")) or DEFAULT_PONG_COUNT
+    return parse_integer(options.get("knet_ping_interval")) or token // (2 * pongs)
+
+
+def is_link_dropped(before: dict[str, Any], after: dict[str, Any], token: int) -> bool:
+    """Return whether a reload that changes a link's options can take the link down for three pings.
+
+    knet uses a new interval at once, but a new timeout only up to a second later (kronosnet 1.25 and 1.31,
+    ``libknet/threads_heartbeat.c``, _adjust_pong_timeouts; tests/contract/test_ping_timers.py).
+    """
+    return compute_ping_interval(after, token) + KNET_TICK > ping_timeout(before, token)

@@ -10,11 +10,13 @@ a daemon that meets others for the first time since its start ends if one of the
 quorum is a majority of the votes of the nodelist that the daemons run, unless their file says otherwise
 (two_node, expected_votes); pmxcfs distributes to the quorate partition and takes nothing older than
 the local file. A reload reads the cluster's key again: without one it is refused, and with another one the
-node no longer understands its peers (exec/totemconfig.c totem_reread_crypto_config).
+node no longer understands its peers (exec/totemconfig.c totem_reread_crypto_config). A link goes down for a
+moment if a reload makes its ping interval reach its old timeout (tests/contract/test_ping_timers.py).
 """
 
 import hashlib
 import itertools
+import math
 import re
 
 from pve_corosync.cluster.external_servers import describe_servers
@@ -132,6 +134,13 @@ def port(number, options):
     return int(options.get(number, {}).get("mcastport", 5405 + number))
 
 
+def read_ping_timers(options, count):
+    """Milliseconds between the pings of a link, in knet's ticks, and until it is down; for so many nodes."""
+    timeout = (3000 + 650 * max(0, count - 2)) // int(options.get("knet_pong_count", 2))
+    ticks = math.ceil(int(options.get("knet_ping_interval", timeout // 2)) / 200)
+    return 200 * ticks, int(options.get("knet_ping_timeout", timeout))
+
+
 def text_of(daemon):
     """The file that a daemon runs."""
     nets = {n: next(net for net in NETS if address(net, 1) == a["pve1"]) for n, a in daemon.links.items()}
@@ -174,6 +183,10 @@ class Daemon:
     def transport(self, number):
         """Transport of one link."""
         return self.options.get(number, {}).get("knet_transport", "udp")
+
+    def ping_timers(self):
+        """``{link: (interval, timeout)}`` that it runs."""
+        return {n: read_ping_timers(self.options.get(n, {}), len(self.votes)) for n in self.links}
 
     def runs_its_file(self):
         """Whether its file has the version, the name and the transport that it runs."""
@@ -377,11 +390,17 @@ class Sim:
         self.partitions()  # who met before this reload did so with the old version
         pairs = list(itertools.combinations(self.daemons, 2))
         before = {p: {(n, str(self.daemons[p[0]].links[n])) for n in self.up(*p)} for p in pairs}
+        flapped = {node: set() for node in self.daemons}
         for node in nodes:
-            if self.daemons[node].runs:
-                self.daemons[node].reload()
+            daemon = self.daemons[node]
+            if daemon.runs:
+                old = daemon.ping_timers()
+                daemon.reload()
+                new = daemon.ping_timers()
+                flapped[node] = {n for n in old.keys() & new.keys() if new[n][0] >= old[n][1]}
         for pair in pairs:
-            after = {(n, str(self.daemons[pair[0]].links[n])) for n in self.up(*pair)}
+            steady = self.up(*pair) - flapped[pair[0]] - flapped[pair[1]]
+            after = {(n, str(self.daemons[pair[0]].links[n])) for n in steady}
             if before[pair] and not before[pair] & after:
                 self.lost.append(pair)
 

@@ -14,6 +14,7 @@ from typing import Any
 from pve_corosync import conf
 from pve_corosync.cluster.topology import Links, Topology, links_in
 from pve_corosync.conf.links import PRECISION, differing, document, goal_links, settings, signature
+from pve_corosync.corosync_timers import compute_ping_interval, is_link_dropped, ping_timeout
 from pve_corosync.messages import format_message
 from pve_corosync.pillar.link_options import FAST_PING, FastPing, to_conf
 from pve_corosync.plan.plan import Step, Wait
@@ -44,6 +45,8 @@ class Builder:
         self.version = view.cluster.highest
         self.steps: list[Step] = []
         self.maps = {node: view.current[node] for node in view.running}
+        #: ``{link: options}`` of each daemon, until all have reloaded; they may differ from the document's.
+        self.running_options = [view.members[node].interfaces for node in view.running]
 
     def reload(
         self,
@@ -82,6 +85,8 @@ class Builder:
         )
         if nodes:  # the others keep theirs, so the next step starts from the same document
             self.doc = old
+        else:
+            self.running_options = []
         self.maps.update({node: dict(links) for node in nodes or self.maps})
 
     def publish(self, text: str | None = None) -> None:
@@ -160,7 +165,8 @@ class Builder:
         for number, sig in links.items():
             entry = have.get(number) or {"addresses": {}, "options": {}}
             known = number in have and sig == signature(number, entry["addresses"], entry["options"])
-            if self.view.goal.get(number) == sig and (lasting or not known):
+            stays = self.view.goal.get(number) == sig
+            if stays and (lasting or not known):
                 addresses, options = self.goal[number]
             elif known:
                 addresses = entry["addresses"]
@@ -170,8 +176,27 @@ class Builder:
                 options = {"mcastport": sig.port} if sig.port else {}
                 if sig.transport != "udp":
                     options |= {"knet_transport": sig.transport}
-            result[number] = (addresses, options | self.fast if number in fast_on else options)
+            if number in fast_on:
+                # The first link of an outage keeps the short timeout: knet's MTU discovery waits by it.
+                timers = self._choose_timers([self.fast], options) if stays and lasting else {}
+                options = options | (timers or self.fast)
+            elif known and stays and lasting:
+                running = [links[number] for links in self.running_options if number in links]
+                options = options | self._choose_timers([entry["options"], *running], options)
+            result[number] = (addresses, options)
         return result
+
+    def _choose_timers(self, before: list[dict[str, str]], goal: dict[str, str]) -> dict[str, str]:
+        """Return the ping timers that keep a link up between its earlier options and the goal's, if needed.
+
+        These are the earlier interval and the goal's timeout. Nothing helps a goal that flaps by itself.
+        """
+        token = self.view.cluster.token()
+        too_fast = [options for options in before if is_link_dropped(options, goal, token)]
+        if not too_fast or is_link_dropped(goal, goal, token):
+            return {}
+        interval = min(compute_ping_interval(options, token) for options in too_fast)
+        return to_conf({"ping_interval": interval, "ping_timeout": ping_timeout(goal, token)})
 
     def _expected(
         self, links: Links, nodes: Collection[str] | None = None, act: str = "local"
