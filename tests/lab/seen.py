@@ -5,7 +5,7 @@ import threading
 from lab.shell import LabError
 
 
-class ClusterSnapshot:
+class QuorumMonitor:
     """Which nodes were seen without quorum in a block, and how often none had it."""
 
     def __init__(self, lab):

@@ -4,7 +4,7 @@ import arbiter
 import pytest
 from links import healthy
 from phases import flat, heal, orchestrate, run
-from seen import ClusterSnapshot
+from seen import QuorumMonitor
 
 from lab.cluster import wait_for
 from lab.seed import MASTER
@@ -35,7 +35,7 @@ def expect(lab, *quorate):
 
 
 def test_with_an_arbiter_one_node_keeps_quorum_when_the_vrack_dies(cluster):
-    with ClusterSnapshot(cluster) as seen:
+    with QuorumMonitor(cluster) as seen:
         code, said = orchestrate(cluster, "device")
     assert code == 0 and "3 of 3 votes" in said and seen.lost == [], said
     code, said = orchestrate(cluster, "device")
@@ -72,7 +72,7 @@ def test_of_two_nodes_the_one_that_is_left_keeps_quorum(device):
 
 @pytest.mark.nightly
 def test_it_changes_comes_back_and_goes_without_a_loss(device):
-    with ClusterSnapshot(device) as seen:
+    with QuorumMonitor(device) as seen:
         arbiter.wanted(device, arbiter.DEVICE | {"prefer": "pve2"})
         assert run(device, "corosync.device")[1]["result"] == "done"
         device.exec("pve2", ["systemctl", "disable", "--now", "corosync-qdevice"], check=True)
@@ -86,7 +86,7 @@ def test_it_changes_comes_back_and_goes_without_a_loss(device):
     heal(device)
     expect(device, "pve1", "pve2")
     arbiter.wanted(device, False)
-    with ClusterSnapshot(device) as seen:
+    with QuorumMonitor(device) as seen:
         code, report = run(device, "corosync.device")
     assert (code, report["result"], seen.lost) == (0, "done", []), report
     text = device.read("pve1", "/etc/pve/corosync.conf")

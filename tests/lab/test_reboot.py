@@ -6,7 +6,7 @@ from concurrent.futures import ThreadPoolExecutor
 import arbiter
 import pytest
 from phases import flat, ready, run
-from seen import ClusterSnapshot
+from seen import QuorumMonitor
 
 from lab.cluster import wait_for
 from lab.patience import patient
@@ -31,7 +31,7 @@ def test_both_nodes_are_rebooted_in_turn_beside_an_arbiter_and_not_without(lab):
         code, report = run(cluster, "corosync.device")
         assert code == 0, report
         assert ready(cluster, "pve2")[0] == 0
-        with ClusterSnapshot(cluster) as seen:
+        with QuorumMonitor(cluster) as seen:
             done = cluster.salt_run("state.orchestrate", "orch.reboot", BOTH, timeout=600)
         assert done.returncode == 0, (done.stdout, done.stderr)
         assert set(seen.lost) == {"pve1", "pve2"} and seen.nobody == 0
