@@ -112,8 +112,9 @@ def test_a_node_that_loses_the_master_in_a_step(cluster):
     thread.join()
     done = result["done"]
     assert done.returncode == 0, done.stdout + done.stderr
-    assert "still waiting for" in flat(done.stderr), done
-    assert json.loads(done.stdout)["result"] == "reached"
+    report = json.loads(done.stdout)
+    assert report["result"] == "reached"
+    assert max(row["seconds"] for row in report["done"]) > 8, "a step waited for the node"
     healthy(cluster)
 
 

@@ -11,8 +11,8 @@ from seen import QuorumMonitor
 from lab.cluster import wait_for
 from lab.patience import patient
 
-#: the job of the lab's guest has not run yet.
-BOTH = 'pillar={"nodes": ["pve2", "pve1"], "force": ["reboot-replication"]}'
+#: the lab's guest runs on pve1, and its job has not run yet.
+BOTH = 'pillar={"nodes": ["pve2", "pve1"], "force": ["reboot-guests", "reboot-replication"]}'
 
 
 def boots(lab):
