@@ -6,7 +6,7 @@ import time
 
 import pytest
 from links import DEGRADED, addresses, cut_off, healthy, reach, version
-from phases import PUBLIC, codes, flat, heal, logins, run, typed
+from phases import PUBLIC, codes, heal, logins, run, typed
 
 from lab.cluster import wait_for
 from lab.runbook import commands

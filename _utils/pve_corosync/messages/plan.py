@@ -11,6 +11,7 @@ step/add | add link {link} on {network}
 step/add-quick | add link {link} on {network} (fast ping)
 step/remove | remove link {link} ({network})
 step/options | set the options of link {links}
+step/timeout-first | set the options of link {links} (ping timeout first)
 step/set | set {key} to {value}
 step/unset | remove {key}
 step/device | set the quorum device

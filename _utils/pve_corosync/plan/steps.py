@@ -71,12 +71,15 @@ class Builder:
         quick = [n for n in added if self.fast and fast and not any(n in m for m in before)]
         more = differing(self.doc, self.layout) if lasting and not nodes else {}
         old = self.doc
-        step = self._change(act, links, before, added, self._wanted(links, lasting, quick), more)
+        wanted = self._wanted(links, lasting, quick)
+        step = self._change(act, links, before, added, wanted, more)
+        staying = [n for n in step.change if lasting and self.view.goal.get(n) == links[n]]
+        is_timeout_first = any(wanted[n] != self.goal[n] for n in staying)
         # Whether all running nodes are expected to be in one quorate group.
         quorate = not self.view.apart(links) and self.view.will_be_quorate(self.view.running)
         self._add(
             step,
-            text=self._text(step, before, quick, more),
+            text=self._text(step, before, quick, more, is_timeout_first),
             wait=Wait(
                 self._expected(links, nodes, act), quorate and not alone and not nodes, act == "cluster"
             ),
@@ -226,7 +229,14 @@ class Builder:
 
     # -- words ---------------------------------------------------------------------------------------------
 
-    def _text(self, step: Step, before: list[Links], quick: list[int], more: dict[str, str | None]) -> str:
+    def _text(
+        self,
+        step: Step,
+        before: list[Links],
+        quick: list[int],
+        more: dict[str, str | None],
+        is_timeout_first: bool,
+    ) -> str:
         names = step.links
         gone = {n: self.view.network_of(sig.addresses) for n, sig in links_in(before)}
         parts = [format_message("step/remove", link=n, network=gone[n]) for n in step.remove]
@@ -235,7 +245,11 @@ class Builder:
             for n in step.add
         ]
         if step.change:
-            parts += [format_message("step/options", links=step.change)]
+            parts += [
+                format_message(
+                    "step/timeout-first" if is_timeout_first else "step/options", links=step.change
+                )
+            ]
         parts += [
             format_message("step/unset" if value is None else "step/set", key=path, value=value)
             for path, value in more.items()

@@ -123,10 +123,9 @@ def test_the_head_tells_what_the_first_plan_would_do(kind):
     if said is None:
         assert format_message("first-plan/empty") in text
     else:
-        assert (
-            format_message("first-plan", steps=[format_message("step/options", links=[0])]) in text
-            and said in text
-        )
+        keys = ["step/timeout-first", "step/options"] if kind == "ping too fast" else ["step/options"]
+        steps = [format_message(key, links=[0]) for key in keys]
+        assert format_message("first-plan", steps=steps) in text and said in text
 
 
 def test_a_host_name_in_force_is_told():

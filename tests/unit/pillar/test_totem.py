@@ -42,14 +42,15 @@ def test_the_layout_wins_and_a_key_that_only_another_sets_goes():
     assert wanted("nominal").totem == {}
 
 
-def test_a_token_is_set_in_one_step_of_its_own_and_is_the_goal_then():
+def test_a_longer_token_is_set_before_the_longer_ping_interval_that_follows_from_it():
     goal, seen = wanted(token=10000, token_coefficient=0), observed()
     made = plan_to(goal, seen)
-    (step,) = made.steps
+    first, step = made.steps
     given = {"totem.token": "10000", "totem.token_coefficient": "0"}
-    assert step.text == "; ".join(
-        format_message("step/set", key=key, value=value) for key, value in given.items()
-    )
+    settings = [format_message("step/set", key=key, value=value) for key, value in given.items()]
+    assert first.text == "; ".join([format_message("step/timeout-first", links=[0]), *settings])
+    timers = conf.parse(first.conf).links()[0]["options"]
+    assert (timers["knet_ping_interval"], timers["knet_ping_timeout"]) == ("750", "5000")
     document = conf.parse(step.conf)
     assert (document.get("totem.token"), document.get("totem.token_coefficient")) == ("10000", "0")
     after = {"nodes": {name: facts(name, 2, step.conf) for name in seen["nodes"]}, "silent": []}
