@@ -5,7 +5,7 @@ Source: corosync 3.1.7 ``exec/totemconfig.c`` (totem_volatile_config_read) and c
 
 from __future__ import annotations
 
-from typing import Any
+from typing import Any, NamedTuple
 
 from pve_corosync.texts import parse_integer
 
@@ -40,16 +40,23 @@ def ping_timeout(options: dict[str, Any], token: int) -> int:
     return parse_integer(options.get("knet_ping_timeout")) or token // pongs
 
 
-def compute_ping_interval(options: dict[str, Any], token: int) -> int:
-    """Return a link's ping interval: the configured one, else half of the default ping timeout."""
+class PingTimers(NamedTuple):
+    """The ping timers of a link."""
+
+    interval: int
+    timeout: int
+
+    def can_change_to(self, other: PingTimers) -> bool:
+        """Return whether the link stays up if a reload gives it other timers; else it misses three pings.
+
+        knet uses a new interval at once, but a new timeout only up to a second later (kronosnet 1.25 and
+        1.31, ``libknet/threads_heartbeat.c``, _adjust_pong_timeouts; tests/contract/test_ping_timers.py).
+        """
+        return other.interval + KNET_TICK <= self.timeout
+
+
+def compute_ping_timers(options: dict[str, Any], token: int) -> PingTimers:
+    """Return a link's ping timers; the default interval is half of the default timeout."""
     pongs = parse_integer(options.get("knet_pong_count")) or DEFAULT_PONG_COUNT
-    return parse_integer(options.get("knet_ping_interval")) or token // (2 * pongs)
-
-
-def is_link_dropped(before: dict[str, Any], after: dict[str, Any], token: int) -> bool:
-    """Return whether a reload that changes a link's options can take the link down for three pings.
-
-    knet uses a new interval at once, but a new timeout only up to a second later (kronosnet 1.25 and 1.31,
-    ``libknet/threads_heartbeat.c``, _adjust_pong_timeouts; tests/contract/test_ping_timers.py).
-    """
-    return compute_ping_interval(after, token) + KNET_TICK > ping_timeout(before, token)
+    interval = parse_integer(options.get("knet_ping_interval")) or token // (2 * pongs)
+    return PingTimers(interval, ping_timeout(options, token))

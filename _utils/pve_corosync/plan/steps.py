@@ -14,7 +14,7 @@ from typing import Any
 from pve_corosync import conf
 from pve_corosync.cluster.topology import Links, Topology, links_in
 from pve_corosync.conf.links import PRECISION, differing, document, goal_links, settings, signature
-from pve_corosync.corosync_timers import compute_ping_interval, is_link_dropped, ping_timeout
+from pve_corosync.corosync_timers import PingTimers, compute_ping_timers, token_timeout
 from pve_corosync.messages import format_message
 from pve_corosync.pillar.link_options import FAST_PING, FastPing, to_conf
 from pve_corosync.plan.plan import Step, Wait
@@ -45,8 +45,12 @@ class Builder:
         self.version = view.cluster.highest
         self.steps: list[Step] = []
         self.maps = {node: view.current[node] for node in view.running}
-        #: ``{link: options}`` of each daemon, until all have reloaded; they may differ from the document's.
-        self.running_options = [view.members[node].interfaces for node in view.running]
+        #: all ping timers that a daemon may run before the next step
+        self.timers = [self._read_timers()]
+        token = self._compute_token({})
+        for node in view.running:
+            running = view.members[node].interfaces
+            self.timers.append({n: compute_ping_timers(options, token) for n, options in running.items()})
 
     def reload(
         self,
@@ -71,7 +75,7 @@ class Builder:
         quick = [n for n in added if self.fast and fast and not any(n in m for m in before)]
         more = differing(self.doc, self.layout) if lasting and not nodes else {}
         old = self.doc
-        wanted = self._wanted(links, lasting, quick)
+        wanted = self._wanted(links, lasting, quick, self._compute_token(more))
         step = self._change(act, links, before, added, wanted, more)
         staying = [n for n in step.change if lasting and self.view.goal.get(n) == links[n]]
         is_timeout_first = any(wanted[n] != self.goal[n] for n in staying)
@@ -86,10 +90,9 @@ class Builder:
             cost=self._cost(step, quick, alone or bool(nodes)),
             nodes=sorted(nodes or ()),
         )
+        self.timers = [*(self.timers if nodes else ()), self._read_timers()]
         if nodes:  # the others keep theirs, so the next step starts from the same document
             self.doc = old
-        else:
-            self.running_options = []
         self.maps.update({node: dict(links) for node in nodes or self.maps})
 
     def publish(self, text: str | None = None) -> None:
@@ -161,9 +164,10 @@ class Builder:
         how: dict[str, Any] = {"links": names, "deadline_s": deadline, "writers": writers}
         return Step(act, self.version, self.doc.text, "", number, **how)
 
-    def _wanted(self, links: Links, lasting: bool, fast_on: Collection[int]) -> Wanted:
+    def _wanted(self, links: Links, lasting: bool, fast_on: Collection[int], token: int) -> Wanted:
         """``{link: (addresses, options)}`` of a map; the goal's options where `lasting`, else as they are."""
         have = self.doc.links()
+        up = set[int]().union(*self.view.connected.values())
         result = {}
         for number, sig in links.items():
             entry = have.get(number) or {"addresses": {}, "options": {}}
@@ -179,27 +183,28 @@ class Builder:
                 options = {"mcastport": sig.port} if sig.port else {}
                 if sig.transport != "udp":
                     options |= {"knet_transport": sig.transport}
-            if number in fast_on:
-                # The first link of an outage keeps the short timeout: knet's MTU discovery waits by it.
-                timers = self._choose_timers([self.fast], options) if stays and lasting else {}
-                options = options | (timers or self.fast)
-            elif known and stays and lasting:
-                running = [links[number] for links in self.running_options if number in links]
-                options = options | self._choose_timers([entry["options"], *running], options)
+            if number not in fast_on:
+                if lasting or number in up:  # the first step of an outage leaves links alone that are down
+                    before = [timers[number] for timers in self.timers if number in timers]
+                    options = options | _bridge_timers(before, options, token)
+            elif stays and lasting:
+                fast = [compute_ping_timers(self.fast, token)]
+                options = options | self.fast | _bridge_timers(fast, options, token)
+            else:  # the first link of an outage needs the short timeout: knet's MTU discovery waits by it
+                options = options | self.fast
             result[number] = (addresses, options)
         return result
 
-    def _choose_timers(self, before: list[dict[str, str]], goal: dict[str, str]) -> dict[str, str]:
-        """Return the ping timers that keep a link up between its earlier options and the goal's, if needed.
+    def _compute_token(self, settings: dict[str, str | None]) -> int:
+        """Return the token timeout of the document with these settings."""
+        paths = {key: f"totem.{key}" for key in ("token", "token_coefficient")}
+        totem = {key: settings.get(path, self.doc.get(path)) for key, path in paths.items()}
+        return token_timeout(totem, len(self.layout.nodes))
 
-        These are the earlier interval and the goal's timeout. Nothing helps a goal that flaps by itself.
-        """
-        token = self.view.cluster.token()
-        too_fast = [options for options in before if is_link_dropped(options, goal, token)]
-        if not too_fast or is_link_dropped(goal, goal, token):
-            return {}
-        interval = min(compute_ping_interval(options, token) for options in too_fast)
-        return to_conf({"ping_interval": interval, "ping_timeout": ping_timeout(goal, token)})
+    def _read_timers(self) -> dict[int, PingTimers]:
+        """Return the ping timers of the document's links."""
+        token = self._compute_token({})
+        return {n: compute_ping_timers(link["options"], token) for n, link in self.doc.links().items()}
 
     def _expected(
         self, links: Links, nodes: Collection[str] | None = None, act: str = "local"
@@ -273,3 +278,15 @@ class Builder:
         if step.remove:
             parts += [format_message("cost/remove")]
         return "; ".join(parts)
+
+
+def _bridge_timers(before: list[PingTimers], options: dict[str, str], token: int) -> dict[str, str]:
+    """Return the timers that keep a link up on the way from its earlier ones to new options, if it needs any.
+
+    These are the earlier interval and the new timeout. Nothing helps options that flap by themselves.
+    """
+    after = compute_ping_timers(options, token)
+    too_fast = [timers for timers in before if not timers.can_change_to(after)]
+    if not too_fast or not after.can_change_to(after):
+        return {}
+    return to_conf({"ping_interval": min(too_fast).interval, "ping_timeout": after.timeout})

@@ -29,7 +29,7 @@ class Broken(AssertionError):
     """A plan that does not keep what it has to."""
 
 
-class Diagnosis:
+class RandomCase:
     """One random cluster and what is asked of it."""
 
     def __init__(self, number):
@@ -419,7 +419,7 @@ def run(numbers):
     """Look at cases; returns how they ended, and the texts of those that failed."""
     ends, failed = collections.Counter(), []
     for number in numbers:
-        case = Diagnosis(number)
+        case = RandomCase(number)
         try:
             ends[case.walk()] += 1
         except Broken as err:
