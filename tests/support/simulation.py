@@ -397,7 +397,8 @@ class Sim:
                 old = daemon.ping_timers()
                 daemon.reload()
                 new = daemon.ping_timers()
-                flapped[node] = {n for n in old.keys() & new.keys() if new[n][0] >= old[n][1]}
+                if node not in self.silent:  # no plan can know the timers of a silent node
+                    flapped[node] = {n for n in old.keys() & new.keys() if new[n][0] >= old[n][1]}
         for pair in pairs:
             steady = self.up(*pair) - flapped[pair[0]] - flapped[pair[1]]
             after = {(n, str(self.daemons[pair[0]].links[n])) for n in steady}

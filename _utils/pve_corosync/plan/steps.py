@@ -184,7 +184,7 @@ class Builder:
                 if sig.transport != "udp":
                     options |= {"knet_transport": sig.transport}
             if number not in fast_on:
-                if lasting or number in up:  # the first step of an outage leaves links alone that are down
+                if lasting or self.steps or number in up:  # an outage's first step leaves down links alone
                     before = [timers[number] for timers in self.timers if number in timers]
                     options = options | _bridge_timers(before, options, token)
             elif stays and lasting:
