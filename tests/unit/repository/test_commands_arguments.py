@@ -197,7 +197,7 @@ def test_the_commands_of_an_outage_reach_their_function_whole(tmp_path):
     for pillar, cluster, line in rows:
         given = typed(line) or {}
         given |= given.get("pillar") or {}
-        assert given.get("layout") in {None, *pillar["layouts"]}, line
+        assert given.get("layout") is None or load_config(pillar).layouts.has(given["layout"]), line
         assert given.get("cluster") in {None, cluster}, line
     assert len({line for _pillar, _cluster, line in rows}) > CASES / 2
 
