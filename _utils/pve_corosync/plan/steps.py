@@ -49,8 +49,8 @@ class Builder:
         self.timers = [self._read_timers()]
         token = self._compute_token({})
         for node in view.running:
-            running = view.members[node].interfaces
-            self.timers.append({n: compute_ping_timers(options, token) for n, options in running.items()})
+            options = view.members[node].interfaces
+            self.timers.append({n: compute_ping_timers(options.get(n, {}), token) for n in self.maps[node]})
 
     def reload(
         self,
