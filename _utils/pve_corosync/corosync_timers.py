@@ -47,7 +47,7 @@ class PingTimers(NamedTuple):
     timeout: int
 
     def can_change_to(self, other: PingTimers) -> bool:
-        """Return whether the link stays up if a reload gives it other timers; else it misses three pings.
+        """Return whether the link stays up if a reload gives it other timers; else it may go down briefly.
 
         knet uses a new interval at once, but a new timeout only up to a second later (kronosnet 1.25 and
         1.31, ``libknet/threads_heartbeat.c``, _adjust_pong_timeouts; tests/contract/test_ping_timers.py).

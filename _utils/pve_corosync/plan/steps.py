@@ -184,13 +184,13 @@ class Builder:
                 if sig.transport != "udp":
                     options |= {"knet_transport": sig.transport}
             if number not in fast_on:
-                if lasting or self.steps or number in up:  # an outage's first step leaves down links alone
+                if lasting or self.steps or number in up:  # in an outage, step 1 skips links that are down
                     before = [timers[number] for timers in self.timers if number in timers]
                     options = options | _bridge_timers(before, options, token)
             elif stays and lasting:
                 fast = [compute_ping_timers(self.fast, token)]
                 options = options | self.fast | _bridge_timers(fast, options, token)
-            else:  # the first link of an outage needs the short timeout: knet's MTU discovery waits by it
+            else:  # temporary, or the first of an outage: a short timeout also shortens MTU discovery
                 options = options | self.fast
             result[number] = (addresses, options)
         return result
