@@ -12,7 +12,7 @@ from typing import Any
 from pve_corosync import addresses as ip
 from pve_corosync.api import exit_codes
 from pve_corosync.api.errors import RunError
-from pve_corosync.cluster import reach
+from pve_corosync.cluster import substitutes
 from pve_corosync.cluster.cluster import Cluster, components
 from pve_corosync.cluster.node import Node
 from pve_corosync.cluster.response_schemas import FACTS, checked
@@ -173,7 +173,7 @@ def _second_networks(nominal: Cluster, first: str) -> tuple[list[str], list[str]
     for name, addresses in layout.networks.items():
         if name == first or addresses.keys() != layout.nodes.keys():
             continue
-        if not reach.can_replace(nominal, name, first):
+        if not substitutes.can_replace(nominal, name, first):
             continue
         both = {number: Link(net, layout.networks[net]) for number, net in enumerate((name, first))}
         goal = nominal.toward(replace(layout, links=both))

@@ -6,7 +6,7 @@ import itertools
 from collections.abc import Collection
 
 from pve_corosync.addresses import canonical
-from pve_corosync.cluster import reach
+from pve_corosync.cluster import reach, substitutes
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.network_usage import find_usage
 
@@ -72,7 +72,7 @@ def list_network_states(cluster: Cluster) -> dict[str, dict[str, str]]:
                 state = "DOWN" if down else "up"
             elif not address:
                 state = "-"
-            elif name in reach.find_portless(cluster, network):
+            elif name in substitutes.find_portless(cluster, network):
                 state = "NO PORT"
             elif usage and not node.lacks(address) and reach.is_cut_off(cluster, usage[network], name):
                 state = "DOWN"

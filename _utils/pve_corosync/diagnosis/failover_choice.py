@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Iterator
 
-from pve_corosync.cluster import reach
+from pve_corosync.cluster import reach, substitutes
 from pve_corosync.cluster.active_layout import runs_links_of
 from pve_corosync.cluster.network_usage import Usage, find_usage
 from pve_corosync.diagnosis.diagnosis import Diagnosis
@@ -145,7 +145,9 @@ class _Choice:
         return network in self.diagnosis.list_up_networks() or (bool(pings) and all(pings.values()))
 
     def _can_substitute(self, network: str) -> bool:
-        return not network or all(reach.can_replace(self.cluster, network, failed) for failed in self.down)
+        return not network or all(
+            substitutes.can_replace(self.cluster, network, failed) for failed in self.down
+        )
 
     def _rank_layout(self, layout: Layout, base: Layout) -> tuple[bool, ...]:
         """Return the drawbacks of the substitute network, the worst first.

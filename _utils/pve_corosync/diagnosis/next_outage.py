@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from pve_corosync import commands
-from pve_corosync.cluster import reach
+from pve_corosync.cluster import substitutes
 from pve_corosync.cluster.cluster import Cluster, Pair, components, in_order
 from pve_corosync.cluster.topology import Topology
 from pve_corosync.diagnosis.diagnosis import Diagnosis, RuleResult, summarize_findings
@@ -75,7 +75,7 @@ def _simulate_failure(diagnosis: Diagnosis, network: str) -> NextOutage:
     }
     cluster = diagnosis.topology.cluster
     on_same_interface = [
-        name for name in diagnosis.topology.alive() if reach.is_same_interface(cluster, name, network)
+        name for name in diagnosis.topology.alive() if substitutes.is_same_interface(cluster, name, network)
     ]
     failed = sorted({network, *on_same_interface})
     layouts = _select_layouts(diagnosis, network)
@@ -119,7 +119,9 @@ def _select_layouts(diagnosis: Diagnosis, failed: str) -> dict[str, Layout]:
     """Return the pillar's layouts, except those that need a bridge without a port or the failed NIC."""
     others = diagnosis.layout.networks.keys() - {failed}
     useless = {
-        network for network in others if not reach.can_replace(diagnosis.topology.cluster, network, failed)
+        network
+        for network in others
+        if not substitutes.can_replace(diagnosis.topology.cluster, network, failed)
     }
     selected = {}
     for name, layout in diagnosis.layouts.items():

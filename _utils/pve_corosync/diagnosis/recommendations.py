@@ -9,7 +9,7 @@ from dataclasses import replace
 from typing import Any
 
 from pve_corosync import commands
-from pve_corosync.cluster import reach
+from pve_corosync.cluster import substitutes
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.conf.links import PRECISION
 from pve_corosync.conf.startup_settings import list_enabled_options
@@ -98,7 +98,7 @@ def _check_second_link(cluster: Cluster) -> Iterator[Finding]:
     for network, addresses in layout.networks.items():
         if network == link.network or not set(layout.nodes) <= set(addresses):
             continue
-        if links.separate(cluster, addresses) or not reach.can_replace(cluster, network, link.network):
+        if links.separate(cluster, addresses) or not substitutes.can_replace(cluster, network, link.network):
             continue
         both = {number: link, other: Link(network, addresses)}
         goal = cluster.toward(replace(layout, links=both), cluster.skip)

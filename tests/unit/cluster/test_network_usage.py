@@ -3,7 +3,7 @@
 import json
 
 import pytest
-from pve_corosync.cluster import reach
+from pve_corosync.cluster import reach, substitutes
 from pve_corosync.cluster.external_servers import describe_servers
 from pve_corosync.cluster.network_usage import Usage, find_unlocated_storages, find_usage
 from pve_corosync.run.ping import ping_networks
@@ -199,4 +199,4 @@ def test_a_bridge_with_guests_alone_has_no_port():
     ],
 )
 def test_only_a_network_with_a_port_and_an_interface_of_its_own_can_replace_another(sim, helps):
-    assert reach.can_replace(seen(site(**sim)), "public", "vrack") is helps
+    assert substitutes.can_replace(seen(site(**sim)), "public", "vrack") is helps
