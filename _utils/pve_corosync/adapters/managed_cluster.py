@@ -95,7 +95,7 @@ class ManagedCluster(MasterRunBackend):
         return cluster, findings
 
     def observe(self, answers: dict[str, dict]) -> tuple[Cluster, list[Finding]]:
-        """Return what :meth:`gather` does, from ``{minion: return event}`` of ``corosync.facts``.
+        """Return what :meth:`gather` does, from ``{node: return event}`` of ``corosync.facts``.
 
         From now on a node with an earlier release gets only the arguments that it takes.
         """
@@ -114,7 +114,9 @@ class ManagedCluster(MasterRunBackend):
         on_response: Callable[[str, dict], None] | None = None,
         grace: float | None = None,
     ) -> dict[str, dict]:
-        """Call a function on nodes at once and return ``{minion: return event}``.
+        """Call a function on nodes at once and return ``{node: return event}``.
+
+        Salt addresses and keys by minion id; the callers see only node names.
 
         :param on_response, grace: as for :meth:`JobPublisher.publish`, but with the name of the node.
         """
@@ -137,7 +139,7 @@ class ManagedCluster(MasterRunBackend):
                     grace=grace,
                     on_silence=report_silence,
                 )
-        return answers
+        return {node_of[minion]: event for minion, event in answers.items()}
 
     def call_outside_minion(self, minion: str, function: str, kwarg: dict, wait: float) -> dict | None:
         if minion not in self.master.accepted([minion], "list"):

@@ -57,7 +57,7 @@ def decode_cluster(
     """Return the cluster that answered, and findings on the answers themselves.
 
     :param minions: ``{node: minion id}``, all nodes of the cluster.
-    :param answers: ``{minion id: return event}`` of ``corosync.facts``.
+    :param answers: ``{node: return event}`` of ``corosync.facts``.
     :param accepted: minion ids with an accepted key; None if that is not known.
     :param code: the digest of this project's code here, ``{"core", "modules"}`` as ``node.files.code``
         returns it; a part that is None is not compared.
@@ -71,7 +71,7 @@ def decode_cluster(
         identity: dict[str, Any] = {"node": name, "minion": minion}
         if accepted is not None and minion not in accepted:
             findings.append(found("key-missing", severity="warning", **identity))
-        if (answer := answers.get(minion)) is None:
+        if (answer := answers.get(name)) is None:
             silent.append(name)
             continue
         error = decode_error(answer)

@@ -76,7 +76,8 @@ def judge(
     if group["pillar"] is None:
         return _blank(name, group) | _without_pillar(name, group, minions)
     nodes = reader.map_minions(group["pillar"])
-    cluster, findings = decode_cluster(nodes, group["answers"], accepted)
+    answers = {node: group["answers"][minion] for node, minion in nodes.items() if minion in group["answers"]}
+    cluster, findings = decode_cluster(nodes, answers, accepted)
     with commands.for_cluster(name):
         pillar = parse_pillar(group["pillar"])
         report = status.build_status(name, pillar, cluster, findings, past=past)

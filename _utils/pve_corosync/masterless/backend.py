@@ -64,8 +64,8 @@ class Sight:
         own = self._known or self.own_facts()
         self._known = None  # a second look asks again
         minions = {name: self.request.minions[name] for name in self.request.nodes}
-        answers = {minions[name]: {"return": facts} for name, facts in self.peers.facts(own).items()}
-        answers[minions[self.request.node_name]] = {"return": own}
+        answers = {name: {"return": facts} for name, facts in self.peers.facts(own).items()}
+        answers[self.request.node_name] = {"return": own}
         observed, findings = decode_cluster(minions, answers)
         self.request = self.request.with_effective_layout(observed)  # who has not joined is not asked again
         unreachable = [
@@ -178,7 +178,7 @@ class LocalBackend(base.BaseBackend):
         on_response: Callable[[str, dict], None] | None = None,
         grace: float | None = None,
     ) -> dict[str, dict]:
-        """Call a function here, have the other nodes' part of it read, and return ``{minion: return
+        """Call a function here, have the other nodes' part of it read, and return ``{node: return
         event}``."""
         own = self.request.node_name
         answers = {}
@@ -201,7 +201,7 @@ class LocalBackend(base.BaseBackend):
         if on_response:
             for name, answer in answers.items():
                 on_response(name, answer)
-        return {self.request.minions[name]: answer for name, answer in answers.items()}
+        return answers
 
     def _test_links(
         self, nodes: Collection[str], kwarg: dict, heard: Callable[[str, dict], None]
@@ -221,7 +221,7 @@ class LocalBackend(base.BaseBackend):
                 answers[self.request.node_name] = self._here("pve_probe.links", kwarg)
                 heard(self.request.node_name, answers[self.request.node_name])
             answers |= {name: answer.result() for name, answer in zip(others, asked)}
-        return {self.request.minions[name]: answer for name, answer in answers.items()}
+        return answers
 
     def _here(self, function: str, kwarg: dict) -> dict:
         if function == "corosync.stage":

@@ -39,7 +39,7 @@ def mark_unchecked(
         return returned
     others = [name for name in nodes if name not in returned]
     answers = backend.call_nodes(others, "corosync.ready_facts", {}, SURVEY_S) if others else {}
-    rows = returned | phases.values(request.minions, others, answers)[0]
+    rows = returned | phases.values(others, answers)[0]
     if not any(map(_has_ceph, rows.values())):
         return returned
     marked = dict(returned)

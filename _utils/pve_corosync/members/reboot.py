@@ -121,7 +121,7 @@ def gather_readiness(
     cluster = ping_networks(backend, observed.toward(request.layout, skip=request.skip))
     reachable = [name for name in nodes if name in cluster.answered]
     answers = backend.call_nodes(reachable, "corosync.ready_facts", {}, ASK_S) if reachable else {}
-    returned, errors = phases.values(request.minions, reachable, answers)
+    returned, errors = phases.values(reachable, answers)
     joined = [name for name, node in cluster.answered.items() if not node.fresh]
     returned = ceph_reboot.mark_unchecked(request, backend, joined, returned)
     facts_by_node: dict[str, RebootFacts] = {}
@@ -144,7 +144,7 @@ def _can_disarm(request: Request, backend: MasterBackend, cluster: Cluster) -> b
     nodes = list(cluster.members)
     if not list_armed_nodes(cluster, nodes):
         return False
-    facts = phases.values(request.minions, nodes, backend.call_nodes(nodes, "ha_manager.facts", {}, ASK_S))[0]
+    facts = phases.values(nodes, backend.call_nodes(nodes, "ha_manager.facts", {}, ASK_S))[0]
     return all(name in facts and facts[name]["disarm_supported"] for name in nodes)
 
 

@@ -8,7 +8,7 @@ adopt-stopped | {node}: Corosync does not run, so its links are unknown
 adopt-stopped/fresh | {node} is in no cluster: it has no corosync.conf
     -> pvecm create NAME on one node, pvecm add on the others; then repeat this command
 adopt-silent | {node} is a node of {cluster}, but did not answer: its minion id and its other networks are unknown
-    -> salt 'pve*' test.ping; then repeat the command
+    -> salt '*' test.ping; then repeat the command
 adopt-error | {minion}: {error}
     -> name the nodes' minions only, or salt {minion} saltutil.sync_all
 adopt-error/nameless | {minion}: it did not report the name of its node

@@ -4,7 +4,7 @@ TEXT = """
 port-filtered | link {link}: UDP {port} from {nodes[0]} ({addresses[0]}) does not reach {nodes[1]} ({addresses[1]})
     -> {rule}
 port-filtered/down | {network} is still down, or all its ports are blocked: nothing arrives in either direction between {pairs}
-    -> repair {network}; if ping works there, open the ports: salt 'pve*' state.apply corosync.firewall
+    -> repair {network}; if ping works there, open the ports: {command}
 port-busy | link {link} was not tested on {nodes[0]}: {program} uses UDP {port} on {address}
     -> end that program, or choose another link number
 port-suspect | link {link} ({network}) does not connect {nodes[0]} and {nodes[1]}: UDP {port} is filtered, or the network is down
@@ -14,7 +14,7 @@ port-suspect/open | link {link} ({network}) is down, but UDP {tested} arrives bo
 path-mtu-low | link {link}: only packets of up to {mtu} bytes arrive from {nodes[0]} at {nodes[1]}
     -> look for a tunnel or a wrong MTU on the way; Corosync itself adapts
 probe-silent | {nodes[0]} did not test link {link}
-    -> check its minion: salt <minion> test.ping
+    -> check its minion: salt {minion} test.ping
 probe-silent/error | {nodes[0]} did not test link {link}: {error}
     -> repeat the command
 probe-silent/apart | {nodes:and} did not test at the same time, so the path between them is untested
@@ -30,7 +30,7 @@ rehearse | try the files and ssh
 rehearsed | ports are open, files accepted, ssh connects
 rehearsed/several | the failovers to {layouts:and} work: ports are open, files accepted, ssh connects
 not-rehearsed | not rehearsed yet: {layouts}
-rule-to-add | on {node}, allow it: salt {node} state.apply corosync.firewall; or add 'IN ACCEPT -source {source} -p udp -dport {ports}' to [RULES] in /etc/pve/firewall/cluster.fw; or, with nftables, '{version} saddr {source} udp dport {port} accept'; the provider's firewall may block it, too
+rule-to-add | on {node}, allow it: salt {minion} state.apply corosync.firewall; or add 'IN ACCEPT -source {source} -p udp -dport {ports}' to [RULES] in /etc/pve/firewall/cluster.fw; or, with nftables, '{version} saddr {source} udp dport {port} accept'; the provider's firewall may block it, too
 probing | testing {links}
 probing/new | testing {count} new {count:link|links}: {links}
 probed | open both ways: {links}

@@ -32,16 +32,16 @@ PHASES = {
 RESTART_LIMIT_S = 40
 
 
-def values(minions: dict, nodes: list[str], answers: dict) -> tuple[dict, dict]:
+def values(nodes: list[str], answers: dict) -> tuple[dict, dict]:
     """Return what nodes returned, as plain data, and the errors of those that returned none: ``({node:
     value}, {node: text})``.
 
-    :param nodes: those that were asked. :param answers: ``{minion id: return event}``.
+    :param nodes: those that were asked. :param answers: ``{node: return event}``.
     """
     good = {}
     bad = {}
     for node in nodes:
-        answer = answers.get(minions[node])
+        answer = answers.get(node)
         if answer is None:
             bad[node] = format_message("answer/late")
             continue

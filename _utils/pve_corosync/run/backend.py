@@ -40,7 +40,7 @@ class RunBackend(Protocol):
         on_response: ResponseCallback | None = None,
         grace: float | None = None,
     ) -> dict[str, dict]:
-        """Call a function on nodes in parallel and return ``{minion id: return event}``.
+        """Call a function on nodes in parallel and return ``{node: return event}``.
 
         Times out ``wait`` seconds after the call, or ``grace`` seconds after the latest response if there was
         one. ``heard(node, event)`` is called as each response arrives.

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
+
 from pve_corosync import commands
 from pve_corosync.api import exit_codes
 from pve_corosync.findings import found
@@ -11,20 +13,20 @@ from pve_corosync.report import Report
 from pve_corosync.run.backend import MasterBackend
 
 
-def confirm(cluster: str, minions: dict[str, str], skip: list[str], backend: MasterBackend) -> Report:
+def confirm(cluster: str, members: Iterable[str], skip: list[str], backend: MasterBackend) -> Report:
     """Cancel the pending rollback on all nodes, and return the report.
 
-    :param cluster: its name. :param minions: ``{node: minion id}``. :param skip: nodes to skip.
+    :param cluster: its name. :param members: its nodes. :param skip: nodes to skip.
     """
-    nodes = [name for name in minions if name not in skip]
+    nodes = [name for name in members if name not in skip]
     answers = backend.call_nodes(nodes, "corosync.disarm_back", {}, backend.settings["gather_timeout"])
     # a bare string would count as an error; a node with no pending rollback returns None
     wrapped = {
-        minion: event | {"return": {"layout": event.get("return")}}
-        for minion, event in answers.items()
+        name: event | {"return": {"layout": event.get("return")}}
+        for name, event in answers.items()
         if event.get("success", True) and not event.get("retcode")
     }
-    values, failures = phases.values(minions, nodes, answers | wrapped)
+    values, failures = phases.values(nodes, answers | wrapped)
     details = {"again": commands.command("confirm", skip=skip)}
     findings = [
         found("phase-failed", "confirm", words=details, node=name, error=text)

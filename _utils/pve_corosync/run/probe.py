@@ -17,6 +17,7 @@ from itertools import combinations, permutations
 from typing import Any
 
 from pve_corosync import addresses as ip
+from pve_corosync import commands
 from pve_corosync.cluster.cluster import Cluster, in_order
 from pve_corosync.cluster.step_outcome import StepOutcome
 from pve_corosync.findings import Finding, errors, found, ordered
@@ -72,13 +73,14 @@ class Way:
         return about | {"arrives": self.arrives, "latency_us": self.latency_us, "mtu": self.mtu}
 
 
-def rule_to_add(node: str, source: str, port: int) -> str:
+def rule_to_add(node: str, minion: str, source: str, port: int) -> str:
     """Return how to let a peer's packets in on a node, for each kind of firewall."""
     version = "ip6" if ":" in source else "ip"
     first = link_options.DEFAULT_PORT
     last = first + link_options.MAX_LINK
     ports = f"{first}:{last}" if first <= port <= last else port
-    return format_message("rule-to-add", node=node, source=source, ports=ports, port=port, version=version)
+    words = {"node": node, "minion": minion, "source": source}
+    return format_message("rule-to-add", **words, ports=ports, port=port, version=version)
 
 
 # -- which links are tested ----------------------------------------------------------------------------------
@@ -181,7 +183,7 @@ def judge(links: dict[str, LinkTest], cluster: Cluster, results: dict, heard: di
     untested = []
     for key, link in links.items():
         own = by_link[key]
-        findings += [*_shut(link, own, ways, cluster), *_silent(link, results.get(key) or {})]
+        findings += [*_shut(link, own, ways, cluster), *_silent(link, results.get(key) or {}, cluster)]
         narrow = [way for way in own if way.arrives and way.mtu and way.mtu < LOW_MTU]
         findings += [_on(link, "path-mtu-low", "", [way.source, way.target], mtu=way.mtu) for way in narrow]
         if any(way.arrives is None and not _down(cluster, link, *way.pair) for way in own):
@@ -207,12 +209,13 @@ def _on(
     return found(code, case, severity=severity, link=link.link, port=link.port, nodes=nodes, words=words)
 
 
-def _silent(link: LinkTest, results: dict) -> Iterator[Finding]:
+def _silent(link: LinkTest, results: dict, cluster: Cluster) -> Iterator[Finding]:
     """Yield the findings on nodes that did not test a link."""
     for node, address in sorted(link.addresses.items()):
         result = results.get(node) or {"error": ""}
         if "error" in result:
-            yield _on(link, "probe-silent", "error" if result["error"] else "", [node], error=result["error"])
+            words = {"error": result["error"], "minion": cluster.get_minion(node)}
+            yield _on(link, "probe-silent", "error" if result["error"] else "", [node], **words)
         elif result.get("busy"):
             yield _on(link, "port-busy", "", [node], address=address, program=result["busy"])
 
@@ -230,12 +233,15 @@ def _shut(link: LinkTest, ways: list[Way], every: list[Way], cluster: Cluster) -
         severity = min(shut[way] for way in shut if way.pair in dead)  # an error counts
         nodes = [node for node in sorted(link.addresses) if any(node in pair for pair in dead)]
         pairs = ["-".join(pair) for pair in dead]
-        yield _on(link, "port-filtered", "down", nodes, severity, network=link.network, pairs=pairs)
+        command = commands.salt(map(cluster.get_minion, nodes), "state.apply corosync.firewall")
+        yield _on(
+            link, "port-filtered", "down", nodes, severity, network=link.network, pairs=pairs, command=command
+        )
     for way, severity in shut.items():
         if way.pair not in dead:
             nodes = [way.source, way.target]
             addresses = [link.addresses[node] for node in nodes]
-            rule = rule_to_add(way.target, addresses[0], link.port)
+            rule = rule_to_add(way.target, cluster.get_minion(way.target), addresses[0], link.port)
             yield _on(link, "port-filtered", "", nodes, severity, addresses=addresses, rule=rule)
 
 
@@ -413,6 +419,6 @@ def after(run: Run, numbers: set[int], observed: Cluster) -> list[Finding]:
             continue
         for one, two in permutations(sorted(link.addresses), 2):
             if one in nodes and nodes[one].seen(two, link.link) is False:
-                rule = rule_to_add(one, link.addresses[two], link.port)
+                rule = rule_to_add(one, layout.minion(one), link.addresses[two], link.port)
                 findings.append(_on(link, "port-suspect", "", [two, one], network=link.network, rule=rule))
     return findings

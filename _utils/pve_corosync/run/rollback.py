@@ -77,8 +77,8 @@ class Rollback:
         An unreachable node is not listed: it rolls back as it does after losing the master.
         """
         request = self.run.request
-        responded = [name for name in request.nodes if request.minions[name] in answers]
-        failures = phases.values(request.minions, responded, answers)[1]
+        responded = [name for name in request.nodes if name in answers]
+        failures = phases.values(responded, answers)[1]
         return [make_not_ready_finding(name, text) for name, text in failures.items()]
 
 

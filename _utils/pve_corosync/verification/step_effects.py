@@ -122,16 +122,16 @@ def _format_probe_remedy(step: Step, dead: list[int], layout: str) -> str:
     return format_message("lacks/port", ports=ports, probe=commands.command("probe", layout))
 
 
-def check_staging(answers: dict, minions: dict[str, str]) -> tuple[dict[str, dict], list[Finding]]:
+def check_staging(answers: dict, nodes: Iterable[str]) -> tuple[dict[str, dict], list[Finding]]:
     """Return what ``corosync.stage`` returned on each node, and the findings on nodes that refuse the files.
 
-    :param answers: ``{minion id: return event}``. :param minions: ``{node: minion id}``, of those asked.
+    :param answers: ``{node: return event}``. :param nodes: those that were asked.
     """
     rows: dict[str, dict] = {}
     findings = []
-    for name, minion in minions.items():
+    for name in nodes:
         code = "stage-failed"
-        answer = answers.get(minion)
+        answer = answers.get(name)
         if answer is None:
             findings.append(found(code, "silent", node=name))
             continue

@@ -136,36 +136,33 @@ class ClusterSnapshot:
         return links
 
 
-def parse_responses(minions: dict[str, str], answers: dict) -> tuple[dict, dict]:
+def parse_responses(answers: dict) -> tuple[dict, dict]:
     """Return ``{node: value}`` for the valid responses, and all responses in the form of corosync.facts.
 
-    :param minions: ``{node: minion id}``.
-    :param answers: ``{minion id: return event}`` of corosync.watch_facts.
+    :param answers: ``{node: return event}`` of corosync.watch_facts.
     """
     values = {}
     facts = {}
-    for name, minion in minions.items():
-        if (event := answers.get(minion)) is None:
-            continue
+    for name, event in sorted(answers.items()):
         value, error = _validate(event, response_schemas.WATCHED)
         if value:
             values[name] = value
-        facts[minion] = event | {"return": value["facts"] if value else error or event.get("return")}
+        facts[name] = event | {"return": value["facts"] if value else error or event.get("return")}
     return values, facts
 
 
-def refresh_status(minions: dict[str, str], values: dict, status_events: dict) -> dict | None:
+def refresh_status(values: dict, status_events: dict) -> dict | None:
     """Return the nodes' values with fresh daemon status; None if their other facts are outdated.
 
     A node's facts stay valid while its running configuration, local file and links are unchanged. A node that
     is now unreachable or busy is shown as such. A run that locks a node blocks other runs by itself.
 
     :param values: from :func:`parse_responses`.
-    :param status_events: the current ``{minion id: return event}`` of corosync_look.look.
+    :param status_events: the current ``{node: return event}`` of corosync_look.look.
     """
     fresh = {}
     for name, old in values.items():
-        if status := _validate(status_events.get(minions[name]), response_schemas.LOOK)[0]:
+        if status := _validate(status_events.get(name), response_schemas.LOOK)[0]:
             if status["state"] != "busy" and not _is_unchanged(old, status):
                 return None
             fresh[name] = old | {"look": status, "ago": 0}

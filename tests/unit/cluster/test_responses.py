@@ -72,9 +72,9 @@ def test_only_the_last_line_of_an_error_shows_that_a_node_lacks_the_code(error, 
 def test_observe_sorts_answers_errors_and_silence():
     minions = {"pve1": "m1", "pve2": "m2", "pve3": "m3", "pve4": "m4"}
     answers = {
-        "m1": answer(facts("pve1")),
-        "m2": answer("'corosync.facts' is not available.", 254, False),
-        "m4": answer(facts("other")),
+        "pve1": answer(facts("pve1")),
+        "pve2": answer("'corosync.facts' is not available.", 254, False),
+        "pve4": answer(facts("other")),
     }
     observed, findings = decode_cluster(minions, answers, accepted={"m1", "m2", "m4"})
     assert (sorted(observed.answered), observed.silent) == (["pve1", "pve4"], ["pve2", "pve3"])

@@ -12,11 +12,7 @@ from tests.support.rules_world import conf, facts, observed, pillar
 def judged(given, seen, silent=()):
     """The status as the master makes it: the minions answer, and the pillar says whose they are."""
     minions = {name: row.get("minion", name) for name, row in given["nodes"].items()}
-    told = {
-        minion: {"return": seen[name]}
-        for name, minion in minions.items()
-        if name in seen and name not in silent
-    }
+    told = {name: {"return": seen[name]} for name in minions if name in seen and name not in silent}
     world, findings = decode_cluster(minions, told)
     found = status.build_status("prod", parse_pillar(given), as_cluster(world), findings)
     return found, errors(found["findings"])

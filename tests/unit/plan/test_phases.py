@@ -9,7 +9,7 @@ from tests.support.clusters import as_cluster
 LAYOUT = {
     "name": "degraded",
     "cluster_name": "prod",
-    "nodes": {"pve2": {"nodeid": 2, "minion": "m2"}, "pve1": {"nodeid": 1, "minion": "m1"}},
+    "nodes": {"pve2": {"nodeid": 2, "minion": "pve2"}, "pve1": {"nodeid": 1, "minion": "pve1"}},
     "links": {
         0: {
             "network": "public",
@@ -20,7 +20,6 @@ LAYOUT = {
     "networks": {"public": {"pve1": "198.51.100.10", "pve2": "203.0.113.20"}},
     "primary": "public",
 }
-MINIONS = {"pve1": "m1", "pve2": "m2"}
 
 
 def members(**ips):
@@ -36,33 +35,33 @@ def observed(pve1, pve2):
 
 def test_answers_are_told_from_errors():
     answers = {
-        "m1": {"return": {"changed": True}, "success": True, "retcode": 0},
-        "m2": {"return": "ERROR: 10.0.0.1 is on no interface", "success": False, "retcode": 1},
+        "pve1": {"return": {"changed": True}, "success": True, "retcode": 0},
+        "pve2": {"return": "ERROR: 10.0.0.1 is on no interface", "success": False, "retcode": 1},
     }
-    good, bad = phases.values(MINIONS, ["pve1", "pve2"], answers)
+    good, bad = phases.values(["pve1", "pve2"], answers)
     assert (good, bad) == ({"pve1": {"changed": True}}, {"pve2": "10.0.0.1 is on no interface"})
-    assert phases.values(MINIONS, ["pve1"], {}) == ({}, {"pve1": format_message("answer/late")})
+    assert phases.values(["pve1"], {}) == ({}, {"pve1": format_message("answer/late")})
 
 
 def test_answers_and_errors_have_no_control_characters():
     answers = {
-        "m1": {"return": {"log": ["a\x1b[2Jb"]}, "success": True, "retcode": 0},
-        "m2": {"return": "Traceback\nERROR: a\x1b]0;title\x07b\x9b", "success": False, "retcode": 1},
+        "pve1": {"return": {"log": ["a\x1b[2Jb"]}, "success": True, "retcode": 0},
+        "pve2": {"return": "Traceback\nERROR: a\x1b]0;title\x07b\x9b", "success": False, "retcode": 1},
     }
-    good, bad = phases.values(MINIONS, ["pve1", "pve2"], answers)
+    good, bad = phases.values(["pve1", "pve2"], answers)
     assert (good, bad) == ({"pve1": {"log": ["ab"]}}, {"pve2": "ab"})
 
 
 def test_an_answer_that_is_no_plain_data_is_an_error_of_that_node_alone():
-    answers = {"m1": {"return": {"log": b"x"}}, "m2": {"return": {"changed": True}}}
-    good, bad = phases.values(MINIONS, ["pve1", "pve2"], answers)
+    answers = {"pve1": {"return": {"log": b"x"}}, "pve2": {"return": {"changed": True}}}
+    good, bad = phases.values(["pve1", "pve2"], answers)
     assert good == {"pve2": {"changed": True}}
     assert bad == {"pve1": "its answer cannot be used: log: 'bytes'; allowed: plain data"}
 
 
 def test_a_list_is_an_answer_too():
-    answers = {"m1": {"return": [], "success": True, "retcode": 0}}
-    assert phases.values(MINIONS, ["pve1"], answers) == ({"pve1": []}, {})
+    answers = {"pve1": {"return": [], "success": True, "retcode": 0}}
+    assert phases.values(["pve1"], answers) == ({"pve1": []}, {})
 
 
 def test_movers_are_the_nodes_whose_own_pmxcfs_has_another_address():

@@ -130,9 +130,9 @@ def test_busy_silent_and_small():
     assert codes(told(busy="corosync"), told()) == ["port-busy"]
     assert codes(None, told()) == ["probe-silent"]
     assert codes(told(mtu=576), told()) == ["path-mtu-low"]
-    assert "ip6 saddr" in port_probe.rule_to_add("pve1", "2001:db8::1", 5406)
+    assert "ip6 saddr" in port_probe.rule_to_add("pve1", "m1", "2001:db8::1", 5406)
 
 
 def test_the_rule_to_add_names_the_range_or_the_ports_own():
-    assert "-dport 5405:5412'" in port_probe.rule_to_add("pve2", "198.51.100.10", 5407)
-    assert "-dport 6000'" in port_probe.rule_to_add("pve2", "198.51.100.10", 6000)
+    assert "-dport 5405:5412'" in port_probe.rule_to_add("pve2", "m2", "198.51.100.10", 5407)
+    assert "-dport 6000'" in port_probe.rule_to_add("pve2", "m2", "198.51.100.10", 6000)

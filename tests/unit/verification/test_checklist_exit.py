@@ -189,8 +189,7 @@ def rows(told):
     """The items, from the answers of two nodes."""
     observed = Cluster({node: Node(node, {}) for node in ADDRESSES})
     events = {node: {"return": value} for node, value in told.items()}
-    minions = {node: node for node in ADDRESSES}
-    returned = phases.values(minions, list(ADDRESSES), copy.deepcopy(events))
+    returned = phases.values(list(ADDRESSES), copy.deepcopy(events))
     observed = checklist.attach(observed, *returned)
     seen = checklist.checklist(as_cluster(observed, LAYOUT), EXIT_ITEMS)
     return observed, {

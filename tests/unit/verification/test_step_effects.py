@@ -134,12 +134,12 @@ def test_rounds():
 def test_who_refuses_the_files():
     checks = {"ok": False, "checks": [{"ok": False, "text": "bad token"}, {"ok": False, "text": "bad token"}]}
     answers = {
-        "m1": answer({"ok": True, "checks": []}),
-        "m2": answer(checks),
-        "m3": answer("error: held", 1, False),
+        "pve1": answer({"ok": True, "checks": []}),
+        "pve2": answer(checks),
+        "pve3": answer("error: held", 1, False),
     }
-    _, items = step_effects.check_staging(answers, {"a": "m1", "b": "m2", "c": "m3", "d": "m4"})
-    assert [item["data"]["node"] for item in items] == ["b", "c", "d"]
+    _, items = step_effects.check_staging(answers, ["pve1", "pve2", "pve3", "pve4"])
+    assert [item["data"]["node"] for item in items] == ["pve2", "pve3", "pve4"]
     assert [item["data"].get("error") for item in items] == ["bad token", "error: held", None]
 
 
@@ -167,8 +167,8 @@ def test_no_answer_of_stage_is_a_traceback_and_none_costs_another_node(path):
                 inner[path[-1]] = value
             else:
                 told = value
-            answers = {"m1": answer({"ok": True, "checks": [], "back": ""}), "m2": answer(told)}
-            rows, items = step_effects.check_staging(answers, {"pve1": "m1", "pve2": "m2"})
+            answers = {"pve1": answer({"ok": True, "checks": [], "back": ""}), "pve2": answer(told)}
+            rows, items = step_effects.check_staging(answers, ["pve1", "pve2"])
             assert {item["data"]["node"] for item in items} <= {"pve2"}, (path, value)
             if not items:
                 assert isinstance(rows["pve2"].get("back") or "", str)
@@ -178,13 +178,13 @@ def test_no_answer_of_stage_is_a_traceback_and_none_costs_another_node(path):
     "bad", [{"back": [1]}, {"back": {"x": 1}}, {"checks": 5}, {"checks": [5]}, {"ok": "yes"}]
 )
 def test_an_answer_of_stage_that_has_not_its_shape_is_a_refusal(bad):
-    _, (item,) = step_effects.check_staging({"m1": answer({"ok": True, "checks": []} | bad)}, {"pve1": "m1"})
+    _, (item,) = step_effects.check_staging({"pve1": answer({"ok": True, "checks": []} | bad)}, ["pve1"])
     assert item["code"] == "stage-failed" and f"its answer cannot be used: {next(iter(bad))}" in item["text"]
 
 
 def test_what_stage_says_has_no_control_characters():
     told = {"ok": False, "checks": [{"ok": False, "text": "a\x1b[2Jb"}], "back": "a\x1b[2Jb"}
-    rows, (item,) = step_effects.check_staging({"m1": answer(told)}, {"pve1": "m1"})
+    rows, (item,) = step_effects.check_staging({"pve1": answer(told)}, ["pve1"])
     assert rows["pve1"]["back"] == "ab"
     assert item["text"].startswith("pve1: ab;") and item["data"]["error"] == "ab"
 

@@ -13,7 +13,7 @@ from tests.support.node_answers import VALUES, changed, places, world
 from tests.support.watch_world import POLICY, layouts
 
 NODES = ("pve1", "pve2")
-MINIONS = {name: name for name in NODES}
+MINIONS = {name: f"{name}.site.example" for name in NODES}
 LAYOUTS = layouts(NODES)
 
 
@@ -41,14 +41,14 @@ GOOD = told()
 def look(rows):
     """Do what the watch does with answers; return what it decides on."""
     events = {name: {"return": row} for name, row in rows.items()}
-    known, facts = snapshot.parse_responses(MINIONS, events)
+    known, facts = snapshot.parse_responses(events)
     cluster = decode_cluster(MINIONS, facts)[0]
     seen = snapshot.build_snapshot(LAYOUTS, ["nominal"], list(NODES), cluster).with_status(known)
     decisions.decide(seen, WatchPolicy(**POLICY), LAYOUTS, "nominal", State(), 1_800_000_000.0)
     good = {name: {"return": row["look"]} for name, row in GOOD.items()}
-    snapshot.refresh_status(MINIONS, known, good)
+    snapshot.refresh_status(known, good)
     bad = {name: {"return": row.get("look") if isinstance(row, dict) else row} for name, row in rows.items()}
-    made = snapshot.refresh_status(MINIONS, GOOD, bad)
+    made = snapshot.refresh_status(GOOD, bad)
     if made is not None:
         seen.with_status(made)
     return seen
@@ -75,7 +75,7 @@ def test_a_node_with_bad_facts_gave_no_answer_and_says_why(bad):
     seen = look(rows)
     assert seen.nodes == good.nodes | {"pve2": None} and seen.layout == good.layout
     events = {name: {"return": row} for name, row in rows.items()}
-    observed, found = decode_cluster(MINIONS, snapshot.parse_responses(MINIONS, events)[1])
+    observed, found = decode_cluster(MINIONS, snapshot.parse_responses(events)[1])
     assert observed.silent == ["pve2"] and next(iter(bad)) in found[0]["text"], found
 
 
@@ -84,7 +84,7 @@ def test_a_bad_look_is_told_as_such():
     rows["pve2"]["look"]["links"] = {"pve1": {"9": True}}
     assert look(rows).nodes["pve2"] is None
     events = {name: {"return": row} for name, row in rows.items()}
-    _, found = decode_cluster(MINIONS, snapshot.parse_responses(MINIONS, events)[1])
+    _, found = decode_cluster(MINIONS, snapshot.parse_responses(events)[1])
     (item,) = found
     assert item["text"] == (
         "pve2: its answer cannot be used: look.links.pve1: 9; allowed: a whole number, 0 to 7"
