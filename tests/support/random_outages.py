@@ -19,7 +19,7 @@ from pve_corosync.masterless import node_request
 from pve_corosync.pillar.config import load_config, parse_pillar
 from pve_corosync.plan.request import build_request
 
-from tests.support import simulation
+from tests.support import simulated_daemon, simulation
 from tests.support.clusters import as_cluster
 from tests.support.simulated_cluster import SimulatedCluster, member, pillar, run
 
@@ -165,7 +165,7 @@ class Outage(Site):
         """One daemon was started with another cluster's name."""
         daemon = self.sim.daemons[self.rng.choice(self.nodes)]
         daemon.text = _name(daemon.text)
-        daemon.cluster_name = simulation.name_of(daemon.text)
+        daemon.cluster_name = simulated_daemon.name_of(daemon.text)
         self.faults.append(f"{daemon.name}: runs with another cluster's name")
 
     def __str__(self):
@@ -297,7 +297,7 @@ def boot(sim, name):
     daemon = sim.daemons[name]
     daemon.off, daemon.runs, daemon.unit = False, False, "failed"
     if daemon.key is not None:
-        with contextlib.suppress(simulation.Unreadable):
+        with contextlib.suppress(simulated_daemon.Unreadable):
             daemon.start(daemon.local)
 
 

@@ -4,7 +4,7 @@ import itertools
 
 from pve_corosync.conf.links import has_options
 
-from tests.support import simulation
+from tests.support import simulated_daemon
 from tests.support.clusters import plan_to
 
 NODES = {2: ("pve1", "pve2"), 3: ("pve1", "pve2", "pve3")}
@@ -44,7 +44,7 @@ def carry(sim, plan, layout, again=0):
     assert (again.path, again.steps, again.complete) == ("none", [], True), again
     for name, daemon in sim.daemons.items():
         assert daemon.local == daemon.cluster, name
-        version, links, options = simulation.read(daemon.local)
+        version, links, options = simulated_daemon.read(daemon.local)
         assert (version, links, options) == (daemon.version, daemon.links, daemon.options), name
         assert links == {n: link.addresses for n, link in layout.links.items()}
         assert all(has_options(options[n], link) for n, link in layout.links.items())

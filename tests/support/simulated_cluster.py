@@ -22,9 +22,7 @@ import contextlib
 import itertools
 import json
 
-from pve_corosync import conf
 from pve_corosync.api.settings import parse_settings
-from pve_corosync.cluster import certificates
 from pve_corosync.cluster.step_outcome import make_outcome
 from pve_corosync.highstate.enforced_layout_run import HighstateRun
 from pve_corosync.masterless import node_request, node_run
@@ -35,15 +33,14 @@ from pve_corosync.plan.request import build_request
 from pve_corosync.run.apply import apply
 from pve_corosync.tools import datacenter
 
-from tests.support import simulation
-from tests.support.checklist_facts import exit_facts
+from tests.support import simulated_daemon, simulation
 from tests.support.clusters import as_cluster
+from tests.support.simulated_followup import NOT_MOUNTED, FollowupFunctions
+from tests.support.simulated_members import NO_HA, MemberFunctions
 
 NODES = ("pve1", "pve2")
 SETTINGS = parse_settings(None)
-NO_HA = {"armed": False, "configured": False, "lrm": "active", "crm": "active", "disarm_supported": True}
 ARMED = NO_HA | {"armed": True, "configured": True}
-NOT_MOUNTED = "/etc/pve is not mounted"
 #: functions that end with an error on a node without /etc/pve.
 OF_ETC_PVE = {
     *("pve_node.migration_network", "pve_node.data_network"),
@@ -94,7 +91,7 @@ class TwoSides(BaseException):
     """Two sides of a cluster have quorum; no run may take that for an error of its own."""
 
 
-class SimulatedCluster:
+class SimulatedCluster(FollowupFunctions, MemberFunctions):
     """The ports of a run on the master, or on a node if the request is one of ``masterless.node_request``.
 
     Each function of a node is a method here, ``corosync.stage`` is ``corosync_stage``.
@@ -296,7 +293,7 @@ class SimulatedCluster:
             return "Could not open /etc/corosync/authkey"
         try:
             daemon.start(daemon.local)
-        except simulation.Unreadable as exc:
+        except simulated_daemon.Unreadable as exc:
             return f"corosync refuses {exc}"
         return ""
 
@@ -437,164 +434,3 @@ class SimulatedCluster:
                 peers[peer] = row
             found[key] = {"busy": "", "peers": peers, "seconds": 0.3 if arrives == ways else 4.0}
         return {"links": found}
-
-    # ---- functions of nodes: HA
-
-    def cmd_has_exec(self, name, cmd):
-        return "is not installed" not in str(self.ha.get(name))
-
-    def ha_manager_facts(self, name):
-        return self.ha.get(name, dict(NO_HA))
-
-    def ha_manager_at_reboot(self, name):
-        services = {"vm:100": "started"} if name in self.stay else {}
-        own = {"policy": "conditional", "maintenance": name in self.kept_free, "services": services}
-        return own | {"unsettled": self.unsettled.get(name, {}), "stuck": [], "disarmed": ""}
-
-    def ha_manager_maintenance(self, name, node, enable, timeout):
-        assert name != node and timeout == 0
-        change = self.kept_free.add if enable else self.kept_free.discard
-        change(node)
-        return {"changed": True, "maintenance": enable, "services": {}}
-
-    # ---- functions of nodes: a reboot
-
-    def corosync_ready_facts(self, name, brief=False):
-        daemon = self.sim.daemons[name]
-        if brief:
-            refused = self.returns.get(("systemctl reboot", name), "")
-            return {"boot": daemon.boot, "since": daemon.booted, "refused": refused}
-        quiet = {
-            "guests": {},
-            "jobs": {},
-            "ha": self.ha_manager_at_reboot(name),
-            "packages": [],
-            "problems": {},
-        }
-        return quiet | {"boot": daemon.boot, "tasks": self.tasks.get(name, [])}
-
-    def corosync_reboot_node(self, name, boot):
-        daemon = self.sim.daemons[name]
-        assert boot == daemon.boot, "it has been rebooted meanwhile"
-        if ("systemctl reboot", name) in self.returns:  # why systemd refuses it
-            return {"reboots": True}
-        self.sim.harm(name, "it is off")
-        daemon.boot, self.away[name] = boot + "+", self.clock + self.boots_for
-        return {"reboots": True}
-
-    # ---- functions of nodes: a member leaves
-
-    def pvecm_guests(self, name):
-        return self.guests
-
-    def pvesr_list(self, name):
-        return self.jobs.get(name, {})
-
-    def pvesr_find_ssh_ports(self, name, target, address):
-        return {"port": 22, "current": 22}
-
-    def network_connect(self, name, host, port, timeout):
-        return {"result": (host, port) in self.open, "comment": ""}
-
-    def pvecm_old_keys(self, name, names, keys, host_keys):
-        row = {"type": "ssh-rsa", "fingerprint": "SHA256:old", "name": f"root@{names[0]}"}
-        return {"authorized_keys": [row], "known_hosts": []}
-
-    def pvecm_delnode(self, member, /, name):
-        if not any(member in group and self.sim.quorate(group) for group in self.sim.partitions()):
-            return "cluster not ready - no quorum?"
-        document = conf.parse(self.sim.daemons[member].cluster)
-        if name not in document.nodes():
-            return {"changed": False, "version": document.version, "text": ""}
-        document.remove_node(name)
-        document.set_version(document.version + 1)
-        prompt = {*self.sim.daemons} - {*self.lags}
-        self.sim.take(Step("cluster", document.version, document.text, ""), files=prompt, reloads=prompt)
-        return {"changed": True, "version": document.version, "text": f"Killing node {name}"}
-
-    # ---- functions of nodes: what follows the links
-
-    def published(self):
-        """``{node: address}`` that /etc/pve/.members has."""
-        return {name: daemon.published for name, daemon in self.sim.daemons.items()}
-
-    def pve_node_names(self, name, addresses, test=False):
-        daemon, network = self.sim.daemons[name], self.sim.nets.get(addresses[name])
-        if (network, name) in self.sim.gone or network is None:
-            return f"{addresses[name]} is on no interface of this node"
-        changed = daemon.hosts != addresses
-        daemon.hosts = daemon.hosts if test else dict(addresses)
-        return {"changed": changed, "diff": "-old\n+new" if changed else ""}
-
-    def pve_node_data_network(self, name, layout, home, left, test=False):
-        old, replaced = self.datacenter_cfg, self.replaced
-        new, still = datacenter.follow(old, replaced, layout, home, left)
-        if not test:
-            self.datacenter_cfg, self.replaced = new, json.loads(json.dumps(still))
-        return datacenter.changed(old, new)
-
-    def pve_node_migration_network(self, name):
-        return self.datacenter.get(name, {"set": {}, "networks": {}, "problems": []})
-
-    def pve_node_restart_pve_cluster(self, name, address, timeout=60):
-        assert self.sim.daemons[name].hosts[name] == address, "it publishes what the name leads to"
-        self.sim.daemons[name].published = address
-        self.due.add(name)
-        return {"changed": True}
-
-    def corosync_primary_gate(self, name, addresses, timeout):
-        published = {peer: None if name in self.stale else ip for peer, ip in self.published().items()}
-        missing = [f".members has another address of {p}" for p in addresses if published[p] != addresses[p]]
-        return {"ok": not missing, "seen": published, "missing": missing, "seconds": 0.1}
-
-    def corosync_refresh_services(self, name, always):
-        due = name in self.due or always
-        self.due.discard(name)
-        return {"due": "yes" if due else "", "done": {"tasks": {"gone": []}, "services": {}} if due else None}
-
-    def pve_certs_update(self, name, force=None):
-        address = self.sim.daemons[name].published
-        changed = bool(force) or self.certified.get(name, address) != address
-        self.certified[name] = address
-        return {"changed": changed}
-
-    def pve_certs_facts(self, name, address=None):
-        keys = {peer: [f"key of {peer}"] for peer in self.sim.daemons}
-        known = {p: {"present": True, "ok": True, "why": "", "fingerprints": key} for p, key in keys.items()}
-        published = self.sim.daemons[name].published
-        sans = [name, self.certified.get(name, published)]
-        faults = [] if published in sans else [f"the address {published} is not among {', '.join(sans)}"]
-        found = {
-            "address": address or published,
-            "certificate": {"sans": sans, "covers_name": True, "days_left": 700},
-            "foreign": name in self.foreign,
-            "faults": faults,
-            "problems": [f"certificate: {text}" for text in faults],
-            "host_key_problems": [],
-        }
-        found = certificates.accept_kept(found, keep=False)
-        return found | {"host_key": {"fingerprint": f"key of {name}"}, "known_hosts": known}
-
-    def pvesr_run_all(self, name, targets, timeout, budget):
-        return {"ok": True, "jobs": {}, "failed": {}, "skipped": {}} | self.ran.get(name, {})
-
-    def pvesr_run(self, name, job, timeout):
-        self.jobs[name][job] |= {"fail_count": 0, "state": "OK"}
-        return {"ok": True}
-
-    def corosync_exit_facts(self, name, primary):
-        daemon, ssh = self.sim.daemons[name], {}
-        for peer, address in self.published().items():
-            network = self.sim.nets[address]
-            way = {"from": simulation.address(network, daemon.nodeid), "to": address}
-            alive = self.sim.alive(network, name, peer) and not self.sim.daemons[peer].off
-            row = {"ok": True, "connection": way, "error": ""}
-            ssh[peer] = row if alive else {"ok": False, "connection": None, "error": "timed out"}
-        del ssh[name]
-        facts = exit_facts("pve1") | {"node": name, "ssh": ssh, "certificates": self.pve_certs_facts(name)}
-        facts |= {"resolved": {peer: [address] for peer, address in daemon.hosts.items()}}
-        facts |= {"jobs": self.jobs.get(name, {})}
-        if daemon.mounted:
-            return facts
-        lacks = ("certificates", "jobs", "migration", "ssh")
-        return facts | dict.fromkeys(lacks) | {"problems": dict.fromkeys(lacks, NOT_MOUNTED)}

@@ -4,7 +4,7 @@ import pytest
 from pve_corosync.cluster import effective_layout
 from pve_corosync.cluster.active_layout import find_active_layouts
 
-from tests.support import simulation
+from tests.support import simulated_daemon, simulation
 from tests.support.clusters import as_cluster, layouts_of, plan_to
 from tests.support.simulated_cluster import pillar
 from tests.support.simulation import Sim
@@ -36,7 +36,7 @@ def test_a_node_that_has_not_joined_is_in_no_plan(facts):
     sim.planned = {"pve4": facts}
     assert list(fitted(sim, [*THREE, "pve4"]).nodes) == THREE
     plan = plan_to(layouts([*THREE, "pve4"])["degraded"], sim)
-    assert plan.complete and list(simulation.votes_of(plan.steps[-1].conf)[0]) == THREE
+    assert plan.complete and list(simulated_daemon.votes_of(plan.steps[-1].conf)[0]) == THREE
 
 
 def test_nobody_is_taken_out_of_the_nodelist():
@@ -55,7 +55,7 @@ def test_a_node_that_only_the_nodelist_has_keeps_its_vote_and_gets_an_address():
     assert made.links[1].addresses["pve3"] == simulation.address("vrack", 3)
     assert as_cluster(sim.observed(), made).skip == ("pve3",), "no minion of it is known"
     plan = plan_to(layouts(THREE[:2])["degraded"], sim)
-    assert plan.steps and simulation.votes_of(plan.steps[-1].conf) == (dict.fromkeys(THREE, 1), 2)
+    assert plan.steps and simulated_daemon.votes_of(plan.steps[-1].conf) == (dict.fromkeys(THREE, 1), 2)
 
 
 def test_with_quorum_the_pillar_is_corrected_first():

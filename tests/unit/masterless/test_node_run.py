@@ -14,7 +14,8 @@ from tests.support.clusters import as_cluster
 from tests.support.masterless_request import NODES, request
 from tests.support.random_outages import boot
 from tests.support.simulated_cluster import SimulatedCluster, pillar, run
-from tests.support.simulation import Sim, address, conf, read
+from tests.support.simulated_daemon import read
+from tests.support.simulation import Sim, address, conf
 
 
 @pytest.fixture

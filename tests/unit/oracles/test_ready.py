@@ -17,7 +17,7 @@ from pve_corosync.members import ready
 from pve_corosync.pillar.config import load_config
 from pve_corosync.pillar.layout import choose_reference_layout
 
-from tests.support import simulation
+from tests.support import simulated_daemon, simulation
 from tests.support.clusters import as_cluster
 from tests.support.simulated_cluster import pillar
 from tests.support.simulation import Sim
@@ -138,8 +138,8 @@ class Site:
 def refused(text):
     """What ``corosync -t`` has against a file."""
     try:
-        simulation.read(text)
-    except simulation.Unreadable as exc:
+        simulated_daemon.read(text)
+    except simulated_daemon.Unreadable as exc:
         return str(exc)
     return ""
 

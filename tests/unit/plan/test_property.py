@@ -15,7 +15,7 @@ import pytest
 from pve_corosync.conf.links import has_options
 from pve_corosync.plan import planner
 
-from tests.support import simulation
+from tests.support import simulated_daemon, simulation
 from tests.support.clusters import as_cluster, with_link
 
 FIRST = int(os.environ.get("PLAN_FIRST", 0))
@@ -157,7 +157,7 @@ class RandomCase:
         for group in sim.partitions():
             if sim.quorate(group):
                 mounted = [sim.daemons[n] for n in group if sim.daemons[n].mounted]
-                texts = sorted((d.cluster for d in mounted), key=lambda text: simulation.read(text)[0])
+                texts = sorted((d.cluster for d in mounted), key=lambda text: simulated_daemon.read(text)[0])
                 for daemon in mounted:
                     daemon.cluster = texts[-1]
 
@@ -260,7 +260,7 @@ class RandomCase:
         for name in part:
             daemon = sim.daemons[name]
             links = {n: link.addresses for n, link in self.layout.links.items()}
-            version, held, options = simulation.read(daemon.local)
+            version, held, options = simulated_daemon.read(daemon.local)
             if self.waited_for(daemon, links) and held == daemon.links:
                 continue
             if daemon.runs and daemon.links != links:
@@ -288,11 +288,11 @@ class RandomCase:
         """Each step is a whole configuration, and the versions rise above every copy."""
         answering = [d for n, d in sim.daemons.items() if n not in sim.silent]
         versions = [d.version for d in answering if d.runs]
-        versions += [simulation.read(d.local)[0] for d in answering]
-        versions += [simulation.read(d.cluster)[0] for d in answering if d.mounted]
+        versions += [simulated_daemon.read(d.local)[0] for d in answering]
+        versions += [simulated_daemon.read(d.cluster)[0] for d in answering if d.mounted]
         highest, last = max(versions), None
         for step in plan.steps:
-            version, links, options = simulation.read(step.conf)
+            version, links, options = simulated_daemon.read(step.conf)
             if step.act == "publish":
                 if version != step.version or (last is not None and step.conf != last):
                     self.fail("publish has other bytes than the local files", plan)
@@ -304,7 +304,9 @@ class RandomCase:
                 self.fail(f"links {sorted(links)}, interface blocks {sorted(options)}", plan)
             if any(set(addresses) != set(self.nodes) for addresses in links.values()):
                 self.fail("a link without an address for every node", plan)
-            sockets = [(a, simulation.port(n, options)) for n, row in links.items() for a in row.values()]
+            sockets = [
+                (a, simulated_daemon.port(n, options)) for n, row in links.items() for a in row.values()
+            ]
             if len(set(sockets)) < len(sockets):
                 self.fail("two links on one port of one address", plan)
 
@@ -319,7 +321,11 @@ class RandomCase:
             state = "" if daemon.runs else " STOPPED"
             state += "" if daemon.mounted else " no /etc/pve"
             nets = {n: sim.nets[row[name]] for n, row in daemon.links.items()}
-            versions = (daemon.version, simulation.read(daemon.local)[0], simulation.read(daemon.cluster)[0])
+            versions = (
+                daemon.version,
+                simulated_daemon.read(daemon.local)[0],
+                simulated_daemon.read(daemon.cluster)[0],
+            )
             told.append(f"{name}: runs/local/cluster {versions} {nets} {set_options(daemon.options)}{state}")
         raise Broken("\n".join(told + ([str(plan)] if plan else [])))
 

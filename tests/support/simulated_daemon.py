@@ -1,0 +1,156 @@
+"""One node of ``simulation.py``: its files, and what its Corosync runs. It has a parser of its own."""
+
+import hashlib
+import math
+import re
+
+
+class Unreadable(ValueError):
+    """Corosync refuses the file."""
+
+
+#: the number of a link with a comment behind it, which corosync takes for a part of the value.
+COMMENT = re.compile(r"^\s*linknumber: \d+ .*$", re.M)
+
+
+def read(text):
+    """``(version, {link: {node: address}}, {link: options})`` of a corosync.conf in PVE's form."""
+    if COMMENT.search(text):
+        raise Unreadable(COMMENT.search(text)[0].strip())
+    if text.count("{") != text.count("}"):
+        raise Unreadable("Missing closing brace")
+    version, links, options = version_of(text), {}, {}
+    for block in re.findall(r"^\s*node \{\n(.*?)\}", text, re.M | re.S):
+        name = re.search(r"name: (\S+)", block).group(1)
+        for number, addr in re.findall(r"ring(\d)_addr: (\S+)", block):
+            links.setdefault(int(number), {})[name] = addr
+    for block in re.findall(r"^\s*interface \{\n(.*?)\}", text, re.M | re.S):
+        keys = dict(re.findall(r"(\S+): (\S+)", block))
+        options[int(keys.pop("linknumber"))] = keys
+    return version, links, options
+
+
+def votes_of(text):
+    """``({node: votes}, votes that make a quorum)`` of a file."""
+    votes = {}
+    for block in re.findall(r"^\s*node \{\n(.*?)\}", text, re.M | re.S):
+        keys = dict(re.findall(r"(\S+): (\S+)", block))
+        votes[keys["name"]] = int(keys.get("quorum_votes", 1))
+    said = re.search(r"^\s*expected_votes: (\d+)$", text, re.M)
+    expected = int(said.group(1)) if said else sum(votes.values())
+    return votes, 1 if re.search(r"^\s*two_node: 1$", text, re.M) else expected // 2 + 1
+
+
+#: what a daemon takes at its start only: a reload passes over it (exec/cfg.c remove_ro_entries; measured).
+AT_START = re.compile(r"^  (?:cluster_name|transport): .*\n", re.M)
+
+
+def version_of(text):
+    """The version of a file, also of one that corosync refuses."""
+    return int(re.search(r"^\s*config_version: (\d+)$", text, re.M).group(1))
+
+
+def name_of(text):
+    """The cluster's name in a file."""
+    return re.search(r"^\s*cluster_name: (\S+)$", text, re.M).group(1)
+
+
+def port(number, options):
+    """UDP port of a link."""
+    return int(options.get(number, {}).get("mcastport", 5405 + number))
+
+
+def read_ping_timers(options, count):
+    """Milliseconds between the pings of a link, in knet's ticks, and until it is down; for so many nodes."""
+    timeout = (3000 + 650 * max(0, count - 2)) // int(options.get("knet_pong_count", 2))
+    ticks = math.ceil(int(options.get("knet_ping_interval", timeout // 2)) / 200)
+    return 200 * ticks, int(options.get("knet_ping_timeout", timeout))
+
+
+def file_facts(text):
+    """Facts of a file; None of one that is not there."""
+    if text is None:
+        return None
+    try:
+        version = read(text)[0]
+    except Unreadable:
+        version = None
+    return {
+        "version": version,
+        "sha256": hashlib.sha256(text.encode("latin-1")).hexdigest(),
+        "text": text,
+    }
+
+
+class Daemon:
+    """One node: its local file, its copy of the cluster file, and what its corosync runs."""
+
+    def __init__(self, name, nodeid, text):
+        self.name, self.nodeid = name, nodeid
+        self.cluster = text
+        self.mounted = True  # /etc/pve
+        self.hung = self.full = False  # its /etc/pve, its disk
+        self.off = False  # without power; a minion can be silent without that
+        self.boot, self.booted = "a", 0.0  # which boot, and since when
+        self.ha = {}  # what else it reports of that
+        self.next_boot = {}  # what is wrong with the files and units of the next one
+        self.routes = []  # of packets to the other nodes, where these are told
+        self.hosts = self.published = None  # the nodes' names in /etc/hosts, the own one's in .members
+        self.unit = "inactive"  # what systemd says while corosync does not run; "active" of one that hangs
+        self.key = "0" * 64  # the digest of the cluster's key on its disk
+        self.start(text)
+        self.met = True  # others, since its start
+
+    def wipe(self):
+        """As an installer of Proxmox VE leaves it: in no cluster."""
+        self.runs, self.key, self.local, self.cluster, self.hosts = False, None, None, None, {}
+
+    def start(self, text):
+        """Start corosync with a file."""
+        self.local, self.text, self.crypt = text, text, self.key
+        self.version, self.links, self.options = read(text)
+        self.votes, self.needs = votes_of(text)
+        self.ports = {n: port(n, self.options) for n in self.links}
+        self.cluster_name = name_of(text)
+        self.runs, self.refused = True, False
+        self.met = False
+
+    def transport(self, number):
+        """Transport of one link."""
+        return self.options.get(number, {}).get("knet_transport", "udp")
+
+    def ping_timers(self):
+        """``{link: (interval, timeout)}`` that it runs."""
+        return {n: read_ping_timers(self.options.get(n, {}), len(self.votes)) for n in self.links}
+
+    def runs_its_file(self):
+        """Whether its file has the version, the name and the transport that it runs."""
+        if not self.local or file_facts(self.local)["version"] != self.version:
+            return False
+        return AT_START.findall(self.local) == AT_START.findall(self.text)
+
+    def reload(self):
+        """Take the local file, or refuse it as a whole."""
+        try:
+            version, links, options = read(self.local)
+        except Unreadable:
+            self.refused = True
+            return
+        if self.key is None:
+            self.refused = True
+            return
+        for number in links.keys() & self.links.keys():
+            stay = links[number].items() | self.links[number].items()  # nodes may come and go
+            moved = len(stay) > len(links[number].keys() | self.links[number].keys())
+            if moved or options.get(number, {}).get("knet_transport", "udp") != self.transport(number):
+                self.refused = True
+                return
+        self.ports = {n: self.ports[n] if n in self.links else port(n, options) for n in links}
+        self.version, self.links, self.options, self.refused = version, links, options, False
+        self.votes, self.needs = votes_of(self.local)
+        self.crypt = self.key
+        if AT_START.findall(self.text) == AT_START.findall(self.local):
+            self.text = self.local
+        else:
+            kept = "totem {\n" + "".join(AT_START.findall(self.text))
+            self.text = AT_START.sub("", self.local).replace("totem {\n", kept)

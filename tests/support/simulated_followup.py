@@ -1,0 +1,100 @@
+"""The functions of simulated nodes that follow the links: names, certificates, services and replication."""
+
+import json
+
+from pve_corosync.cluster import certificates
+from pve_corosync.tools import datacenter
+
+from tests.support import simulation
+from tests.support.checklist_facts import exit_facts
+
+NOT_MOUNTED = "/etc/pve is not mounted"
+
+
+class FollowupFunctions:
+    """A part of ``SimulatedCluster``, which has the attributes."""
+
+    def published(self):
+        """``{node: address}`` that /etc/pve/.members has."""
+        return {name: daemon.published for name, daemon in self.sim.daemons.items()}
+
+    def pve_node_names(self, name, addresses, test=False):
+        daemon, network = self.sim.daemons[name], self.sim.nets.get(addresses[name])
+        if (network, name) in self.sim.gone or network is None:
+            return f"{addresses[name]} is on no interface of this node"
+        changed = daemon.hosts != addresses
+        daemon.hosts = daemon.hosts if test else dict(addresses)
+        return {"changed": changed, "diff": "-old\n+new" if changed else ""}
+
+    def pve_node_data_network(self, name, layout, home, left, test=False):
+        old, replaced = self.datacenter_cfg, self.replaced
+        new, still = datacenter.follow(old, replaced, layout, home, left)
+        if not test:
+            self.datacenter_cfg, self.replaced = new, json.loads(json.dumps(still))
+        return datacenter.changed(old, new)
+
+    def pve_node_migration_network(self, name):
+        return self.datacenter.get(name, {"set": {}, "networks": {}, "problems": []})
+
+    def pve_node_restart_pve_cluster(self, name, address, timeout=60):
+        assert self.sim.daemons[name].hosts[name] == address, "it publishes what the name leads to"
+        self.sim.daemons[name].published = address
+        self.due.add(name)
+        return {"changed": True}
+
+    def corosync_primary_gate(self, name, addresses, timeout):
+        published = {peer: None if name in self.stale else ip for peer, ip in self.published().items()}
+        missing = [f".members has another address of {p}" for p in addresses if published[p] != addresses[p]]
+        return {"ok": not missing, "seen": published, "missing": missing, "seconds": 0.1}
+
+    def corosync_refresh_services(self, name, always):
+        due = name in self.due or always
+        self.due.discard(name)
+        return {"due": "yes" if due else "", "done": {"tasks": {"gone": []}, "services": {}} if due else None}
+
+    def pve_certs_update(self, name, force=None):
+        address = self.sim.daemons[name].published
+        changed = bool(force) or self.certified.get(name, address) != address
+        self.certified[name] = address
+        return {"changed": changed}
+
+    def pve_certs_facts(self, name, address=None):
+        keys = {peer: [f"key of {peer}"] for peer in self.sim.daemons}
+        known = {p: {"present": True, "ok": True, "why": "", "fingerprints": key} for p, key in keys.items()}
+        published = self.sim.daemons[name].published
+        sans = [name, self.certified.get(name, published)]
+        faults = [] if published in sans else [f"the address {published} is not among {', '.join(sans)}"]
+        found = {
+            "address": address or published,
+            "certificate": {"sans": sans, "covers_name": True, "days_left": 700},
+            "foreign": name in self.foreign,
+            "faults": faults,
+            "problems": [f"certificate: {text}" for text in faults],
+            "host_key_problems": [],
+        }
+        found = certificates.accept_kept(found, keep=False)
+        return found | {"host_key": {"fingerprint": f"key of {name}"}, "known_hosts": known}
+
+    def pvesr_run_all(self, name, targets, timeout, budget):
+        return {"ok": True, "jobs": {}, "failed": {}, "skipped": {}} | self.ran.get(name, {})
+
+    def pvesr_run(self, name, job, timeout):
+        self.jobs[name][job] |= {"fail_count": 0, "state": "OK"}
+        return {"ok": True}
+
+    def corosync_exit_facts(self, name, primary):
+        daemon, ssh = self.sim.daemons[name], {}
+        for peer, address in self.published().items():
+            network = self.sim.nets[address]
+            way = {"from": simulation.address(network, daemon.nodeid), "to": address}
+            alive = self.sim.alive(network, name, peer) and not self.sim.daemons[peer].off
+            row = {"ok": True, "connection": way, "error": ""}
+            ssh[peer] = row if alive else {"ok": False, "connection": None, "error": "timed out"}
+        del ssh[name]
+        facts = exit_facts("pve1") | {"node": name, "ssh": ssh, "certificates": self.pve_certs_facts(name)}
+        facts |= {"resolved": {peer: [address] for peer, address in daemon.hosts.items()}}
+        facts |= {"jobs": self.jobs.get(name, {})}
+        if daemon.mounted:
+            return facts
+        lacks = ("certificates", "jobs", "migration", "ssh")
+        return facts | dict.fromkeys(lacks) | {"problems": dict.fromkeys(lacks, NOT_MOUNTED)}
