@@ -12,6 +12,7 @@ from lab.state import all_names
 
 EPILOG = """\
 networks: vrack (one L2 segment, 10.66.0.0/24), public (routed, 198.51.100+N.0/24)
+minion ids: pve1.lab.internal, pve2.lab.internal …
 examples:
   lab/lab up --suite trixie          lab/lab exec pve1 -- corosync-cfgtool -s
   lab/lab cut vrack                  lab/lab salt-run corosync.status

@@ -12,6 +12,7 @@
 
 import json
 import os
+import shlex
 import shutil
 import time
 from concurrent.futures import ThreadPoolExecutor
@@ -19,6 +20,7 @@ from contextlib import contextmanager
 from pathlib import Path
 
 from lab import base, cgroups, host, keeper, layer, pve, seed
+from lab.naming import ORDINARY, SHORT
 from lab.network import ALL_NETWORKS, MASTER_ADDRESS, PUBLIC, Network, check_name
 from lab.node import Machine
 from lab.patience import SYNC_S, patient
@@ -43,9 +45,15 @@ class Lab:
         more Debian packages for the nodes; see lab.layer
     networks
         how many networks, 2 to 4: vrack, public, third, fourth
+    short_names
+        minion ids are the node names, and node ids are 1, 2 …, as in the docs; see lab.naming
+
+    All methods take and return node names.
     """
 
-    def __init__(self, name="lab", suite=base.SUITES[0], nodes=2, root=None, packages=(), networks=2):
+    def __init__(
+        self, name="lab", suite=base.SUITES[0], nodes=2, root=None, packages=(), networks=2, short_names=False
+    ):
         if networks not in range(2, len(ALL_NETWORKS) + 1):
             raise LabError(f"networks={networks!r}: a lab has 2 to {len(ALL_NETWORKS)}")
         self.record = Record(name)
@@ -56,6 +64,7 @@ class Lab:
         self.root = known.get("pve", root)
         self.packages = packages
         self.networks = known.get("networks") or list(ALL_NETWORKS[:networks])
+        self.naming = SHORT if known.get("short_names", short_names) else ORDINARY
         self.network = Network(self.record)
         self._answered = None
 
@@ -86,13 +95,13 @@ class Lab:
             keeper.start(self.name, self.record.prefix)
         with self.record.change() as record:
             record.update(suite=self.suite, base=str(root), nodes=self.nodes, procs={}, cut=[], lost=[])
-            record.update(layer=added, networks=self.networks)
+            record.update(layer=added, networks=self.networks, short_names=self.naming == SHORT)
         try:
             if self.root:
                 self.root = str(pve.provide(self.record, self.root))
                 with self.record.change() as record:
                     record["pve"] = self.root
-            seed.seed(self.record, self.nodes, self.root)
+            seed.seed(self.record, self.nodes, self.naming, self.root)
             self.network.create()
             note(f"{', '.join(self.record.machines())} boot Debian {self.suite}")
             for machine in self.record.machines():
@@ -265,8 +274,39 @@ class Lab:
     # -- Salt ----------------------------------------------------------------------------------------------
 
     def salt(self, *args, timeout=120, check=False):
-        """Run ``salt ARGS`` on the master."""
-        return self.exec(MASTER, ["salt", *args], timeout=timeout, check=check)
+        """Run ``salt ARGS`` on the master; node names in the target stand for their minions."""
+        return self.exec(MASTER, self._retarget(["salt", *args]), timeout=timeout, check=check)
+
+    def call(self, *args, timeout=120, check=False):
+        """Run ``salt ARGS`` as :meth:`salt` does, and return ``{node: what its minion returned}``."""
+        done = self.salt("--out=json", "--static", *args, timeout=timeout, check=check)
+        return self.by_node(json.loads(done.stdout or "{}"))
+
+    def minion(self, node):
+        """Return a node's minion id."""
+        return self.naming.minion(node)
+
+    def by_node(self, returns):
+        """Return ``{minion id: value}`` as ``{node: value}``."""
+        nodes = {self.minion(node): node for node in self.nodes}
+        return {nodes.get(minion, minion): value for minion, value in returns.items()}
+
+    def retarget(self, line):
+        """Return a command line of the docs as it is typed in this lab: ``salt`` targets minion ids."""
+        words = shlex.split(line)
+        typed = self._retarget(words)
+        return line if typed == words else shlex.join(typed)
+
+    def _retarget(self, words):
+        if words[0] != "salt":
+            return words
+        for place, word in enumerate(words[1:], 1):
+            if not word.startswith("-") and words[place - 1] != "-t":
+                target = ",".join(
+                    self.minion(name) if name in self.nodes else name for name in word.split(",")
+                )
+                return [*words[:place], target, *words[place + 1 :]]
+        return words
 
     def salt_run(self, *args, timeout=180, check=False):
         """Run ``salt-run ARGS`` on the master."""
@@ -291,10 +331,10 @@ class Lab:
         follows, and goes on without what it has on its disk. Salt must not give up on a slow minion: each
         new sync would run beside the earlier ones, and make all of them slower.
         """
-        to = ("--out=json", "--static", f"--timeout={patient(SYNC_S):.0f}", "-L", ",".join(self.nodes))
+        to = (f"--timeout={patient(SYNC_S):.0f}", "-L", ",".join(self.nodes))
         self.salt(*to, "saltutil.sync_all")
         try:
-            told = json.loads(self.salt(*to, "corosync.unit").stdout)
+            told = self.call(*to, "corosync.unit")
         except ValueError:
             return False
         return all(isinstance(told.get(node), dict) for node in self.nodes)
@@ -312,7 +352,7 @@ class Lab:
 
         def answer():
             said = self.salt("--out=txt", "-t", "3", "-L", ",".join(self.nodes), "test.ping").stdout
-            return all(f"{node}: True" in said for node in self.nodes)
+            return all(f"{self.minion(node)}: True" in said for node in self.nodes)
 
         connections = wait_for(ports, 60, what="all minions to connect to the master")
         stuck = [row for row in self._connections(self.machine(MASTER), "src") if row[1] != "0"]
@@ -336,8 +376,9 @@ class Lab:
         return self.exec(node, ["lab-reset", "write"]).returncode == 0
 
     def members(self, node):
-        """Return the node ids that a node's Corosync sees as members."""
-        return _members(self.exec(node, ["corosync-quorumtool", "-l"]).stdout)
+        """Return the names of the nodes that a node's Corosync sees as members."""
+        nodeids = _members(self.exec(node, ["corosync-quorumtool", "-l"]).stdout)
+        return [name for name in self.nodes if self.naming.nodeid(name) in nodeids]
 
     def healthy(self, node):
         """Tell whether a node sees all members and may write to /etc/pve."""
@@ -389,7 +430,7 @@ class Lab:
             self.machine(name).start()
             return
         self.machine(name).start(
-            [(host.REPO, seed.SOURCE), (seed.pillar(self.record, self.nodes), seed.PILLAR)]
+            [(host.REPO, seed.SOURCE), (seed.pillar(self.record, self.nodes, self.naming), seed.PILLAR)]
         )
 
     def _join(self):

@@ -94,7 +94,7 @@ def main(argv=None):
     top.add_argument("--name", default="film", help="name of the lab")
     args = top.parse_args(argv)
     if not args.draw:
-        lab = Lab(args.name, args.suite)
+        lab = Lab(args.name, args.suite, short_names=True)
         try:
             CAST.write_text(record(lab), encoding="utf-8")
         except LabError as error:

@@ -6,7 +6,8 @@ import uuid
 from pathlib import Path
 
 from lab import host, pve
-from lab.network import CARD, MASTER_ADDRESS, NETWORKS, VRACK, address, list_networks, number
+from lab.naming import DOMAIN, SHORT
+from lab.network import CARD, MASTER_ADDRESS, NETWORKS, VRACK, address, list_networks
 from lab.shell import run
 from lab.state import MASTER
 
@@ -67,8 +68,8 @@ class Disk:
 
 def hosts(nodes, network=VRACK):
     """Return /etc/hosts of every machine: the nodes' names on one network, in PVE's form."""
-    lines = ["127.0.0.1 localhost", "::1 localhost", f"{MASTER_ADDRESS} {MASTER}.lab.internal {MASTER} salt"]
-    lines += [f"{address(node, network)} {node}.lab.internal {node}" for node in nodes]
+    lines = ["127.0.0.1 localhost", "::1 localhost", f"{MASTER_ADDRESS} {MASTER}.{DOMAIN} {MASTER} salt"]
+    lines += [f"{address(node, network)} {node}.{DOMAIN} {node}" for node in nodes]
     return "\n".join(lines) + "\n"
 
 
@@ -89,12 +90,12 @@ def interfaces(node, networks=NETWORKS):
     return "\n".join(["auto lo\niface lo inet loopback\n", *cards])
 
 
-def corosync_conf(nodes, network=VRACK, version=1):
+def corosync_conf(nodes, network=VRACK, version=1, naming=SHORT):
     """Return corosync.conf with one link, as PVE's tools write it: keys sorted, two blanks, link blocks."""
     blocks = [
         f"""  node {{
     name: {node}
-    nodeid: {number(node)}
+    nodeid: {naming.nodeid(node)}
     quorum_votes: 1
     ring0_addr: {address(node, network)}
   }}
@@ -128,28 +129,29 @@ totem {{
 """
 
 
-def nodes_sls(nodes, networks=NETWORKS):
+def nodes_sls(nodes, networks=NETWORKS, naming=SHORT):
     """Return pillar/corosync/nodes.sls for these nodes; pillar/ itself has the one for two."""
     lines = ["# The nodes, by name, and the address of each in every network.", "corosync:", "  nodes:"]
     for node in nodes:
         addresses = ", ".join(f"{network}: {address(node, network)}" for network in networks)
-        lines.append(f"    {node}: {{nodeid: {number(node)}, addresses: {{{addresses}}}}}")
+        minion = f"minion: {naming.minion(node)}, " if naming.minion(node) != node else ""
+        lines.append(f"    {node}: {{nodeid: {naming.nodeid(node)}, {minion}addresses: {{{addresses}}}}}")
     return "\n".join(lines) + "\n"
 
 
-def pillar(record, nodes):
-    """Return the folder of the master's pillar: the repository's own for the default lab, else a copy."""
+def pillar(record, nodes, naming):
+    """Return the folder of the master's pillar: the repository's own for the demo, else a copy."""
     shipped = host.REPO / "pillar"
     networks = list_networks(record)
-    if len(nodes) == 2 and networks == NETWORKS:
+    if len(nodes) == 2 and networks == NETWORKS and naming == SHORT:
         return shipped
     copy = record.folder / "pillar"
     shutil.copytree(shipped, copy, dirs_exist_ok=True)
-    (copy / "corosync/nodes.sls").write_text(nodes_sls(nodes, networks), encoding="utf-8")
+    (copy / "corosync/nodes.sls").write_text(nodes_sls(nodes, networks, naming), encoding="utf-8")
     return copy
 
 
-def seed(record, nodes, root=None):
+def seed(record, nodes, naming, root=None):
     """Fill the disks of all nodes and of the master.
 
     root
@@ -166,7 +168,7 @@ def seed(record, nodes, root=None):
             _seed_master(disk, master_user(record.read()["suite"]))
         else:
             disk.write("/etc/network/interfaces", interfaces(machine, list_networks(record)))
-            _seed_node(disk, machine, nodes, authkey, keys, root)
+            _seed_node(disk, machine, nodes, naming, authkey, keys, root)
 
 
 def master_user(suite):
@@ -214,8 +216,8 @@ gather_job_timeout: 4
     disk.write("/srv/salt/top.sls", "base:\n  'pve*':\n    - corosync\n")
 
 
-def _seed_node(disk, node, nodes, authkey, keys, root):
-    conf = corosync_conf(nodes)
+def _seed_node(disk, node, nodes, naming, authkey, keys, root):
+    conf = corosync_conf(nodes, naming=naming)
     # The second copy of each is what lab-reset goes back to.
     for folder in ("/etc/corosync", "/usr/local/share/lab"):
         disk.write(f"{folder}/corosync.conf", conf)
@@ -235,10 +237,10 @@ def _seed_node(disk, node, nodes, authkey, keys, root):
     (disk.root / "etc/pve/.keep").unlink()
     disk.unit("salt-minion")
     pve.seed(disk, root)
+    disk.write("/etc/salt/minion_id", naming.minion(node))
     disk.write(
         "/etc/salt/minion",
         f"""master: {MASTER_ADDRESS}
-id: {node}
 mine_enabled: False
 enable_gpu_grains: False
 enable_fqdns_grains: False

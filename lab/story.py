@@ -222,7 +222,7 @@ def stage(name: str, suite: str) -> tuple[Stage, str]:
         from lab import simulated
 
         return simulated.Lab(), f" No real lab can run here: {error}."
-    return Lab(free(name), suite), ""
+    return Lab(free(name), suite, short_names=True), ""
 
 
 def main(argv: list[str] | None = None) -> int:

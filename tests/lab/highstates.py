@@ -11,8 +11,7 @@ def wanted(layout, **more):
 
 def highstate(lab, target="pve*", *words, timeout=400):
     """Run highstate and return {node: {state id: row}}."""
-    said = lab.salt("--out=json", "--static", "-t", "300", target, "state.apply", *words, timeout=timeout)
-    return json.loads(said.stdout)
+    return lab.call("-t", "300", target, "state.apply", *words, timeout=timeout)
 
 
 def layout_state(rows):

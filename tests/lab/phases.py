@@ -89,7 +89,7 @@ def typed(lab, section, number, on=MASTER, instead=()):
     instead
         (word of the page, word) pairs: the name of a run is another one every time
     """
-    line = commands(section)[number]
+    line = lab.retarget(commands(section)[number])
     for old, new in instead:
         assert old in line, line
         line = line.replace(old, new)

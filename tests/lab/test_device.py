@@ -41,7 +41,7 @@ def test_with_an_arbiter_one_node_keeps_quorum_when_the_vrack_dies(cluster):
     code, said = orchestrate(cluster, "device")
     assert code == 0 and "Succeeded: 1 Failed: 0" in said, said
     cluster.cut("vrack")
-    expect(cluster, "pve1")
+    expect(cluster, min(cluster.nodes, key=cluster.naming.nodeid))
     code, report = run(cluster, "corosync.status")
     assert "qdevice-mute" not in [item["code"] for item in report["findings"]], report
 
@@ -73,7 +73,7 @@ def test_of_two_nodes_the_one_that_is_left_keeps_quorum(device):
 @pytest.mark.nightly
 def test_it_changes_comes_back_and_goes_without_a_loss(device):
     with QuorumMonitor(device) as seen:
-        arbiter.wanted(device, arbiter.DEVICE | {"prefer": "pve2"})
+        arbiter.wanted(device, arbiter.DEVICE | {"prefer": "pve1"})
         assert run(device, "corosync.device")[1]["result"] == "done"
         device.exec("pve2", ["systemctl", "disable", "--now", "corosync-qdevice"], check=True)
         done = device.salt("pve2", "state.apply", "corosync.device", timeout=120)
@@ -82,7 +82,7 @@ def test_it_changes_comes_back_and_goes_without_a_loss(device):
         wait_for(lambda: "nothing to do" in run(device, *call)[1]["summary"], 40, what="pve2 to be served")
     assert seen.lost == []
     device.cut("vrack")
-    expect(device, "pve2")
+    expect(device, "pve1")  # pve2 has the lower node id
     heal(device)
     expect(device, "pve1", "pve2")
     arbiter.wanted(device, False)

@@ -124,7 +124,7 @@ def test_a_cluster_of_other_code_is_told_how_to_get_the_same(cluster):
     cluster.exec("pve2", ["sh", "-c", 'echo "#" >>"$0"', CODE], check=True)
     cluster.salt("pve2", "saltutil.refresh_modules", check=True)
     code, report = run(cluster, "corosync.status")
-    assert code == 1 and report["verdict"]["command"] == commands("Code differs")[0], report
+    assert code == 1 and report["verdict"]["command"] == cluster.retarget(commands("Code differs")[0]), report
     code, said = typed(cluster, "Code differs", 2)
     assert code == 0 and "checks passed" in said and "forced code-differs" in said
     assert typed(cluster, "Code differs", 0)[0] == 0

@@ -20,8 +20,7 @@ def cluster(lab):
 
 def whole(lab):
     """Insist that corosync's links and Salt are as they were."""
-    done = lab.salt("--out=json", "--static", "pve*", "test.ping", check=True)
-    assert json.loads(done.stdout) == {"pve1": True, "pve2": True}, done
+    assert lab.call("pve*", "test.ping", check=True) == {"pve1": True, "pve2": True}
     for node in lab.nodes:
         said = lab.exec(node, ["corosync-cfgtool", "-s"]).stdout
         assert said.count(":\tconnected") == 1 and "disconnected" not in said, said
@@ -31,7 +30,7 @@ def whole(lab):
 def test_a_table_that_nobody_confirms_undoes_itself(cluster):
     seconds = round(patient(4))  # the table has to be seen before they are over
     words = ["pve1", "pve_firewall.apply", f"confirm={seconds}"]
-    told = json.loads(cluster.salt("--out=json", "--static", *words, check=True).stdout)["pve1"]
+    told = cluster.call(*words, check=True)["pve1"]
     assert told["changed"] and f"undoes itself in {seconds} s" in told["notes"][0], told
 
     def tables():

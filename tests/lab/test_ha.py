@@ -1,6 +1,5 @@
 """The order in which HA is released and put in service again around a restart, as its programs record it."""
 
-import json
 import time
 
 import pytest
@@ -39,7 +38,7 @@ def events(lab):
 
 def armed(lab):
     """Return the nodes that say that their watchdog may be open; all of them while one does not answer."""
-    told = json.loads(lab.salt("--out=json", "--static", "pve*", "ha_manager.facts").stdout)
+    told = lab.call("pve*", "ha_manager.facts")
     silent = set(lab.nodes) - {node for node, row in told.items() if isinstance(row, dict)}
     return silent or {node for node, row in told.items() if row["armed"]}
 
@@ -56,9 +55,10 @@ def test_a_restart_releases_ha_first_and_puts_it_in_service_again(cluster):
     seen = since(cluster, mark)
     assert not [text for text in seen if "FENCE" in text]
     wait_for(lambda: watchdog_open(cluster), 30, what="the watchdog to be open again")
-    disarm = seen.index("pve1 ha-manager crm-command disarm-ha freeze")
+    commands = [text.partition(" ")[2] for text in seen]
+    disarm = commands.index("ha-manager crm-command disarm-ha freeze")
     closed = seen.index("pve1 watchdog closed lrm")
-    arm = seen.index("pve1 ha-manager crm-command arm-ha")
+    arm = commands.index("ha-manager crm-command arm-ha")
     assert disarm < closed < arm, seen
     assert not [text for text in seen if text.endswith(("stop", "start"))]
 
@@ -104,7 +104,7 @@ def test_one_crm_that_does_not_start_again_leaves_no_lrm_stopped(cluster_of_old)
         cluster.exec("pve2", ["systemctl", "daemon-reload"])
     assert (code, report["result"]) == (1, "failed"), report
     (row,) = [item for item in report["findings"] if item["code"] == "ha-not-in-service"]
-    assert row["remedy"] == "salt -L pve2 ha_manager.start_crm", row
+    assert row["remedy"] == cluster.retarget("salt -L pve2 ha_manager.start_crm"), row
     for node in cluster.nodes:
         lrm = cluster.exec(node, ["systemctl", "is-active", "pve-ha-lrm"]).stdout.strip()
         assert lrm == "active", (node, report)

@@ -53,7 +53,7 @@ pytestmark = pytest.mark.nightly
 def test_first_state(lab):
     """All daemons run, one link connects the nodes, and every name resolves to the vRack."""
     for node in lab.nodes:
-        assert lab.members(node) == [1, 2]
+        assert lab.members(node) == ["pve1", "pve2"]
         assert lab.quorate(node)
         resolved = [
             line.split()[0] for line in lab.exec(node, ["getent", "ahostsv4", "pve2"]).stdout.splitlines()
@@ -61,7 +61,7 @@ def test_first_state(lab):
         assert set(resolved) == {"10.66.0.2"}
         assert lab.exec(node, ["systemctl", "is-active", "ssh", "pveproxy", "salt-minion"]).returncode == 0
     links = lab.exec("pve1", ["corosync-cfgtool", "-s"]).stdout.split()
-    assert (links.count("ID"), links[-2:]) == (2, ["2:", "connected"])
+    assert links.count("ID") == 2 and f"{lab.naming.nodeid('pve2')}: connected" in " ".join(links)
 
 
 def test_networks_are_as_designed(lab):
@@ -90,7 +90,7 @@ def test_cut_takes_quorum_and_heal_brings_it_back(lab):
     assert [card(lab, node, "vrack0") for node in lab.nodes] == ["DOWN", "DOWN"]
     assert "10.66.0.1/24" in lab.exec("pve1", ["ip", "-4", "address", "show", "vrack0"]).stdout
     wait_for(lambda: not any(map(lab.quorate, lab.nodes)), 30, what="both nodes to lose quorum")
-    assert lab.members("pve1") == [1]
+    assert lab.members("pve1") == ["pve1"]
     wait_for(
         lambda: not any(map(lab.writable, lab.nodes)), 10, what="/etc/pve to become read-only on both nodes"
     )
@@ -170,7 +170,7 @@ def test_reset_undoes_what_a_test_did(lab):
 def test_salt_answers_with_the_modules_of_this_tree(lab):
     """The minions have the lab's pillar and the tree's modules; the master serves nothing else of it."""
     pillar = lab.salt("--out=txt", "*", "config.get", "corosync:cluster_name", check=True).stdout
-    assert sorted(pillar.splitlines()) == ["pve1: prod", "pve2: prod"]
+    assert sorted(pillar.splitlines()) == ["pve1.lab.internal: prod", "pve2.lab.internal: prod"]
     served = json.loads(lab.salt_run("--out=json", "fileserver.file_list", check=True).stdout)
     assert "_utils/pve_corosync/conf/__init__.py" in served
     folders = {path.partition("/")[0] for path in served}
@@ -282,12 +282,12 @@ def test_salt_commands_take_options_as_they_are(lab):
     """`lab/lab salt-run --out=json …` hands the option on, and so does the form with --."""
     for dashes in ([], ["--"]):
         done = subprocess.run(
-            [*COMMAND, "--name", lab.name, "salt", *dashes, "--out=txt", "pve1", "test.ping"],
+            [*COMMAND, "--name", lab.name, "salt", *dashes, "--out=txt", "pve1.*", "test.ping"],
             capture_output=True,
             text=True,
             check=False,
         )
-        assert done.stdout == "pve1: True\n", done.stderr
+        assert done.stdout == "pve1.lab.internal: True\n", done.stderr
 
 
 def test_command_line(lab):

@@ -54,7 +54,7 @@ def test_a_guest_that_cannot_migrate_is_named_before_and_ends_a_forced_run(lab):
     assert time.monotonic() - begun < patient(120)
     failure = report["findings"][0]
     assert code == 1 and f"can't migrate local disk '{ISO}'" in failure["text"], report
-    assert failure["command"] == "salt pve1 ha_manager.maintenance pve1 enable=False"
+    assert failure["command"] == lab.retarget("salt pve1 ha_manager.maintenance pve1 enable=False")
     assert "pve1 is in HA's maintenance mode" in lab.salt_run("corosync.status").stdout
     assert read_boots(lab) == boots
     lab.write("pve1", GUEST, config)

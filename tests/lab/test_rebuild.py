@@ -29,17 +29,14 @@ def test_a_reinstalled_node_joins_again_and_guests_stay(lab):
     assert json.loads(refused.stdout)["result"] == "already", "a healthy member is left alone"
     reinstall(lab, "pve2")
     wait_for(lambda: not lab.quorate("pve1"), 30, what="pve1 to lose quorum")
-    asked = lab.salt(
-        *("--out=json", "--static", "pve2", "state.single", "corosync.ring_layout"),
-        *("name=links of the cluster", "rebuild=3"),
-    )
-    row = layout_state(json.loads(asked.stdout)["pve2"])
+    asked = lab.call("pve2", "state.single", "corosync.ring_layout", "name=links of the cluster", "rebuild=3")
+    row = layout_state(asked["pve2"])
     assert row["result"] is False and "is its reactor configured" in row["comment"]
     assert "corosync.rebuild" in row["comment"]
     old = lab.exec("pve1", ["sh", "-c", "grep root@pve2 /etc/pve/priv/authorized_keys"], check=True).stdout
     code, said = typed(lab, "One node unreachable", 3)
     assert code == 0, said
-    (key,) = set(re.findall(r"salt pve1 pvecm.drop_key (SHA256:[A-Za-z0-9+/]+)", said))
+    (key,) = set(re.findall(rf"salt {lab.minion('pve1')} pvecm.drop_key (SHA256:[A-Za-z0-9+/]+)", said))
     lab.salt("pve1", "pvecm.drop_key", key, check=True)
     left = lab.read("pve1", "/etc/pve/priv/authorized_keys")
     assert old not in left and "root@pve2" in left, "the old key is out, the new one is in"

@@ -30,15 +30,15 @@ def test_of_three_nodes_two_stay_quorate_and_take_the_third_back(three):
     three.write("pve1", "/etc/pve/nodes/pve3/qemu-server/1300.conf", "memory: 64\n")
     before = three.exec("pve1", GUESTS, check=True).stdout
     reinstall(three, "pve3")
-    wait_for(lambda: three.members("pve1") == [1, 2], 30, what="pve3 to be gone")
+    wait_for(lambda: three.members("pve1") == ["pve1", "pve2"], 30, what="pve3 to be gone")
     told = json.loads(three.salt_run("--out=json", "corosync.rebuild", "pve3", "test=True").stdout)
-    assert "its entry is overwritten" in told["summary"] and three.members("pve1") == [1, 2], told
+    assert "its entry is overwritten" in told["summary"] and three.members("pve1") == ["pve1", "pve2"], told
     losses = ["journalctl", "--no-pager", "-o", "cat", "-u", "pve-cluster", "--grep", "node lost quorum"]
     lost = three.exec("pve1", losses).stdout
     done = three.salt_run("state.orchestrate", "orch.rebuild", 'pillar={"node": "pve3"}', timeout=400)
     assert done.returncode == 0, done.stdout + done.stderr
     assert all(map(three.healthy, three.nodes)) and len(files(three)) == 1
-    assert {node: three.members(node) for node in three.nodes} == dict.fromkeys(three.nodes, [1, 2, 3])
+    assert {node: three.members(node) for node in three.nodes} == dict.fromkeys(three.nodes, three.nodes)
     assert three.exec("pve1", losses).stdout == lost
     assert three.exec("pve1", GUESTS, check=True).stdout == before
     assert not unlike(three)
@@ -52,7 +52,7 @@ def test_a_node_leaves_for_good_and_a_new_one_joins(three):
     refused = three.salt_run("state.orchestrate", "orch.remove", 'pillar={"node": "pve3"}')
     assert refused.returncode == 1 and "pve3 is still a member" in flat(refused.stdout), refused
     reinstall(three, "pve3")
-    wait_for(lambda: three.members("pve1") == [1, 2], 30, what="pve3 to be gone")
+    wait_for(lambda: three.members("pve1") == ["pve1", "pve2"], 30, what="pve3 to be gone")
     done = three.salt_run("state.orchestrate", "orch.remove", 'pillar={"node": "pve3"}')
     assert done.returncode == 0 and "pve3 was removed" in flat(done.stdout), done
     left = ["pve1", "pve2"]
@@ -62,7 +62,7 @@ def test_a_node_leaves_for_good_and_a_new_one_joins(three):
         three.exec(node, ["sed", "-i", "/pve3/d", "/etc/hosts"], check=True)
     done = three.salt_run("state.orchestrate", "orch.add", 'pillar={"node": "pve3"}', timeout=400)
     assert done.returncode == 0, done.stdout + done.stderr
-    assert {node: three.members(node) for node in three.nodes} == dict.fromkeys(three.nodes, [1, 2, 3])
+    assert {node: three.members(node) for node in three.nodes} == dict.fromkeys(three.nodes, three.nodes)
     assert all("pve3" in three.read(node, "/etc/hosts") for node in left)
     assert not unlike(three)
 
@@ -107,7 +107,7 @@ def test_three_nodes_fail_over_and_come_home(three):
 def test_two_of_three_go_without_a_dead_third(three):
     three.crash("pve3")
     left = ["pve1", "pve2"]
-    wait_for(lambda: three.members("pve1") == [1, 2], 40, what="pve3 to be missed")
+    wait_for(lambda: three.members("pve1") == ["pve1", "pve2"], 40, what="pve3 to be missed")
     before = files(three, left)
     code, screen = typed(three, "One node unreachable", 0)
     assert code == 1 and screen.startswith("prod has quorum, but"), screen
@@ -137,7 +137,7 @@ def test_after_a_power_cut_the_nodes_only_have_to_be_booted(three):
     three.boot("pve2")
     wait_for(lambda: three.quorate("pve1") and three.quorate("pve2"), 60, what="quorum")
     three.boot("pve3")
-    wait_for(lambda: three.members("pve1") == [1, 2, 3], 60, what="pve3 to be a member")
+    wait_for(lambda: three.members("pve1") == three.nodes, 60, what="pve3 to be a member")
     assert version(three, "pve1") == before
 
 
@@ -145,7 +145,7 @@ def test_after_a_power_cut_the_nodes_only_have_to_be_booted(three):
 def test_a_node_that_was_off_in_a_failover_comes_back_alone(three):
     """Its Corosync ends, as its file is older. The command that was named changes nothing elsewhere."""
     left = ["pve1", "pve2"]
-    back = commands("One node unreachable")[2]
+    back = three.retarget(commands("One node unreachable")[2])
     three.crash("pve3")
     three.cut("vrack")
     wait_for(lambda: not any(map(three.quorate, left)), 40, what="the nodes to lose quorum")
@@ -161,7 +161,7 @@ def test_a_node_that_was_off_in_a_failover_comes_back_alone(three):
     assert (verdict["kind"], verdict["command"]) == ("stopped", back), verdict
     done = three.exec(MASTER, back.split(), timeout=200)
     assert done.returncode == 0, done.stdout + done.stderr
-    assert three.members("pve1") == [1, 2, 3] and files(three) == before
+    assert three.members("pve1") == three.nodes and files(three) == before
     assert [starts(three, "corosync")[node] for node in left] == [began[node] for node in left]
 
 
@@ -197,7 +197,7 @@ def test_a_dead_pve_cluster_of_the_third_keeps_two_from_nothing(three, failover)
     assert done.returncode == 1 and "prod has quorum, but /etc/pve is not mounted on pve3" in screen
     healthy(three, left)
     assert {node: members(three, "pve1").get(node) for node in left} == {node: PUBLIC[node] for node in left}
-    start = "salt pve3 service.start pve-cluster"
+    start = three.retarget("salt pve3 service.start pve-cluster")
     assert start in screen and three.exec(MASTER, start.split(), timeout=60).returncode == 0
     wait_for(lambda: three.writable("pve3"), 30, what="the /etc/pve of pve3")
     done = three.salt_run(*failover.split(), timeout=400)
@@ -289,7 +289,7 @@ def test_two_of_three_fail_over_by_themselves_without_the_third(three, fault):
         forgotten(three)
         three.crash("pve3") if fault == "off" else three.exec("pve3", ["systemctl", "stop", "corosync"])
         left = ["pve1", "pve2"]
-        wait_for(lambda: three.members("pve1") == [1, 2], 40, what="pve3 to be missed")
+        wait_for(lambda: three.members("pve1") == ["pve1", "pve2"], 40, what="pve3 to be missed")
         before = version(three, "pve1")
         said(three, "watch-silent" if fault == "off" else "watch-daemon")
         assert version(three, "pve1") == before, "they have quorum"

@@ -82,8 +82,7 @@ def sync(lab):
 
 def asked(lab):
     """Return what each node answers now: "quorate", or why it does not."""
-    words = ["--out=json", "--static", "-L", ",".join(lab.nodes), "corosync.facts"]
-    answers = json.loads(lab.salt(*words).stdout or "{}")
+    answers = lab.call("-L", ",".join(lab.nodes), "corosync.facts")
     states = {}
     for node, answer in answers.items():
         quorum = answer.get("quorum") if isinstance(answer, dict) else None
@@ -109,7 +108,7 @@ def test_up_the_way_back_and_up_again(earlier):
 
 def code_digest(lab):
     """Return the digest of the code that pve1 runs."""
-    return json.loads(lab.salt("--out=json", "pve1", "corosync.facts", check=True).stdout)["pve1"]["code"]
+    return lab.call("pve1", "corosync.facts", check=True)["pve1"]["code"]
 
 
 def daemons(lab):
