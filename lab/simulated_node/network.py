@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import errno
 import os
 import socket
 
@@ -22,6 +23,17 @@ class _Socket(socket.socket):
     """A socket for which each address of the cluster is one of loopback: no packet leaves this machine."""
 
     node: Node
+
+    def __init__(self, family=-1, kind=-1, *rest, **named):
+        if family == socket.AF_PACKET or kind == socket.SOCK_RAW:
+            raise PermissionError(errno.EPERM, "a simulated node has no network card")
+        super().__init__(family, kind, *rest, **named)
+
+    def connect_ex(self, address):
+        """Answer a ping for the other node's kernel, which refuses the connection: no sshd runs there."""
+        if self._here(address) == address:
+            return super().connect_ex(address)
+        return errno.ENETUNREACH if self._is_cut(self.node.world.read(), address[0]) else errno.ECONNREFUSED
 
     def bind(self, address):
         super().bind(self._here(address))

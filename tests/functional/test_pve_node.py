@@ -349,6 +349,35 @@ def test_a_change_of_datacenter_cfg_that_is_interrupted_goes_on(node, monkeypatc
     assert config.read_text() == text and not note.exists()
 
 
+def cut(monkeypatch, *down):
+    """Have every address answer a ping but these."""
+    monkeypatch.setattr(
+        "pve_corosync.node.ping._ping", lambda node, source, address, name: address not in down
+    )
+
+
+def test_names_stay_on_a_network_that_works_unless_forced(node, monkeypatch):
+    cut(monkeypatch, ADDRESSES["pve2"])
+    for test in (True, False):
+        with pytest.raises(CommandExecutionError, match=ADDRESSES["pve2"]):
+            node.salt["pve_node.names"](ADDRESSES, test=test)
+    assert node.hosts.read_text() == HOSTS
+    assert node.salt["pve_node.names"](ADDRESSES, force="primary-dead")["changed"]
+
+
+def test_replication_does_not_return_to_a_network_that_is_down_unless_forced(node, monkeypatch):
+    text = "replication: secure,network=10.77.0.0/24\n"
+    config = node.file("etc/pve/datacenter.cfg", text)
+    bulk = {"pve1": "10.77.0.1", "pve2": "10.77.0.2"}
+    cut(monkeypatch, bulk["pve2"])
+    node.salt["pve_node.data_network"]("avoid-bulk", "nominal", [*bulk.values()], networks=[bulk])
+    with pytest.raises(CommandExecutionError, match=bulk["pve2"]):
+        node.salt["pve_node.data_network"](**HOME)
+    assert config.read_text() == "replication: secure\n"
+    node.salt["pve_node.data_network"](**HOME, force="primary-dead")
+    assert config.read_text() == text
+
+
 def test_no_file_is_left_behind(node):
     node.salt["pve_node.names"](ADDRESSES)
     assert [name for name in os.listdir(node.root / "etc") if name.startswith(".hosts")] == []

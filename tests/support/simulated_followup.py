@@ -18,7 +18,7 @@ class FollowupFunctions:
         """``{node: address}`` that /etc/pve/.members has."""
         return {name: daemon.published for name, daemon in self.sim.daemons.items()}
 
-    def pve_node_names(self, name, addresses, test=False):
+    def pve_node_names(self, name, addresses, test=False, force=()):
         daemon, network = self.sim.daemons[name], self.sim.nets.get(addresses[name])
         if (network, name) in self.sim.gone or network is None:
             return f"{addresses[name]} is on no interface of this node"
@@ -26,9 +26,11 @@ class FollowupFunctions:
         daemon.hosts = daemon.hosts if test else dict(addresses)
         return {"changed": changed, "diff": "-old\n+new" if changed else ""}
 
-    def pve_node_data_network(self, name, layout, home, left, test=False):
+    def pve_node_data_network(
+        self, name, layout, home, left, test=False, networks=(), primary=None, force=()
+    ):
         old, replaced = self.datacenter_cfg, self.replaced
-        new, still = datacenter.follow(old, replaced, layout, home, left)
+        new, still = datacenter.follow(old, replaced, layout, home, left, networks)
         if not test:
             self.datacenter_cfg, self.replaced = new, json.loads(json.dumps(still))
         return datacenter.changed(old, new)

@@ -28,6 +28,8 @@ OPTIONAL_ARGUMENTS = {
     "corosync.stage": {"back": "code"},
     "corosync.outcome": {"wait": "code"},
     "corosync.finish": {"reached": "reached"},
+    "pve_node.names": {"force": "guards_moves"},
+    "pve_node.data_network": dict.fromkeys(("networks", "primary", "force"), "guards_moves"),
 }
 #: the ``code`` of a step's outcome if the deadline passed before the step had its effect.
 TIMED_OUT = "timed-out"

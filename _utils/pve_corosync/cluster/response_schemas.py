@@ -256,6 +256,7 @@ _FACTS = {
     "back": {"txn! layout!": text, "due!": number},
     "servers": SERVERS,
     "damaged": [{"path! backup!": text, "in_place!": flag}],
+    "guards_moves": flag,
     "problems portless noout": TEXTS,
 }
 FACTS = translated(_FACTS, compat.convert_facts)

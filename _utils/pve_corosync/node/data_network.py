@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Collection
+from collections.abc import Collection, Sequence
 
 from pve_corosync.cluster import response_schemas
-from pve_corosync.node import cluster_file, etc_pve_client, files, stored_records
+from pve_corosync.cluster.move_guard import Addresses
+from pve_corosync.node import cluster_file, etc_pve_client, files, primary_network, stored_records
 from pve_corosync.tools import datacenter
 
 CONFIG = "datacenter.cfg"
@@ -15,13 +16,26 @@ CONFIG = "datacenter.cfg"
 RECORD = "priv/pve-corosync-datacenter.json"
 #: a damaged record is saved here, so that a failover can write a new one.
 DAMAGED_RECORD = f"{RECORD}.damaged"
-_RECORD_SCHEMA = {response_schemas.text: {"value! layout!": response_schemas.text}}
+_RECORD_SCHEMA = {
+    response_schemas.text: {
+        "value! layout!": response_schemas.text,
+        "addresses": {response_schemas.text: response_schemas.text},
+    }
+}
 #: the lock that PVE's API holds to write datacenter.cfg (PVE/Cluster.pm cfs_lock_file).
 LOCK = "file-datacenter_cfg"
 WRITE_TIMEOUT = 30.0
 
 
-def switch_networks(layout: str, home: str, left: Collection[str], test: bool) -> dict:
+def switch_networks(
+    layout: str,
+    home: str,
+    left: Collection[str],
+    test: bool,
+    networks: Sequence[Addresses] = (),
+    names: Addresses | None = None,
+    force: Collection[str] = (),
+) -> dict:
     """Update the file for a layout. See ``pve_node.data_network`` for the arguments and the result."""
     texts = etc_pve_client.read([CONFIG, RECORD, DAMAGED_RECORD], cluster_file.READ_TIMEOUT)
     old = texts[CONFIG] or ""
@@ -32,7 +46,11 @@ def switch_networks(layout: str, home: str, left: Collection[str], test: bool) -
     except stored_records.DamagedRecord:
         replaced = {}
         damaged = RECORD
-    new, still_replaced = datacenter.follow(old, replaced, layout, home, left)
+    new, still_replaced = datacenter.follow(old, replaced, layout, home, left, networks)
+    if new != old:
+        guard = primary_network.build_guard(names or (), force)
+        if refusal := guard.check_data(old, new, replaced, networks, names or guard.names):
+            raise files.Failed(refusal)
     # a damaged record does not block a failover, and stays in place if there is nothing to record
     if not test and (damaged != RECORD or still_replaced):
         if damaged == RECORD:

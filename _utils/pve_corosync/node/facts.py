@@ -59,6 +59,7 @@ def gather_facts(minion: str | None, timeout: float = daemon.TIMEOUT, quick: boo
     report["disk_folder"], report["disk"] = files.find_unwritable(map(files.path, files.WRITTEN))
     report["noout"] = ceph.read_undo_record()
     report["damaged"] = _find_damaged()
+    report["guards_moves"] = True
     return report
 
 

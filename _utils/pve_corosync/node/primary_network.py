@@ -5,11 +5,14 @@ from __future__ import annotations
 import logging
 import os
 import time
+from collections.abc import Collection, Iterable
 from typing import Any
 
 from pve_corosync import addresses as ip
 from pve_corosync import conf
-from pve_corosync.node import cluster_file, etc_pve_client, files, services, subprocesses
+from pve_corosync.cluster.move_guard import MoveGuard
+from pve_corosync.cluster.node import Node
+from pve_corosync.node import cluster_file, etc_pve_client, files, ping, services, subprocesses
 from pve_corosync.node.wait import poll_until
 from pve_corosync.texts import split_lines
 from pve_corosync.tools import corosync, hosts, pve
@@ -23,7 +26,7 @@ MAX_WAIT = 600.0
 PAUSE = 0.2
 
 
-def update_hosts(addresses: dict, test: bool) -> dict:
+def update_hosts(addresses: dict, test: bool, force: Collection[str] = ()) -> dict:
     """Point the node names to these addresses in /etc/hosts. See ``pve_node.names`` for the result."""
     wanted = _validate_addresses(addresses)
     name = files.host()
@@ -35,6 +38,8 @@ def update_hosts(addresses: dict, test: bool) -> dict:
     path = os.path.realpath(files.path(HOSTS))
     old = files.read(path) or b""
     new = hosts.move(old, wanted)
+    if refusal := build_guard(wanted, force).check_names(wanted):
+        raise files.Failed(refusal)
     result: dict[str, Any] = {
         "changed": new != old,
         "diff": conf.diff_changed_lines(old, new, HOSTS),
@@ -66,6 +71,29 @@ def update_hosts(addresses: dict, test: bool) -> dict:
             ) from error
         raise files.Failed(f"{exc}; {HOSTS} is as it was before") from exc
     return result
+
+
+def build_guard(nodes: Iterable[str], force: Collection[str]) -> MoveGuard:
+    """Return this node's guard against moves onto a network that is down.
+
+    :param nodes: the names of the cluster's nodes, or none for those in ``/etc/pve/.members``.
+    """
+    try:
+        members = read_members()
+    except (files.Failed, corosync.OutputError):  # without /etc/pve, every node counts as online
+        members = {"cluster": None, "nodelist": {}}
+    rows = members["nodelist"]
+    is_quorate = bool(members["cluster"] and members["cluster"]["quorate"])
+    listed = hosts.names(files.read(files.path(HOSTS)) or b"", [*nodes] or rows)
+    node = Node(files.host(), {"names": listed})
+    return MoveGuard(
+        node.name,
+        names={name: node.resolved(name)[0] for name in listed if node.resolved(name)},
+        published={name: ip.canonical(row["ip"]) for name, row in rows.items() if row["ip"]},
+        offline=[name for name, row in rows.items() if is_quorate and not row["online"]],
+        ping=lambda networks: ping.ping_all(node.with_facts(addresses=read_interfaces()), networks),
+        force=force,
+    )
 
 
 def resolve(name: str) -> list[str]:

@@ -11,7 +11,7 @@ from collections.abc import Callable
 from typing import Any
 
 from pve_corosync import commands
-from pve_corosync.cluster import certificates, compat
+from pve_corosync.cluster import certificates, compat, move_guard
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.findings import Finding, errors, found
 from pve_corosync.messages import format_message
@@ -108,7 +108,7 @@ def move_primary(run: Phase, test: bool = False, services: bool = True) -> Resul
         findings = [*findings, found("links-not-ready", words=words)]
     if run.refused(findings):
         return "refused"
-    call: dict[str, Any] = {"addresses": wanted}
+    call = describe_name_move(run.request)
     every = run.request.nodes  # a pmxcfs publishes what its name leads to at its start
     unmounted = run.skip_unmounted(observed)
     names, bad = run.do(format_message("check-names"), every, "pve_node.names", call | {"test": True})
@@ -163,13 +163,24 @@ def _wait_for_links(run: Phase, observed: Cluster) -> tuple[Cluster, list[str]]:
     ]
 
 
+def describe_name_move(request: Request) -> dict[str, Any]:
+    """Return the arguments of ``pve_node.names`` for a request."""
+    return {"addresses": phases.wanted_primary(request.layout)} | _describe_override(request)
+
+
 def describe_data_move(request: Request) -> dict[str, Any]:
     """Return the arguments of ``pve_node.data_network`` for a request."""
     return {
         "layout": request.layout.name,
         "home": request.config.default_layout,
         "left": request.layout.abandoned_addresses,
-    }
+        "networks": list(request.layout.networks.values()),
+        "primary": phases.wanted_primary(request.layout),
+    } | _describe_override(request)
+
+
+def _describe_override(request: Request) -> dict[str, Any]:
+    return {"force": [move_guard.OVERRIDE]} if move_guard.OVERRIDE in request.force else {}
 
 
 def _data_network(run: Phase, observed: Cluster, changes: Changes, test: bool = False) -> tuple[str, bool]:

@@ -7,7 +7,7 @@ from pve_corosync.messages import format_message
 from pve_corosync.plan import phases
 from pve_corosync.plan.request import Request
 from pve_corosync.run.backend import MasterBackend
-from pve_corosync.run.followup_phases import describe_data_move
+from pve_corosync.run.followup_phases import describe_data_move, describe_name_move
 from pve_corosync.run.run import Run
 
 
@@ -39,7 +39,7 @@ def forecast_phases(request: Request, backend: MasterBackend) -> dict[str, str]:
 def _forecast_primary(run: Run, restarted: list[str]) -> str:
     request = run.request
     layout = request.layout
-    call = {"addresses": phases.wanted_primary(layout), "test": True}
+    call = describe_name_move(request) | {"test": True}
     names, unknown = run.ask(request.nodes, "pve_node.names", call)
     parts = []
     if hosts := [name for name, row in names.items() if row["changed"]]:

@@ -10,8 +10,9 @@ from __future__ import annotations
 
 import ipaddress
 import re
-from collections.abc import Collection
+from collections.abc import Collection, Iterable, Sequence
 
+from pve_corosync import addresses as ip
 from pve_corosync import conf
 from pve_corosync.findings import Finding, found
 from pve_corosync.texts import split_lines
@@ -115,16 +116,30 @@ def leads_to(network: str, addresses: Collection[str]) -> bool:
     return any(ipaddress.ip_address(address) in wanted for address in addresses)
 
 
+def find_addresses(subnet: str, networks: Iterable[dict[str, str]]) -> dict[str, str]:
+    """Return ``{node: address}`` in a subnet; of two addresses of a node, that of the first network."""
+    addresses: dict[str, str] = {}
+    for network in networks:
+        addresses = {node: at for node, at in network.items() if ip.is_in(at, subnet)} | addresses
+    return addresses
+
+
 def follow(
-    text: str, replaced: dict[str, dict], layout: str, home: str, left: Collection[str]
+    text: str,
+    replaced: dict[str, dict],
+    layout: str,
+    home: str,
+    left: Collection[str],
+    networks: Sequence[dict[str, str]] = (),
 ) -> tuple[str, dict[str, dict]]:
     """Return datacenter.cfg as a layout needs it, and what is replaced in it: ``{"migration":
-    {"value": text of the line, "layout": where it gets it back}}``.
+    {"value": text of the line, "layout": where it gets it back, "addresses": {node: address}}}``.
 
     A value that somebody changed meanwhile stays.
 
     :param replaced: as it was returned for the layout before. :param home: the pillar's layout.
     :param left: the addresses of the nodes on the networks that the layout leaves.
+    :param networks: ``{node: address}`` of each network of the pillar.
     """
     still: dict[str, dict] = {}
     for user in _USERS:
@@ -140,7 +155,7 @@ def follow(
         if not own:
             if not leads_to(now.get("network", ""), left):
                 continue
-            own = {"value": value, "layout": home}
+            own = {"value": value, "layout": home, "addresses": find_addresses(now["network"], networks)}
         if own["layout"] == layout:
             value = own["value"]
         else:

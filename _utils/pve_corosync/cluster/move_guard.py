@@ -1,0 +1,86 @@
+"""The guard below every move of the node names, migration and replication. Pure.
+
+Nothing moves from a network that works to one that was not seen working just now. The guard relies on pings
+alone, so no stale record and no wrong advice can cut traffic off. Proof can always be had, because Proxmox VE
+itself needs ssh on the new network.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Iterable, Mapping
+from dataclasses import dataclass
+
+from pve_corosync.messages import format_message
+from pve_corosync.tools import datacenter
+
+#: the code in ``force`` that overrides the guard.
+OVERRIDE = "primary-dead"
+
+#: ``{node: address}`` on one network.
+Addresses = dict[str, str]
+
+
+@dataclass(frozen=True)
+class MoveGuard:
+    """The guard of one node. Each check returns why a move is refused, or "" if it may go ahead."""
+
+    node: str
+    names: Addresses  #: what the node names resolve to in its hosts file
+    published: Addresses  #: the addresses in its ``/etc/pve/.members``
+    offline: Collection[str]  #: the nodes outside its quorum, to which no traffic goes
+    ping: Callable[[list[Addresses]], Mapping[str, bool | None]]  #: as ``corosync.ping`` on this node
+    force: Collection[str] = ()
+
+    def check_names(self, wanted: Addresses) -> str:
+        """Check a move of the node names. It is complete only when pve-cluster publishes the new address."""
+        is_half_done = self.names == wanted and self.published.get(self.node) != wanted[self.node]
+        source = self.published if is_half_done else self.names
+        return self._check(format_message("move-refused/names"), source, wanted)
+
+    def check_data(
+        self, old: str, new: str, replaced: dict[str, dict], networks: Iterable[Addresses], names: Addresses
+    ) -> str:
+        """Check a change of ``datacenter.cfg``.
+
+        :param old, new: the file's text. :param networks: those of the pillar.
+        :param replaced: the record of ``datacenter.follow``, which outlasts a network's entry in the pillar.
+        :param names: the addresses that the node names have once the file has changed.
+        """
+        known = [*networks, *(row.get("addresses") or {} for row in replaced.values())]
+        before, after = (datacenter.find_subnets(datacenter.settings(text)) for text in (old, new))
+        moves: dict[tuple[str, str], list[str]] = {}
+        for user in before:
+            if before[user] != after[user]:
+                moves.setdefault((before[user], after[user]), []).append(user)
+        for subnets, users in moves.items():
+            source, target = (datacenter.find_addresses(cidr, known) if cidr else names for cidr in subnets)
+            if refusal := self._check(" and ".join(users), source, target, subnets[1]):
+                return refusal
+        return ""
+
+    def _check(self, users: str, source: Addresses, target: Addresses, subnet: str = "") -> str:
+        if OVERRIDE in self.force:
+            return ""
+        peers = [peer for peer in source if peer != self.node and peer not in self.offline]
+        if self.node not in target or len(target) < 2:
+            if subnet and self._list_reachable(source, peers):
+                return format_message("move-refused/unknown", users=users, subnet=subnet, node=self.node)
+            return ""
+        moving = [
+            peer
+            for peer in peers
+            if peer in target and any(source.get(end) != target[end] for end in (self.node, peer))
+        ]
+        proven = self._list_reachable(target, moving)
+        lost = self._list_reachable(source, [peer for peer in moving if peer not in proven])
+        if not lost:
+            return ""
+        old, new = ([addresses[peer] for peer in lost] for addresses in (source, target))
+        return format_message("move-refused", users=users, node=self.node, peers=lost, old=old, new=new)
+
+    def _list_reachable(self, addresses: Addresses, peers: list[str]) -> list[str]:
+        """Return the peers that answer a ping on a network now."""
+        if not peers or self.node not in addresses:
+            return []
+        answers = self.ping([{name: addresses[name] for name in (self.node, *peers)}])
+        return [peer for peer in peers if answers.get(addresses[peer])]
