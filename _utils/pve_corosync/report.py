@@ -11,6 +11,7 @@ from __future__ import annotations
 from typing import Any, TypedDict, cast
 
 from pve_corosync.findings import VERDICTS, Finding, ordered, reason
+from pve_corosync.results import Result
 
 #: the rows of a table that has no type of its own.
 Rows = list[dict[str, Any]]
@@ -50,7 +51,7 @@ class PhaseRow(TypedDict):
     """The result of one phase of a failover."""
 
     phase: str
-    result: str
+    result: Result
     summary: str
     seconds: float | None
     retcode: int
@@ -142,7 +143,7 @@ class PastRun(TypedDict, total=False):
     layout: str
     by: str  #: "" if the journal lacks it, as in earlier releases
     command: str  #: "" likewise
-    result: str
+    result: Result
     seconds: float | None
     begun: str  #: the local time as text
     begun_at: float
@@ -164,7 +165,7 @@ class Report(TypedDict, total=False):
     do: str  #: the name of the Salt function
     phase: str
     node: str
-    result: str  #: of a run, a ``results.Result``
+    result: Result
     retcode: int
     summary: str
     findings: list[Finding]
@@ -272,7 +273,7 @@ class BriefReport(TypedDict, total=False):
     cluster: str
     layout: str
     jid: str
-    result: str
+    result: Result
     retcode: int
     phases: list[PhaseRow]
     open: list[str]

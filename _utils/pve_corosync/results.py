@@ -1,7 +1,13 @@
-"""The result values used in reports and journals."""
+"""The results of commands, and the result of a run that has several phases.
+
+Results are strings, because Salt transmits them and journals store them. Never rename one. Ask the functions
+of this module what a result means; do not keep a list of results elsewhere.
+"""
 
 from __future__ import annotations
 
+import enum
+from collections.abc import Sequence
 from typing import Literal
 
 Result = Literal[
@@ -10,18 +16,101 @@ Result = Literal[
     "removed",
     "done",
     "already",  # there was nothing to do
-    "test",  # a dry run
+    "withdrawn",  # in older journals: the watch staged links and did not need them
+    "ok",  # of status, and of other commands that only read
+    "true",  # the exit checklist passed
+    "ready",
+    "written",  # the report of a run was saved
+    "off",  # the pillar has no watch
+    "planned",
+    "test",
     "waiting",  # this node is ready, others must act
-    "refused",  # nothing was changed
+    "under way",  # the journal has no end yet
+    "refused",
+    "errors",  # of status
+    "not yet",  # of ready
     "failed",
+    "not true",  # the exit checklist failed
     "interrupted",  # by the operator
+    "broken off",  # the journal has no end, and the run is gone
 ]
-#: these end a command with exit code 0
-SUCCESSFUL = ("reached", "rebuilt", "removed", "done", "already", "test")
-#: journal only: two results for a run with no recorded end, and one for a failed exit checklist
-BROKEN_OFF = "broken off"
-UNDER_WAY = "under way"
-CHECK_FAILED = "not true"
-#: these leave work unfinished
-UNFINISHED = ("failed", "interrupted", CHECK_FAILED, BROKEN_OFF)
-UNSUCCESSFUL = ("refused", *UNFINISHED)
+
+
+class Meaning(enum.Enum):
+    """What a result says about success and about changes to the cluster."""
+
+    CHANGED = enum.auto()
+    UNCHANGED = enum.auto()
+    PREVIEW = enum.auto()
+    PENDING = enum.auto()
+    REJECTED = enum.auto()  #: a failure that changed nothing
+    UNFINISHED = enum.auto()  #: a failure that leaves work to do
+
+
+MEANINGS: dict[Result, Meaning] = {
+    "reached": Meaning.CHANGED,
+    "rebuilt": Meaning.CHANGED,
+    "removed": Meaning.CHANGED,
+    "done": Meaning.CHANGED,
+    "already": Meaning.UNCHANGED,
+    "withdrawn": Meaning.UNCHANGED,
+    "ok": Meaning.UNCHANGED,
+    "true": Meaning.UNCHANGED,
+    "ready": Meaning.UNCHANGED,
+    "written": Meaning.UNCHANGED,
+    "off": Meaning.UNCHANGED,
+    "planned": Meaning.PREVIEW,
+    "test": Meaning.PREVIEW,
+    "waiting": Meaning.PENDING,
+    "under way": Meaning.PENDING,
+    "refused": Meaning.REJECTED,
+    "errors": Meaning.REJECTED,
+    "not yet": Meaning.REJECTED,
+    "failed": Meaning.UNFINISHED,
+    "not true": Meaning.UNFINISHED,
+    "interrupted": Meaning.UNFINISHED,
+    "broken off": Meaning.UNFINISHED,
+}
+BROKEN_OFF: Result = "broken off"
+UNDER_WAY: Result = "under way"
+#: phases that change no configuration, whatever their result.
+READ_ONLY_PHASES = ("probe", "replication", "exit checklist")
+
+
+def is_success(result: Result) -> bool:
+    """Return whether a result ends a command with exit code 0."""
+    return MEANINGS.get(result) in (Meaning.CHANGED, Meaning.UNCHANGED, Meaning.PREVIEW)
+
+
+def is_failure(result: Result) -> bool:
+    """Return whether a result is bad news; a pending one is neither a success nor a failure."""
+    return MEANINGS.get(result) in (Meaning.REJECTED, Meaning.UNFINISHED)
+
+
+def is_unfinished(result: Result) -> bool:
+    return MEANINGS.get(result) is Meaning.UNFINISHED
+
+
+def is_preview(result: Result) -> bool:
+    return MEANINGS.get(result) is Meaning.PREVIEW
+
+
+def may_have_changed(result: Result, phase: str = "") -> bool:
+    """Return whether a command or a phase has changed the cluster, or may have before it stopped."""
+    is_writing = MEANINGS.get(result) in (Meaning.CHANGED, Meaning.PENDING, Meaning.UNFINISHED)
+    return is_writing and phase not in READ_ONLY_PHASES
+
+
+def combine_phases(phases: Sequence[tuple[str, Result]]) -> Result:
+    """Return the result of a whole run.
+
+    :param phases: the name and the result of each phase, in order; not empty.
+    """
+    first = phases[0][1]
+    failures = [result for _phase, result in phases if is_failure(result)]
+    if failures:
+        # a refusal after the first phase leaves the run half done
+        return failures[-1] if is_unfinished(failures[-1]) or len(phases) == 1 else "failed"
+    if first == "already" and any(may_have_changed(result, phase) for phase, result in phases):
+        return "reached"
+    return first

@@ -1,5 +1,6 @@
 """The events that reach a webhook."""
 
+import pytest
 from _watched import World
 from pve_corosync.adapters.notices import Notices
 
@@ -11,8 +12,26 @@ def sentences(world):
     return [text for tag, data in world.fired if (text := notices.compose(data, tag))]
 
 
-def test_an_outage_with_the_watch_is_three_sentences(tmp_path, monkeypatch):
+def compose_phases(*phases):
+    """Return the sentences for a run; each phase is ``(fields of its first line, result)``."""
+    notices = Notices()
+    head = {"jid": "7", "cluster": "prod", "time": 0.0}
+    events = []
+    for fields, result in phases:
+        events.append(head | {"event": "begun", "layout": "degraded"} | fields)
+        events.append(head | {"event": "ended", "result": result, "summary": f"it is {result}"})
+    return [text for data in events if (text := notices.compose(data, "run"))]
+
+
+@pytest.fixture
+def world(tmp_path, monkeypatch):
     world = World(tmp_path, monkeypatch)
+    monkeypatch.setattr(corosync, "__context__", {}, raising=False)
+    monkeypatch.setattr(corosync, "__opts__", world.opts, raising=False)
+    return world
+
+
+def test_an_outage_with_the_watch_is_three_sentences(world):
     world.sim.dead.add("vrack")
     corosync_watch.watch_look(minion="pve1")
     began, quorum, ended = sentences(world)
@@ -20,22 +39,44 @@ def test_an_outage_with_the_watch_is_three_sentences(tmp_path, monkeypatch):
     assert (quorum, ended) == ("the cluster has quorum on layout degraded", "failover to degraded: done")
 
 
-def test_a_typed_failover_is_three_sentences(tmp_path, monkeypatch):
-    world = World(tmp_path, monkeypatch)
-    monkeypatch.setattr(corosync, "__context__", {}, raising=False)
-    monkeypatch.setattr(corosync, "__opts__", world.opts, raising=False)
+def test_a_typed_failover_is_three_sentences(world):
     world.sim.dead.add("vrack")
     report = corosync.failover()
     assert sentences(world) == [
         "a change to layout degraded has begun",
         "the cluster has quorum on layout degraded",
-        report["summary"],
+        f"the change to layout degraded (run {report['jid']}) succeeded: {report['summary']}",
     ]
 
 
+def test_the_end_of_a_link_change_names_its_run(world):
+    report = corosync.apply("degraded")
+    assert sentences(world)[1:] == [
+        f"the change to layout degraded (run {report['jid']}) succeeded: {report['summary']}"
+    ]
+
+
+def test_a_passed_checklist_does_not_hide_a_failed_phase():
+    links = {"strategy": "live", "has_later_phases": True}
+    phases = [(links, "reached"), ({"phase": "services"}, "failed"), ({"phase": "exit checklist"}, "true")]
+    assert (
+        compose_phases(*phases)[-1] == "the change to layout degraded (run 7) did not succeed: it is failed"
+    )
+
+
+def test_the_end_of_a_reboot_names_the_node():
+    assert compose_phases(({"reboot": "pve2"}, "done")) == [
+        "the reboot of pve2 (run 7) succeeded: it is done"
+    ]
+
+
+@pytest.mark.parametrize("result", ["test", "refused", "already", "failed"])
+def test_a_preview_is_not_reported(result):
+    assert compose_phases(({"reboot": "pve2", "test": True}, result)) == []
+
+
 def test_only_a_rehearsal_that_fails_is_reported():
-    notices = Notices()
-    assert not notices.compose({"event": "begun", "phase": "probe", "layout": "degraded"}, "run")
-    assert not notices.compose({"event": "ended", "result": "done", "summary": "it would work"}, "run")
-    failed = notices.compose({"event": "ended", "result": "failed", "summary": "a port is closed"}, "run")
-    assert failed == "the rehearsal did not succeed (layout degraded): a port is closed"
+    assert compose_phases(({"phase": "probe"}, "done")) == []
+    assert compose_phases(({"phase": "probe"}, "failed")) == [
+        "the rehearsal of layout degraded (run 7) did not succeed: it is failed"
+    ]

@@ -47,7 +47,7 @@ RUNS = {
     },
     "196f9fa": {
         "20261222150801336791": ("degraded", "reached"),
-        "20261222150904437715": ("degraded", "already"),
+        "20261222150904437715": ("degraded", "reached"),
         "20261222151355545630": ("nominal", "refused"),
         "20261222151655754638": ("nominal", "reached"),
     },

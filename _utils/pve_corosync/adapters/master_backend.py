@@ -15,9 +15,9 @@ from typing import Any
 
 from pve_corosync.adapters import base, cluster_store, lookup
 from pve_corosync.adapters.master import Master
-from pve_corosync.history.journal import RESUME_WINDOW_S
+from pve_corosync.history.journal import RESUME_WINDOW_S, read_result
 from pve_corosync.node import files
-from pve_corosync.results import SUCCESSFUL
+from pve_corosync.results import is_preview, is_success
 from pve_corosync.run.apply import AGAIN
 from pve_corosync.run.run import journal_command
 
@@ -89,7 +89,7 @@ class MasterRunBackend(base.BaseBackend):
         for rows in map(cluster_store.read_journal, self._earlier_journals()):
             planned = [row["origin"] for row in rows if row["event"] == "planned" and "origin" in row]
             if planned:
-                return [] if rows[-1].get("result") in SUCCESSFUL else planned[0]
+                return [] if is_success(read_result(rows)) else planned[0]
         return []
 
     def list_active_runs(self) -> list[str]:
@@ -107,7 +107,8 @@ class MasterRunBackend(base.BaseBackend):
             if rows and rows[-1]["time"] < since:
                 break
             if rows and rows[0].get(operation) == node:
-                if rows[-1].get("result") in SUCCESSFUL and rows[-1]["result"] != "test":
+                result = read_result(rows)
+                if is_success(result) and not is_preview(result):
                     break
                 lines = rows + lines
         return lines

@@ -6,52 +6,82 @@ Every event goes to the bus. ``states/reactor/webhook.sls`` forwards those that 
 from __future__ import annotations
 
 from pve_corosync.history import journal
-from pve_corosync.results import UNSUCCESSFUL
+from pve_corosync.report import PastRun
+from pve_corosync.results import is_failure
 
 #: decisions of the watch that need no operator, or that the next check replaces within seconds.
 QUIET_CODES = frozenset(
     f"watch-{name}"
     for name in "back-off busy disagree healing healthy paused planned run-under-way second-look".split()
 )
+#: phases whose success is no news if they run on their own.
+QUIET_PHASES = ("probe", "primary network", "certificates", "services", "replication")
+#: the starter of automatic runs, which announces their beginning and their end itself.
+WATCH = "watch"
+#: ``{PastRun["does"]: name}``
+RUN_NAMES = {
+    "apply": "the change to layout {layout}",
+    "restart": "the restart of Corosync",
+    "device": "the change of the QDevice",
+    "reboot": "the reboot of {node}",
+    "rebuild": "the rebuild of {node}",
+    "remove": "the removal of {node}",
+}
 
 
 class Notices:
-    """The events of one process, in their order; the end of a phase is read with its beginning."""
+    """The events of one process, in their order; an event is read with the earlier ones of its run."""
 
     def __init__(self) -> None:
-        self.begun: dict = {}
-        #: whether the watch started the run; only its first phase reports that.
-        self.is_automatic = False
+        #: the lines "begun" and "ended" of the current run.
+        self.lines: list[dict] = []
 
     def compose(self, data: dict, tag: str) -> str:
         """Return the sentence for an event; "" if it needs no notification."""
         if "event" not in data:
             return _describe_watch(data, tag)
-        if data["event"] == "begun":
-            self.begun = data
-            if "strategy" in data:
-                self.is_automatic = data.get("by") == "watch"
-            return self._describe_beginning()
-        return self._describe_end(data) if data["event"] == "ended" else ""
-
-    def _describe_beginning(self) -> str:
-        begun = self.begun
-        if "strategy" not in begun or self.is_automatic:  # the watch has announced it
+        if data["event"] not in ("begun", "ended"):
             return ""
-        started_by = f" ({begun['by']})" if begun.get("by") else ""
-        return f"a change to layout {begun['layout']} has begun{started_by}"
+        if _starts_link_change(data) or (self.lines and self.lines[0]["jid"] != data["jid"]):
+            self.lines = []
+        self.lines.append(data)
+        run = journal.summarize_run(self.lines, has_ended=True)
+        if journal.is_preview(run):
+            return ""
+        if data["event"] == "ended":
+            return self._describe_end(run)
+        if not _starts_link_change(data) or run["by"] == WATCH:
+            return ""
+        started_by = f" ({run['by']})" if run["by"] else ""
+        return f"a change to layout {run['layout']} has begun{started_by}"
 
-    def _describe_end(self, ended: dict) -> str:
-        phase = self.begun.get("phase")
-        summary = ended.get("summary") or ended["result"]
-        if ended["result"] == "reached" and "strategy" in self.begun:
-            return f"the cluster has quorum on layout {self.begun['layout']}"
-        if self.is_automatic or ended["result"] == "test":
-            return ""  # the watch reports the end itself
-        if ended["result"] in UNSUCCESSFUL:
-            name = "the rehearsal" if phase == "probe" else phase or "the run"
-            return f"{name} did not succeed (layout {self.begun.get('layout')}): {summary}"
-        return summary if phase in (None, journal.LAST_PHASE, journal.DEVICE_PHASE) else ""
+    def _describe_end(self, run: PastRun) -> str:
+        """Describe the end of the run's latest phase."""
+        phase = run["phases"][-1]
+        is_failover = bool(self.lines[0].get("has_later_phases"))
+        if is_failover and phase["phase"] == journal.LINKS_PHASE and phase["result"] == "reached":
+            return f"the cluster has quorum on layout {run['layout']}"
+        if run["by"] == WATCH:
+            return ""
+        name = f"{_name_run(run)} (run {run['jid']})"
+        is_last = not is_failover or phase["phase"] == journal.LAST_PHASE
+        if is_failure(phase["result"]) or (is_last and is_failure(run["result"])):
+            return f"{name} did not succeed: {run['summary'] or run['result']}"
+        if not is_last or phase["phase"] in QUIET_PHASES:
+            return ""
+        outcome = "changed nothing" if run["result"] == "already" else "succeeded"
+        return f"{name} {outcome}: {run['summary'] or run['result']}"
+
+
+def _starts_link_change(line: dict) -> bool:
+    return line["event"] == "begun" and "strategy" in line
+
+
+def _name_run(run: PastRun) -> str:
+    phase = run["phases"][-1]
+    if phase["phase"] == "probe":
+        return f"the rehearsal of layout {phase['layout']}"
+    return RUN_NAMES[run["does"]].format_map(run)
 
 
 def _describe_watch(data: dict, tag: str) -> str:

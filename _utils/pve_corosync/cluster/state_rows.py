@@ -9,6 +9,7 @@ from pve_corosync.addresses import canonical
 from pve_corosync.cluster import reach, substitutes
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.network_usage import find_usage
+from pve_corosync.cluster.topology import Topology
 
 
 def has_unhealthy_node(state: list[dict], skip: Collection[str] = ()) -> bool:
@@ -82,3 +83,11 @@ def list_network_states(cluster: Cluster) -> dict[str, dict[str, str]]:
                 state = "?"
             states[name][network] = state
     return states
+
+
+def list_down_networks(cluster: Cluster) -> list[str]:
+    """Return the networks that are down between nodes that answer, by their links or by pings.
+
+    :param cluster: seen from a layout.
+    """
+    return sorted({*Topology(cluster).dead(), *reach.find_unreachable(cluster)})

@@ -106,5 +106,9 @@ def conclude_status(
 ) -> Report:
     """Return the last keys of a status: verdict, findings, result and exit code."""
     is_unhealthy = bool(alarms(findings)) or state_rows.has_unhealthy_node(state, skip) or not diagnosed["ok"]
-    result, code = ("errors", exit_codes.FAILED) if is_unhealthy else ("ok", exit_codes.OK)
-    return {"verdict": diagnosed, "findings": ordered(findings), "result": result, "retcode": code}
+    return {
+        "verdict": diagnosed,
+        "findings": ordered(findings),
+        "result": "errors" if is_unhealthy else "ok",
+        "retcode": exit_codes.FAILED if is_unhealthy else exit_codes.OK,
+    }

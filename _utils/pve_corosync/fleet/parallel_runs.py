@@ -24,6 +24,7 @@ from pve_corosync.api.errors import RunError, bad_argument
 from pve_corosync.fleet import fleet
 from pve_corosync.messages import join_names, pluralize
 from pve_corosync.report import ClusterRow, Report
+from pve_corosync.results import Result
 
 #: asks for all clusters that the fleet shows to need it.
 NEEDED = "needed"
@@ -224,7 +225,7 @@ def report(
             f"; {join_names(ill)} {pluralize(ill, 'needs', 'need')} something else: salt-run corosync.fleet"
         )
     clusters = pluralize(len(rows), "cluster", "clusters")
-    result = "test" if test and done else "done"
+    result: Result = "test" if test and done else "done"
     report: Report = {"orchestration": orchestration, "clusters": rows, "findings": []}
     texts = [f"orch.{orchestration} of {name}" for name in done]
     if test:

@@ -6,10 +6,11 @@ import time
 from collections.abc import Iterable
 from typing import Any
 
+from pve_corosync import results
 from pve_corosync.pillar.layout import Layout
 from pve_corosync.plan import phases
 from pve_corosync.report import PastRun
-from pve_corosync.results import BROKEN_OFF, UNDER_WAY, UNFINISHED, UNSUCCESSFUL
+from pve_corosync.results import BROKEN_OFF, UNDER_WAY, Result
 
 #: result, in older journals, of links that the watch staged but did not need; other phases take precedence
 WITHDRAWN = "withdrawn"
@@ -37,18 +38,13 @@ def summarize_run(lines: list[dict], has_ended: bool) -> PastRun:
     interruption.
     """
     first = lines[0]
-    rows = [_summarize_phase(part) for part in split_phases(lines)]
-    rows = [row for row in rows if row["result"] != WITHDRAWN] or rows[-1:]
-    failures = [row for row in rows if row["result"] in UNSUCCESSFUL]
+    rows = _list_phases(lines)
+    failures = [row for row in rows if results.is_failure(row["result"])]
     seconds = sum(row["seconds"] or 0 for row in rows)
     last = (failures or rows)[-1]
-    result = last["result"] or BROKEN_OFF
+    result = read_result(lines)
     if not has_ended and not (rows[-1]["result"] and rows[-1]["phase"] == LAST_PHASE):
         result = UNDER_WAY
-    elif not failures and last["result"]:  # the first phase shows whether the links were moved
-        result = rows[0]["result"]
-    elif failures and last is not rows[0] and result == "refused":
-        result = "failed"  # the earlier phases were carried out, so the run is half done
     operation, node = _find_operation(first)
     codes = []
     for row in rows:
@@ -72,6 +68,18 @@ def summarize_run(lines: list[dict], has_ended: bool) -> PastRun:
     }
 
 
+def read_result(lines: list[dict]) -> Result:
+    """Return the result of a run that is over, from its journal."""
+    return results.combine_phases(
+        [(row["phase"], row["result"] or BROKEN_OFF) for row in _list_phases(lines)]
+    )
+
+
+def is_preview(run: PastRun) -> bool:
+    """Return whether a run had ``test=True``; older journals show that only in the result."""
+    return results.is_preview(run["result"]) or any(row.get("test") for row in run.get("phases") or ())
+
+
 def find_unfinished_run(past: Iterable[PastRun], now: float) -> PastRun | None:
     """Return the last run that changed something, if it did not succeed.
 
@@ -80,10 +88,10 @@ def find_unfinished_run(past: Iterable[PastRun], now: float) -> PastRun | None:
     """
     for run in past:
         phases_of_run = {row["phase"] for row in run.get("phases") or ()}
-        if run["result"] == "refused" or phases_of_run in ({"probe"}, {LAST_PHASE}):
+        if run["result"] == "refused" or is_preview(run) or phases_of_run in ({"probe"}, {LAST_PHASE}):
             continue  # it changed nothing
         expired = run.get("does") == "reboot" and now - run["begun_at"] > RESUME_WINDOW_S
-        return run if run["result"] in UNFINISHED and not expired else None
+        return run if results.is_unfinished(run["result"]) and not expired else None
     return None
 
 
@@ -117,7 +125,7 @@ def is_continuation(lines: list[dict], previous: list[dict]) -> bool:
     last = previous[-1]
     rows = [_summarize_phase(part) for part in split_phases(previous)]
     to_layout = {rows[0]["phase"], _summarize_phase(split_phases(lines)[0])["phase"]} == {LINKS_PHASE}
-    finished = rows[-1]["phase"] == LAST_PHASE and not any(row["result"] in UNSUCCESSFUL for row in rows)
+    finished = rows[-1]["phase"] == LAST_PHASE and not any(results.is_failure(row["result"]) for row in rows)
     same_layout = first.get("layout") == previous[0].get("layout")
     return to_layout and same_layout and not finished and 0 <= first["time"] - last["time"] < MAX_RETRY_GAP_S
 
@@ -142,6 +150,11 @@ def split_phases(lines: list[dict]) -> list[list[dict]]:
     return grouped
 
 
+def _list_phases(lines: list[dict]) -> list[dict]:
+    rows = [_summarize_phase(part) for part in split_phases(lines)]
+    return [row for row in rows if row["result"] != WITHDRAWN] or rows[-1:]
+
+
 def _summarize_phase(lines: list[dict]) -> dict:
     end = next((line for line in lines if line["event"] == "ended"), {})
     return {
@@ -154,5 +167,6 @@ def _summarize_phase(lines: list[dict]) -> dict:
         "codes": end.get("codes") or [],
         "summary": end.get("summary") or "",
         "active": any(line["event"] == ACTIVE for line in lines),
+        "test": bool(lines[0].get("test")),
         "fingerprint": lines[0].get("fingerprint") or "",
     }

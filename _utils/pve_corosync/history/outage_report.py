@@ -22,12 +22,12 @@ from pve_corosync.cluster import compat
 from pve_corosync.cluster.step_outcome import StepOutcome, decode_outcome
 from pve_corosync.findings import INFO
 from pve_corosync.history import journal
-from pve_corosync.messages import pluralize
+from pve_corosync.messages import join_names, pluralize
 from pve_corosync.render.history_screens import align_times
 from pve_corosync.render.screen_blocks import group_diffs
 from pve_corosync.render.tables import label_check
 from pve_corosync.report import ChecklistItem, PastRun
-from pve_corosync.results import BROKEN_OFF, UNDER_WAY, UNSUCCESSFUL
+from pve_corosync.results import BROKEN_OFF, UNDER_WAY, Result, is_failure, is_success
 
 Line = dict[str, Any]
 #: (from, to, state) in seconds since the start of the run; the state is None if it is not known.
@@ -89,12 +89,12 @@ class Deed:
 
 @dataclass
 class PhaseReport:
-    """One phase of a run, from its line "begun" to its line "ended"; without that its result is ""."""
+    """One phase of a run, from its line "begun" to its line "ended"."""
 
     title: str
     begun: float
     ended: float
-    result: str
+    result: Result
     summary: str
 
 
@@ -124,14 +124,15 @@ class Account:
         self.result = row["result"]
         self.summary = row["summary"]
         earlier = _list_unrepaired_phases(notes)
-        if earlier and self.result not in (UNDER_WAY, *UNSUCCESSFUL):
+        if earlier and is_success(self.result):
             self.result = "failed"
             self.summary = "; ".join(_describe_failure(part) for part in earlier)
         #: good news, bad news, or None while the run is at work
-        self.ok = None if self.result == UNDER_WAY else self.result not in UNSUCCESSFUL
+        self.ok = None if self.result == UNDER_WAY else not is_failure(self.result)
         self.phases = [_phase(part) for part in journal.split_phases(notes)]
         self.deeds = _deeds(notes)
         self.links = _links(planned)  #: ``{link: network}`` of the layout, if a plan led there
+        self.down = _list_down_networks(notes)
         self.found: list[Line] = []  #: findings on the cluster as it was before
         self.diffs: dict[str, str] = {}
         for note in planned:
@@ -183,7 +184,7 @@ def _phase(notes: list[Line]) -> PhaseReport:
     first = notes[0]
     title = _on_members(first) or first.get("phase") or "links"
     end = next((note for note in notes if note["event"] == "ended"), {})
-    result = str(end.get("result") or "")
+    result = end.get("result") or BROKEN_OFF
     summary = str(end.get("summary") or "")
     return PhaseReport(str(title), first["at"], notes[-1]["at"], result, summary)
 
@@ -210,6 +211,16 @@ def _links(planned: list[Line]) -> dict[str, str]:
     """Return the networks that the last step of the last plan leaves the links on."""
     steps = (planned[-1].get("steps") if planned else None) or [{}]
     return {str(link): str(net) for link, net in sorted(_mapping(steps[-1].get("links")).items())}
+
+
+def _list_down_networks(notes: list[Line]) -> list[str]:
+    """Return the networks that were down during the run; older journals have them only in findings."""
+    networks: list[str | None] = []
+    for note in notes:
+        networks += note.get("down") or ()
+        dead_links = [item for item in note.get("findings") or () if item.get("code") == "link-dead"]
+        networks += [_mapping(item.get("data")).get("network") for item in dead_links]
+    return [str(name) for name in dict.fromkeys(networks) if name]
 
 
 def _mapping(value: Any) -> dict[Any, Any]:
@@ -276,7 +287,7 @@ def _list_unrepaired_phases(notes: list[Line]) -> list[list[Line]]:
     failed: dict[str, list[Line]] = {}
     for part in journal.split_phases(notes):
         phase = _phase(part)
-        if phase.result in UNSUCCESSFUL or not phase.result:
+        if is_failure(phase.result):
             if phase.result != "refused" or phase.title not in failed:
                 failed[phase.title] = part
         elif phase.result not in ("test", journal.WITHDRAWN):
@@ -286,7 +297,7 @@ def _list_unrepaired_phases(notes: list[Line]) -> list[list[Line]]:
 
 def _describe_failure(part: list[Line]) -> str:
     phase = _phase(part)
-    return f"{phase.title}: {phase.summary or phase.result or BROKEN_OFF}"
+    return f"{phase.title}: {phase.summary or phase.result}"
 
 
 def _open(notes: list[Line], items: list[ChecklistItem], earlier: list[list[Line]]) -> list[str]:
@@ -295,7 +306,7 @@ def _open(notes: list[Line], items: list[ChecklistItem], earlier: list[list[Line
     :param earlier: the phases of earlier runs that are still open.
     """
     ends = [note for note in notes if note["event"] == "ended" and note.get("jid") == notes[-1].get("jid")]
-    bad = [note for note in ends if note.get("result") in UNSUCCESSFUL]
+    bad = [note for note in ends if is_failure(note["result"])]
     left = [
         f"{label_check(item)}: {item.get('seen')}; expected: {item.get('expected')}"
         for item in items
@@ -399,6 +410,9 @@ def _when(account: Account) -> str:
     who = f" by {account.by}" if account.by else ""
     links = ", ".join(f"link {number} over {network}" for number, network in account.links.items())
     text = f"Started {when}{who}, took {_took(account.length)}."
+    if account.down:
+        subject = pluralize(account.down, "Network {} was", "Networks {} were")
+        text += f" {subject.format(join_names(account.down))} down."
     if links:
         text += f" Goal: layout {account.layout}, {links}."
     if account.until or account.why:
@@ -414,10 +428,7 @@ def _tables(account: Account) -> list[Table]:
     def clock(at: float) -> str:
         return time.strftime("%H:%M:%S", time.localtime(account.begun + at))
 
-    done = [
-        (clock(row.begun), _lasted(row), row.title, row.summary or row.result or "no end")
-        for row in account.phases
-    ]
+    done = [(clock(row.begun), _lasted(row), row.title, _describe_outcome(row)) for row in account.phases]
     lanes = [(node, *(_without(account, node, lane) for lane in LANES.values())) for node in account.lanes]
     before = [(row.get("severity", ""), row.get("text", "")) for row in account.found]
     checks = [(label_check(item), f"NO: {item.get('seen')}") for item in account.checklist if not item["ok"]]
@@ -432,6 +443,10 @@ def _tables(account: Account) -> list[Table]:
         ("Every step", ("at", "took", "what", "where"), steps),
     ]
     return [table for table in tables if table[2]]
+
+
+def _describe_outcome(phase: PhaseReport) -> str:
+    return "no end" if phase.result == BROKEN_OFF else phase.summary or phase.result
 
 
 def _without(account: Account, node: str, lane: str) -> str:

@@ -12,7 +12,7 @@ from pve_corosync.masterless.node_run import NodeRun
 from pve_corosync.masterless.rejoin import end_as_member, start_corosync
 from pve_corosync.plan import planner
 from pve_corosync.report import Report
-from pve_corosync.results import SUCCESSFUL
+from pve_corosync.results import is_success
 from pve_corosync.run.layout_run import NOT_GATHERED
 
 
@@ -33,7 +33,7 @@ def apply_on_node(run: NodeRun) -> Report:
             result = "reached"
         if run.before is not NOT_GATHERED:
             run.report["diffs"] = diff_files(run.before, run.observed)
-        if result not in SUCCESSFUL:
+        if not is_success(result):
             run.report_state(run.observed)
         if result in ("already", "reached") and not run.test and not run.joined:
             _save_layout_record(run)

@@ -177,7 +177,7 @@ def procedure(reports_disarmed_ha: bool = False) -> Callable[[Callable[..., Resu
             run = Procedure(function.__name__, request, backend, ",".join(nodes))
             run.tells_released = reports_disarmed_ha
             journal_fields = {run.does: run.node} if nodes else {"phase": journal.DEVICE_PHASE}
-            with run.recorded(**journal_fields):
+            with run.recorded(**journal_fields, test=bool(options.get("test"))):
                 try:
                     run.result = function(run, *nodes, **options)
                 except Stopped as exc:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import time
 from typing import Any, cast
 
-from pve_corosync import timespec
+from pve_corosync import results, timespec
 from pve_corosync.render import format_report, screen_blocks
 from pve_corosync.render.screen_blocks import Block
 from pve_corosync.render.wrapping import WIDTH, format_command_lines, limit_width, wrap_text
@@ -16,8 +16,7 @@ from pve_corosync.texts import clean
 COMMENT_WIDTH = WIDTH - 14
 #: report keys that are copied into the short form.
 BRIEF_KEYS = ("cluster", "layout", "jid", "result", "retcode", "phases", "open")
-#: results and functions that report no changes; replication does not change the configuration.
-UNCHANGED_RESULTS = ("already", "true", "planned")
+#: functions that report no changes; replication does not change the configuration.
 READ_ONLY_FUNCTIONS = ("replicate", "verify", "probe")
 #: comments in a test run, for phases that cannot be planned yet or are not checked.
 NOT_PLANNED_YET = "would follow; it is planned when the phases before it are done"
@@ -107,7 +106,8 @@ def build_function_result(report: BriefReport, function: str) -> dict[str, Any]:
         return ret
     if report["result"] == "test":
         ret["result"] = None
-    if report["result"] not in UNCHANGED_RESULTS and function not in READ_ONLY_FUNCTIONS:
+    has_changes = report["result"] == "test" or results.may_have_changed(report["result"])
+    if has_changes and function not in READ_ONLY_FUNCTIONS:
         ret["changes"] = {key: report.get(key) for key in ("steps", "diffs") if report.get(key)}
     return ret
 

@@ -20,7 +20,7 @@ from pve_corosync.messages import format_message
 from pve_corosync.plan.plan import Plan, Step
 from pve_corosync.plan.request import Request
 from pve_corosync.report import Report
-from pve_corosync.results import SUCCESSFUL, Result
+from pve_corosync.results import Result, is_success
 from pve_corosync.run import ping, probe
 from pve_corosync.run.backend import Observation, RunBackend
 from pve_corosync.run.ha_guard import HaGuard
@@ -123,7 +123,7 @@ def roll_back(run: LayoutRun, layout: str, lost: list[str]) -> None:
     run.still_disarmed = run.still_disarmed + way.still_disarmed
     if way.staged:
         run.report.pop("confirm", None)  # the nodes have given up the rollback that waited for it
-    if result in SUCCESSFUL:
+    if is_success(result):
         run.report["summary"] = format_message(
             "also-went-back", summary=run.report.get("summary"), layout=layout
         )

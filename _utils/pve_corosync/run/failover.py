@@ -11,6 +11,7 @@ from collections.abc import Callable, Sequence
 from functools import partial
 from typing import Any, cast
 
+from pve_corosync import results
 from pve_corosync.api import exit_codes
 from pve_corosync.cluster import state_rows
 from pve_corosync.diagnosis import verdict
@@ -28,8 +29,6 @@ from pve_corosync.run.progress_backend import ProgressBackend
 
 #: report keys taken from the failed phase, or else from the last phase.
 INHERITED_KEYS = ("cluster", "layout", "skip", "force", "summary", "verdict", "checklist", "done")
-#: phases that change no configuration.
-READ_ONLY_PHASES = ("replicate", "verify")
 #: phases whose failure stops the run. The others are best effort.
 ESSENTIAL_PHASES = ("apply", "move_primary")
 #: results of a phase that changed nothing, or that ended by gathering the facts.
@@ -101,7 +100,7 @@ class Phases:
         self.command = command
         self.backend = ProgressBackend(backend, screen)
         self.functions: dict[str, Callable[..., Report]] = {
-            "apply": partial(apply, seen=seen, command=command, **journal_fields),
+            "apply": partial(apply, seen=seen, command=command, has_later_phases=True, **journal_fields),
             "move_primary": partial(followup_phases.move_primary, services=False),
             "update_certs": followup_phases.update_certs,
             "reload_services": followup_phases.reload_services,
@@ -171,17 +170,17 @@ class Phases:
             request = self.request.with_effective_layout(backend.observed)
             observed = ping.add_pings(request, backend, observed)
             report["verdict"] = verdict.of_request(request, observed, findings)
+            if down := state_rows.list_down_networks(request.view(observed)):
+                backend.write_journal("networks down", down=down)
         seconds = {"total": self.screen.elapsed()}
         if backend.quorum_after_s:
             seconds["quorum"] = backend.quorum_after_s
         summaries = [_summarize_phase(function, row) for function, row in self.reports.items()]
-        result = rows[0]["result"] if failed in ("", "apply") else "failed"
-        if result == "already" and any(row["changed"] for row in summaries):
-            result = "reached"
+        result = results.combine_phases([(row["phase"], row["result"]) for row in summaries])
         return report | {
             "jid": backend.jid,
             "phases": summaries,
-            "result": result,
+            "result": "failed" if result == "not true" else result,  # only verify returns "not true"
             "retcode": exit_codes.FAILED if failed else exit_codes.OK,
             "findings": findings,
             "state": state_rows.list_node_states(backend.observed),
@@ -192,10 +191,10 @@ class Phases:
 
 
 def _summarize_phase(function: str, report: Report) -> PhaseRow:
-    unchanged = function in READ_ONLY_PHASES or report["result"] in ("already", "test")
-    changed = [] if unchanged else report.get("done") or []
+    phase = phases.PHASES[function]
+    changed = report.get("done", []) if results.may_have_changed(report["result"], phase) else []
     return {
-        "phase": phases.PHASES[function],
+        "phase": phase,
         "result": report["result"],
         "summary": report["summary"],
         "seconds": (report.get("seconds") or {}).get("total"),

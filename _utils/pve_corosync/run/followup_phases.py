@@ -73,7 +73,7 @@ def phase(work: Callable[..., Result]) -> Callable[..., Report]:
     @functools.wraps(work)
     def carry_out(request: Request, backend: MasterBackend, **how: Any) -> Report:
         run = Phase(work.__name__, request, backend)
-        with run.recorded(phase=run.report["phase"], skip=request.skip):
+        with run.recorded(phase=run.report["phase"], skip=request.skip, test=bool(how.get("test"))):
             run.result = work(run, **how)
         report = normalize_report(run.report)
         if report["retcode"]:

@@ -26,6 +26,7 @@ def lines_of(*rows):
         ([("", "reached"), ("services", "failed"), ("exit checklist", "true")], True, "failed"),
         ([("", "reached"), ("exit checklist", "not true")], True, "not true"),
         ([("", "reached"), ("primary network", "refused")], True, "failed"),
+        ([("", "already"), ("certificates", "done"), ("exit checklist", "true")], True, "reached"),
         ([("", "refused")], True, "refused"),
         ([("", "withdrawn")], True, "withdrawn"),
         ([("", "withdrawn"), ("", "reached"), ("services", "already")], True, "reached"),
@@ -64,6 +65,14 @@ def test_a_run_of_several_phases_is_one_row():
 def test_runs_about_one_outage(before, after, gap, changes, same):
     lines = [line | {"time": line["time"] + gap + len(before)} | changes for line in lines_of(*after)]
     assert journal.is_continuation(lines, lines_of(*before)) is same
+
+
+@pytest.mark.parametrize("result", ["test", "already", "failed"])
+def test_a_preview_does_not_hide_an_unfinished_run(result):
+    failed = journal.summarize_run(lines_of(("", "failed")), True)
+    preview = lines_of(("primary network", result))
+    preview[0]["test"] = True
+    assert journal.find_unfinished_run([journal.summarize_run(preview, True), failed], 200.0) is failed
 
 
 def test_who_ran_what():
