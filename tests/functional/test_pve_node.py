@@ -68,6 +68,22 @@ def test_names_moves_only_the_cluster_and_reads_it_back(node):
     assert node.hosts.stat().st_mode & 0o777 == 0o640
 
 
+def test_the_ipv6_line_of_a_name_is_back_after_the_failback(node):
+    before = f"{HOSTS}2001:db8::2 pve1.example pve1\n"
+    home = {"pve1": "10.66.0.1", "pve2": "10.66.0.2"}
+    node.hosts.write_text(before)
+    assert not node.salt["pve_node.names"](home)["changed"]
+    assert node.salt["pve_node.names"](ADDRESSES)["own"]["resolved"] == ["198.51.100.10"]
+    node.salt["pve_node.names"](home)
+    assert node.hosts.read_text() == before
+
+
+def test_an_ipv6_address_that_the_resolver_prefers_is_disabled(node):
+    node.hosts.write_text(f"2001:db8::2 pve1.example pve1\n{HOSTS}")
+    told = node.salt["pve_node.names"]({"pve1": "10.66.0.1"})
+    assert told["own"]["resolved"] == ["10.66.0.1"] and "2001:db8::2" in node.hosts.read_text()
+
+
 def test_names_twice_writes_once(node):
     node.salt["pve_node.names"](ADDRESSES)
     before = node.hosts.stat().st_ino

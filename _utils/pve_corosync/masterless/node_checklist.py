@@ -48,7 +48,7 @@ def _check_local_node(
                 problems.append(format_message(key, node=name, seen=actual.get(name), wanted=address))
         return problems
 
-    names = {n: row[0] for n, row in node.names.items() if row}
+    names = {n: (node.resolved(n) or row)[0] for n, row in node.names.items() if row}
     network = request.layout.primary
     items: Sequence[tuple[str, list[str], str]] = (
         ("names", list_mismatches(names), format_message("names-wanted", network=network)),

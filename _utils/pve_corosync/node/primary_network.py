@@ -37,7 +37,7 @@ def update_hosts(addresses: dict, test: bool, force: Collection[str] = ()) -> di
     interface = _find_interface(wanted[name])
     path = os.path.realpath(files.path(HOSTS))
     old = files.read(path) or b""
-    new = hosts.move(old, wanted)
+    new = hosts.move(old, wanted, _find_preferred_version(name) if hosts.is_dual_stack(old, name) else None)
     if refusal := build_guard(wanted, force).check_names(wanted):
         raise files.Failed(refusal)
     result: dict[str, Any] = {
@@ -213,6 +213,12 @@ def _find_interface(address: str) -> str:
         f"{address} is on no interface of this node, and pmxcfs would publish it all the same: correct the"
         " pillar, or bring the interface up first"
     )
+
+
+def _find_preferred_version(name: str) -> int | None:
+    """Return the IP version of the address that pmxcfs would take for a name now."""
+    parsed = (ip.parse(address) for address in resolve(name))
+    return next((address.version for address in parsed if address and not address.is_loopback), None)
 
 
 def _check_own_name(name: str, wanted: str) -> list[str]:

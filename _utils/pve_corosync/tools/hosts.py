@@ -7,6 +7,7 @@ real nodes).
 
 from __future__ import annotations
 
+import ipaddress
 import re
 from collections.abc import Iterable
 
@@ -14,6 +15,8 @@ from pve_corosync import addresses as ip
 
 _NAME = re.compile(r"[A-Za-z0-9]([A-Za-z0-9-]*[A-Za-z0-9])?\Z")
 _BLANK = " \t\r\v\f"
+#: what turns a line into a comment while a name is away from its address.
+_DISABLED = "# pve-corosync: disabled until {name} is {address} again: "
 
 
 class HostsError(ValueError):
@@ -47,6 +50,10 @@ class _Line:
         """Whether pmxcfs would skip the address."""
         return self.parsed is not None and self.parsed.is_loopback
 
+    def version(self) -> int | None:
+        """The IP version of the address."""
+        return None if self.parsed is None else self.parsed.version
+
     def drop(self, keys: set[str]) -> list[str]:
         """Remove names; returns those that were there, as they are written."""
         gone = [name for _, name in self.names if name.lower() in keys]
@@ -77,6 +84,12 @@ def names(data: bytes | str, wanted: Iterable[str]) -> dict[str, list[str]]:
     }
 
 
+def is_dual_stack(data: bytes | str, name: str) -> bool:
+    """Return whether a name has both an IPv4 and an IPv6 address, apart from loopback."""
+    holding = [line for line in _lines(data) if name.lower() in line.keys() and not line.loopback()]
+    return len({line.version() for line in holding}) > 1
+
+
 def checked(addresses: dict) -> dict[str, str]:
     """Return ``{node: address}`` with the addresses in their usual form.
 
@@ -94,26 +107,71 @@ def checked(addresses: dict) -> dict[str, str]:
     return {str(name): ip.canonical(address) for name, address in addresses.items()}
 
 
-def move(data: bytes | str, addresses: dict[str, str]) -> bytes:
-    """Return a hosts file in which each name has exactly the given address.
+def move(data: bytes | str, addresses: dict[str, str], version: int | None = None) -> bytes:
+    """Return a hosts file in which each name leads to the given address.
 
-    Only lines that hold the names change: a name leaves every other address (loopback, IPv6), and its full
+    Only lines that hold the names change: a name leaves every other address (loopback too), and its full
     forms (``pve1.example.com``) go with it from the lines where both stand and from loopback lines. Other
     names stay where they are. Comments, order and line ends stay. Moving to where the names are changes
     nothing.
 
+    A name may have an IPv4 and an IPv6 address. While it is moved, the second one is disabled by a comment,
+    because the resolver could prefer it. It is enabled again when the name returns.
+
+    :param version: 4 or 6, the address that the resolver prefers now for such a name; default that of the
+        given address.
     :raises HostsError: see :func:`checked`.
     """
     lines = _lines(data)
     open_end = bool(lines) and not lines[-1].eol
     eol = lines[0].eol if lines and lines[0].eol else "\n"
     for name, address in checked(addresses).items():
-        lines = _move(lines, name, address)
+        spared = _switch_second_address(lines, name.lower(), address, version)
+        lines = _move(lines, name, address, spared)
     for line in lines:
         line.eol = line.eol or eol
     if open_end:
         lines[-1].eol = ""
     return "".join(str(line) for line in lines).encode("latin-1")
+
+
+def _switch_second_address(lines: list[_Line], key: str, address: str, version: int | None) -> list[_Line]:
+    """Disable or enable the lines of a name's other IP version; return those that must stay unchanged."""
+    enabled = _enable(lines, _DISABLED.format(name=key, address=address))
+    holding = [line for line in lines if key in line.keys() and not line.loopback()]
+    right = [line for line in holding if ip.canonical(line.address) == address]
+    wanted = ipaddress.ip_address(address).version
+    if right and (enabled or version in (None, wanted)):
+        return [line for line in holding if line.version() != wanted]
+    if enabled or len({line.version() for line in holding}) < 2:
+        return enabled
+    current = next(line for line in holding if line.version() == (version or wanted))
+    prefix = _DISABLED.format(name=key, address=ip.canonical(current.address))
+    staying = right[0] if right else current
+    for line in holding:
+        if line.version() != staying.version():
+            _disable(lines, line, key, prefix)
+    return []
+
+
+def _enable(lines: list[_Line], prefix: str) -> list[_Line]:
+    """Take a prefix from all lines that start with it, and return them."""
+    enabled = []
+    for place, line in enumerate(lines):
+        if str(line).startswith(prefix):
+            lines[place] = _Line(str(line).removeprefix(prefix))
+            enabled.append(lines[place])
+    return enabled
+
+
+def _disable(lines: list[_Line], line: _Line, key: str, prefix: str) -> None:
+    """Turn a name's entry into a comment; other names on its line keep their address."""
+    forms = _forms([line], key)
+    place = lines.index(line)
+    if set(line.keys()) - forms:
+        lines.insert(place + 1, _Line(f"{prefix}{line.address} {' '.join(line.drop(forms))}"))
+    else:
+        lines[place] = _Line(prefix + str(line))
 
 
 def _forms(lines: list[_Line], key: str) -> set[str]:
@@ -150,13 +208,16 @@ def _add(line: _Line, name: str, moved: list[str]) -> None:
     ]
 
 
-def _move(lines: list[_Line], name: str, address: str) -> list[_Line]:
-    forms = _forms(lines, name.lower())
-    anchor, right = _anchor(lines, name.lower(), forms, address)
+def _move(lines: list[_Line], name: str, address: str, spared: list[_Line]) -> list[_Line]:
+    movable = [line for line in lines if line not in spared]
+    forms = _forms(movable, name.lower())
+    anchor, right = _anchor(movable, name.lower(), forms, address)
     moved: list[str] = []
     result: list[_Line] = []
     for line in lines:
         result.append(line)
+        if line in spared:
+            continue
         if line is anchor or ip.canonical(line.address) == address or not forms & set(line.keys()):
             continue
         moved += line.drop(forms)

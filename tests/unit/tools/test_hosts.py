@@ -67,7 +67,7 @@ def test_what_is_right_stays_byte_for_byte():
         ("10.0.0.1 pve1\n10.66.0.1 pve1.example.com pve1\n", "10.0.0.1 pve1.example.com pve1\n"),
         ("10.66.0.1 pve1 pve1\n", "10.0.0.1 pve1 pve1\n"),
         # IPv6, case, tabs
-        ("fd00::1 pve1\n10.66.0.1 pve1\n", "10.0.0.1 pve1\n"),
+        ("fd00::1 pve1\n", "10.0.0.1 pve1\n"),
         ("::1 localhost PVE1\n", "::1 localhost\n10.0.0.1 PVE1\n"),
         ("fe80::1%eth0 pve1\n", "10.0.0.1 pve1\n"),
         ("10.66.0.1 PVE1.Example.com Pve1\n", "10.0.0.1 PVE1.Example.com Pve1\n"),
@@ -98,6 +98,35 @@ def test_two_names_on_one_line_part():
 def test_a_move_to_ipv6_is_canonical_and_seen_as_such():
     assert moved("fd00:0:0::0001 pve1\n", pve1="fd00::1") == "fd00:0:0::0001 pve1\n"
     assert moved("10.66.0.1 pve1\n", pve1="FD00:0::2") == "fd00::2 pve1\n"
+
+
+DUAL_STACK = PVE + b"2001:db8::2\tpve1.example.com pve1 # by the hoster\n"
+
+
+@pytest.mark.parametrize(("home", "version"), [("10.66.0.1", 4), ("2001:db8::2", 6)])
+@pytest.mark.parametrize(
+    "route", [["198.51.100.10"], ["fd00::1"], ["198.51.100.10", "fd00::1"], ["fd00::1", "10.67.0.1"]]
+)
+def test_a_name_with_two_ip_versions_has_one_address_while_away_and_both_afterwards(home, version, route):
+    assert hosts.move(DUAL_STACK, {"pve1": home}, version) == DUAL_STACK
+    data = DUAL_STACK
+    for address in route:
+        data = hosts.move(data, {"pve1": address}, version)
+        assert hosts.names(data, ["pve1"]) == {"pve1": [address]}
+    assert hosts.move(data, {"pve1": home}) == DUAL_STACK
+
+
+def test_a_name_moves_to_its_second_address_and_back():
+    away = hosts.move(DUAL_STACK, {"pve1": "2001:db8::2"}, 4)
+    assert hosts.names(away, ["pve1"]) == {"pve1": ["2001:db8::2"]}
+    assert hosts.move(away, {"pve1": "10.66.0.1"}) == DUAL_STACK
+
+
+def test_other_names_keep_the_address_that_is_disabled():
+    away = moved("10.66.0.1 pve1\nfd00::1 pve1 mail\n", pve1="10.0.0.1")
+    assert hosts.names(away, ["pve1", "mail"]) == {"pve1": ["10.0.0.1"], "mail": ["fd00::1"]}
+    back = moved(away, pve1="10.66.0.1")
+    assert hosts.names(back, ["pve1", "mail"]) == {"pve1": ["10.66.0.1", "fd00::1"], "mail": ["fd00::1"]}
 
 
 def test_bytes_that_are_no_utf8_stay():
@@ -148,11 +177,14 @@ line = st.builds(
 def test_every_file_ends_with_one_address_a_name_and_keeps_the_rest(lines, eol, closed):
     data = (eol.join(lines) + (eol if closed and lines else "")).encode()
     new = hosts.move(data, PUBLIC)
-    assert hosts.names(new, PUBLIC) == {name: [where] for name, where in PUBLIC.items()}
+    for name, found in hosts.names(new, PUBLIC).items():
+        was_there = PUBLIC[name] in hosts.names(data, PUBLIC)[name]
+        assert set(found) - ({"fd00::1"} if was_there else set()) == {PUBLIC[name]}
     assert hosts.move(new, PUBLIC) == new
     assert new.count(b"\r\n") == (new.count(b"\n") if b"\r\n" in data else 0)
 
     def comments(text):
+        text = re.sub(rb"# pve-corosync: disabled until \S+ is \S+ again: ", b"", text)
         return [part.partition(b"#")[2].rstrip() for part in text.splitlines() if b"#" in part]
 
     others = ["other", "pve1-x", "localhost"]
