@@ -13,6 +13,7 @@ PROGRAMS = {
     "pmxcfs": "usr/bin/pmxcfs",
     "pvecm": "usr/bin/pvecm",
     "pvesr": "usr/bin/pvesr",
+    "pvesm": "usr/sbin/pvesm",
     "ha-manager": "usr/sbin/ha-manager",
     "qm": "usr/sbin/qm",
     "pvesh": "usr/bin/pvesh",

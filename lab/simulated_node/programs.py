@@ -160,6 +160,7 @@ PROGRAMS = {
     "journalctl": journalctl,
     "pmxcfs": none,
     "pvecm": proxmox.pvecm,
+    "pvesm": proxmox.pvesm,
     "pvesr": proxmox.pvesr,
     "python3": proxmox.python,
     "ssh": ssh,

@@ -138,6 +138,13 @@ def ha_manager(_node: Node, words: list[str]) -> int:
     return 0
 
 
+def pvesm(_node: Node, _words: list[str]) -> int:
+    """``pvesm status`` of a node that has only the storage ``local``."""
+    print("Name   Type   Status   Total (KiB)   Used (KiB)   Available (KiB)       %")
+    print("local   dir   active       1048576            0           1048576   0.00%")
+    return 0
+
+
 def pvesr(node: Node, words: list[str]) -> int:
     """``pvesr list``, ``status`` and ``run --id JOB --verbose``."""
     import subprocess

@@ -175,13 +175,13 @@ def test_the_stand_in_reads_the_file_of_the_lab_as_ifquery_does(package, tmp_pat
     (tmp_path / "scratch").mkdir()
     script = (
         "import json, os, sys, _ifupdown2_node as node\n"
-        "from pve_corosync.node import children\n"
+        "from pve_corosync.node import subprocesses\n"
         "from pve_corosync.tools import interfaces\n"
         "node.isolate(*sys.argv[1:3])\n"
         "commands, inputs = interfaces.build_commands(sys.argv[3])\n"
-        "real = children.run_all(commands, 60, inputs)\n"
+        "real = subprocesses.run_all(commands, 60, inputs)\n"
         "os.environ['PATH'] = sys.argv[4] + ':' + os.environ['PATH']\n"
-        "both = (real, children.run_all(commands, 60, inputs))\n"
+        "both = (real, subprocesses.run_all(commands, 60, inputs))\n"
         "print(json.dumps([{key: row.out for key, row in rows.items()} for rows in both]))\n"
     )
     words = ("-c", script, package, tmp_path / "scratch", path, STANDINS)

@@ -10,7 +10,7 @@ from _corosync_world import PUBLIC, VRACK, conf, step
 from pve_corosync import conf as corosync_conf
 from pve_corosync.api.settings import FACTS_MARGIN_S, FACTS_S, compute_facts_timeout, parse_settings
 from pve_corosync.tools import system
-from salt.exceptions import SaltInvocationError
+from salt.exceptions import CommandExecutionError, SaltInvocationError
 
 from lab.patience import patient
 from lab.pve import STANDINS
@@ -63,6 +63,14 @@ def test_what_the_next_boot_goes_by(node, network):
     (network / "interfaces.new").write_text("auto eth0\niface eth0 inet dhcp\n")
     told = node.salt["corosync.facts"]()["next_boot"]
     assert told["file"] == "/etc/network/interfaces.new" and told["interfaces"]["eth0"] == ["dynamic"]
+
+
+def test_the_storages_are_asked_with_a_time_limit(node):
+    node.tool("pvesm", "printf 'Name Type Status Total\\nlocal dir active 9\\nnas nfs inactive 0\\n'")
+    assert node.salt["corosync.storage_states"]() == {"local": True, "nas": False}
+    node.tool("pvesm", "exec sleep 60")
+    with pytest.raises(CommandExecutionError, match="pvesm status"):
+        node.salt["corosync.storage_states"](timeout=0.2)
 
 
 def test_ifquery_is_asked_once_for_a_file_and_never_in_a_hurry(node, network):

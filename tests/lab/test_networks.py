@@ -64,7 +64,7 @@ def test_status_notices_the_migration_network_without_a_link(site):
         rules = 'table inet shut { chain in { type filter hook input priority 0; iifname "fourth0" drop; }; }'
         site.exec(node, ["nft", "-f", "-"], stdin=rules, check=True)
     code, said = show_status(site)
-    assert code == 0 and "A failure of third would stop migration, replication and the storage nas" in said
+    assert code == 0 and "If third fails, migration, replication and the storage nas stop." in said
     assert "DOWN" not in said
     site.cut("third", "pve2")
     code, said = show_status(site)

@@ -27,6 +27,7 @@ def exit_facts(node):
         },
         "migration": {"set": {}, "networks": {}, "problems": []},
         "services": "",
+        "storages": {"local": True},
         "ssh": {
             peer: {"ok": True, "connection": {"from": ADDRESSES[node], "to": ADDRESSES[peer]}, "error": ""}
         },

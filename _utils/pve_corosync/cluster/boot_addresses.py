@@ -11,14 +11,14 @@ from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field
 from typing import TypedDict
 
-from pve_corosync.addresses import canonical
+from pve_corosync.addresses import canonical, unusable
 from pve_corosync.tools.corosync import GUESTS
 from pve_corosync.tools.interfaces import Interface
 
 BACK = "back"
 LOST = "lost"
 ELSEWHERE = "elsewhere"
-#: What stands for an address from elsewhere in ``next_boot.interfaces``, which earlier releases read.
+#: What stands for a leased address in ``next_boot.interfaces``, which earlier releases read.
 DYNAMIC = "dynamic"
 #: The kinds of links that count as cards. Those of a container are veths.
 CARD_KINDS = ("", "veth")
@@ -135,14 +135,16 @@ def predict_fates(config: Config, links: list[NetDevice], cards: set[str]) -> di
     return fates
 
 
-def list_by_interface(fates: dict[str, Fate], links: list[NetDevice]) -> dict[str, list[str]]:
+def list_by_interface(config: Config, fates: dict[str, Fate], links: list[NetDevice]) -> dict[str, list[str]]:
     """Return ``{interface: its addresses that are not lost}``, the form that earlier releases read."""
     listed: dict[str, list[str]] = {}
     for link in links:
+        planned = config.interfaces.get(link.name, Interface())
         for address in link.addresses:
             fate = fates[address.host]["fate"]
-            if fate != LOST:
-                listed.setdefault(link.name, []).append(address.host if fate == BACK else DYNAMIC)
+            if fate != LOST and not unusable(address.host):
+                is_dynamic = fate == ELSEWHERE and address.version in planned.dynamic
+                listed.setdefault(link.name, []).append(DYNAMIC if is_dynamic else address.host)
     return listed
 
 

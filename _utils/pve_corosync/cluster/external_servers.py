@@ -17,8 +17,14 @@ CEPH_CONF = "ceph.conf"
 PVE_FILES = (STORAGE_CFG, CEPH_CONF)
 
 
+class NetworkStorage(TypedDict):
+    type: str
+    servers: list[str]  #: addresses or host names; empty on the cluster's own Ceph
+
+
 class Servers(TypedDict):
-    storages: dict[str, storage.Storage]
+    storages: dict[str, NetworkStorage]
+    unlocated: list[str]  #: shared storages whose servers are not known, such as those of a vendor's plugin
     ceph: list[str]  #: subnets and monitors of the cluster's own Ceph
     arbiter: str
     interfaces: dict[str, str]  #: ``{address of a server: interface of its route}``
@@ -44,16 +50,24 @@ def describe_servers(
             return ip.canonical(host)
         return next(iter(hosts.names(hosts_file, [host])[host]), fallback or host)
 
-    storages = storage.parse_storages(storage_cfg, node)
-    mounted = storage.parse_mounted_servers(mounts)
+    storages: dict[str, NetworkStorage] = {}
+    unlocated = []
     arbiter = resolve(arbiter)
     addresses = [arbiter]
-    for name, row in storages.items():
-        row["servers"] = [resolve(host, mounted.get(name, "")) for host in row["servers"]]
-        addresses += row["servers"]
+    for name, row in storage.parse_storages(storage_cfg, node).items():
+        mounted = storage.find_mounted_server(mounts, row.path)
+        servers = [resolve(host, mounted) for host in row.servers]
+        if mounted and not servers and not row.is_on_own_ceph:
+            servers = [mounted]
+        if servers or row.is_on_own_ceph:
+            storages[name] = {"type": row.type, "servers": servers}
+        elif row.is_shared:
+            unlocated.append(name)
+        addresses += servers
     interfaces = {address: system.find_interface(routes, address) for address in addresses}
     return {
         "storages": storages,
+        "unlocated": unlocated,
         "ceph": storage.parse_ceph_networks(ceph_conf),
         "arbiter": arbiter,
         "interfaces": {address: name for address, name in interfaces.items() if name},

@@ -28,6 +28,7 @@ class Usage:
     ceph: bool = False  #: it is the public or the cluster network of the cluster's own Ceph
     ceph_storages: set[str] = field(default_factory=set)  #: the storages on that Ceph
     storages: set[str] = field(default_factory=set)  #: those with a server on it, or behind its gateway
+    iscsi_storages: set[str] = field(default_factory=set)  #: those of them that may have a second path
     arbiter: bool = False
 
     @property
@@ -59,13 +60,44 @@ def find_usage(cluster: Cluster) -> dict[str, Usage]:
 
 
 def find_unlocated_storages(cluster: Cluster) -> list[str]:
-    """Return the storages whose network is not known: no node has an address for the server's name."""
+    """Return the storages whose network is not known: no node has the address of their server."""
     located: dict[str, bool] = {}
     for node in cluster.members.values():
+        for name in node.servers.get("unlocated") or ():
+            located.setdefault(name, False)
         for name, row in (node.servers.get("storages") or {}).items():
             known = not row["servers"] or any(map(ip.parse, row["servers"]))
             located[name] = known or located.get(name, False)
     return sorted(name for name, known in located.items() if not known)
+
+
+def list_used_addresses(node: Node) -> list[str]:
+    """Return a node's addresses for migration, replication, Ceph, storage servers and the arbiter."""
+    subnets = [*datacenter.find_subnets(node.datacenter).values(), *(node.servers.get("ceph") or ())]
+    used = [address for address in node.own if any(ip.is_in(address, subnet) for subnet in subnets if subnet)]
+    servers = [_get_arbiter(node)]
+    for row in (node.servers.get("storages") or {}).values():
+        servers += row["servers"]
+    for server in servers:
+        if ip.parse(server) and not ip.unusable(server):
+            used += _list_sources(node, server)[:1]
+    return list(dict.fromkeys(used))
+
+
+def _list_sources(node: Node, server: str) -> list[str]:
+    """Return a node's addresses in the subnet of a server, or else on the interface of the route to it."""
+    neighbours = [address for address, (_interface, row) in node.own.items() if ip.is_in(server, row)]
+    route = _get_route(node, server)
+    return neighbours or [
+        address
+        for address, (interface, _row) in node.own.items()
+        if interface == route and ip.family(address) == ip.family(server) and not ip.unusable(address)
+    ]
+
+
+def _get_route(node: Node, server: str) -> str:
+    """Return the interface over which a node reaches a server behind a router."""
+    return (node.servers.get("interfaces") or {}).get(server) or node.gateway
 
 
 def _add_links(networks: _Networks, node: Node) -> None:
@@ -93,12 +125,19 @@ def _add_servers(networks: _Networks, node: Node) -> None:
         for usage in networks.find_in(node, subnet):
             usage.ceph = True
             usage.ceph_storages.update(name for name, row in storages.items() if not row["servers"])
+    # storage.cfg has one portal of an iSCSI target, however many it has
+    portals = [row["servers"] for row in storages.values() if row["type"] == "iscsi"]
     for name, row in storages.items():
         for usage in networks.find_toward(node, row["servers"]):
             usage.storages.add(name)
-    arbiter = node.servers.get("arbiter") or node.conf.device.get("net.host", "")
-    for usage in networks.find_toward(node, [arbiter]):
+            if row["type"] in ("iscsi", "lvm") and row["servers"] in portals:
+                usage.iscsi_storages.add(name)
+    for usage in networks.find_toward(node, [_get_arbiter(node)]):
         usage.arbiter = True
+
+
+def _get_arbiter(node: Node) -> str:
+    return node.servers.get("arbiter") or node.conf.device.get("net.host", "")
 
 
 class _Networks:
@@ -135,8 +174,7 @@ class _Networks:
             if subnets:
                 networks += self.find_in(node, subnets[0])
             else:
-                interfaces = node.servers.get("interfaces") or {}
-                networks += self._find_on(node, interfaces.get(server) or node.gateway)
+                networks += self._find_on(node, _get_route(node, server))
         return networks
 
     def _find_on(self, node: Node, interface: str) -> list[Usage]:

@@ -220,7 +220,7 @@ UNDO = one_of("ha_manager.arm", "ha_manager.start_crm", "ha_manager.start_lrm")
 ENTRY = {"function!": UNDO, "nodes!": TEXTS, "kwargs!": one_of({}), "text!": text}
 SERVERS = {
     "storages!": {text: {"type!": text, "servers!": TEXTS}},
-    "ceph!": TEXTS,
+    "ceph! unlocated": TEXTS,
     "arbiter!": text,
     "interfaces!": {text: text},
 }
@@ -296,6 +296,7 @@ EXIT = {
         "networks!": {text: {"addresses!": TEXTS}},
         "problems!": [{"code! text!": text}],
     },
+    "storages": {text: flag},
     "services error": text,
 }
 #: as ``corosync.fleet_facts`` returns it in brief.

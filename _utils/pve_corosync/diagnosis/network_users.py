@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Collection
+from dataclasses import replace
 
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.network_usage import Usage, find_unlocated_storages, find_usage
@@ -17,9 +18,7 @@ def describe_outage(cluster: Cluster, down: Collection[str]) -> list[str]:
     for name, usage in find_usage(cluster).items():
         if name in down and usage.has_fixed_users:
             lines.append(format_message("users-down", network=name, users=list_fixed_users(usage)))
-    if storages := find_unlocated_storages(cluster):
-        lines.append(format_message("users-unknown", storages=storages))
-    return lines
+    return lines + _describe_unlocated(cluster)
 
 
 def describe_risks(cluster: Cluster) -> list[str]:
@@ -27,13 +26,24 @@ def describe_risks(cluster: Cluster) -> list[str]:
     lines = []
     for name, usage in find_usage(cluster).items():
         if usage.ceph or usage.storages:
-            fields = {"network": name, "users": list_users(usage), "fixed": list_fixed_users(usage)}
+            fields = {"network": name, "users": _list_services(usage), "fixed": list_fixed_users(usage)}
             lines.append(
                 format_message("users-risk/both" if usage.has_movable_users else "users-risk/fixed", **fields)
             )
         elif usage.has_movable_users and not usage.links:
-            lines.append(format_message("users-risk", network=name, users=list_users(usage)))
-    return lines
+            lines.append(format_message("users-risk", network=name, users=_list_services(usage)))
+    return lines + _describe_unlocated(cluster)
+
+
+def _describe_unlocated(cluster: Cluster) -> list[str]:
+    storages = find_unlocated_storages(cluster)
+    return [format_message("users-unknown", storages=storages)] if storages else []
+
+
+def _list_services(usage: Usage) -> list[str]:
+    """Return the users of a network, with the services that need the node names in place of the names."""
+    by_name = [format_message("user/web"), format_message("user/ssh")] if usage.names else []
+    return by_name + list_users(replace(usage, names=False))
 
 
 def describe_left_behind(cluster: Cluster) -> list[str]:
@@ -64,7 +74,9 @@ def list_fixed_users(usage: Usage) -> list[str]:
     if usage.ceph:
         key = "user/ceph-storages" if usage.ceph_storages else "user/ceph"
         users.append(format_message(key, storages=sorted(usage.ceph_storages)))
-    users += [format_message("user/storage", storage=name) for name in sorted(usage.storages)]
+    for name in sorted(usage.storages):
+        key = "user/iscsi-storage" if name in usage.iscsi_storages else "user/storage"
+        users.append(format_message(key, storage=name))
     if usage.arbiter:
         users.append(format_message("user/arbiter"))
     return users

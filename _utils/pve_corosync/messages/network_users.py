@@ -2,18 +2,25 @@
 
 TEXT = """
 user/names | the node names
+user/web | the web interface
+user/ssh | SSH between nodes
 user/migration | migration
 user/replication | replication
 user/ceph | Ceph
 user/ceph-storages | Ceph ({storages:storage|storages} {storages})
 user/storage | the storage {storage}
+user/iscsi-storage | the storage {storage} (unless it has a second path)
 user/arbiter | the arbiter
 users-down | WARNING: {users:and} {users:uses|use} {network}, which is down. No failover can move {users:it|them}: repair {network}.
 users-stay | WARNING: {users:and} {users:stays|stay} on {network}, and will be unreachable while it is down.
-users-unknown | The network of the {storages:storage|storages} {storages:and} is not known, because /etc/hosts has no address for the server.
-users-risk | A failure of {network} would stop {users:and}.
-users-risk/fixed | A failure of {network} would stop {users:and}, which no failover can move.
-users-risk/both | A failure of {network} would stop {users:and}. No failover can move {fixed:and}.
+users-unknown | The network of the shared {storages:storage|storages} {storages:and} is not known. `pvesm status` on a node shows whether {storages:it works|they work}.
+users-risk | If {network} fails, {users:and} {users:stops|stop}.
+users-risk/fixed | If {network} fails, {users:and} {users:stops|stop}. No failover can move {users:it|them}.
+users-risk/both | If {network} fails, {users:and} {users:stops|stop}. No failover can move {fixed:and}.
+storage-inactive | the storage {storage} is not active on {nodes:and}
+    -> on {nodes[0]}: pvesm status --storage {storage}
+storage-unknown | not known whether the storages of {nodes:and} are active: {why}
+    -> on {nodes[0]}: pvesm status; a mount that hangs blocks it
 unreachable-network | {cluster} has quorum{place}, but {causes:;}. Repair {networks:and}.
 unreachable-network/cause | {down}; it is used by {users:and}
 """  # noqa: E501

@@ -54,7 +54,7 @@ def report_addresses(ip_text: str, may_query: bool, timeout: float) -> dict[str,
         return {"file": name, "addresses": None, "interfaces": None, "unread": str(error)}
     cards = boot_addresses.predict_cards(links, _read_link_files())
     fates = boot_addresses.predict_fates(config, links, cards)
-    by_interface = boot_addresses.list_by_interface(fates, links)
+    by_interface = boot_addresses.list_by_interface(config, fates, links)
     return {"file": name, "addresses": fates, "interfaces": by_interface, "unread": ""}
 
 

@@ -13,9 +13,11 @@ from dataclasses import dataclass, replace
 from statistics import multimode
 from typing import Any
 
+from pve_corosync.addresses import canonical
 from pve_corosync.cluster import compat, conf_copies
 from pve_corosync.cluster.boot_addresses import LOST, Fate
 from pve_corosync.cluster.cluster import Cluster, in_order
+from pve_corosync.cluster.network_usage import list_used_addresses
 from pve_corosync.cluster.node import Node
 from pve_corosync.cluster.topology import Topology
 from pve_corosync.conf import startup_settings
@@ -99,7 +101,7 @@ def find_rejoin_problems(cluster: Cluster) -> dict[str, list[StartReason]]:
     members = {name: node for name, node in cluster.members.items() if not node.fresh}
     reasons: dict[str, list[StartReason]] = {}
     for name, node in members.items():
-        reasons[name] = [*_check_boot_config(node)]
+        reasons[name] = [*_check_boot_config(cluster, node)]
         if not node.conf:
             continue
         reasons[name] += check_file(node.text("local") or "", node.encrypts)
@@ -134,7 +136,7 @@ def _collect_rule_reasons(cluster: Cluster) -> Iterator[tuple[str, StartReason]]
                     yield name, replace(reason, known=node.key not in keys)
 
 
-def _check_boot_config(node: Node) -> Iterator[StartReason]:
+def _check_boot_config(cluster: Cluster, node: Node) -> Iterator[StartReason]:
     """Yield the problems in a node's boot configuration: units, host name and network interfaces."""
     boot = node.next_boot
     context = {"node": node.name, "minion": node.minion or node.name}
@@ -156,13 +158,19 @@ def _check_boot_config(node: Node) -> Iterator[StartReason]:
             yield _make_reason("unit", unit=unit, state=NOT_STARTED[state], **context)
     if name not in (None, node.name):
         yield _make_reason("name", name=name, **context)
+    if fates:
+        yield from _check_addresses(cluster, node, fates)
+
+
+def _check_addresses(cluster: Cluster, node: Node, fates: dict[str, Fate]) -> Iterator[StartReason]:
+    """Yield one reason for each cause by which a reboot loses needed addresses."""
+    losses = {address: fate for address, fate in fates.items() if fate["fate"] == LOST}
     lost: dict[tuple[str, ...], list[str]] = {}
-    for address in _list_needed_addresses(node):
-        fate = (fates or {}).get(address)
-        if fate and fate["fate"] == LOST:
+    for address in _list_needed_addresses(cluster, node) if losses else ():
+        if fate := losses.get(address):
             lost.setdefault((fate["cause"], *fate["names"]), []).append(address)
     for (cause, *names), addresses in lost.items():
-        values = {"addresses": addresses, "names": names, "file": boot["file"], **context}
+        values = {"addresses": addresses, "names": names, "file": node.next_boot["file"], "node": node.name}
         text, remedy = format_finding(
             f"start-address-{cause}" if cause in CAUSES else "start-address", "", values
         )
@@ -176,10 +184,14 @@ def _get_fates(node: Node) -> dict[str, Fate] | None:
     return compat.derive_fates(node.next_boot.get("interfaces") or {}, node.own)
 
 
-def _list_needed_addresses(node: Node) -> list[str]:
-    """Return the node's current addresses that its links use or that its name resolves to."""
+def _list_needed_addresses(cluster: Cluster, node: Node) -> list[str]:
+    """Return the node's current addresses that something uses, or that a failover can use.
+
+    A derived layout can use every network of the pillar.
+    """
     links = [row.get(node.name) for row in (node.configured or node.running).values()]
-    needed = dict.fromkeys([*links, *node.resolved(node.name)[:1]])
+    in_pillar = [canonical(row[node.name]) for row in cluster.layout.networks.values() if node.name in row]
+    needed = dict.fromkeys([*links, *node.resolved(node.name)[:1], *list_used_addresses(node), *in_pillar])
     return [address for address in needed if address in node.own]
 
 

@@ -1,17 +1,19 @@
-"""Parsers for the servers in ``storage.cfg`` and the networks in ``ceph.conf``.
+"""Parsers for the servers in ``storage.cfg``, the networks in ``ceph.conf``, and ``pvesm status``.
 
 Both files can contain passwords and keys. Only names of storages, hosts and networks are returned.
 
-Sources: pve-storage 0c56bad, ``options`` of each plugin in PVE/Storage, and PVE/CephConfig.pm.
+Sources: pve-storage 0c56bad, ``options`` of each plugin in PVE/Storage, PVE/CephConfig.pm and
+PVE/CLI/pvesm.pm; pve-common f665029, ``parse_config`` in PVE/SectionConfig.pm.
 """
 
 from __future__ import annotations
 
 import re
-from typing import TypedDict
+from dataclasses import dataclass
 
 from pve_corosync import addresses as ip
 from pve_corosync.texts import split_lines
+from pve_corosync.tools.corosync import OutputError
 
 #: properties of a storage that name its servers; ``server2`` is GlusterFS's, up to Proxmox VE 8.
 SERVER_KEYS = ("server", "server2", "portal", "monhost")
@@ -22,26 +24,52 @@ CEPH_KEYS = ("public_network", "cluster_network", "mon_host")
 MOUNTS = "/mnt/pve/"
 
 _HEADER = re.compile(r"(\S+):\s*(\S+)\s*")
+_PROPERTY = re.compile(r"\s+(\S+)(?:\s+(.*\S))?\s*")
 #: one entry of a list of servers: ``nas:3260``, ``[fd00::5]:3260``, or ``[v2:10.0.0.1:3300/0`` of Ceph
 _SERVER = re.compile(r"(?:\[?v\d:)?(?:\[([0-9A-Fa-f:.]+)\]|([\w.-]+))(?::\d+)?(?:/\d+)?\]?")
 
 
-class Storage(TypedDict):
+@dataclass(frozen=True)
+class Storage:
+    """One section of ``storage.cfg``."""
+
     type: str
-    servers: list[str]  #: addresses or host names; empty on the cluster's own Ceph
+    servers: list[str]  #: addresses or host names; its own, or those of the storage that it lies on
+    path: str
+    is_shared: bool
+
+    @property
+    def is_on_own_ceph(self) -> bool:
+        return self.type in CEPH_TYPES and not self.servers
 
 
 def parse_storages(text: str, node: str) -> dict[str, Storage]:
-    """Return the storages that are enabled on a node and need a network, by name."""
-    storages: dict[str, Storage] = {}
-    for (kind, name), properties in _split_sections(text).items():
+    """Return the storages that are enabled on a node, by name."""
+    sections = _split_sections(text)
+    storages = {}
+    for name, properties in sections.items():
         nodes = _split_list(properties.get("nodes", ""))
         if properties.get("disable", "0") != "0" or (nodes and node not in nodes):
             continue
-        servers = _parse_servers(" ".join(properties.get(key, "") for key in SERVER_KEYS))
-        if servers or kind in CEPH_TYPES:
-            storages[name] = {"type": kind, "servers": servers}
+        base = sections.get(properties.get("base", "").partition(":")[0], properties)
+        storages[name] = Storage(
+            type=properties["type"],
+            servers=_parse_servers(" ".join(base.get(key, "") for key in SERVER_KEYS)),
+            path=properties.get("path", MOUNTS + name),
+            is_shared=properties.get("shared", "0") != "0",
+        )
     return storages
+
+
+def parse_states(text: str) -> dict[str, bool]:
+    """Return ``{storage: whether it is active}`` of the enabled storages in the output of ``pvesm status``.
+
+    :raises OutputError: it is not that table.
+    """
+    if not re.search(r"(?m)^Name +Type +Status ", text):
+        raise OutputError("pvesm status", text[:80], "not its table")
+    rows = re.findall(r"(?m)^(\S+) +\S+ +(active|inactive) +\d", text)
+    return {name: state == "active" for name, state in rows}
 
 
 def parse_ceph_networks(text: str) -> list[str]:
@@ -57,24 +85,39 @@ def parse_ceph_networks(text: str) -> list[str]:
     return list(dict.fromkeys([*filter(None, map(ip.network, subnets)), *monitors]))
 
 
-def parse_mounted_servers(text: str) -> dict[str, str]:
-    """Return ``{storage: address of its server}`` of the NFS and SMB mounts in ``/proc/mounts``."""
-    mounts = re.findall(rf"(?m)^\S+ {MOUNTS}([^/\s]+) \S+ \S*,addr=([^,\s]+)", text)
-    return {name: ip.canonical(address) for name, address in mounts if ip.parse(address)}
+def find_mounted_server(mounts: str, path: str) -> str:
+    """Return the address of the NFS or SMB server that a path is on, "" if there is none.
+
+    :param mounts: the content of ``/proc/mounts``.
+    """
+    options = ""
+    longest = 0
+    for point, its_options in re.findall(r"(?m)^\S+ (\S+) \S+ (\S+)", mounts):
+        folder = point.replace("\\040", " ").rstrip("/") + "/"
+        if f"{path}/".startswith(folder) and len(folder) >= longest:
+            options = its_options
+            longest = len(folder)
+    address = re.search(r"(?:^|,)addr=([^,]+)", options)
+    return ip.canonical(address[1]) if address and ip.parse(address[1]) else ""
 
 
-def _split_sections(text: str) -> dict[tuple[str, str], dict[str, str]]:
-    """Return ``{(type, name): properties}``; a property without a value, such as ``disable``, is "1"."""
-    sections: dict[tuple[str, str], dict[str, str]] = {}
-    properties: dict[str, str] = {}
+def _split_sections(text: str) -> dict[str, dict[str, str]]:
+    """Return ``{name: properties}``, with ``type`` among them. A property without a value is "1".
+
+    Only an empty line ends a section. Proxmox VE ignores a header within one, and properties outside of one.
+    """
+    sections: dict[str, dict[str, str]] = {}
+    properties: dict[str, str] | None = None
     for line in split_lines(text):
-        if not line.strip() or line.lstrip().startswith("#"):
+        if line.lstrip().startswith("#"):
             continue
-        if header := _HEADER.fullmatch(line):
-            properties = sections.setdefault((header[1].lower(), header[2]), {})
-        else:
-            key, *value = line.split(maxsplit=1)
-            properties[key] = value[0].strip() if value else "1"
+        if not line:
+            properties = None
+        elif properties is None:
+            if header := _HEADER.fullmatch(line):
+                properties = sections[header[2]] = {"type": header[1].lower()}
+        elif match := _PROPERTY.fullmatch(line):
+            properties.setdefault(match[1], match[2] or "1")
     return sections
 
 

@@ -58,6 +58,12 @@ def test_a_healthy_status_names_what_would_stop():
     assert risk in render("status", report)
 
 
+def test_the_node_names_are_explained_by_the_services_that_need_them():
+    services = [format_message("user/web"), format_message("user/ssh"), *USERS]
+    risk = format_message("users-risk/both", network="vrack", users=services, fixed=FIXED_USERS)
+    assert risk in render("status", judge(*site()))
+
+
 def test_the_outage_names_what_no_failover_moves():
     report = judge(*site(dead={"vrack"}))
     assert "corosync.failover" in report["verdict"]["command"]
