@@ -14,7 +14,7 @@ from pve_corosync.node.upgrade import renew
 renew(globals())
 
 from pve_corosync.adapters.salt_module import state
-from pve_corosync.api.arguments import Name, Seconds
+from pve_corosync.api.arguments import Name, Seconds, SomeNames
 
 if TYPE_CHECKING:
     from pve_corosync.adapters.salt_globals import __opts__, __salt__
@@ -31,7 +31,9 @@ def __virtual__() -> str | tuple[bool, str]:
 
 
 @state
-def primary(name: Name, layout: Name | None = None, wait: Seconds = 300) -> dict:
+def primary(
+    name: Name, layout: Name | None = None, wait: Seconds = 300, force: SomeNames | None = None
+) -> dict:
     """
     Ensure that the node names, replication and migration use a layout's primary network.
 
@@ -46,13 +48,16 @@ def primary(name: Name, layout: Name | None = None, wait: Seconds = 300) -> dict
     wait
         Seconds to wait for other nodes. Only one node restarts pve-cluster at a time.
 
+    force
+        With ``primary-dead``, move them even from a network that works to one that is down.
+
     .. code-block:: yaml
 
         names:
           pve_node.primary:
             - require: [corosync: links]
     """
-    held = __salt__["pve_node.hold_primary"](layout, test=__opts__["test"], wait=wait)
+    held = __salt__["pve_node.hold_primary"](layout, test=__opts__["test"], wait=wait, force=force)
     comment = ""
     if held["changes"]:
         parts = {

@@ -137,6 +137,23 @@ def test_a_node_without_a_note_goes_by_that_of_another_and_keeps_it(moved):
     assert noted(moved.one) | {"time": 0} == told | {"time": 0}
 
 
+def test_a_damaged_note_ends_no_failover(moved):
+    told = noted(moved.one)
+    moved.one.file(PLACE, '{"format": 1, "lay')
+    for ret in (highstate(moved), moved.state("pve_node.primary", "names", test=True)):
+        assert ret["changes"] == {}, ret
+    assert highstate(moved)["result"] is False and links(moved) == {0: PUBLIC, 1: VRACK}
+    moved.two.file(PLACE, json.dumps(told))
+    assert highstate(moved)["result"] is True and noted(moved.one)["layout"] == "degraded"
+
+
+def test_a_layout_that_has_left_the_pillar_ends_no_failover(moved):
+    del moved.pillar["layouts"]["degraded"]
+    ret = highstate(moved)
+    assert (ret["result"], ret["changes"]) == (False, {}) and "corosync.failback" in ret["comment"], ret
+    assert links(moved) == {0: PUBLIC, 1: VRACK} and noted(moved.one)["layout"] == "degraded"
+
+
 def test_highstate_repairs_drift_towards_the_active_layout(moved):
     text = moved.one.local.read_text()
     put(moved.two.local, f"# by hand\n{text}")

@@ -1,9 +1,13 @@
 """Names, address, certificate and services of a node, as highstate holds them."""
 
+import json
+
 import pytest
 from _certificates import KEY, certificate
 from _pve_world import put
 from _two_nodes import Pair, members
+from pve_corosync.cluster.pinned_layout import build_record
+from pve_corosync.pillar.config import load_config
 from pve_corosync.plan import phases
 
 pytestmark = pytest.mark.releases
@@ -139,3 +143,30 @@ def test_a_certificate_that_was_not_loaded_is_loaded_by_the_next_run(pair, refre
     assert ret["result"] is True and set(ret["changes"]) == {"services"}, ret
     assert "pveproxy" in refreshed()[len(seen) :]
     assert pair.state("pve_node.trusted", "keys")["changes"] == {}
+
+
+@pytest.fixture
+def missed(pair):
+    """pve1 was off while a failover, which changed no link, took migration off its network."""
+    pair.pillar["layout"] = "nominal"
+    bulk = {"pve1": "10.77.0.1", "pve2": "10.77.0.2"}
+    for name, address in bulk.items():
+        pair.pillar["nodes"][name]["addresses"]["bulk"] = address
+    pair.one.tool("getent", "echo 10.66.0.1 STREAM $2")
+    config = pair.one.file("etc/pve/datacenter.cfg", "migration: secure,network=10.77.0.0/24\n")
+    pair.call("pve_node.data_network", "avoid-bulk", "nominal", [*bulk.values()])
+    for node, layout, time in ((pair.one, "nominal", 1), (pair.two, "avoid-bulk", 2)):
+        record = build_record(load_config(pair.pillar), layout, 5, "root", f"run{time}", None)
+        node.file("var/lib/pve-corosync/reached.json", json.dumps(record | {"since": time, "time": time}))
+    return config
+
+
+def test_a_node_that_missed_a_failover_goes_by_the_record_of_the_others(pair, missed):
+    ret = pair.state("pve_node.primary", "names")
+    assert (ret["result"], ret["changes"], missed.read_text()) == (True, {}, "migration: secure\n"), ret
+
+
+def test_a_node_that_cannot_ask_the_others_moves_nothing(pair, missed):
+    pair.deaf.touch()
+    ret = pair.state("pve_node.primary", "names")
+    assert (ret["result"], ret["changes"], missed.read_text()) == (False, {}, "migration: secure\n"), ret

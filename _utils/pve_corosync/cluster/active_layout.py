@@ -2,10 +2,20 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.effective_layout import adapt_layout
+from pve_corosync.cluster.layout_record import LayoutRecord
 from pve_corosync.pillar import derived_layouts
 from pve_corosync.pillar.layout import Layout
+
+
+def find_record(cluster: Cluster, layouts: derived_layouts.Layouts) -> LayoutRecord | None:
+    """Return the newest layout record of the reachable nodes, with its layout's present name."""
+    base = layouts[layouts.base]
+    record = cluster.find_newest_note(base.cluster_name)
+    return record and replace(record, layout=record.name_layout(base))
 
 
 def find_active_layouts(cluster: Cluster, layouts: dict[str, Layout]) -> list[str]:
@@ -16,30 +26,37 @@ def find_active_layouts(cluster: Cluster, layouts: dict[str, Layout]) -> list[st
     is then the only one.
     """
     if isinstance(layouts, derived_layouts.Layouts):
-        note = cluster.find_newest_note(layouts[layouts.base].cluster_name)
-        is_derived = note and note.layout not in layouts and layouts.has(note.layout)
-        if note and is_derived and runs_links_of(cluster, layouts[note.layout]):
-            return [note.layout]
+        record = find_record(cluster, layouts)
+        is_derived = record and record.layout not in layouts and layouts.has(record.layout)
+        if record and is_derived and runs_links_of(cluster, layouts[record.layout]):
+            return [record.layout]
     exact = [name for name, layout in layouts.items() if _runs_exactly(cluster, layout)]
     return exact or [name for name, layout in layouts.items() if runs_links_of(cluster, layout)]
 
 
 def is_active(cluster: Cluster, layout: Layout) -> bool:
     """Return whether the daemons run the links of a layout, and no derived layout replaces it."""
-    note = cluster.find_newest_note(layout.cluster_name)
-    noted = note.layout if note else ""
-    needs_note = layout.avoids or derived_layouts.parse_avoided(noted, layout.networks)
-    return (noted == layout.name or not needs_note) and runs_links_of(cluster, layout)
+    record = cluster.find_newest_note(layout.cluster_name)
+    if not record:
+        return not layout.avoids and runs_links_of(cluster, layout)
+    return record.can_describe(layout) and runs_links_of(cluster, layout)
 
 
 def list_regained_networks(cluster: Cluster) -> list[str]:
-    """Return the networks that the noted derived layout avoids, and that this layout uses again."""
+    """Return the networks that the recorded layout left, and that this layout relies on again.
+
+    After a layout that the pillar defines, the planner alone judges the primary network and optional links.
+    """
     layout = cluster.layout
-    note = cluster.find_newest_note(layout.cluster_name)
-    avoided = derived_layouts.parse_avoided(note.layout if note else "", layout.networks)
-    return [
-        name for name in avoided if set(layout.abandoned_addresses).isdisjoint(layout.networks[name].values())
-    ]
+    record = cluster.find_newest_note(layout.cluster_name)
+    if not record or (record.derived is False and record.layout == layout.name):
+        return []
+    names = record.list_left(layout.networks)
+    if record.derived is False:
+        optional = {link.network for link in layout.links.values() if link.optional}
+        names = [name for name in names if name != layout.primary and name not in optional]
+    abandoned = set(layout.abandoned_addresses)
+    return [name for name in names if abandoned.isdisjoint(layout.networks[name].values())]
 
 
 def runs_links_of(cluster: Cluster, layout: Layout) -> bool:

@@ -5,9 +5,9 @@ from __future__ import annotations
 from typing import Any
 
 from pve_corosync import timespec
-from pve_corosync.cluster.active_layout import find_active_layouts
+from pve_corosync.cluster.active_layout import find_active_layouts, find_record
 from pve_corosync.cluster.cluster import Cluster
-from pve_corosync.cluster.layout_record import FORMAT, LayoutRecord
+from pve_corosync.cluster.layout_record import FORMAT, LayoutRecord, describe_networks
 from pve_corosync.pillar.config import ClusterConfig
 
 #: the fields of a layout record that describe a planned failover.
@@ -16,7 +16,7 @@ PLANNED = ("layout", "until", "offset", "why")
 
 def find_newest_record(config: ClusterConfig, cluster: Cluster) -> LayoutRecord | None:
     """Return the newest layout record of all reachable nodes."""
-    return cluster.find_newest_note(config.cluster_name)
+    return find_record(cluster, config.layouts)
 
 
 def find_pin(config: ClusterConfig, cluster: Cluster) -> LayoutRecord | None:
@@ -35,8 +35,15 @@ def find_pin(config: ClusterConfig, cluster: Cluster) -> LayoutRecord | None:
     return record if record.layout in active or not active else None
 
 
+def find_unknown_layout(config: ClusterConfig, cluster: Cluster) -> str:
+    """Return the layout of a recorded failover if the pillar has no such layout; else ""."""
+    record = find_newest_record(config, cluster)
+    is_failover = record and record.wanted == config.default_layout
+    return record.layout if record and is_failover and not config.layouts.has(record.layout) else ""
+
+
 def is_record_outdated(config: ClusterConfig, cluster: Cluster, named: str | None = None) -> bool:
-    """Return whether the record's configured layout differs from the one configured now.
+    """Return whether another layout is configured than in the record, or the record's own is unknown.
 
     The record is then renewed, even if that layout is already active. Otherwise a later change back to the
     recorded layout would go unnoticed.
@@ -44,7 +51,9 @@ def is_record_outdated(config: ClusterConfig, cluster: Cluster, named: str | Non
     :param named: the layout that a state names; defaults to the pillar's.
     """
     record = find_newest_record(config, cluster)
-    return record is not None and record.wanted != (named or config.default_layout)
+    if record is None:
+        return False
+    return record.wanted != (named or config.default_layout) or not config.layouts.has(record.layout)
 
 
 def get_planned_failover(config: ClusterConfig, cluster: Cluster) -> dict[str, Any] | None:
@@ -83,6 +92,7 @@ def build_record(
     if planned and planned.get("until"):
         origin["offset"] = timespec.get_utc_offset(planned["until"])
     return origin | {
+        **describe_networks(config.get_layout(layout)),
         "format": FORMAT,
         "cluster": config.cluster_name,
         "layout": layout,

@@ -8,7 +8,7 @@ from typing import Any
 
 from pve_corosync.api import exit_codes
 from pve_corosync.cluster import pinned_layout, state_rows
-from pve_corosync.cluster.active_layout import find_active_layouts
+from pve_corosync.cluster.active_layout import find_active_layouts, find_record
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.traffic import find_traffic_links
 from pve_corosync.diagnosis import verdict
@@ -94,12 +94,9 @@ def _list_recorded(layouts: dict[str, Layout], wanted: str, cluster: Cluster) ->
 
     After a failover without some node the links keep their numbers, so no layout is active once it is back.
     """
-    record = cluster.find_newest_note(layouts[wanted].cluster_name)
-    return (
-        [record.layout]
-        if record and record.wanted == wanted and Layouts(layouts, wanted).has(record.layout)
-        else []
-    )
+    known = Layouts(layouts, wanted)
+    record = find_record(cluster, known)
+    return [record.layout] if record and record.wanted == wanted and known.has(record.layout) else []
 
 
 def conclude_status(

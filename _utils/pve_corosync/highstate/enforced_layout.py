@@ -5,8 +5,9 @@ from __future__ import annotations
 import time
 from dataclasses import replace
 
-from pve_corosync.cluster import pinned_layout
+from pve_corosync.cluster import layout_record, pinned_layout
 from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.findings import Finding, found
 from pve_corosync.masterless.node_request import NodeRequest
 from pve_corosync.run.request_commands import format_master_command
 
@@ -29,3 +30,40 @@ def select_enforced_layout(
     failback = format_master_command(replace(request, layout=config.get_layout()))
     record = pinned.to_dict() | {"command": failback}
     return replace(request, layout=config.get_layout(pinned.layout)), record
+
+
+def check_record(request: NodeRequest, observed: Cluster, home: bool = False) -> list[Finding]:
+    """Return an error if the enforced layout depends on a record that cannot be read.
+
+    Taking the pillar's layout instead could undo a failover.
+    """
+    if home or request.named_layout:
+        return []
+    config = request.config
+    node = request.get_local_node(observed)
+    words = {"failback": format_master_command(replace(request, layout=config.get_layout()))}
+    if layout := pinned_layout.find_unknown_layout(config, observed):
+        return [found("record-unreadable", "layout", node=node.name, words=words | {"layout": layout})]
+    if pinned_layout.find_newest_record(config, observed):
+        return []
+    return [
+        found("record-unreadable", node=node.name, words={"path": file["path"]})
+        for file in node.damaged
+        if file["in_place"] and file["path"].endswith(layout_record.FILE_NAME)
+    ]
+
+
+def check_members_answered(request: NodeRequest, observed: Cluster) -> list[Finding]:
+    """Return an error if a member's record is missing from the observation: it may be the newest.
+
+    A failover ends with quorum, so among the members of a quorum at least one has its record.
+    """
+    members = request.get_local_node(observed).members
+    unread = [
+        name
+        for name in request.peers
+        if name not in observed.answered and request.layout.nodes[name].nodeid in members
+    ]
+    if not unread:
+        return []
+    return [found("record-unreadable", "peers", node=request.node_name, words={"nodes": unread})]

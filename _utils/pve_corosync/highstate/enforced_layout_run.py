@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from typing import Any
 
-from pve_corosync.highstate.enforced_layout import select_enforced_layout
+from pve_corosync.findings import Finding
+from pve_corosync.highstate.enforced_layout import check_record, select_enforced_layout
 from pve_corosync.masterless.node_request import NodeRequest
 from pve_corosync.masterless.node_run import NodeRun
+from pve_corosync.plan.plan import Plan
 from pve_corosync.run.backend import NodeBackend
 
 
@@ -21,6 +24,9 @@ class HighstateRun(NodeRun):
         super().__init__(request, backend, **options)
         self.home = home
         self.rejoin_only = False
+
+    def make_plan(self, findings: Iterable[Finding] = ()) -> Plan:
+        return super().make_plan([*findings, *check_record(self.request, self.observed, self.home)])
 
     def select_layout(self) -> None:
         """Select the enforced layout from the latest facts, until the run has changed something."""

@@ -10,7 +10,7 @@ from pve_corosync.cluster import pinned_layout
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.node import Node
 from pve_corosync.highstate import noop_proof
-from pve_corosync.highstate.enforced_layout import select_enforced_layout
+from pve_corosync.highstate.enforced_layout import check_record, select_enforced_layout
 from pve_corosync.masterless.minion import LocalMinion
 from pve_corosync.messages import format_message
 from pve_corosync.node import files, stored_records
@@ -37,6 +37,8 @@ def check_noop(minion: LocalMinion, layout: str | None, hold: bool, home: bool) 
         request = minion.build_request(minion.load_pillar()[0], facts["node"], layout)
         if hold:
             local_view = Cluster({request.node_name: Node(request.node_name, facts)})
+            if unreadable := check_record(request, local_view, home):
+                return result | {"unproved": [item["text"] for item in unreadable]}
             request, result["away"] = select_enforced_layout(request, local_view, home)
             if not result["away"] and pinned_layout.is_record_outdated(request.config, local_view, layout):
                 return result | {"unproved": [format_message("unproved-layout")]}

@@ -2,10 +2,11 @@
 
 The local daemon and pmxcfs already know much about the other nodes: which are members and with which version
 of the file (``runtime.members.*``, exec/cmap.c), which links are connected, and which nodes are online in
-``/etc/pve/.members``. They do not know whether the authkey on disk matches the others', or which version a
-member has loaded since the last membership change. So a full check that found nothing to do leaves a note
-(:func:`build_note`). The note vouches for the key while it is unchanged here, and for the versions while the
-membership and the files are unchanged.
+``/etc/pve/.members``. They do not know whether the authkey on disk matches the others', which version a
+member has loaded since the last membership change, or whether another node has a newer layout record. So a
+full check that found nothing to do leaves a note (:func:`build_note`). It vouches for all this while nothing
+has changed that a failover or an absence would change. ``config_version`` alone is no such sign, because a
+failover may move only the names or migration.
 
 The proof cannot cover what exists only on the other nodes: see docs/highstate.md.
 """
@@ -58,13 +59,9 @@ def list_unproved(facts: dict, layout: Layout, node_name: str, note: object = No
     reasons = list(node.problems)
     if node.busy:
         reasons.append(format_message("unproved-busy"))
-    note_matches = note == build_note(facts)
-    reasons += [*_check_links(node, layout), *_check_members(node, layout, note_matches)]
-    if not note_matches and not (node.reached and node.reached.version == node.version):
-        reasons.append(format_message("unproved-run", version=node.version))
-    noted_key = note.get("authkey") if isinstance(note, dict) else None
-    if not node.key or node.key != noted_key:
-        reasons.append(format_message("unproved-key"))
+    reasons += [*_check_links(node, layout), *_check_members(node, layout)]
+    if not node.key or note != build_note(facts):
+        reasons.append(format_message("unproved-note"))
     if reasons:
         return reasons
     # apply the rules and the exit checklist of a full check to this node
@@ -90,6 +87,8 @@ def build_note(facts: dict) -> dict[str, Any]:
         "version": node.runtime.get("version"),
         "ring_id": node.ring_id,
         "joined": _get_joined_members(node),
+        "published": node.published,
+        "datacenter": node.datacenter,
     }
 
 
@@ -124,11 +123,8 @@ def _check_links(node: Node, layout: Layout) -> Iterator[str]:
                 yield format_message("unproved-link", link=number, node=peer)
 
 
-def _check_members(node: Node, layout: Layout, note_matches: bool) -> Iterator[str]:
-    """Yield the problems with the other nodes, according to the local daemon and pmxcfs.
-
-    :param note_matches: a full check has confirmed the members' versions.
-    """
+def _check_members(node: Node, layout: Layout) -> Iterator[str]:
+    """Yield the problems with the other nodes, according to the local daemon and pmxcfs."""
     ids = sorted(row.nodeid for row in layout.nodes.values())
     members = sorted(node.members)
     if members != ids:
@@ -136,7 +132,6 @@ def _check_members(node: Node, layout: Layout, note_matches: bool) -> Iterator[s
     published = node.pmxcfs.get("members") or {}
     cluster = published.get("cluster") or {}
     nodes = published.get("nodelist") or {}
-    joined = _get_joined_members(node)
     if cluster.get("name") != layout.cluster_name or not cluster.get("quorate"):
         yield format_message("unproved-cluster")
     if cluster.get("version") != node.version:
@@ -144,8 +139,3 @@ def _check_members(node: Node, layout: Layout, note_matches: bool) -> Iterator[s
     for name, row in layout.nodes.items():
         if not (nodes.get(name) or {}).get("online") or nodes[name].get("id") != row.nodeid:
             yield format_message("unproved-online", node=name)
-        member = joined.get(str(row.nodeid)) or {}
-        if not note_matches and member.get("status") != "joined":
-            yield format_message("unproved-joined", node=name)
-        elif not note_matches and name != node.name and member.get("version") != node.version:
-            yield format_message("unproved-joined/version", node=name, version=member.get("version"))

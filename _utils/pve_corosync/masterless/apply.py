@@ -55,7 +55,9 @@ def _save_layout_record(run: NodeRun) -> None:
         config, name, run.local_node.version, run.by, run.jid, previous, run.wanted
     )
     stored = run.local_node.reached.to_dict() if run.local_node.reached else {}
-    if any(stored.get(key) != record[key] for key in ("cluster", "layout", "wanted", "version")):
+    if any(
+        stored.get(key) != record[key] for key in ("cluster", "layout", "wanted", "version", "left", "until")
+    ):
         run.give_back([run.node_name], reached=record)
 
 

@@ -13,6 +13,12 @@ alone-needs-all | every node has to write its own file: {which:;}
     -> on the master: {command}
 alone-no-quorum | {node} has no quorum ({total} of {expected} votes)
 alone-no-quorum/stopped | {node} has no quorum (Corosync does not run)
+record-unreadable | {node}: {path} is damaged, so highstate cannot tell whether a failover is in effect
+    -> check: {salt-run:corosync.status}; repeat the last failover, or if there is none, on {node}: rm {path}
+record-unreadable/layout | the last failover went to layout {layout}, which the pillar does not have
+    -> restore that layout in the pillar, or end the failover: {failback}
+record-unreadable/peers | {node} cannot ask {nodes:and} whether a failover is in effect
+    -> check: {salt-run:corosync.status}
 alone-to-follow | not yet as layout {layout} needs it: {items}
     -> when quorum and the minions are back: {finish}; without a master, on each node: salt-call --local state.apply
 alone-not-started | {node}: Corosync is stopped, and it is not safe to start it: {why:;}

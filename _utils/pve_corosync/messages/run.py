@@ -95,8 +95,7 @@ unproved-stopped | Corosync does not run, or does not report its state
 unproved-busy | a run is under way
 unproved-layout | the configuration names another layout than before
 unproved-skip | the pillar skips {nodes:and}
-unproved-run | another node may know which run made version {version}
-unproved-key | the authkey has not been compared with the other nodes yet
+unproved-note | the other nodes have not been checked since the members, key, links, names or migration network changed
 unproved-files | the local file and the cluster file differ
 unproved-links | corosync.conf does not have the layout's links
 unproved-reload | Corosync refused its file
@@ -107,8 +106,6 @@ unproved-members | members are [{members}], not [{ids}]
 unproved-cluster | .members is of another cluster, or not quorate
 unproved-version | .members has version {version}
 unproved-online | .members shows {node} offline
-unproved-joined | Corosync does not report {node} as joined
-unproved-joined/version | {node} joined with version {version}
 
 # a plan
 plan-in-short | {count} {count:step|steps}, {loss}

@@ -22,9 +22,6 @@ from tests.support.clusters import as_cluster
 from tests.support.rules_world import PUBLIC, VRACK, observed
 
 NODES = 3
-KEY = {"authkey": "ab" * 32}
-#: what a proof goes by besides the facts.
-ASKED = ({"layout": "nominal"}, "pve1", None, KEY)
 
 
 @functools.cache
@@ -45,7 +42,9 @@ def request(layout=None):
     return node_request.build_node_request(pillar, "pve1", "pve1", layout)
 
 
-def proved(world, layout=None, noted=KEY):
+def proved(world, layout=None, noted=...):
+    """What pve1 cannot prove; by default with the note of a full check of the healthy cluster."""
+    noted = json.loads(json.dumps(noop_proof.build_note(OWN))) if noted is ... else noted
     return noop_proof.list_unproved(world["nodes"]["pve1"], request(layout).layout, "pve1", noted)
 
 
@@ -155,39 +154,26 @@ def test_a_change_at_another_node_that_reaches_this_one_is_seen(data):
     assert proved({"nodes": {"pve1": put(OWN, path, value)}, "silent": []})
 
 
-def test_the_note_of_a_look_stands_for_versions_of_the_last_membership():
+def test_a_full_check_vouches_for_the_versions_of_the_last_membership():
     old = put(OWN, ("runtime", "joined", 2, "version"), 1)
-    world = {"nodes": dict(HEALTHY["nodes"], pve1=old), "silent": []}
-    assert proved(world) == [format_message("unproved-joined/version", node="pve2", version=1)]
     noted = json.loads(json.dumps(noop_proof.build_note(old)))
-    assert proved(world, noted=noted) == []
-    for path, value in (
+    assert proved({"nodes": {"pve1": old}}, noted=noted) == []
+
+
+@pytest.mark.parametrize(
+    "path, value",
+    [
         (("quorum", "ring_id"), "1.2a"),
         (("runtime", "joined", 2, "version"), 2),
-        (("runtime", "joined", 3, "status"), "left"),
-    ):
-        assert proved({"nodes": {"pve1": put(old, path, value)}, "silent": []}, noted=noted)
+        (("authkey", "sha256"), "cd" * 32),
+        (("datacenter",), {"migration": {"type": "secure"}}),
+        (("pmxcfs", "members", "nodelist", "pve2", "ip"), PUBLIC["pve2"]),
+    ],
+)
+def test_a_sign_of_an_absence_or_a_failover_needs_a_full_check_at_the_same_version(path, value):
+    assert proved({"nodes": {"pve1": put(OWN, path, value)}}) == [format_message("unproved-note")]
 
 
-@pytest.mark.parametrize("reached", [None, REACHED | {"version": 4}])
-def test_a_version_that_this_node_knows_of_no_run_is_looked_at(reached):
-    """Another node may have been told of a failover since; after a look at all nodes, this one knows, too."""
-    own = OWN | {"reached": reached}
-    world = {"nodes": {"pve1": own}, "silent": []}
-    assert proved(world) == [format_message("unproved-run", version=5)]
-    assert proved(world, noted=json.loads(json.dumps(noop_proof.build_note(own)))) == []
-
-
-def test_the_key_must_have_been_compared():
-    told = [format_message("unproved-key")]
-    for noted in (None, {}, {"authkey": None}, {"authkey": "cd" * 32}):
-        assert proved(HEALTHY, noted=noted) == told
-    for value in (None, "cd" * 32):
-        own = put(OWN, ("authkey", "sha256"), value)
-        assert told[0] in proved({"nodes": {"pve1": own}, "silent": []}, noted={"authkey": "ab" * 32})
-
-
-@pytest.mark.parametrize("noted", [{}, [], "x", 1, KEY | {"version": 5}, KEY | {"joined": None}])
+@pytest.mark.parametrize("noted", [None, {}, [], "x", 1, {"authkey": "ab" * 32, "version": 5}])
 def test_no_other_note_proves_anything(noted):
-    old = put(OWN, ("runtime", "joined", 2, "version"), 1)
-    assert proved({"nodes": {"pve1": old}, "silent": []}, noted=noted)
+    assert proved(HEALTHY, noted=noted) == [format_message("unproved-note")]
