@@ -50,9 +50,9 @@ def probe(
     manual.
 
     layout
-        The layout to test. By default, each failover that the loss of one network would need is tested,
-        up to the first that fails. If the pillar's layout is not active or has a link that is down, that
-        layout is tested instead.
+        The layout to test. By default, each failover that the loss of one network, or of all links, would
+        need is tested, up to the first that fails. If the pillar's layout is not active or has a link that
+        is down, that layout is tested instead.
 
     skip
         Nodes to skip, such as ``pve3`` or ``pve3,pve4``, in addition to those that the pillar skips.

@@ -88,6 +88,14 @@ class Confirmation(TypedDict):
     command: str
 
 
+class Tested(TypedDict):
+    """What a rehearsal that passed has tested."""
+
+    ports: list[str]  #: each as ``5407 on lan``
+    files: int  #: the configuration files that Corosync checked
+    ssh: list[str]  #: networks
+
+
 class Changes(TypedDict, total=False):
     """The changes of the phases after the links."""
 
@@ -208,6 +216,7 @@ class Report(TypedDict, total=False):
     ways: Rows  #: the link tests, one for each direction
     untested: list[str]
     layouts: list[str]  #: the rehearsed layouts
+    tested: Tested
 
     # membership operations
     guests: int

@@ -50,9 +50,10 @@ def predict_outage(diagnosis: Diagnosis) -> NextOutage | None:
 
 
 def list_failovers(diagnosis: Diagnosis) -> list[str]:
-    """Return the layouts that status would name if any one network failed now, the pillar's first.
+    """Return the layouts that status would name if any one network, or those of all links, failed now.
 
-    If a failover is refused, the pillar's other layouts are included: a rehearsal shows the reason.
+    The pillar's come first. If a failover is refused, the pillar's other layouts are included: a rehearsal
+    shows the reason.
     """
     with_traffic = [network for network in diagnosis.layout.networks if has_traffic_on(diagnosis, [network])]
     names = []
@@ -62,11 +63,14 @@ def list_failovers(diagnosis: Diagnosis) -> list[str]:
             names.append(outage.failover.layout)
         elif outage.obstacles:
             names += diagnosis.layouts
+    linked = sorted(diagnosis.topology.alive())
+    if len(linked) > 1 and (failover := _simulate_failure(diagnosis, *linked).failover) and failover.layout:
+        names.append(failover.layout)
     others = {name for name in names if name not in diagnosis.active_layouts}
     return sorted(others, key=lambda name: (name not in diagnosis.layouts, name))
 
 
-def _simulate_failure(diagnosis: Diagnosis, network: str) -> NextOutage:
+def _simulate_failure(diagnosis: Diagnosis, network: str, *others: str) -> NextOutage:
     options: dict[str, Any] = {
         "skip": diagnosis.skip,
         "fast": diagnosis.fast_ping,
@@ -77,7 +81,7 @@ def _simulate_failure(diagnosis: Diagnosis, network: str) -> NextOutage:
     on_same_interface = [
         name for name in diagnosis.topology.alive() if substitutes.is_same_interface(cluster, name, network)
     ]
-    failed = sorted({network, *on_same_interface})
+    failed = sorted({network, *others, *on_same_interface})
     layouts = _select_layouts(diagnosis, network)
     after_failure = Diagnosis(
         _fail_networks(failed, diagnosis.topology),

@@ -27,8 +27,13 @@ ssh-refused/port |
 
 # phrases
 rehearse | try the files and ssh
-rehearsed | ports are open, files accepted, ssh connects
-rehearsed/several | the failovers to {layouts:and} work: ports are open, files accepted, ssh connects
+rehearsed | layout {layouts[0]} passed: {tested:;}
+rehearsed/several | the failovers to {layouts:and} passed: {tested:;}
+rehearsed/ports | UDP {ports:and} {ports:is|are} open
+rehearsed/no-ports | no port was tested
+rehearsed/files | Corosync accepts {count} {count:file|files}
+rehearsed/ssh | ssh connects over {networks:and}
+port-on | {port} on {network}
 not-rehearsed | not rehearsed yet: {layouts}
 rule-to-add | on {node}, allow it: salt {minion} state.apply corosync.firewall; or add 'IN ACCEPT -source {source} -p udp -dport {ports}' to [RULES] in /etc/pve/firewall/cluster.fw; or, with nftables, '{version} saddr {source} udp dport {port} accept'; the provider's firewall may block it, too
 probing | testing {links}

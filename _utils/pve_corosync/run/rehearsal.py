@@ -14,7 +14,7 @@ from pve_corosync.messages import format_message
 from pve_corosync.plan import phases
 from pve_corosync.plan.plan import Plan
 from pve_corosync.plan.request import Request
-from pve_corosync.report import Report
+from pve_corosync.report import Report, Tested
 from pve_corosync.results import Result
 from pve_corosync.run.backend import MasterBackend
 from pve_corosync.run.followup_phases import Phase, phase
@@ -56,13 +56,16 @@ def probe(run: Phase, needs_failover: bool = False) -> Result:
         result = _test_nodes(run, plan, observed)
     if result == "done" and not active and run.add_problems(errors(plan.findings)):
         result = run.ends("failed", errors(plan.findings, request.force)[0]["text"])
+    if result == "done":
+        tested = run.report["tested"] = _list_tested(run, links, plan)
+        run.report["summary"] = _describe_tested([layout.name], tested)
     if not active and layout.name != request.config.default_layout:  # the nodes' metrics are about a failover
         run.give_back(request.nodes, rehearsed={"layout": layout.name, "ok": result == "done"})
     return result
 
 
 def probe_failovers(request: Request, backend: MasterBackend) -> Report:
-    """Rehearse each failover that the loss of one network would need, and return one report.
+    """Rehearse each failover that the loss of one network, or of all links, would need; return one report.
 
     It stops at the first that fails, so that this result is the last one in the nodes' metrics.
     """
@@ -99,12 +102,38 @@ def _merge_reports(reports: list[Report]) -> Report:
     names = [report["layout"] for report in reports]
     merged = reports[0] | {"layouts": names, "seconds": reports[-1]["seconds"]}
     for report in reports[1:]:
-        merged["summary"] = format_message("rehearsed/several", layouts=names)
+        known, new = merged["tested"], report["tested"]
+        merged["tested"] = {
+            "ports": _merge_rows(known["ports"], new["ports"]),
+            "files": known["files"] + new["files"],
+            "ssh": _merge_rows(known["ssh"], new["ssh"]),
+        }
+        merged["summary"] = _describe_tested(names, merged["tested"])
         merged["links"] = merged["links"] | report["links"]
         merged["done"] = _merge_rows(merged["done"], report["done"])
         merged["findings"] = _merge_rows(merged["findings"], report["findings"])
         merged["ways"] = _merge_rows(merged.get("ways", []), report.get("ways", []))
     return merged
+
+
+def _list_tested(run: Phase, links: dict[str, LinkTest], plan: Plan) -> Tested:
+    """Return what has passed. A link on a network that is down may have failed without failing the layout."""
+    closed = {way["link"] for way in run.report.get("ways", ()) if not way["arrives"]}
+    ports = [
+        format_message("port-on", port=link.port, network=link.network)
+        for key, link in links.items()
+        if key not in closed
+    ]
+    return {"ports": ports, "files": len(plan.steps), "ssh": [run.request.layout.primary]}
+
+
+def _describe_tested(layouts: list[str], tested: Tested) -> str:
+    ports = tested["ports"]
+    parts = [format_message("rehearsed/ports" if ports else "rehearsed/no-ports", ports=ports)]
+    if tested["files"]:
+        parts.append(format_message("rehearsed/files", count=tested["files"]))
+    parts.append(format_message("rehearsed/ssh", networks=tested["ssh"]))
+    return format_message("rehearsed/several" if layouts[1:] else "rehearsed", layouts=layouts, tested=parts)
 
 
 def _merge_rows(known: list[Row], new: list[Row]) -> list[Row]:
@@ -146,4 +175,4 @@ def _test_nodes(run: Phase, plan: Plan, observed: Cluster) -> Result:
     outlook = verdict.of_request(run.request, observed).get("next") or {}
     if outlook.get("ok") is False:
         return run.ends("failed", outlook["text"])
-    return run.ends("done", format_message("rehearsed"))
+    return "done"

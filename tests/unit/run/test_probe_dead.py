@@ -37,7 +37,7 @@ def test_dead_links_of_the_layout_are_tested_beside_corosync():
     _function, nodes, call = backend.calls[0]
     assert nodes == list(NODES)
     assert call["links"] == {"0 vrack on UDP 5412": {"port": 5412, "addresses": VRACK}}
-    assert report["result"] == "done" and report["summary"] == format_message("rehearsed")
+    assert report["result"] == "done" and report["tested"]["ports"]
     assert told["port-suspect"]["data"] == {"link": 0, "port": 5405, "nodes": list(NODES)}
 
 

@@ -136,6 +136,23 @@ def test_without_a_layout_the_failover_of_each_network_is_rehearsed():
             )["ok"]
 
 
+def test_the_loss_of_all_links_is_rehearsed_too():
+    with build_site(DESIGNS["recommended"], 3, "bare") as site:
+        report = probe_failovers(site.backend)
+        assert report["result"] == "done" and "avoid-ring0+ring1-via-lan" in report["layouts"]
+        assert report["tested"]["ports"] == [format_message("port-on", port=5407, network="lan")]
+        site.sim.blocked = {5407}
+        report = probe_failovers(site.backend)
+        assert (report["retcode"], report["layout"]) == (1, "avoid-ring0+ring1-via-lan")
+
+
+def test_a_rehearsal_that_tests_no_port_calls_none_open():
+    with build_site(DESIGNS["recommended"], 2, "bare") as site:
+        report = rehearsal.probe(build_request(load_config(site.pillar), "avoid-lan-via-bulk"), site.backend)
+        assert report["tested"] == {"ports": [], "files": 0, "ssh": ["bulk"]}
+        assert format_message("rehearsed/no-ports") in report["summary"]
+
+
 def test_the_first_rehearsal_that_fails_is_the_last():
     with build_site(DESIGNS["rented"], 2, "bare") as site:
         site.backend.no_ssh.add("pve2")
