@@ -4,7 +4,7 @@ Status, plan and apply on a node, without a master.
 Part of the execution module ``corosync``. A quorate node makes the whole change through the cluster file,
 step by step, under a lock that only one node of the cluster can hold. It reads each step back from the other
 nodes over PVE's own SSH, with read-only commands. A node without quorum does its local step of a degraded
-change, and only on request.
+change, and only on request. In a failover the node names follow the links.
 
 The layout comes from the pillar key ``corosync``. Without a master, that is read from this node's
 ``/srv/pillar``. If it is missing or does not compile, the node uses the last good pillar that it has stored.
@@ -20,7 +20,10 @@ The layout comes from the pillar key ``corosync``. Without a master, that is rea
 .. versionadded:: 0.1.0
 """
 
+import json
 import time
+from collections.abc import Callable
+from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from pve_corosync.node.upgrade import renew
@@ -30,14 +33,15 @@ renew(globals())
 from pve_corosync.adapters import salt_module as shell
 from pve_corosync.adapters.salt_module import public
 from pve_corosync.api import exit_codes
-from pve_corosync.api.arguments import Document, Flag, Name, Seconds, SomeNames
+from pve_corosync.api.arguments import Document, Flag, Name, Seconds, SomeNames, Text
 from pve_corosync.api.errors import RunError, bad_argument
 from pve_corosync.api.public_function import internal
 from pve_corosync.highstate.enforced_layout_run import HighstateRun
 from pve_corosync.masterless import backend
 from pve_corosync.masterless.apply import apply_on_node
 from pve_corosync.masterless.minion import LocalMinion
-from pve_corosync.masterless.node_run import NodeRun
+from pve_corosync.masterless.node_request import NodeRequest
+from pve_corosync.masterless.node_run import NameScope, NodeRun
 from pve_corosync.masterless.status import build_status, observe_cluster
 from pve_corosync.node.runs import Txns
 from pve_corosync.pillar import reader
@@ -148,6 +152,7 @@ def apply(
     hold: Flag = False,
     home: Flag = False,
     rejoin: Flag = False,
+    names: Flag | None = None,
 ) -> Report:
     """
     Change the Corosync links to a layout from this node, and return the report. It needs no master.
@@ -160,7 +165,7 @@ def apply(
         Show the plan and the changes to each file, and change nothing.
 
     degraded
-        Allow a failover without quorum. Run the same command on every node. Each node adds a link to its
+        Fail over, also without quorum. Run the same command on every node. Each node adds a link to its
         local corosync.conf, and the node that sees quorum return within ``patience`` completes the
         change. If this node has quorum and others are cut off, it adds the link to the cluster file, and
         the same command on the others adopts that file.
@@ -200,6 +205,11 @@ def apply(
         different corosync.conf, it starts with the file of the nodes that have quorum. If this node has
         quorum, nothing is done.
 
+    names
+        After the links, move the node names, migration and replication as ``corosync.failover`` does on
+        the master. This restarts pve-cluster node by node, and renews the certificates that need it. Each
+        node changes itself; this one asks the others over SSH. Default: only with ``degraded``.
+
     The report's ``result`` is ``already`` (no change was needed), ``reached``, ``test``, ``waiting``
     (this node is done, but quorum has not returned), ``refused`` or ``failed``. The last three give an
     exit code other than 0.
@@ -211,28 +221,67 @@ def apply(
         salt-call --local corosync.apply
         salt-call --local corosync.apply degraded degraded=True progress=True
     """
+    scope = NameScope.NONE
+    if (degraded and not hold) if names is None else names:
+        scope = NameScope.OWN if shell.over_ssh() else NameScope.ALL  # salt-ssh addresses every node itself
+    options: dict[str, Any] = {"degraded": degraded, "test": test, "patience": min(patience, 600.0)}
+
+    def build_run(request: NodeRequest, local: backend.LocalBackend) -> NodeRun:
+        if rejoin and (layout or degraded or hold):
+            raise RunError(bad_argument("rejoin", rejoin, "; it goes to no layout"))
+        if hold:
+            return HighstateRun(request, local, home, names=scope, **options)
+        return NodeRun(request, local, rejoin=rejoin, names=scope, **options)
+
+    call = {"layout": layout, "skip": skip or (), "force": force or ()}
+    announces = scope is NameScope.ALL and not progress
+    report = _run(build_run, call, pillar, wait=wait, progress=progress, over=takes_over, announces=announces)
+    return _set_exit_code(report)
+
+
+@internal
+@public
+def follow_layout(request: Text) -> Report:
+    """Move this node's names to a layout's primary network, when a node that has failed over asks by ssh.
+
+    :param request: ``layout``, ``skip``, ``force`` and ``pillar`` as JSON, in hexadecimal digits: no shell on
+        the way reads anything into them.
+
+    Returns the report of ``corosync.apply``.
+    """
+    try:
+        given = json.loads(bytes.fromhex(request))
+        call = {key: given[key] for key in ("layout", "skip", "force")}
+        pillar = given["pillar"]
+    except (ValueError, KeyError, TypeError) as exc:
+        raise SaltInvocationError(f"request: no arguments of corosync.apply: {exc!r}") from None
+    return _run(partial(NodeRun, names=NameScope.OWN), call, pillar, wait=LOCK_WAIT)
+
+
+def _run(
+    build_run: Callable[[NodeRequest, backend.LocalBackend], NodeRun],
+    call: dict[str, Any],
+    pillar: Any,
+    **backend_options: Any,
+) -> Report:
+    """Execute a run on this node and return its report, also if the request is refused.
+
+    :param call: the arguments of ``LocalMinion.build_request``.
+    """
     minion = _get_minion()
     host = __salt__["corosync.node_name"]()
     effective_pillar, warnings = minion.load_pillar(pillar)
     try:
-        if rejoin and (layout or degraded or hold):
-            raise RunError(bad_argument("rejoin", rejoin, "; it goes to no layout"))
-        request = minion.build_request(effective_pillar, host, layout, skip=skip or (), force=force or ())
-        request = request.with_findings(warnings)
+        request = minion.build_request(effective_pillar, host, **call).with_findings(warnings)
         local = backend.LocalBackend(
             request,
             __salt__,
             (CommandExecutionError, SaltInvocationError),
             jid=time.strftime("%Y%m%dT%H%M%S", time.gmtime()) + f"-{request.node_name}",
-            wait=wait,
-            progress=progress,
-            over=takes_over,
+            pillar=effective_pillar,
+            **backend_options,
         )
-        options: dict[str, Any] = {"degraded": degraded, "test": test, "patience": min(patience, 600.0)}
-        if hold:
-            report = apply_on_node(HighstateRun(request, local, home, **options))
-        else:
-            report = apply_on_node(NodeRun(request, local, rejoin=rejoin, **options))
+        report = apply_on_node(build_run(request, local))
     except (RunError, reader.LayoutError) as exc:
         report = {
             "findings": minion.explain_refusal(exc.findings),
@@ -241,7 +290,7 @@ def apply(
             "retcode": getattr(exc, "retcode", exit_codes.USAGE),
         }
         report |= getattr(exc, "report", Report())
-    return _set_exit_code({"do": "apply", **report})
+    return {"do": "apply", **report}
 
 
 def _get_minion() -> LocalMinion:

@@ -1,5 +1,6 @@
 """masterless.backend: a run from a node on its own outlives the terminal that it was started in."""
 
+import functools
 import io
 import json
 import os
@@ -14,6 +15,11 @@ from salt.exceptions import SaltInvocationError
 LINKS = {"0 public": {"port": 5405, "addresses": {"pve1": "198.51.100.10", "pve2": "203.0.113.20"}}}
 
 
+def look_with(pair):
+    """The functions with which a node gathers the facts."""
+    return {name: functools.partial(pair.call, name) for name in ("corosync.facts", "corosync.ping")}
+
+
 def test_ports_are_tested_by_all_nodes_at_once_each_with_its_own_salt(pair):
     """The node that makes the change asks the others over ssh: no master is needed."""
     pair.two.tool("salt-call", 'for last; do :; done; printf \'{"local": {"asked": "%s"}}\' "$last"')
@@ -24,7 +30,7 @@ def test_ports_are_tested_by_all_nodes_at_once_each_with_its_own_salt(pair):
         asked.append(kwarg)
         return {"links": {}}
 
-    functions = {"corosync.facts": lambda: pair.call("corosync.facts"), "pve_probe.links": links}
+    functions = look_with(pair) | {"pve_probe.links": links}
     backend = LocalBackend(request, functions, (), "run1")
     backend.gather()
     told = backend.call_nodes(
@@ -45,7 +51,7 @@ def test_ports_are_tested_by_all_nodes_at_once_each_with_its_own_salt(pair):
 def test_a_node_that_cannot_test_says_so(pair, says):
     pair.two.tool("salt-call", says)
     request = node_request.build_node_request(pair.pillar, "pve1", "pve1", "degraded")
-    backend = LocalBackend(request, {"corosync.facts": lambda: pair.call("corosync.facts")}, (), "run1")
+    backend = LocalBackend(request, look_with(pair), (), "run1")
     backend.gather()
     told = backend.call_nodes(["pve2"], "pve_probe.links", {"txn": "run1", "links": LINKS}, 9)
     assert told["pve2"]["success"] is False and told["pve2"]["return"]

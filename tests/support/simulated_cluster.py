@@ -19,17 +19,19 @@ to this cluster, not to one of the test's own.
 """
 
 import contextlib
+import dataclasses
 import itertools
 import json
 
 from pve_corosync.api.settings import parse_settings
 from pve_corosync.cluster.step_outcome import make_outcome
+from pve_corosync.commands import Console
 from pve_corosync.highstate.enforced_layout_run import HighstateRun
 from pve_corosync.masterless import node_request, node_run
 from pve_corosync.masterless.apply import apply_on_node
 from pve_corosync.pillar.config import load_config
 from pve_corosync.plan.plan import Step
-from pve_corosync.plan.request import build_request
+from pve_corosync.plan.request import build_request, list_participants
 from pve_corosync.run.apply import apply
 from pve_corosync.tools import datacenter
 
@@ -284,6 +286,9 @@ class SimulatedCluster(FollowupFunctions, MemberFunctions):
     def has_lost_lock(self):
         return False
 
+    def announce(self, text):
+        self.said.append(text)
+
     def gather_when_idle(self):
         return self.gather()
 
@@ -305,12 +310,23 @@ class SimulatedCluster(FollowupFunctions, MemberFunctions):
     def corosync_ping(self, name, networks):
         return self.sim.ping(name, networks)
 
-    def corosync_wait(self, name, deadline, version=None, quorate=False, writable=False):
+    def corosync_wait(self, name, deadline, version=None, quorate=False, writable=False, connected=None):
         daemon = self.sim.daemons[name]
         voted = any(name in group and self.sim.quorate(group) for group in self.sim.partitions())
         missing = ["quorate"] * (quorate and not voted) + ["writable"] * (writable and not voted)
         missing += ["version"] * (version not in (None, daemon.version) or not daemon.runs)
+        for number, peers in (connected or {}).items():
+            missing += [f"link {number} to {peer}" for peer in peers if number not in self.sim.up(name, peer)]
         return {"missing": missing}
+
+    def corosync_follow_layout(self, name, layout, skip, force):
+        asker = self.request
+        nodes = list_participants(asker.layout, skip, Console(name))
+        self.own, self.request = name, dataclasses.replace(asker, console=Console(name), nodes=nodes)
+        try:
+            return run(self, names=node_run.NameScope.OWN)
+        finally:
+            self.own, self.request = asker.node_name, asker
 
     def corosync_stage(self, name, txn, steps, by, takes_over=(), back=None, look=False, rehearsal=None):
         if self.busy.get(name) not in (None, txn, *takes_over):

@@ -30,7 +30,7 @@ def enforce_layout(
         text = f"already active (config_version {proof['version']})"
         return {"comment": "\n".join([*state_comments.format_pinned_layout(proof["away"]), text])}
     # a failover that is written as a state pins its layout, like any other failover
-    options = options | {"hold": not (layout and options["degraded"])}
+    options = options | {"hold": not (layout and options["degraded"]), "names": False}
     report: Report = functions["corosync.apply"](layout, test=test, **options)
     if proof and report["result"] == "already" and not test:
         functions["corosync.keep_proof"](proof["note"])

@@ -1,18 +1,20 @@
 """The sequence of ``corosync.apply`` on a node, masterless or from highstate.
 
-It starts a stopped Corosync (:mod:`.rejoin`), changes the layout (:mod:`.layout_change`) and records it.
+It starts a stopped Corosync (:mod:`.rejoin`), changes the layout (:mod:`.layout_change`) and records it. In a
+failover the node names follow (:mod:`.node_names`).
 """
 
 from __future__ import annotations
 
 from pve_corosync.cluster import pinned_layout
 from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.masterless import node_names
 from pve_corosync.masterless.layout_change import change_layout
-from pve_corosync.masterless.node_run import NodeRun
+from pve_corosync.masterless.node_run import NameScope, NodeRun
 from pve_corosync.masterless.rejoin import end_as_member, start_corosync
 from pve_corosync.plan import planner
 from pve_corosync.report import Report
-from pve_corosync.results import is_success
+from pve_corosync.results import Result, is_success
 from pve_corosync.run.layout_run import NOT_GATHERED
 
 
@@ -33,10 +35,10 @@ def apply_on_node(run: NodeRun) -> Report:
             result = "reached"
         if run.before is not NOT_GATHERED:
             run.report["diffs"] = diff_files(run.before, run.observed)
+        if is_success(result) and not run.joined:
+            result = _finish(run, result)
         if not is_success(result):
             run.report_state(run.observed)
-        if result in ("already", "reached") and not run.test and not run.joined:
-            _save_layout_record(run)
         run.result = result
     report = run.final_report()
     if run.verdict is not None:
@@ -44,6 +46,18 @@ def apply_on_node(run: NodeRun) -> Report:
     if run.verdict:
         report["verdict"] = run.verdict
     return report
+
+
+def _finish(run: NodeRun, result: Result) -> Result:
+    """Record the layout and have the names follow it, if they are asked for; return the run's result."""
+    if run.test:
+        return result if run.names is NameScope.NONE else node_names.preview_names(run, result)
+    _save_layout_record(run)
+    if run.names is NameScope.NONE:
+        return result
+    # a node that has executed only its local step leaves the others to the node that finished the links
+    is_finished_elsewhere = bool(run.acts) and not (run.last_plan and run.last_plan.steps)
+    return node_names.move_names(run, result, run.names is NameScope.ALL and not is_finished_elsewhere)
 
 
 def _save_layout_record(run: NodeRun) -> None:

@@ -1,8 +1,8 @@
 """The backend of a run from one node: its own Salt functions here, the others asked over PVE's ssh.
 
 The same as ``adapters.managed_cluster`` for a run of all nodes (see ``run.apply``). A node never
-writes to another one, so what is asked of a peer here changes nothing: whether its corosync takes a file,
-what it shows after a step, and whether packets reach it.
+writes to another one: it asks a peer whether its corosync takes a file, what it shows after a step, and
+whether packets reach it. After a failover it has the peer's own Salt move the names there.
 """
 
 from __future__ import annotations
@@ -14,16 +14,18 @@ from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
-from pve_corosync.adapters import base
+from pve_corosync.adapters import base, terminal
 from pve_corosync.api.settings import parse_settings
 from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.cluster.node import Node
 from pve_corosync.cluster.responses import decode_cluster
 from pve_corosync.cluster.run_locks import drop_dead_locks
 from pve_corosync.cluster.step_outcome import StepError, StepResult, decode_result, encode_results, is_success
 from pve_corosync.findings import found
 from pve_corosync.masterless import node_request, node_run
-from pve_corosync.node import etc_pve_client, peers, runs, subprocesses, syslog, systemd_timer
+from pve_corosync.node import etc_pve_client, peers, ping, runs, subprocesses, syslog, systemd_timer
 from pve_corosync.plan.plan import Step
+from pve_corosync.render.wrapping import wrap_text
 from pve_corosync.verification import step_effects
 
 log = logging.getLogger(__name__)
@@ -43,13 +45,17 @@ PROBE_S = 10.0
 class Sight:
     """The cluster as one node can see it.
 
-    :param facts: function that returns this node's facts.
+    The first facts include this node's pings on the networks without a link. They show which of these are
+    down, and spare ssh the wait for an address that does not answer.
+
+    :param functions: ``__salt__``.
     """
 
-    def __init__(self, request: node_request.NodeRequest, facts: Callable[[], dict]):
+    def __init__(self, request: node_request.NodeRequest, functions: Mapping[str, Callable]):
         self.request = request
-        self.own_facts = facts
+        self.functions = functions
         self._known: dict | None = None
+        self._has_pinged = False
         self.peers = peers.Peers(request.peers, request.layout.networks)
 
     def gather(self, own: dict | None = None) -> tuple[Cluster, list]:
@@ -58,11 +64,15 @@ class Sight:
         :param own: this node's facts, if they are known already.
         """
         self._known = own
-        return base.gather_until_settled(self._look)
+        seen = base.gather_until_settled(self._look)
+        self._has_pinged = True
+        return seen
 
     def _look(self) -> tuple[Cluster, list]:
-        own = self._known or self.own_facts()
+        own = self._known or self.functions["corosync.facts"]()
         self._known = None  # a second look asks again
+        if not self._has_pinged:
+            own = own | {"pings": self._ping(Node(self.request.node_name, own))}
         minions = {name: self.request.minions[name] for name in self.request.nodes}
         answers = {name: {"return": facts} for name, facts in self.peers.facts(own).items()}
         answers[self.request.node_name] = {"return": own}
@@ -74,6 +84,14 @@ class Sight:
         ]
         return observed, findings + self.request.findings + unreachable
 
+    def _ping(self, own: Node) -> dict[str, bool | None]:
+        networks = [
+            {name: address for name, address in addresses.items() if name in self.request.nodes}
+            for addresses in self.request.layout.networks.values()
+        ]
+        targets = ping.list_unlinked(own, networks)
+        return self.functions["corosync.ping"](networks=targets) if targets else {}
+
 
 class LocalBackend(base.BaseBackend):
     """What a run from one node needs: the nodes, the locks, progress, the clock.
@@ -82,6 +100,8 @@ class LocalBackend(base.BaseBackend):
     :param jid: the name of the run. :param wait: seconds to wait while another node works on the links.
     :param progress: tell the steps on standard error.
     :param over: names of runs that are known to be dead; their locks on nodes are no obstacle.
+    :param pillar: the pillar ``corosync`` of the request, for peers that are asked to follow its layout.
+    :param announces: write the lines of :meth:`announce` even without ``progress``.
     """
 
     settings = parse_settings(None)
@@ -95,7 +115,11 @@ class LocalBackend(base.BaseBackend):
         wait: float = 0.0,
         progress: bool = False,
         over: Iterable[str] = (),
+        pillar: dict | None = None,
+        announces: bool = False,
     ):
+        self.pillar = pillar
+        self.announces = announces
         self.request = request
         self.functions = functions
         self.failures = failures
@@ -103,7 +127,7 @@ class LocalBackend(base.BaseBackend):
         self.jid = jid
         self.wait = wait
         self.finished_runs = frozenset(over)
-        self.sight = Sight(request, functions["corosync.facts"])
+        self.sight = Sight(request, functions)
         self.lock: etc_pve_client.Lock | None = None
 
     def gather(self) -> tuple[Cluster, list]:
@@ -119,6 +143,13 @@ class LocalBackend(base.BaseBackend):
     def report_progress(self, text: str) -> None:
         super().report_progress(text)
         log.debug("%s", text)
+
+    def announce(self, text: str) -> None:
+        if not self.announces:
+            self.report_progress(text)
+            return
+        # a command stays on one line, to be copied
+        terminal.write_line(text if text.startswith("  ") else "\n".join(wrap_text(text)))
 
     def write_journal(self, event: str, tag: str | int = "run", **data: Any) -> None:
         """Put one line into the minion's log: a node keeps the outcomes of its steps, and no journal."""
@@ -186,6 +217,10 @@ class LocalBackend(base.BaseBackend):
             return self._test_links(
                 nodes, kwarg | {"seconds": PROBE_S}, on_response or (lambda name, answer: None)
             )
+        if function == "corosync.follow_layout":
+            return self.sight.peers.salt_all(nodes, function, kwarg | {"pillar": self.pillar}, wait)
+        if function == "corosync.ping":  # a peer would first have to start its Salt
+            return {own: self._here(function, kwarg)}
         if own in nodes:
             answers[own] = self._here(function, kwarg)
         if others := [name for name in nodes if name != own]:

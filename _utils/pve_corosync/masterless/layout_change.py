@@ -14,9 +14,13 @@ from pve_corosync.diagnosis import verdict
 from pve_corosync.findings import Finding, errors, found
 from pve_corosync.masterless.local_step import LocalStep, plan_local_step, plan_quorate_step
 from pve_corosync.masterless.node_checklist import report_checklist
-from pve_corosync.masterless.node_planning import build_waiting_verdict, list_pending_nodes
+from pve_corosync.masterless.node_planning import (
+    build_waiting_verdict,
+    format_failover_command,
+    list_pending_nodes,
+)
 from pve_corosync.masterless.node_request import NodeRequest
-from pve_corosync.masterless.node_run import LockHeld, NodeRun, build_single_step_plan
+from pve_corosync.masterless.node_run import LockHeld, NameScope, NodeRun, build_single_step_plan
 from pve_corosync.messages import format_message
 from pve_corosync.plan.plan import Plan
 from pve_corosync.results import Result
@@ -181,6 +185,8 @@ def _report_failure(run: NodeRun, failed: list[Finding]) -> None:
         run.refresh_and_select_layout()
     run.add_findings(*failed, first=True)
     retry = format_command(run.request, "apply")
+    if run.names is not NameScope.NONE:
+        retry += f" {run.names_argument}"
     on_master = format_master_command(run.request)
     from_node = format_message("next-go-on", command=retry)
     from_master = format_message("next-on-master", command=on_master)
@@ -219,18 +225,47 @@ def _execute_local_step(run: NodeRun, local_step: LocalStep) -> list[Finding]:
     return _stage_and_execute(run, plan, local_step.step.nodes, Merge(run, local_step.findings))
 
 
+def _wait_for_others(run: NodeRun, local_step: LocalStep) -> tuple[list[str], float]:
+    """Send the operator to the next nodes, and wait for quorum and for their steps.
+
+    Only this node's daemon is polled: gathering facts over ssh would slow the nodes that are still at work.
+
+    :returns: what is missing for a writable /etc/pve, and the seconds of patience that are left.
+    """
+    step = local_step.step
+    pending = list_pending_nodes(run.request, run.observed, local_step.cut_off, step)
+    if pending:
+        _announce_next_nodes(run, pending)
+    if missing := run.wait_for(quorate=True, deadline=run.patience):
+        return missing, 0
+    end = run.backend.elapsed() + run.patience
+    if not run.local_node.quorate:
+        run.backend.announce(format_message("quorum-back/here"))
+    missing = run.wait_for(writable=True, deadline=run.patience)
+    if step and pending and len(step.add) == 1 and not missing:
+        run.wait_for(connected={step.add[0]: pending}, deadline=max(0.0, end - run.backend.elapsed()))
+    return missing, max(0.0, end - run.backend.elapsed())
+
+
+def _announce_next_nodes(run: NodeRun, pending: list[str]) -> None:
+    key = "go-to" if run.observed.answered.keys() >= set(pending) else "go-to/unseen"
+    run.backend.announce(format_message(key, node=run.node_name, nodes=pending))
+    run.backend.announce(f"  {format_failover_command(run.request, pending)}")
+    run.backend.announce(format_message("go-to/waiting", seconds=run.patience))
+
+
 def _continue_after_local_step(run: NodeRun, local_step: LocalStep, failed: list[Finding]) -> Result:
     """Continue to the layout if the cut-off nodes do their steps in time, or else report them."""
     if failed:
         run.refresh_and_select_layout()
         return run.ends("failed", format_message("part-failed", summary=local_step.summary), *failed)
-    missing = run.wait_for(quorate=True, writable=True, deadline=run.patience)
+    missing, patience = _wait_for_others(run, local_step)
 
     def replan() -> tuple[list[Finding], list[Finding]]:
         findings = run.refresh_and_select_layout()
         return findings, errors(run.make_plan(findings).findings, run.request.force)
 
-    findings, blockers = run.until(0 if missing else run.patience, replan, lambda result: not result[1])
+    findings, blockers = run.until(0 if missing else patience, replan, lambda result: not result[1])
     if not missing and "alone-needs-all" not in [item["code"] for item in blockers]:
         run.backend.report_progress(format_message("joined", nodes=local_step.cut_off))
         return _change_with_quorum(run, findings)

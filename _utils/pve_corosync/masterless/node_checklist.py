@@ -14,6 +14,7 @@ from pve_corosync.masterless.node_run import NodeRun
 from pve_corosync.messages import format_message
 from pve_corosync.plan.phases import wanted_primary
 from pve_corosync.report import ChecklistItem
+from pve_corosync.run.request_commands import format_call
 
 
 def report_checklist(run: NodeRun, items: list[ChecklistItem]) -> None:
@@ -26,6 +27,7 @@ def report_checklist(run: NodeRun, items: list[ChecklistItem]) -> None:
     else:
         rows, findings = _check_local_node(run.request, run.local_node, [], errors_by_node[run.node_name])
     run.report["checklist"] = [*items, *rows]
+    run.report["findings"] = [item for item in run.report["findings"] if item["code"] != "alone-to-follow"]
     run.add_findings(*findings)
 
 
@@ -73,4 +75,5 @@ def _check_local_node(
         return rows, []
     layout = request.layout.name
     details = {"layout": layout, "finish": commands.to_layout(layout, request.config.default_layout)}
+    details["local"] = request.console.command(f"{format_call(request, 'apply')} names=True")
     return rows, [found("alone-to-follow", items=failed_items, words=details)]

@@ -9,7 +9,7 @@ from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.findings import Finding, found, ordered
 from pve_corosync.masterless.node_request import NodeRequest
 from pve_corosync.messages import format_message
-from pve_corosync.plan.plan import Plan
+from pve_corosync.plan.plan import Plan, Step
 from pve_corosync.report import Verdict
 from pve_corosync.run.planning import plan_request
 from pve_corosync.run.request_commands import format_call, format_master_command
@@ -36,14 +36,25 @@ def plan_on_node(request: NodeRequest, observed: Cluster, findings: Iterable[Fin
     return plan
 
 
-def list_pending_nodes(request: NodeRequest, observed: Cluster, cut_off: list[str]) -> list[str]:
-    """Return the nodes of ``cut_off`` whose step is pending: they do not run this node's file yet."""
+def list_pending_nodes(
+    request: NodeRequest, observed: Cluster, cut_off: list[str], step: Step | None = None
+) -> list[str]:
+    """Return the nodes of ``cut_off`` whose step is pending: they do not run this node's file yet.
+
+    :param step: the step that this node has executed since the cluster was observed.
+    """
 
     def get_file_and_version(name: str) -> tuple:
         node = observed.node(name)
         return node.copies["local"].raw, node.version
 
-    return [name for name in cut_off if get_file_and_version(name) != get_file_and_version(request.node_name)]
+    own = (step.conf, step.version) if step else get_file_and_version(request.node_name)
+    return [name for name in cut_off if get_file_and_version(name) != own]
+
+
+def format_failover_command(request: NodeRequest, nodes: list[str]) -> str:
+    """Return the command line with which nodes do their part of the request's failover."""
+    return request.console.command(f"{format_call(request, 'apply')} degraded=True", nodes)
 
 
 def build_waiting_verdict(request: NodeRequest, pending: list[str], observed: Cluster) -> Verdict | None:
@@ -56,7 +67,7 @@ def build_waiting_verdict(request: NodeRequest, pending: list[str], observed: Cl
         "kind": "waiting",
         "ok": False,
         "text": format_message(key, done=finished, left=pending),
-        "command": request.console.command(f"{format_call(request, 'apply')} degraded=True", pending),
+        "command": format_failover_command(request, pending),
         "also": [],
         "on": request.console.list_consoles(pending),
     }

@@ -6,6 +6,7 @@ that needs every node to write its local file is refused, with the command for t
 
 from __future__ import annotations
 
+import enum
 from collections.abc import Iterable
 from typing import Any
 
@@ -28,6 +29,14 @@ class LockHeld(RunError):
     """Another run is changing the links; the finding says which."""
 
 
+class NameScope(enum.Enum):
+    """The nodes on which a run has the names, the certificate and the services follow the links."""
+
+    NONE = enum.auto()
+    OWN = enum.auto()
+    ALL = enum.auto()
+
+
 class NodeRun(LayoutRun):
     """A run to a layout from one node.
 
@@ -35,6 +44,7 @@ class NodeRun(LayoutRun):
     :param test: only report what would be done.
     :param patience: seconds to wait for the other nodes after the local step.
     :param rejoin: change no other node, even if this one has quorum.
+    :param names: the nodes that run the phases after the links.
     """
 
     request: NodeRequest
@@ -48,6 +58,7 @@ class NodeRun(LayoutRun):
         test: bool = False,
         patience: float = 0.0,
         rejoin: bool = False,
+        names: NameScope = NameScope.NONE,
     ):
         super().__init__(request, backend)
         self.node_name = request.node_name
@@ -56,6 +67,7 @@ class NodeRun(LayoutRun):
         self.test = test
         self.patience = patience
         self.rejoin = rejoin
+        self.names = names
         self.wanted: str | None = None  #: the configured layout; None for the pillar's
         self.report.update({"node": self.node_name, "steps": [], "diffs": {}, "path": "none"})
         #: no layout was requested, so a node without quorum only rejoins the quorate nodes.
@@ -69,6 +81,11 @@ class NodeRun(LayoutRun):
     def local_node(self) -> Node:
         """This node, as last observed."""
         return self.request.get_local_node(self.observed)
+
+    @property
+    def names_argument(self) -> str:
+        """The argument of ``corosync.apply`` that has asked for the names to move."""
+        return "degraded=True" if self.degraded else "names=True"
 
     def make_plan(self, findings: Iterable[Finding] = ()) -> Plan:
         return plan_on_node(self.request, self.observed, findings)

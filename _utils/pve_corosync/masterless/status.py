@@ -30,7 +30,7 @@ def build_status(minion: LocalMinion, pillar: Any = None) -> Report:
     try:
         effective_pillar, warnings = minion.load_pillar(pillar)
         request = minion.build_request(effective_pillar, facts["node"]).with_findings(warnings)
-        observed, findings = backend.Sight(request, minion.functions["corosync.facts"]).gather(facts)
+        observed, findings = backend.Sight(request, minion.functions).gather(facts)
         wanted = request.layout.name
         skip = request.skip
         in_force, differences = compare_layouts(request.config.layouts, wanted, observed, skip)
@@ -80,5 +80,5 @@ def observe_cluster(minion: LocalMinion) -> dict:
             "silent": [n for n in others if n != facts["node"]],
             "why": {},
         }
-    sight = backend.Sight(minion.build_request(pillar, facts["node"]), minion.functions["corosync.facts"])
+    sight = backend.Sight(minion.build_request(pillar, facts["node"]), minion.functions)
     return sight.gather(facts)[0].to_dict() | {"why": sight.peers.why}

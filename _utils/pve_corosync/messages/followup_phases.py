@@ -8,6 +8,8 @@ phase-failed/shut | {node}: {why}, which would block pvecm updatecerts for 80 s
     -> first: {again}
 phase-failed/hung | {node}: {why}, which would block pvecm updatecerts for 80 s
     -> on {node}: journalctl -u pve-cluster -n 20
+phase-failed/console | {node} has not moved its names: {error}
+    -> on {node}: {again}
 links-not-ready | layout {layout}: {open:;}
     -> first: {again}
 datacenter-unread | {node}: the networks of datacenter.cfg could not be checked: {error}
@@ -41,7 +43,7 @@ replication-astray | job {job} on {node}: {error}
 check-names | check names and addresses
 names-to | /etc/hosts: names point to {network}
 names-to/node | /etc/hosts: names point to {network} on {node}
-names-to/test | /etc/hosts: names point to {network} on {nodes}; {restarted}{data}
+names-to/test | would point the names in /etc/hosts to {network} on {nodes}; {restarted}{data}
 names-to/done | {network}, {restarted}{data}
 names-to/already | already {network}, nothing was changed
 names-to/services | {network}, but services still need a reload
@@ -54,8 +56,11 @@ data-network/restored | ; datacenter.cfg: replication and migration return to {n
 move-refused | {users} cannot move: {node} reaches {peers:and} at {old:and}, but not at {new:and}. Repair that network, or add force=primary-dead
 move-refused/names | the node names
 move-refused/unknown | {users} cannot move: {node} cannot test {subnet}, which the pillar does not list for it. Add that network to the pillar, or add force=primary-dead
+data-network/replaced/test | ; would move replication and migration off {networks} in datacenter.cfg
+data-network/restored/test | ; would move replication and migration back to {networks} in datacenter.cfg
 restart-pve-cluster | restart pve-cluster
 restarted | pve-cluster restarted on {nodes}
+restarted/test | would restart pve-cluster on {nodes}
 nobody | no node
 members-show | Proxmox VE knows {node} as {address}
 ha-stays | HA stays on

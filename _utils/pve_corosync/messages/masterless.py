@@ -20,7 +20,7 @@ record-unreadable/layout | the last failover went to layout {layout}, which the 
 record-unreadable/peers | {node} cannot ask {nodes:and} whether a failover is in effect
     -> check: {salt-run:corosync.status}
 alone-to-follow | not yet as layout {layout} needs it: {items}
-    -> when quorum and the minions are back: {finish}; without a master, on each node: salt-call --local state.apply
+    -> once quorum is back: {finish}; without a master: {local}
 alone-not-started | {node}: Corosync is stopped, and it is not safe to start it: {why:;}
     -> by hand: put the same /etc/corosync/corosync.conf, with config_version {version}, on every node; then on every node: systemctl start corosync
 runtime-unreadable/alone | {node}: Corosync is {state}, but does not report its state, so it is not started again
@@ -36,6 +36,10 @@ part-done/missing | {summary}; {cut} did not join within {seconds:g} s: {missing
 # whose turn it is
 turn-of | {done:and} {done:is|are} done. Quorum returns after the same command on {left:and}. If {left:it|one of them} is off, start it.
 turn-of/whole | {done:and} {done:is|are} done. The cluster is whole again after the same command on {left:and}. If {left:it|one of them} is off, start it.
+go-to | {node} is done. Now go to {nodes:and}, and type there:
+go-to/unseen | {node} is done. Now go to {nodes:and}, and type this wherever you have not yet:
+go-to/waiting | Do not wait for this console. It waits up to {seconds:g} s for the others.
+quorum-back/here | QUORUM IS BACK on this node
 type-on | on {nodes}: {command}
 next-by-ssh | once {nodes} answers by ssh: {command}
 next-on-master | on the master: {command}
@@ -59,6 +63,8 @@ start-own | start corosync with the file that the other nodes run
 start-own/newest | start corosync with the file that is the newest of all nodes
 step-named | step {number} ({text})
 joined | {nodes} joined
+alone-names/peers | asking {nodes:and} to move {nodes:its|their} names
+alone-names/row | names, certificate and services
 
 # how it ends
 alone-joined | Corosync runs here with version {version}, the file of the other nodes, and has quorum
@@ -67,6 +73,9 @@ alone-started | Corosync was started, but there is no quorum yet
 alone-not-quorate | no quorum; nothing was changed
 alone-already | already active (config_version {version})
 alone-reached | reached, and verified as far as one node can see, version {version}
+alone-names | {links}; the node names are on {network}
+alone-names/only | the links were in place; names, migration and replication now match them
+alone-names/failed | the links are in place, but the node names have not all followed
 alone-open | nothing to change, but some checks failed
 alone-no-cluster | in no cluster; nothing was changed
 alone-unreadable | Corosync does not report its state; nothing was changed

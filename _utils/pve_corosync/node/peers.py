@@ -1,8 +1,8 @@
 """Asking other nodes from a node, over the ssh that PVE itself uses between nodes.
 
-Several at once, each with a deadline of its own. What runs on the peer only reads. PVE keeps a host key file
-for each node in ``/etc/pve/nodes/<node>/ssh_known_hosts``, and connects with ``HostKeyAlias=<node>``
-(PVE/SSHInfo.pm), so any address of a node will do.
+Several at once, each with a deadline of its own. What runs on the peer only reads, unless its own Salt is
+asked for more. PVE keeps a host key file for each node in ``/etc/pve/nodes/<node>/ssh_known_hosts``, and
+connects with ``HostKeyAlias=<node>`` (PVE/SSHInfo.pm), so any address of a node will do.
 """
 
 from __future__ import annotations
@@ -60,15 +60,17 @@ def patiently(line: list[str], timeout: float, data: bytes | None = None) -> sub
 
 
 def _candidates(name: str, own: Node, networks: dict) -> list[str]:
-    """Return the addresses of another node in the order to try them: PVE's own, then the pillar's; dead links
-    last.
+    """Return the addresses of another node in the order to try them: PVE's own, then the pillar's.
+
+    Those with a link or a ping that is up come first, and those with one that is down last.
 
     :param networks: ``{network: {node: address}}``.
     """
     texts = [own.published.get(name), *(row.get(name) for row in networks.values())]
-    dead = {own.running.get(number, {}).get(name) for number, up in own.links.get(name, {}).items() if not up}
+    links = {own.running.get(number, {}).get(name): up for number, up in own.links.get(name, {}).items()}
+    is_up = {**own.pings, **links}
     unique = dict.fromkeys(addresses.canonical(address) for address in texts if address)
-    return sorted(unique, key=dead.__contains__)
+    return sorted(unique, key=lambda address: (True, None, False).index(is_up.get(address)))
 
 
 class Peers:
@@ -118,6 +120,10 @@ class Peers:
         except (ValueError, KeyError, TypeError):
             return _failed(result.complaint)
         return {"return": value, "retcode": 0, "success": isinstance(value, dict)}
+
+    def salt_all(self, names: Iterable[str], function: str, kwarg: dict, seconds: float) -> dict[str, dict]:
+        """Do what :meth:`salt` does on several peers at once; return ``{node: return event}``."""
+        return self._each(names, lambda name: self.salt(name, function, kwarg, seconds))
 
     def _each(self, names: Iterable[str], work: Callable[[str], Answer]) -> dict[str, Answer]:
         names = list(names)

@@ -12,6 +12,7 @@ import errno
 import socket
 import struct
 import time
+from collections.abc import Iterable
 from concurrent.futures import ThreadPoolExecutor
 
 from pve_corosync import addresses as ip
@@ -50,6 +51,13 @@ def ping_all(node: Node, networks: list[dict[str, str]]) -> dict[str, bool | Non
         with contextlib.suppress(OSError):  # it could not be tried
             results[peer] = future.result()
     return results
+
+
+def list_unlinked(node: Node, networks: Iterable[dict[str, str]]) -> list[dict[str, str]]:
+    """Return the networks on which a node has an address and a peer, but runs no link."""
+    linked = {addresses.get(node.name) for addresses in node.running.values()}
+    shared = [addresses for addresses in networks if node.name in addresses and len(addresses) > 1]
+    return [addresses for addresses in shared if ip.canonical(addresses[node.name]) not in linked]
 
 
 def _ping(node: Node, source: str, peer: str, name: str) -> bool | None:

@@ -103,6 +103,9 @@ class NodeBackend(RunBackend, Protocol):
     def locked(self, layout: str) -> AbstractContextManager:
         """Hold this node's lock and the cluster lock for a change to a layout."""
 
+    def announce(self, text: str) -> None:
+        """Write a line that the operator of a failover must see at once, even without progress output."""
+
     def gather_when_idle(self) -> Observation:
         """Gather the facts once no other run is active, or the wait has timed out."""
 

@@ -19,7 +19,7 @@ from pve_corosync.plan import phases
 from pve_corosync.plan.request import Request
 from pve_corosync.report import Changes, Report, normalize_report
 from pve_corosync.results import Result
-from pve_corosync.run.backend import MasterBackend
+from pve_corosync.run.backend import RunBackend
 from pve_corosync.run.request_commands import format_command
 from pve_corosync.run.run import Run
 from pve_corosync.tools import pve
@@ -33,13 +33,20 @@ class Phase(Run):
 
     tells_released = True
 
-    def __init__(self, do: str, request: Request, backend: MasterBackend):
+    def __init__(self, do: str, request: Request, backend: RunBackend):
         name = phases.PHASES.get(do, do)
         self.does = do
         self.title = f"{name}: "
         self.tells_end = do in phases.PHASES
         super().__init__(request, backend)
         self.report |= {"do": do, "phase": name}
+
+    def gather(self) -> tuple[Cluster, list[Finding]]:
+        """Extend ``Run.gather``: without a master, a phase changes only the node that runs it."""
+        seen = super().gather()
+        if console := self.request.console:
+            self.request = self.request.without_nodes(set(self.request.nodes) - {console.node})
+        return seen
 
     def skip_unmounted(self, cluster: Cluster) -> list[str]:
         """Go on without the nodes that have no ``/etc/pve``, and return them; the report names them."""
@@ -71,7 +78,7 @@ def phase(work: Callable[..., Result]) -> Callable[..., Report]:
     """Make a phase of a function that gets the :class:`Phase`, and returns the result."""
 
     @functools.wraps(work)
-    def carry_out(request: Request, backend: MasterBackend, **how: Any) -> Report:
+    def carry_out(request: Request, backend: RunBackend, **how: Any) -> Report:
         run = Phase(work.__name__, request, backend)
         with run.recorded(phase=run.report["phase"], skip=request.skip, test=bool(how.get("test"))):
             run.result = work(run, **how)
@@ -116,12 +123,13 @@ def move_primary(run: Phase, test: bool = False, services: bool = True) -> Resul
     if bad:
         return run.ends("refused", format_message("node-refused"))
     movers = phases.movers(observed.toward(run.request.layout, [*run.request.skip, *unmounted]))
+    movers = [name for name in movers if name in every]
     hosts = [name for name in every if names[name]["changed"]]
     diffs = {name: names[name]["diff"] for name in hosts}
     changes: Changes = {"hosts": hosts, "restart": movers, "diffs": diffs}
     run.report["changes"] = changes
     nobody = format_message("nobody")
-    restarted = format_message("restarted", nodes=movers or nobody)
+    restarted = format_message("restarted/test" if test else "restarted", nodes=movers or nobody)
     if test:
         data, _ = _data_network(run, observed, changes, test)
         words = {"network": network, "nodes": hosts or nobody, "restarted": restarted, "data": data}
@@ -202,7 +210,7 @@ def _data_network(run: Phase, observed: Cluster, changes: Changes, test: bool = 
         changes["datacenter"] = row["diff"]
         for change in ("replaced", "restored"):
             if row[change]:
-                texts.append(format_message(f"data-network/{change}", networks=row[change]))
+                texts.append(format_message(f"data-network/{change}{'/test' * test}", networks=row[change]))
     return "".join(texts), not bad
 
 

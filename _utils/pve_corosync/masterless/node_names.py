@@ -1,0 +1,129 @@
+"""The phases after the links in a masterless failover: node names, certificate and services.
+
+Each node runs the master's phases (``run.followup_phases``) for itself, under the cluster's lock, so only one
+restarts pve-cluster at a time. The node that has moved the links asks the others to do so, over ssh: their
+own commands may have ended long ago. Replication is left to the scheduler of Proxmox VE.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from functools import partial
+
+from pve_corosync.findings import Finding, errors, found
+from pve_corosync.masterless.node_checklist import report_checklist
+from pve_corosync.masterless.node_run import LockHeld, NodeRun
+from pve_corosync.messages import format_message
+from pve_corosync.plan import phases
+from pve_corosync.report import Report
+from pve_corosync.results import Result
+from pve_corosync.run import followup_phases
+from pve_corosync.run.request_commands import format_call
+from pve_corosync.verification.acceptance import check_layout
+
+#: seconds for another node's phases, with its wait for the lock while the others have their turn.
+PEER_TIMEOUT_S = 600.0
+
+
+def move_names(run: NodeRun, links_result: Result, asks_peers: bool) -> Result:
+    """Run the phases after the links, and return the result of the whole run.
+
+    :param links_result: ``reached`` or ``already``.
+    :param asks_peers: have the other nodes run their phases, too.
+    """
+    links_summary = run.report.get("summary", "")
+    try:
+        with run.backend.locked(run.request.layout.name):
+            changed, failed = _run_own_phases(run)
+    except LockHeld as exc:
+        changed, failed = False, exc.findings
+    if asks_peers and not failed:
+        peers_changed, failed = _run_peer_phases(run)
+        changed = changed or peers_changed
+    if changed or failed:
+        run.refresh_facts()
+    report_checklist(run, check_layout(run.request.view(run.observed))[0])
+    run.add_findings(*failed, first=True)
+    if failed:
+        again = _format_repeat(run, [run.node_name])
+        run.report["next"] = [format_message("next-go-on", command=again)]
+        return run.ends("failed", format_message("alone-names/failed"))
+    if not changed:
+        return links_result
+    key = "alone-names" if links_result == "reached" else "alone-names/only"
+    return run.ends("reached", format_message(key, links=links_summary, network=run.request.layout.primary))
+
+
+def preview_names(run: NodeRun, links_result: Result) -> Result:
+    """Add what :func:`move_names` would do to a preview, and return its result."""
+    if links_result == "test":
+        if movers := phases.movers(run.request.view(run.observed)):
+            hosts = format_message("forecast/hosts", network=run.request.layout.primary, nodes=movers)
+            restart = format_message("forecast/restart", nodes=movers)
+            run.report["changes"] = {"later": {phases.PHASES["move_primary"]: f"{hosts}; {restart}"}}
+        return links_result
+    report = followup_phases.move_primary(run.request, run.backend, test=True)
+    if report["retcode"]:
+        return run.ends("refused", report["summary"], *report["findings"])
+    if not any(report["changes"].values()):
+        return links_result
+    run.report["changes"] = report["changes"]
+    return run.ends("test", report["summary"])
+
+
+def _run_own_phases(run: NodeRun) -> tuple[bool, list[Finding]]:
+    """Run this node's phases; return whether they changed something, and the errors of one that failed."""
+    functions: list[Callable[..., Report]] = [partial(followup_phases.move_primary, services=False)]
+    if _can_check_certificate(run):
+        functions.append(followup_phases.update_certs)
+    functions.append(followup_phases.reload_services)
+    changed = False
+    for function in functions:
+        report = function(run.request, run.backend)
+        rows = [row for row in report["done"] if row.get("changed", True) or not row["ok"]]
+        run.report["done"] += [row | {"number": run.acts + place} for place, row in enumerate(rows, 1)]
+        run.acts += len(rows)
+        if report["retcode"]:
+            return changed, errors(report["findings"], run.request.force) or [_describe_failure(run, report)]
+        run.add_findings(*report["findings"])
+        if report["result"] != "already":
+            changed = True
+            run.backend.announce(f"{report['phase']}: {report['summary']}")
+    return changed, []
+
+
+def _describe_failure(run: NodeRun, report: Report) -> Finding:
+    data = {"node": run.node_name, "error": report["summary"]}
+    return found("phase-failed", "act", words={"text": report["phase"]}, **data)
+
+
+def _can_check_certificate(run: NodeRun) -> bool:
+    """Return whether ``pve_certs`` loads; over salt-ssh it needs python3-cryptography on the node."""
+    return not run.request.console.over_ssh or bool(run.ask([run.node_name], "pve_certs.facts", {}, 0)[0])
+
+
+def _run_peer_phases(run: NodeRun) -> tuple[bool, list[Finding]]:
+    """Have the other nodes run their phases; return whether one changed something, and the errors."""
+    request = run.request
+    peers = list(request.peers)
+    if not peers:
+        return False, []
+    run.backend.announce(format_message("alone-names/peers", nodes=peers))
+    started = run.backend.elapsed()
+    call = {"layout": request.layout.name, "skip": request.skip, "force": request.force}
+    reports, problems = run.ask(peers, "corosync.follow_layout", call, PEER_TIMEOUT_S)
+    for name, report in reports.items():
+        if report["retcode"]:
+            problems[name] = next((item["text"] for item in errors(report["findings"])), report["summary"])
+    changed = [name for name in peers if name not in problems and reports[name]["result"] != "already"]
+    if changed or problems:
+        run.add_row(format_message("alone-names/row"), [*changed, *problems], problems, started)
+    failed = [
+        found("phase-failed", "console", node=name, error=error, words={"again": _format_repeat(run, [name])})
+        for name, error in problems.items()
+    ]
+    return bool(changed), failed
+
+
+def _format_repeat(run: NodeRun, nodes: list[str]) -> str:
+    return run.request.console.command(f"{format_call(run.request, 'apply')} {run.names_argument}", nodes)
