@@ -10,6 +10,7 @@ from pve_corosync import pillar_generator
 from pve_corosync.diagnosis import status, verdict
 from pve_corosync.highstate.enforced_layout import select_enforced_layout
 from pve_corosync.masterless import local_step, node_request
+from pve_corosync.masterless.node_run import NameScope
 from pve_corosync.pillar.config import load_config, parse_pillar
 from pve_corosync.plan.request import build_request
 from pve_corosync.render.progress_screen import ProgressScreen
@@ -120,8 +121,8 @@ class Site:
         self.sim.skipped = set()
         return self.backend
 
-    def _node_request(self, name, layout=None):
-        return node_request.build_node_request(self.pillar, name, name, layout)
+    def _node_request(self, name, layout=None, **lists):
+        return node_request.build_node_request(self.pillar, name, name, layout, **lists)
 
     # ---- what an operator types
 
@@ -163,8 +164,11 @@ class Site:
         """Run a command line with ``corosync.apply`` on a node, and return its report."""
         words = shlex.split(command.partition("corosync.apply")[2])
         layout = next((word for word in words if "=" not in word), None)
-        flags = {word.removesuffix("=True"): True for word in words if "=" in word}
-        return run(self._backend_for(self._node_request(name, layout)), **flags)
+        given = dict(word.split("=") for word in words if "=" in word)
+        lists = {key: given.pop(key).split(",") for key in ("skip", "force") if key in given}
+        flags = {key: value == "True" for key, value in given.items()}
+        flags["names"] = NameScope.ALL if flags.get("names", flags.get("degraded")) else NameScope.NONE
+        return run(self._backend_for(self._node_request(name, layout, **lists)), **flags)
 
     def highstate(self):
         """Hold the links on each node, and then names and datacenter.cfg by that node's own note."""

@@ -230,7 +230,8 @@ def test_replication_follows_from_its_network_in_datacenter_cfg_and_returns():
     backend.datacenter_cfg = PINNED
     tested = move(backend, test=True)
     leaves = format_message("data-network/replaced", networks=["10.66.0.0/24"])
-    assert backend.datacenter_cfg == PINNED and leaves in tested["summary"]
+    would_leave = format_message("data-network/replaced/test", networks=["10.66.0.0/24"])
+    assert backend.datacenter_cfg == PINNED and would_leave in tested["summary"]
     assert "  -replication: secure,network=10.66.0.0/24" in render.format_report(tested)
     report = move(backend)
     assert report["summary"].endswith(leaves), report
