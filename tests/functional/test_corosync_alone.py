@@ -446,7 +446,7 @@ def test_when_quorum_comes_back_the_run_goes_on_to_the_layout(pair):
     helper = threading.Thread(target=peer, daemon=True)
     helper.start()
     with pair.pmxcfs():
-        told = pair.call("corosync.apply", "degraded", degraded=True, patience=20)
+        told = pair.call("corosync.apply", "degraded", degraded=True, patience=20, names=False)
     helper.join()
     assert (told["result"], told["retcode"]) == ("reached", 0), told["summary"]
     assert [row["number"] for row in told["done"]] == list(range(1, len(told["done"]) + 1))

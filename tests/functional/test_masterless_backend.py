@@ -57,6 +57,20 @@ def test_a_node_that_cannot_test_says_so(pair, says):
     assert told["pve2"]["success"] is False and told["pve2"]["return"]
 
 
+def test_a_peer_is_asked_to_follow_with_this_nodes_pillar(pair):
+    pair.two.tool("salt-call", 'for last; do :; done; printf \'{"local": {"asked": "%s"}}\' "$last"')
+    request = node_request.build_node_request(pair.pillar, "pve1", "pve1", "degraded")
+    backend = LocalBackend(request, look_with(pair), (), "run1", pillar=pair.pillar)
+    backend.gather()
+    call = {"layout": "missing", "skip": [], "force": []}
+    asked = backend.call_nodes(["pve2"], "corosync.follow_layout", call, 9)["pve2"]["return"]["asked"]
+    assert json.loads(bytes.fromhex(asked)) == call | {"pillar": pair.pillar}
+    report = pair.call("corosync.follow_layout", asked)
+    assert (report["result"], report["findings"][0]["code"]) == ("refused", "layout-unknown")
+    with pytest.raises(SaltInvocationError, match="no arguments of corosync.apply"):
+        pair.call("corosync.follow_layout", "7b7d")
+
+
 class Gone(io.StringIO):
     """A terminal that was closed."""
 
