@@ -186,6 +186,7 @@ class _Builder:
             "addresses": addresses,
             "cards": corosync.ip_cards(self.text("addresses")) if addresses else {},
             "portless": corosync.find_portless(self.text("addresses")) if addresses else [],
+            "no_carrier": corosync.find_no_carrier(self.text("addresses")) if addresses else [],
             "names": self.names(sorted({node, *known, *(running["nodes"] if running else ())})),
             "authkey": self.key(),
             "next_boot": self.next_boot(units),

@@ -1,52 +1,158 @@
-"""Which networks connect the nodes where no link shows it. Pure.
+"""The one view of the networks: for each network and pair of nodes up, down or not known. Pure.
 
-Corosync watches the networks that have a link. Of the others, a ping (``run/ping.py``) shows whether they
-connect the nodes.
+A link that both nodes run decides. Without one, pings and carriers do (``cluster/paths.py``). What nothing
+shows is not known: it never counts as up, and raises no alarm.
 """
 
 from __future__ import annotations
 
+import enum
 import itertools
+from collections.abc import Collection, Mapping
+from functools import cached_property
+from typing import Any
 
+from pve_corosync.cluster import paths, response_schemas
+from pve_corosync.cluster.active_layout import list_regained_networks
 from pve_corosync.cluster.cluster import Cluster, Pair
 from pve_corosync.cluster.network_usage import Usage, find_usage
+from pve_corosync.cluster.topology import Topology
 
 
-def find_unreachable(cluster: Cluster) -> dict[str, list[Pair]]:
-    """Return ``{network: pairs that it does not connect}`` of the networks without a link, used or not.
+class State(enum.Enum):
+    """Whether a network connects some nodes."""
 
-    This is the form of ``Topology.dead``. A network that was not pinged is absent.
+    UP = "up"
+    DOWN = "down"
+    UNKNOWN = "unknown"
+
+
+class NetworkView:
+    """The state of every network between the nodes that answer and are not skipped."""
+
+    def __init__(self, topology: Topology) -> None:
+        self.topology = topology
+        self.cluster = topology.cluster
+        self.usage = find_usage(self.cluster)
+        abandoned = set(self.cluster.layout.abandoned_addresses)
+        regained = list_regained_networks(self.cluster)
+        #: the networks that a failover has left, and to which the failback returns.
+        self.left = [
+            name
+            for name, usage in self.usage.items()
+            if name in regained or abandoned.intersection(usage.addresses.values())
+        ]
+        #: ``{network: {pair: connected}}`` of the pairs that run a link on it.
+        self.linked = self._read_links()
+        #: ``{network: {pair: state}}`` of the pairs that have addresses on it.
+        self.pairs = {
+            name: {pair: self._judge_pair(usage, pair) for pair in self._list_pairs(usage)}
+            for name, usage in self.usage.items()
+        }
+
+    def state(self, network: str, nodes: Collection[str] | None = None) -> State:
+        """Return UP if a network connects every two of the nodes, DOWN if it fails between any two.
+
+        :param nodes: by default, all that have an address on it.
+        """
+        pairs = self.pairs.get(network, {})
+        wanted = pairs if nodes is None else itertools.combinations(sorted(nodes), 2)
+        states = {pairs.get(pair, State.UNKNOWN) for pair in wanted}
+        if State.DOWN in states:
+            return State.DOWN
+        return State.UP if states == {State.UP} else State.UNKNOWN
+
+    def is_up(self, network: str, nodes: Collection[str] | None = None) -> bool:
+        return self.state(network, nodes) is State.UP
+
+    def is_down(self, network: str, nodes: Collection[str] | None = None) -> bool:
+        return self.state(network, nodes) is State.DOWN
+
+    def is_cut_off(self, network: str, node: str) -> bool:
+        """Return whether a node is known to reach no other node on a network."""
+        return {state for pair, state in self.pairs[network].items() if node in pair} == {State.DOWN}
+
+    @cached_property
+    def down(self) -> dict[str, list[Pair]]:
+        """``{network: pairs that it does not connect}``, whether it is in use or not."""
+        down = {
+            name: [pair for pair, state in pairs.items() if state is State.DOWN]
+            for name, pairs in self.pairs.items()
+        }
+        return {name: pairs for name, pairs in down.items() if pairs}
+
+    @cached_property
+    def failed(self) -> dict[str, list[Pair]]:
+        """The part of :attr:`down` that is missed: by a link that is not optional, or by another user."""
+        failed = self.topology.dead()
+        for name, pairs in self.down.items():
+            if self.usage[name].has_movable_users or self.usage[name].has_fixed_users:
+                failed[name] = pairs
+        return failed
+
+    def list_failed(self) -> list[str]:
+        """Return the networks that are down and in use."""
+        return [*self.failed]
+
+    def _list_pairs(self, usage: Usage) -> list[Pair]:
+        return [*itertools.combinations(sorted(self.cluster.members.keys() & usage.addresses.keys()), 2)]
+
+    def _read_links(self) -> dict[str, dict[Pair, bool]]:
+        linked: dict[str, dict[Pair, bool]] = {name: {} for name in self.usage}
+        for _name, pair, number in self.topology.networks():
+            addresses = self.topology.current[pair[0]][number].addresses.of
+            for name, usage in self.usage.items():
+                if all(node in addresses and usage.addresses.get(node) == addresses[node] for node in pair):
+                    linked[name][pair] = linked[name].get(pair) or number in self.topology.connected[pair]
+        return linked
+
+    def _judge_pair(self, usage: Usage, pair: Pair) -> State:
+        ends = {node: usage.addresses[node] for node in pair}
+        is_up = self.linked[usage.network].get(pair)
+        if is_up is None:
+            is_up = paths.check_path(self.cluster, ends)
+        if is_up is not None:
+            return State.UP if is_up else State.DOWN
+        # names, migration and replication need ssh, so for them a firewalled port is as bad as a cut cable
+        needs_ssh = usage.has_movable_users or usage.network in self.left
+        return State.DOWN if needs_ssh and paths.is_unanswered(self.cluster, ends) else State.UNKNOWN
+
+
+def view_networks(cluster: Cluster) -> NetworkView:
+    """Return the view of the networks.
+
+    :param cluster: seen from any layout of the pillar, best from the active one.
     """
-    if not any(node.pings for node in cluster.members.values()):
-        return {}
-    unreachable = {}
-    for name, usage in find_usage(cluster).items():
-        pairs = [pair for pair, answered in read_pings(cluster, usage).items() if not answered]
-        if pairs and not usage.links:
-            unreachable[name] = pairs
-    return unreachable
+    return NetworkView(Topology(cluster))
 
 
-def is_any_used_down(cluster: Cluster) -> bool:
-    """Return whether a network is down that is in use and has no link."""
-    return any(find_usage(cluster)[name].is_used for name in find_unreachable(cluster))
+def choose_ping_targets(cluster: Cluster, networks: Collection[str] | None = None) -> list[dict[str, str]]:
+    """Return ``{node: address}`` of each network to ping; none whose state the links show.
 
-
-def read_pings(cluster: Cluster, usage: Usage) -> dict[Pair, bool]:
-    """Return whether a network connects each pair that was pinged; an answer in either direction proves it.
-
-    An ssh port behind a router that does not respond may be firewalled. It counts as down only if ssh is
-    needed.
+    :param networks: the networks of interest. By default all, since the next command may lead onto any of
+        them; but none while all is well and links show every network that matters.
     """
-    pairs = {}
-    for first, second in itertools.combinations(sorted(cluster.members.keys() & usage.addresses.keys()), 2):
-        ends = [(cluster.members[a].pings, usage.addresses[b]) for a, b in ((first, second), (second, first))]
-        answers = {pings[address] for pings, address in ends if address in pings}
-        if answers - {None} or (answers and usage.has_movable_users):
-            pairs[first, second] = True in answers
-    return pairs
+    view = view_networks(cluster)
+    unwatched = [name for name, pairs in view.pairs.items() if pairs.keys() - view.linked[name].keys()]
+    if networks is None:
+        is_well = view.topology.whole and not view.failed
+        is_relevant = any(view.usage[name].is_used or name in view.left for name in unwatched)
+        networks = unwatched if is_relevant or not is_well else ()
+    return [
+        {node: address for node, address in view.usage[name].addresses.items() if node in cluster.members}
+        for name in unwatched
+        if name in networks
+    ]
 
 
-def is_cut_off(cluster: Cluster, usage: Usage, node: str) -> bool:
-    """Return whether a node was pinged on a network, and reaches no other node there."""
-    return {answered for pair, answered in read_pings(cluster, usage).items() if node in pair} == {False}
+def record_pings(cluster: Cluster, answers: Mapping[str, Any]) -> Cluster:
+    """Return the cluster with more results of pings.
+
+    :param answers: ``{node: what corosync.ping returned}``. An error, as of an older release, is left out.
+    """
+    nodes = []
+    for name, answer in answers.items():
+        pings, _error = response_schemas.checked(answer, response_schemas.PINGS)
+        if pings and (node := cluster.answered.get(name)):
+            nodes.append(node.with_facts(pings=node.pings | pings))
+    return cluster.with_nodes(*nodes) if nodes else cluster

@@ -257,7 +257,7 @@ _FACTS = {
     "servers": SERVERS,
     "damaged": [{"path! backup!": text, "in_place!": flag}],
     "guards_moves": flag,
-    "problems portless noout": TEXTS,
+    "problems portless no_carrier noout": TEXTS,
 }
 FACTS = translated(_FACTS, compat.convert_facts)
 #: as ``corosync_look.look`` returns it.

@@ -8,8 +8,6 @@ from collections.abc import Collection
 from pve_corosync.addresses import canonical
 from pve_corosync.cluster import reach, substitutes
 from pve_corosync.cluster.cluster import Cluster
-from pve_corosync.cluster.network_usage import find_usage
-from pve_corosync.cluster.topology import Topology
 
 
 def has_unhealthy_node(state: list[dict], skip: Collection[str] = ()) -> bool:
@@ -57,11 +55,11 @@ def list_network_states(cluster: Cluster) -> dict[str, dict[str, str]]:
 
     The state is ``up`` or ``DOWN`` if links use the network, ``ready`` if they could, ``NO ADDRESS`` if the
     node lacks its own there, ``?`` if it did not report its addresses, ``-`` if the pillar has none.
-    Without a link it is ``DOWN`` if its pings reach no other node, ``NO PORT`` on a bridge without one.
+    Without a link it is ``DOWN`` if it reaches no other node, ``NO PORT`` on a bridge without one.
 
     :param cluster: seen from a layout.
     """
-    usage = find_usage(cluster) if any(node.pings for node in cluster.members.values()) else {}
+    view = reach.view_networks(cluster)
     states: dict[str, dict[str, str]] = {name: {} for name in cluster.members}
     for name, node in cluster.members.items():
         for network, addresses in cluster.layout.networks.items():
@@ -75,7 +73,7 @@ def list_network_states(cluster: Cluster) -> dict[str, dict[str, str]]:
                 state = "-"
             elif name in substitutes.find_portless(cluster, network):
                 state = "NO PORT"
-            elif usage and not node.lacks(address) and reach.is_cut_off(cluster, usage[network], name):
+            elif not node.lacks(address) and view.is_cut_off(network, name):
                 state = "DOWN"
             elif node.own:
                 state = "NO ADDRESS" if node.lacks(address) else "ready"
@@ -86,8 +84,8 @@ def list_network_states(cluster: Cluster) -> dict[str, dict[str, str]]:
 
 
 def list_down_networks(cluster: Cluster) -> list[str]:
-    """Return the networks that are down between nodes that answer, by their links or by pings.
+    """Return the networks that are in use, and down between nodes that answer.
 
     :param cluster: seen from a layout.
     """
-    return sorted({*Topology(cluster).dead(), *reach.find_unreachable(cluster)})
+    return sorted(reach.view_networks(cluster).failed)

@@ -5,22 +5,26 @@ from __future__ import annotations
 import shlex
 import time
 from collections.abc import Iterable
+from functools import cached_property
 from typing import Any
 
 from pve_corosync import commands, timespec
+from pve_corosync.cluster import pinned_layout
 from pve_corosync.cluster.active_layout import find_active_layouts
-from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.cluster.cluster import Cluster, Pair
 from pve_corosync.cluster.node import Presence
+from pve_corosync.cluster.reach import NetworkView
 from pve_corosync.cluster.topology import Topology
 from pve_corosync.commands import Console
 from pve_corosync.diagnosis import rejoin
 from pve_corosync.diagnosis.failover_search import Failover, search_failover
-from pve_corosync.diagnosis.pillar_edit import PillarEdit
-from pve_corosync.findings import Finding
+from pve_corosync.diagnosis.pillar_edit import PillarEdit, find_pillar_edit
+from pve_corosync.findings import Finding, errors
 from pve_corosync.messages import format_message
 from pve_corosync.pillar.derived_layouts import Layouts
 from pve_corosync.pillar.layout import Layout
 from pve_corosync.pillar.link_options import FastPing
+from pve_corosync.plan.request import Request
 from pve_corosync.report import PastRun
 from pve_corosync.texts import lasting, on_purpose
 
@@ -103,9 +107,34 @@ class Diagnosis:
         self.hung = [node for node in stopped if node not in self.stopped_on]
         self.with_quorum = observed.with_quorum
         self.quorate = bool(self.with_quorum)
+        #: ``{network: pairs}`` of the links that are down.
         self.down_networks = self.topology.dead(filter(self.topology.cluster.may_run, self.unreachable))
         #: nodes without quorum that only need the file of the nodes with quorum.
         self.rejoining = rejoin.list_rejoinable(self.topology.cluster, self.topology)
+
+    @cached_property
+    def networks(self) -> NetworkView:
+        return NetworkView(self.topology)
+
+    @cached_property
+    def failed_networks(self) -> dict[str, list[Pair]]:
+        """``{network: pairs}`` of the networks that are down and in use, by a link or by anything else."""
+        failed = dict(self.down_networks)
+        for network, pairs in self.networks.failed.items():
+            failed[network] = list(dict.fromkeys([*failed.get(network, ()), *pairs]))
+        return failed
+
+    def without(self, nodes: Iterable[str]) -> Diagnosis:
+        """Return the diagnosis with more nodes skipped."""
+        return Diagnosis(
+            self.observed,
+            self.layouts,
+            self.wanted,
+            skip=[*self.skip, *nodes],
+            fast=self.fast_ping,
+            now=self.now,
+            may_derive=self.may_derive,
+        )
 
     def format_message(self, key: str, **data: Any) -> str:
         """Format a message about this cluster."""
@@ -136,9 +165,9 @@ class Diagnosis:
 
     def describe_down_networks(self) -> list[str]:
         """Describe each network that is down, and between which nodes."""
-        return [self._describe_down_network(network, pairs) for network, pairs in self.down_networks.items()]
+        return [self.describe_down_network(network, pairs) for network, pairs in self.failed_networks.items()]
 
-    def _describe_down_network(self, network: str, pairs: list[tuple[str, str]]) -> str:
+    def describe_down_network(self, network: str, pairs: list[tuple[str, str]]) -> str:
         nodes = sorted(set[str]().union(*pairs))
         common_nodes = set(pairs[0]).intersection(*pairs)
         if len(pairs) == len(nodes) * (len(nodes) - 1) // 2:
@@ -189,10 +218,18 @@ class Diagnosis:
     def format_time(self, at: float) -> str:
         return timespec.format_short(at, self.now)
 
-    def search(self, layouts: dict[str, Layout], first: str, force: Iterable[str] = ()) -> Failover:
+    def search(
+        self, layouts: dict[str, Layout], first: str, force: Iterable[str] = (), needs_steps: bool = True
+    ) -> Failover:
         """Search for a failover to one of these layouts; see ``failover.search_failover``."""
         return search_failover(
-            layouts, self.observed, first, skip=self.skip, force=list(force), fast=self.fast_ping
+            layouts,
+            self.observed,
+            first,
+            skip=self.skip,
+            force=list(force),
+            fast=self.fast_ping,
+            needs_steps=needs_steps,
         )
 
     def search_to(self, layout: str, without: Iterable[str] = ()) -> Failover:
@@ -251,3 +288,23 @@ class Diagnosis:
             self.consoles = self.on_node.list_consoles(nodes)
             return self.on_node.command(call, nodes)
         return commands.salt(map(self.layout.minion, nodes), call)
+
+
+def diagnose_request(
+    request: Request, observed: Cluster, findings: Iterable[Finding] = (), **more: Any
+) -> Diagnosis:
+    """Return the diagnosis of what was observed for a request.
+
+    :param more: further parameters of :class:`Diagnosis`.
+    """
+    config = request.config
+    # what the operator has forced does not stand in the way of the work, so it is not the verdict either
+    unforced = [item for item in findings if item["severity"] != "error" or errors([item], request.force)]
+    more |= {
+        "skip": request.skip,
+        "fast": config.fast_ping,
+        "planned": pinned_layout.get_planned_failover(config, observed),
+        "edit": find_pillar_edit(config, observed, request.skip),
+        "away": [name for name in request.minions if name not in request.layout.nodes],
+    }
+    return Diagnosis(observed, config.layouts, config.default_layout, findings=unforced, **more)

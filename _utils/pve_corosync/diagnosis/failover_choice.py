@@ -6,15 +6,17 @@ that fit come first, then the derived ones, and last the pillar's that move too 
 
 from __future__ import annotations
 
+import itertools
 from collections.abc import Collection, Iterable, Iterator
 
 from pve_corosync.cluster import reach, substitutes
 from pve_corosync.cluster.active_layout import runs_links_of
-from pve_corosync.cluster.network_usage import Usage, find_usage
+from pve_corosync.cluster.network_usage import Usage
 from pve_corosync.diagnosis.diagnosis import Diagnosis
 from pve_corosync.diagnosis.failover_search import Failover, Reason
 from pve_corosync.pillar import derived_layouts
 from pve_corosync.pillar.layout import Layout
+from pve_corosync.tools import datacenter
 
 
 def choose_failover(diagnosis: Diagnosis, first: str, force: Iterable[str] = ()) -> Failover:
@@ -23,9 +25,10 @@ def choose_failover(diagnosis: Diagnosis, first: str, force: Iterable[str] = ())
     :param first: the layout that wins a tie. :param force: error codes to override.
     """
     defined = {first: diagnosis.layouts[first]} | diagnosis.layouts
-    if not diagnosis.down_networks:
+    if not diagnosis.failed_networks:
         return diagnosis.search(defined, first, force)
-    return _Choice(diagnosis, diagnosis.down_networks).search(defined, first, force)
+    choice = _Choice(diagnosis, diagnosis.failed_networks)
+    return choice.search(choice.list_groups(defined), first, force)
 
 
 def choose_move(diagnosis: Diagnosis, down: Collection[str]) -> Failover:
@@ -34,23 +37,46 @@ def choose_move(diagnosis: Diagnosis, down: Collection[str]) -> Failover:
     It is one to the active layout if that fits: its links were moved, and the rest was not.
     """
     choice = _Choice(diagnosis, down)
-    if diagnosis.active_layout and choice.is_sufficient(diagnosis.layout):
-        return Failover(diagnosis.active_layout, skip=tuple(diagnosis.skip))
-    defined = {name: layout for name, layout in diagnosis.layouts.items() if choice.is_sufficient(layout)}
-    return choice.search(defined, diagnosis.wanted)
+    sufficient = {name: layout for name, layout in diagnosis.layouts.items() if choice.is_sufficient(layout)}
+    groups = choice.list_groups(sufficient)
+    if diagnosis.active_layouts and choice.is_sufficient(diagnosis.layout):
+        groups = itertools.chain([{diagnosis.layout.name: diagnosis.layout}], groups)
+    helpful = ({name: row for name, row in group.items() if choice.is_helpful(row)} for group in groups)
+    return choice.search(helpful, diagnosis.wanted, needs_steps=False)
+
+
+def is_sufficient(diagnosis: Diagnosis, layout: str) -> bool:
+    """Return whether a layout has names, migration and replication on no network that is down."""
+    return _Choice(diagnosis, diagnosis.failed_networks).is_sufficient(diagnosis.layouts[layout])
+
+
+def try_layout(diagnosis: Diagnosis, layout: str, force: Iterable[str] = ()) -> Failover:
+    """Return the run to a layout as it would be now; none if it is refused, or leaves traffic stranded."""
+    if not diagnosis.layouts.has(layout) or not is_sufficient(diagnosis, layout):
+        return Failover()
+    needs_steps = bool(diagnosis.list_inquorate())
+    return diagnosis.search({layout: diagnosis.layouts[layout]}, layout, force, needs_steps)
+
+
+def ends_outage(diagnosis: Diagnosis, layout: str) -> bool:
+    """Return whether reloads to a layout restore quorum and traffic, with no more nodes skipped."""
+    failover = try_layout(diagnosis, layout)
+    return (
+        bool(failover.layout) and failover.strategy == "live" and not (failover.skip_reasons or failover.gaps)
+    )
 
 
 def has_traffic_on(diagnosis: Diagnosis, networks: Collection[str]) -> bool:
     """Return whether names, migration or replication are on one of these networks."""
-    usage = find_usage(diagnosis.topology.cluster)
+    usage = diagnosis.networks.usage
     return any(usage[name].has_movable_users for name in networks if name in usage)
 
 
 def list_candidates(diagnosis: Diagnosis, first: str) -> list[Layout]:
-    """Return the layouts for the links that are down, in the order in which they are tried."""
+    """Return the layouts for the networks that are down, in the order in which they are tried."""
     defined = dict(sorted(diagnosis.layouts.items(), key=lambda item: item[0] != first))
     layouts: list[Layout] = []
-    for group in _Choice(diagnosis, diagnosis.down_networks).list_groups(defined):
+    for group in _Choice(diagnosis, diagnosis.failed_networks).list_groups(defined):
         layouts += group.values()
     return layouts
 
@@ -61,16 +87,28 @@ class _Choice:
     def __init__(self, diagnosis: Diagnosis, down: Collection[str]) -> None:
         self.diagnosis = diagnosis
         self.cluster = diagnosis.topology.cluster
-        self.down = set(down)
-        self.usage = find_usage(self.cluster)
+        self.networks = diagnosis.networks
+        self.usage = self.networks.usage
+        self.down = {*down, *self.networks.down}
+        #: the networks that are down, and to which datacenter.cfg sends migration or replication.
+        self.pinned = [
+            usage for name, usage in self.usage.items() if name in self.down and self._is_pinned(usage)
+        ]
 
-    def search(self, defined: dict[str, Layout], first: str, force: Iterable[str] = ()) -> Failover:
+    def search(
+        self,
+        groups: Iterable[dict[str, Layout]],
+        first: str,
+        force: Iterable[str] = (),
+        needs_steps: bool = True,
+    ) -> Failover:
         """Return the first failover that brings all nodes back by reloads, else the closest one."""
+        defined = self.diagnosis.layouts
         has_fitting = any(map(self.is_suitable, defined.values()))
         candidates = []
         reasons: dict[str, tuple[Reason, ...]] = {}
-        for layouts in self.list_groups(defined):
-            failover = self.diagnosis.search(layouts, first, force)
+        for layouts in groups:
+            failover = self.diagnosis.search(layouts, first, force, needs_steps)
             if (
                 failover.layout
                 and failover.strategy == "live"
@@ -81,7 +119,7 @@ class _Choice:
                 return failover
             if failover.layout:
                 candidates.append(failover)
-            elif layouts.keys() <= defined.keys() or not (has_fitting or reasons):
+            elif layouts.keys() <= {*defined, first} or not (has_fitting or reasons):
                 reasons |= failover.reasons
         return min(candidates, key=_rank_failover, default=Failover(reasons=reasons))
 
@@ -99,12 +137,20 @@ class _Choice:
 
     def is_sufficient(self, layout: Layout) -> bool:
         """Return whether names, migration and replication are on no network that is down with a layout."""
-        pinned = [
-            usage for usage in self.usage.values() if usage.network in self.down and _has_data_traffic(usage)
-        ]
-        return layout.primary not in self.down and all(
-            row.names or _is_abandoned(layout, row) for row in pinned
-        )
+        if layout.name == self.diagnosis.wanted and self.down.intersection(self.networks.left):
+            return False
+        return layout.primary not in self.down and all(_is_abandoned(layout, row) for row in self.pinned)
+
+    def is_helpful(self, layout: Layout) -> bool:
+        """Return whether a layout moves at least one of them off a network that is down."""
+        has_names = any(usage.names for name, usage in self.usage.items() if name in self.down)
+        return has_names or any(_is_abandoned(layout, row) for row in self.pinned)
+
+    def _is_pinned(self, usage: Usage) -> bool:
+        if not usage.names:
+            return _has_data_traffic(usage)
+        subnets = [datacenter.data_networks(node.datacenter) for node in self.cluster.members.values()]
+        return any(datacenter.leads_to(row, usage.addresses.values()) for row in itertools.chain(*subnets))
 
     def _is_excessive(self, layout: Layout) -> bool:
         for name, usage in self.usage.items():
@@ -123,31 +169,32 @@ class _Choice:
     def list_derived(self) -> list[Layout]:
         """Return the derived layouts, the best first.
 
-        A network that an earlier failover has left is still avoided if possible, unless it is known to be up.
+        They avoid only networks that the pillar's layout uses, since the failback waits for their repair. One
+        that an earlier failover has left is still avoided if possible, unless it is known to be up.
         """
         diagnosis = self.diagnosis
         if not diagnosis.may_derive:
             return []
-        abandoned = {
-            name
-            for name, usage in self.usage.items()
-            if _is_abandoned(diagnosis.layout, usage) and not self._is_up(name)
-        }
         base = diagnosis.layouts[diagnosis.wanted]
-        layouts = derived_layouts.derive_layouts(
-            base, self.down | abandoned
-        ) or derived_layouts.derive_layouts(base, self.down)
-        usable = [layout for layout in layouts if self._can_substitute(layout.via)]
-        return sorted(usable, key=lambda layout: self._rank_layout(layout, base))
+        used = {base.primary, *(link.network for link in base.links.values()), *self.networks.left}
+        avoided = self.down & used | {usage.network for usage in self.pinned}
+        doubtful = {name for name in self.networks.left if not self._is_up(name)}
+        for networks in (avoided | doubtful, avoided):
+            layouts = derived_layouts.derive_layouts(base, networks)
+            if usable := [layout for layout in layouts if self._can_substitute(layout.via)]:
+                return sorted(usable, key=lambda layout: self._rank_layout(layout, base))
+        return []
 
     def _is_up(self, network: str) -> bool:
-        pings = reach.read_pings(self.cluster, self.usage[network])
-        return network in self.diagnosis.list_up_networks() or (bool(pings) and all(pings.values()))
+        """Return whether a network is up wherever it was tested; a console tests only its own paths."""
+        states = self.networks.pairs.get(network, {}).values()
+        return network not in self.down and reach.State.UP in states
 
     def _can_substitute(self, network: str) -> bool:
-        return not network or all(
-            substitutes.can_replace(self.cluster, network, failed) for failed in self.down
-        )
+        if not network or self._is_up(network):
+            return True
+        is_apart = all(substitutes.can_replace(self.cluster, network, failed) for failed in self.down)
+        return is_apart and network not in self.down
 
     def _rank_layout(self, layout: Layout, base: Layout) -> tuple[bool, ...]:
         """Return the drawbacks of the substitute network, the worst first.

@@ -15,7 +15,6 @@ from collections.abc import Collection, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
-from pve_corosync.cluster.active_layout import is_active
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.topology import Topology
 from pve_corosync.conf.startup_settings import list_enabled_options
@@ -23,7 +22,6 @@ from pve_corosync.findings import Finding, errors
 from pve_corosync.pillar.layout import Layout
 from pve_corosync.pillar.link_options import FastPing
 from pve_corosync.plan import planner
-from pve_corosync.plan.plan import Plan
 from pve_corosync.texts import parse_integer
 
 #: errors that skipping the nodes they name does not resolve.
@@ -32,9 +30,10 @@ CLUSTER_WIDE_ERRORS = (
 ).split()
 #: switches of votequorum with which a minority can have quorum (votequorum(5)).
 MINORITY_QUORUM_SWITCHES = {"two_node", "last_man_standing", "allow_downscale"}
-#: reasons without a finding: the layout is already active; it connects too few votes.
+#: reasons without a finding: the layout is already active; it connects too few votes; none connects a node.
 ACTIVE = "layout-active"
 TOO_FEW = "votes-too-few"
+CUT_OFF = "cut-off"
 
 
 @dataclass(frozen=True)
@@ -69,23 +68,25 @@ def search_failover(
     skip: Sequence[str] = (),
     force: Collection[str] = (),
     fast: FastPing | None = None,
+    needs_steps: bool = True,
 ) -> Failover:
     """Return the best failover.
 
     :param layouts: ``{name: layout}``, resolved. :param first: the layout that wins a tie.
     :param skip: nodes that are skipped anyway.
     :param force: error codes to override. :param fast: as for ``plan.planner.plan``.
+    :param needs_steps: False if a layout also helps with the links that run, by what follows them.
     """
     included = cluster.without(skip)
     inquorate = {name for name, node in included.answered.items() if not (node.quorate or node.fresh)}
-    skippable = _find_skippable(included)
+    skippable = find_skippable(included)
     reasons = dict[str, tuple[Reason, ...]]()
     for strategy in ("live", "restart") if _can_restart_help(included) else ("live",):
         candidates = []
         planner_args = {"force": force, "fast": fast}
         for name in sorted(layouts, key=lambda name: name != first):
             failover = _plan_with_fewest_skips(
-                cluster.toward(layouts[name], skip, strategy), skippable, inquorate, planner_args
+                cluster.toward(layouts[name], skip, strategy), skippable, inquorate, planner_args, needs_steps
             )
             if failover.layout:
                 candidates.append(failover)
@@ -111,7 +112,7 @@ def _can_restart_help(cluster: Cluster) -> bool:
     return stopped and not any(node.quorate or node.armed and node.lost_quorum for node in nodes)
 
 
-def _find_skippable(cluster: Cluster) -> set[str]:
+def find_skippable(cluster: Cluster) -> set[str]:
     """Return the nodes that may be skipped."""
     quorum = cluster.view.quorum
     total = sum(cluster.votes().values())
@@ -124,7 +125,11 @@ def _find_skippable(cluster: Cluster) -> set[str]:
 
 
 def _plan_with_fewest_skips(
-    cluster: Cluster, skippable: set[str], inquorate: set[str], planner_args: dict[str, Any]
+    cluster: Cluster,
+    skippable: set[str],
+    inquorate: set[str],
+    planner_args: dict[str, Any],
+    needs_steps: bool,
 ) -> Failover:
     """Return the failover to the cluster's layout that skips the fewest nodes, or else its obstacles.
 
@@ -151,7 +156,8 @@ def _plan_with_fewest_skips(
         return Failover(reasons={name: first_reasons})
     view = Topology(planner.aimed(cluster))
     view = view.started() if plan.strategy == "restart" else view
-    if obstacle := _check_restores_quorum(plan, view, inquorate):
+    obstacle = Reason(ACTIVE) if needs_steps and not plan.steps else _check_restores_quorum(view, inquorate)
+    if obstacle:
         return Failover(reasons={name: first_reasons or (obstacle,)})
     gaps = len(view.apart(view.goal))
     return Failover(name, plan.strategy, cluster.skip, skip_reasons, gaps, plan.complete)
@@ -177,12 +183,8 @@ def _list_nodes_to_skip(reason: Reason) -> list[str]:
     return [node for node in [data.get("node") or data.get("viewer")] if node]
 
 
-def _check_restores_quorum(plan: Plan, view: Topology, inquorate: set[str]) -> Reason | None:
+def _check_restores_quorum(view: Topology, inquorate: set[str]) -> Reason | None:
     """Return why an error-free plan restores quorum on no node; None if it does restore it."""
-    # a derived layout may move names or migration, and no link
-    moves_more = view.layout.avoids and view.joined and not is_active(view.cluster, view.layout)
-    if not plan.steps and not moves_more:
-        return Reason(ACTIVE)
     quorate = {name for name, node in view.members.items() if node.quorate}
     # a node must reach all quorate nodes to join their membership
     disconnected = set[str]().union(*(pair for pair in view.apart(view.goal) if quorate.intersection(pair)))

@@ -2,20 +2,17 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
-
 from pve_corosync import commands
 from pve_corosync.cluster import loss
-from pve_corosync.cluster.active_layout import find_active_layouts
 from pve_corosync.cluster.cluster import components
 from pve_corosync.cluster.node import Presence
 from pve_corosync.diagnosis import rejoin
+from pve_corosync.diagnosis.advice import advise_failover
 from pve_corosync.diagnosis.diagnosis import Diagnosis, RuleResult, list_remedy, summarize_findings
 from pve_corosync.diagnosis.failover_choice import choose_failover
 from pve_corosync.diagnosis.failover_search import Failover, Reason
 from pve_corosync.findings import Finding, errors
 from pve_corosync.messages import MESSAGES, format_message
-from pve_corosync.pillar.layout import choose_reference_layout
 from pve_corosync.rules import votes
 
 #: reasons that only a repair of the network, or of an unreachable node, removes.
@@ -70,21 +67,14 @@ def diagnose_partial_quorum(diagnosis: Diagnosis) -> RuleResult:
     lost = diagnosis.list_inquorate()
     if not lost:
         return None
-    quorate = diagnosis.with_quorum
-    preferred = find_active_layouts(diagnosis.observed.as_seen_by(*quorate), diagnosis.layouts)
-    return _advise_failover(
-        diagnosis,
-        "cut-off",
-        diagnosis.format_message("cut-off", lost=lost, have=quorate, cause=_describe_cause(diagnosis)),
-        preferred,
-    )
+    fields = {"lost": lost, "have": diagnosis.with_quorum, "cause": _describe_cause(diagnosis)}
+    return _advise_failover(diagnosis, "cut-off", diagnosis.format_message("cut-off", **fields))
 
 
-def _advise_failover(
-    diagnosis: Diagnosis, kind: str, headline: str, preferred: Iterable[str] = ()
-) -> RuleResult:
-    """Return the verdict with a failover; ``preferred`` names the quorate nodes' active layouts."""
-    failover = choose_failover(diagnosis, choose_reference_layout(list(preferred), diagnosis.wanted))
+def _advise_failover(diagnosis: Diagnosis, kind: str, headline: str) -> RuleResult:
+    """Return the verdict with a failover."""
+    advice = advise_failover(diagnosis)
+    failover = advice.failover
     is_live = failover.strategy == "live"
     if not failover.layout or (not is_live and diagnosis.hung):
         return _advise_without_failover(diagnosis, kind, headline, failover)
@@ -97,6 +87,8 @@ def _advise_failover(
     networks = diagnosis.list_networks(failover.layout)
     networks = [network for network in networks if network not in diagnosis.down_networks] or networks
     text = format_message("failover" if is_live else "failover/start", networks=networks)
+    if advice.need == "traffic":
+        text = format_message("failover/traffic", networks=list(advice.down))
     if failover.skip_reasons:
         skipped = [
             format_message("price", node=node, why=_describe_skip_reason(reason))

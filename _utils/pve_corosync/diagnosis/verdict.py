@@ -10,18 +10,26 @@ from typing import Any
 
 from pve_corosync import commands
 from pve_corosync.api import exit_codes
-from pve_corosync.cluster import pinned_layout, reach
 from pve_corosync.cluster.cluster import Cluster
-from pve_corosync.cluster.network_usage import find_usage
 from pve_corosync.cluster.node import Presence
 from pve_corosync.commands import Console
-from pve_corosync.diagnosis import failover_choice, ha_notes, network_users, next_outage, outage
-from pve_corosync.diagnosis.diagnosis import Diagnosis, RuleResult, list_remedy, summarize_findings
-from pve_corosync.diagnosis.failover_search import Failover
-from pve_corosync.diagnosis.pillar_edit import find_pillar_edit
+from pve_corosync.diagnosis import (
+    ha_notes,
+    network_failure,
+    network_users,
+    next_outage,
+    outage,
+    unfinished_run,
+)
+from pve_corosync.diagnosis.diagnosis import (
+    Diagnosis,
+    RuleResult,
+    diagnose_request,
+    list_remedy,
+    summarize_findings,
+)
 from pve_corosync.findings import Finding, alarms, errors
-from pve_corosync.history import journal
-from pve_corosync.messages import format_message, join_names
+from pve_corosync.messages import format_message
 from pve_corosync.pillar.layout import Layout
 from pve_corosync.plan import planner
 from pve_corosync.plan.request import Request
@@ -57,7 +65,11 @@ def verdict(observed: Cluster, layouts: dict[str, Layout], wanted: str, **more: 
         ``find_pillar_edit``), ``on_node`` (the ``Console``, if a node without a master says it, so that a
         command must work there).
     """
-    case = Diagnosis(observed, layouts, wanted, **more)
+    return judge(Diagnosis(observed, layouts, wanted, **more))
+
+
+def judge(case: Diagnosis) -> Verdict:
+    """Return the verdict on a diagnosis."""
     kind, text, command = next(filter(None, (look(case) for look in LOOKS)))
     # of links that are no layout's, no checklist tells whether they are as they should be
     ok = kind in WELL and bool(case.active_layouts)
@@ -69,8 +81,9 @@ def verdict(observed: Cluster, layouts: dict[str, Layout], wanted: str, **more: 
     if kind in WELL:
         case.notes += network_users.describe_risks(case.topology.cluster)
     else:
-        down = [*case.down_networks, *reach.find_unreachable(case.topology.cluster)]
-        case.notes += network_users.describe_outage(case.topology.cluster, down)
+        case.notes += network_users.describe_outage(case.topology.cluster, case.failed_networks)
+    if kind not in ("last-run", "busy"):
+        case.notes += unfinished_run.describe_unfinished_run(case)
     if case.without_code and command != case.sync_command():
         case.notes += [
             f"{format_message('unheard/code', nodes=case.without_code)}:",
@@ -87,17 +100,7 @@ def verdict(observed: Cluster, layouts: dict[str, Layout], wanted: str, **more: 
 
 def of_request(request: Request, observed: Cluster, findings: Iterable[Finding] = (), **more: Any) -> Verdict:
     """Return the verdict on what was observed for a request: see :func:`verdict`."""
-    # what the operator has forced does not stand in the way of the work, so it is not the verdict either
-    findings = [item for item in findings if item["severity"] != "error" or errors([item], request.force)]
-    config = request.config
-    more |= {
-        "skip": request.skip,
-        "fast": config.fast_ping,
-        "planned": pinned_layout.get_planned_failover(config, observed),
-    }
-    more["edit"] = find_pillar_edit(config, observed, request.skip)
-    more["away"] = [name for name in request.minions if name not in request.layout.nodes]
-    return verdict(observed, config.layouts, config.default_layout, findings=findings, **more)
+    return judge(diagnose_request(request, observed, findings, **more))
 
 
 def attach(
@@ -300,62 +303,6 @@ def unapplied_edit(case: Diagnosis) -> RuleResult:
     return "pillar-changed", text, commands.command("apply", named, case.skip)
 
 
-def dead_link(case: Diagnosis) -> RuleResult:
-    """A link is down, and others connect the nodes."""
-    if not case.down_networks:
-        return None
-    single = any(len(links) < 2 for links in case.topology.connected.values())
-    about = {"risk": format_message("dead-link/risk") if single else "", "networks": list(case.down_networks)}
-    about |= {"place": case.describe_active_layout(), "cause": "; ".join(case.describe_down_networks())}
-    if case.unanswered:
-        case.notes += [format_message("besides", what=case.describe_unreachable())]
-    down = [*case.down_networks, *reach.find_unreachable(case.topology.cluster)]
-    busy = [network for network in down if failover_choice.has_traffic_on(case, [network])]
-    way = failover_choice.choose_move(case, down) if busy else Failover()
-    if way.layout:
-        case.notes.append(format_message("dead-link/repair", **about))
-        text = case.format_message("dead-link/move", **about, network=join_names(busy))
-        return "dead-link", text, _format_move(case, way)
-    case.notes += outage.describe_other_repairs(outage.group_obstacles(case, way))
-    text = case.format_message("dead-link", **about)
-    if case.active_layout:
-        return "dead-link", format_message("dead-link/home", sentence=text), case.layout_command(case.wanted)
-    return "dead-link", text, ""
-
-
-def unreachable_network(case: Diagnosis) -> RuleResult:
-    """A network is down that is in use and has no link."""
-    down = reach.find_unreachable(case.topology.cluster)
-    usage = find_usage(case.topology.cluster) if down else {}
-    causes = {}
-    for name, pairs in down.items():
-        if users := network_users.list_users(usage[name]):
-            causes[name] = format_message(
-                "unreachable-network/cause", down=case._describe_down_network(name, pairs), users=users
-            )
-        elif name in case.layout.avoids:
-            causes[name] = case._describe_down_network(name, pairs)
-    if not causes:
-        return None
-    about = {"place": case.describe_active_layout(), "causes": [*causes.values()], "networks": [*causes]}
-    text = case.format_message("unreachable-network", **about)
-    way = (
-        failover_choice.choose_move(case, down) if failover_choice.has_traffic_on(case, down) else Failover()
-    )
-    if way.layout:
-        return "dead-link", format_message("dead-link/until-then", sentence=text), _format_move(case, way)
-    if case.layout.avoids:
-        return "dead-link", format_message("dead-link/home", sentence=text), case.layout_command(case.wanted)
-    return "dead-link", text, ""
-
-
-def _format_move(case: Diagnosis, way: Failover) -> str:
-    """Return the command that moves names, migration and replication. On a node, highstate does that part."""
-    if case.on_node and way.layout == case.active_layout:
-        return case.node_command(case.members, "state.apply corosync.names")
-    return case.layout_command(way.layout, skip=way.skip)
-
-
 def qdevice(case: Diagnosis) -> RuleResult:
     """All nodes vote, and votes are missing: the quorum device gives none."""
     poor = [
@@ -388,44 +335,6 @@ def ha_released(case: Diagnosis) -> RuleResult:
         return None
     look = case.node_command(list(case.nodes)[:1], "ha_manager.status")
     return "ha-released", case.format_message("ha/run", run=last["jid"]), look
-
-
-def failed_run(case: Diagnosis) -> RuleResult:
-    """The last run did not end well: what it has left open is open also where the links are right."""
-    last = journal.find_unfinished_run(case.past_runs, case.now)
-    if not last:
-        return None
-    layout = last["layout"]
-    does = last.get("does") or "apply"
-    what = format_message(f"ended/{does}", layout=layout, node=last.get("node"))
-    how = format_message(f"ended/{last['result'].replace(' ', '-')}")
-    ended = format_message("ended", what=what, when=case.format_time(last["begun_at"]), how=how)
-    about = {"ended": ended, "show": f"salt-run corosync.journal {last['jid']}"}
-    if does == "apply":
-        command = case.layout_command(layout) if case.layouts.has(layout) else ""
-        # one that left the cluster where it is wanted need not be gone on with
-        later = not command or (case.wanted in case.active_layouts and layout not in case.active_layouts)
-    else:
-        subject = {"restart": layout, "device": ""}.get(does, last.get("node") or "")
-        command = commands.command(does, subject)
-        later = does == "reboot" and bool(
-            case.unreachable or case.down_networks
-        )  # what keeps it from going on comes first
-    typed = last.get("command") or command  # journals of early releases do not have it
-    if later:
-        case.notes.append(format_message("run/past", **about))
-        if command and last["result"] == "interrupted":
-            case.notes += [format_message("run/again"), f"  {typed}"]
-        return None
-    if does == "apply" and layout != case.wanted:
-        way = case.search_to(case.wanted)
-        if way.complete:
-            home = case.layout_command(case.wanted, skip=way.skip)
-            case.notes += [format_message("run/home", layout=case.wanted), f"  {home}"]
-    case.notes += [format_message("run/show", **about), *case.list_side_notes()]
-    if command in case.failovers:
-        case.failovers[typed] = case.failovers[command]
-    return "last-run", case.format_message("run", **about), typed
 
 
 def next_start(case: Diagnosis) -> RuleResult:
@@ -528,11 +437,11 @@ LOOKS = (
     outage.diagnose_partial_quorum,
     read_only,
     ha_released,
+    network_failure.diagnose_stranded_traffic,
     qdevice,
-    failed_run,
+    unfinished_run.diagnose_unfinished_run,
     unapplied_edit,
-    dead_link,
-    unreachable_network,
+    network_failure.diagnose_failed_network,
     silence,
     next_start,
     wrong,

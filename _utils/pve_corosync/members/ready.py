@@ -282,7 +282,7 @@ class _RebootChecks(NodeChecks):
 
     def _check_networks(self) -> Iterator[Check]:
         """Report the users of each network that is down. This never blocks a reboot."""
-        down = Topology(self.cluster).dead() | reach.find_unreachable(self.cluster)
+        down = reach.view_networks(self.cluster).failed
         for name, usage in find_usage(self.cluster).items():
             if name in down and (users := list_users(usage)):
                 yield Check("networks", format_message("ready-network-down", network=name, users=users))

@@ -62,6 +62,7 @@ cut-off | {cluster}: {lost:and} {lost:has|have} NO QUORUM, {have:and} {have:has|
 # the way back to quorum
 failover | Fail over to {networks:and}
 failover/start | Restart Corosync
+failover/traffic | Move the traffic off {networks:and}
 failover/without | {way}, without {price}
 failover/every | {way}, on every node
 failover/on-master | {way}, on the master
@@ -78,6 +79,7 @@ price/corosync-stopped | Corosync does not run
 price/disk-full | its disk is full
 price/node-silent | no answer
 price/runtime-unreadable | Corosync hangs
+price/cut-off | cut off
 price/other | see below
 blocked | Repair this first: {why}.
 blocked/or | Or repair what keeps layout {layout} from helping: {why}.
@@ -92,6 +94,11 @@ blocked/runs-all | If all nodes run, and only ssh between them fails: see "Maste
 repair | No layout helps now: repair {networks:and}.
 repair/one | No layout helps now: repair {networks:or}. One of them is enough.
 repair/votes | No layout helps now.
+
+# why a failover is named
+advice/down | {networks:and} {networks:is|are} down
+advice/quorum | not all nodes have quorum
+advice/none | no network is down
 
 # with quorum
 read-only/hangs | {cluster} has quorum, but /etc/pve hangs on {nodes:and}. Check its service:

@@ -67,11 +67,11 @@ def _format_next_outage(verdict: Verdict) -> Block:
 
 
 def _format_cluster_tables(report: Report) -> list[Block]:
-    """Return one table with the networks if all links are up, else the state and the matrix of all links."""
-    state = report.get("state", [])
-    if report.get("verdict", {}).get("kind") in ALL_LINKS_UP and report.get("networks"):
-        return [format_state_table(state, report["networks"])]
-    return [format_state_table(state), format_matrix_table(report.get("matrix", {}))]
+    """Return the table of the nodes and their networks; unless all links are up, also the matrix of links."""
+    tables = [format_state_table(report.get("state", []), report.get("networks"))]
+    if report.get("verdict", {}).get("kind") not in ALL_LINKS_UP or not report.get("networks"):
+        tables.append(format_matrix_table(report.get("matrix", {})))
+    return tables
 
 
 def format_watch(report: Report) -> list[Block]:

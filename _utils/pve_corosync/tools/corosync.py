@@ -430,6 +430,18 @@ def find_portless(text: str) -> list[str]:
     return sorted(name for name in cards if name in empty or lower[name] in empty)
 
 
+def find_no_carrier(text: str) -> list[str]:
+    """Return the interfaces without a carrier, or whose cards have none, from ``ip -d -j addr``.
+
+    ``LOWER_UP`` is the driver's carrier (netdevice(7)). A bridge keeps its own while a guest is on it.
+
+    :raises OutputError: not the JSON that iproute2 prints.
+    """
+    cards = ip_cards(text)
+    unplugged = {row["ifname"] for row in ip_rows(text) if "LOWER_UP" not in row.get("flags", ["LOWER_UP"])}
+    return sorted(name for name in cards if name in unplugged or set(cards[name]) <= unplugged)
+
+
 #: the datapath of Open vSwitch, which is the master of all its ports (kernel net/openvswitch/vport-netdev.c).
 OVS = "ovs-system"
 #: interfaces of guests: PVE names them so (PVE/Network.pm, PVE/QemuServer.pm, PVE/LXC.pm).

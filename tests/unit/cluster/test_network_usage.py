@@ -146,33 +146,41 @@ def test_a_node_with_an_older_release_reports_links_and_names_only():
 # ---- pings
 
 
+def failed(cluster):
+    return reach.view_networks(cluster).failed
+
+
 def pinged(backend):
     return ping_networks(backend, seen(backend))
 
 
 def test_a_network_in_use_without_a_link_is_pinged():
-    assert reach.find_unreachable(pinged(site(MIGRATION))) == {}
+    assert failed(pinged(site(MIGRATION))) == {}
     backend = site(MIGRATION, dead={("third", "pve1", "pve3")})
-    assert reach.find_unreachable(pinged(backend)) == {"third": [("pve1", "pve3")]}
+    assert failed(pinged(backend)) == {"third": [("pve1", "pve3")]}
 
 
-@pytest.mark.parametrize(("text", "dead"), [("", set()), (MIGRATION, {"vrack"})])
-def test_nothing_is_pinged_if_links_show_all_that_is_used_or_quorum_is_lost(text, dead):
-    backend = site(text, dead=dead)
+def test_nothing_is_pinged_if_links_show_all_that_is_used():
+    backend = site()
     pinged(backend)
     assert backend.calls == []
+
+
+def test_networks_are_pinged_without_quorum():
+    view = reach.view_networks(pinged(site(MIGRATION, dead={"vrack", "third"})))
+    assert (view.list_failed(), view.is_up("public")) == (["vrack", "third"], True)
 
 
 def test_nodes_that_cannot_ping_raise_no_alarm():
     backend = site(MIGRATION, dead={"third"})
     backend.returns = {("corosync.ping", name): "'corosync.ping' is not available." for name in NODES}
-    assert reach.find_unreachable(pinged(backend)) == {}
+    assert failed(pinged(backend)) == {}
 
 
 def test_silence_behind_a_router_counts_only_where_ssh_is_needed():
     silence = {f"192.0.2.{n}": None for n in (1, 2, 3)}
-    assert [*reach.find_unreachable(seen(site(MIGRATION), pings=silence))] == ["third"]
-    assert reach.find_unreachable(seen(site(ceph_conf=CEPH), pings=silence)) == {}
+    assert [*failed(seen(site(MIGRATION), pings=silence))] == ["third"]
+    assert failed(seen(site(ceph_conf=CEPH), pings=silence)) == {}
 
 
 # ---- interfaces

@@ -49,12 +49,19 @@ def test_a_node_that_was_off_during_a_failover_comes_back_by_the_command_named_t
 
 def test_no_failover_is_named_if_both_links_of_one_node_are_down():
     """osm-fr/infrastructure#357: pve3 has lost one card, then the other network fails for all."""
-    for links in (BOTH, FAILED_OVER):
-        site = Site(THREE, links, dead={"public", ("vrack", "pve1", "pve3"), ("vrack", "pve2", "pve3")})
-        verdict = site.verdict()
-        assert majority(site.sim) == TWO
-        assert (verdict["kind"], verdict["command"], verdict["also"]) == ("cut-off", "", [])
-        assert verdict["text"].endswith(format_message("repair/one", networks=["public", "vrack"]))
+    site = Site(THREE, BOTH, dead={"public", ("vrack", "pve1", "pve3"), ("vrack", "pve2", "pve3")})
+    verdict = site.verdict()
+    assert majority(site.sim) == TWO
+    assert (verdict["kind"], verdict["command"], verdict["also"]) == ("cut-off", "", [])
+    assert verdict["text"].endswith(format_message("repair/one", networks=["public", "vrack"]))
+
+
+def test_the_majority_gets_its_names_back_if_both_links_of_one_node_are_down():
+    site = Site(THREE, FAILED_OVER, dead={"public", ("vrack", "pve1", "pve3"), ("vrack", "pve2", "pve3")})
+    verdict = site.verdict()
+    assert (verdict["kind"], verdict["command"]) == ("cut-off", "salt-run corosync.failback skip=pve3")
+    assert play(site, verdict["command"])["retcode"] == 0
+    assert majority(site.sim) == TWO
 
 
 def test_no_start_is_named_that_the_node_would_refuse():

@@ -76,7 +76,7 @@ def test_a_run_that_was_broken_off_is_gone_on_with_by_its_own_command(does, node
 
 #: what an operator typed, the first line of its journal, and what runs at the time.
 TYPED = [
-    ("salt-run corosync.failover skip=pve3", {"layout": "degraded"}, {0: "public", 1: "vrack"}),
+    ("salt-run corosync.failover until=2h", {"layout": "degraded"}, {0: "public", 1: "vrack"}),
     ("salt-run corosync.failback", {"layout": "nominal"}, None),
     ("salt-run corosync.apply nominal confirm=60", {"layout": "nominal", "strategy": "live"}, None),
     ("salt-run corosync.restart", {"layout": "nominal", "strategy": "restart"}, None),

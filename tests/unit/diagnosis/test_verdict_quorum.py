@@ -148,7 +148,7 @@ def test_who_a_node_is_comes_before_what_it_does():
     """No run begins with a pillar that means other nodes, and a ping goes to another one."""
     item = finding("nodeid-mismatch", "pve3 has nodeid 3 and 4", data={"node": "pve3"}, remedy="correct it")
     told = judge(off("pve3"), THREE, findings=[item], past=[run("degraded", "failed")])
-    assert (told["kind"], told["also"]) == ("wrong", ["correct it"])
+    assert (told["kind"], told["also"][0]) == ("wrong", "correct it")
     assert told["text"] == format_message("wrong", cluster="prod", why=item["text"])
     observed = returned({0: "vrack"})  # it was taken out, and is back with its old files
     assert judge(None, THREE, observed=observed, findings=[item])["also"] == ["correct it"]

@@ -1,0 +1,93 @@
+"""Diagnosis of the last run, if it did not end well. Pure.
+
+The journal says what was meant. Whether that is still a good idea is decided by the cluster as it is now.
+"""
+
+from __future__ import annotations
+
+import shlex
+
+from pve_corosync import commands
+from pve_corosync.diagnosis import failover_choice
+from pve_corosync.diagnosis.diagnosis import Diagnosis, RuleResult
+from pve_corosync.history import journal
+from pve_corosync.messages import format_message
+from pve_corosync.report import PastRun
+
+
+def diagnose_unfinished_run(diagnosis: Diagnosis) -> RuleResult:
+    """Diagnose a run that can go on: what it has left open is open also if the links are right."""
+    run = journal.find_unfinished_run(diagnosis.past_runs, diagnosis.now)
+    if not run or _is_superseded(diagnosis, run):
+        return None
+    command = _build_resume_command(diagnosis, run)
+    if not command:
+        return None
+    if _is_to_layout(run) and run["layout"] != diagnosis.wanted:
+        failback = failover_choice.try_layout(diagnosis, diagnosis.wanted)
+        if failback.complete:
+            diagnosis.notes.append(format_message("run/home", layout=diagnosis.wanted))
+            diagnosis.notes.append(f"  {diagnosis.layout_command(diagnosis.wanted, skip=failback.skip)}")
+    diagnosis.notes.append(format_message("run/show", show=_build_journal_command(run)))
+    diagnosis.notes += diagnosis.list_side_notes()
+    return "last-run", diagnosis.format_message("run", ended=_describe_run(diagnosis, run)), command
+
+
+def describe_unfinished_run(diagnosis: Diagnosis) -> list[str]:
+    """Return the note on such a run below another verdict."""
+    run = journal.find_unfinished_run(diagnosis.past_runs, diagnosis.now)
+    if not run:
+        return []
+    notes = [
+        format_message("run/past", ended=_describe_run(diagnosis, run), show=_build_journal_command(run))
+    ]
+    is_calm = diagnosis.topology.whole and not diagnosis.failed_networks
+    can_resume = run["result"] == "interrupted" and is_calm
+    if can_resume and (command := _build_resume_command(diagnosis, run)):
+        notes += [format_message("run/again"), f"  {command}"]
+    return notes
+
+
+def _is_to_layout(run: PastRun) -> bool:
+    return (run.get("does") or "apply") == "apply"
+
+
+def _is_superseded(diagnosis: Diagnosis, run: PastRun) -> bool:
+    """Return whether a run to another layout has left the cluster on the pillar's, so nothing is open."""
+    active = diagnosis.active_layouts
+    return _is_to_layout(run) and diagnosis.wanted in active and run["layout"] not in active
+
+
+def _build_resume_command(diagnosis: Diagnosis, run: PastRun) -> str:
+    """Return the command that goes on with a run; "" if it would be refused or do harm now."""
+    typed = run.get("command") or ""  # journals of early releases do not have it
+    if not _is_to_layout(run):
+        if run["does"] == "reboot" and (diagnosis.unreachable or diagnosis.down_networks):
+            return ""
+        subject = {"restart": run["layout"], "device": ""}.get(run["does"], run.get("node") or "")
+        return typed or commands.command(run["does"], subject)
+    failover = failover_choice.try_layout(diagnosis, run["layout"], _read_option(typed, "force"))
+    if not failover.layout:
+        return ""
+    command = diagnosis.layout_command(failover.layout, skip=failover.skip)
+    if not typed or set(_read_option(typed, "skip")) != set(failover.skip):
+        return command
+    if command in diagnosis.failovers:
+        diagnosis.failovers[typed] = diagnosis.failovers[command]
+    return typed
+
+
+def _read_option(command: str, name: str) -> list[str]:
+    """Return the values of a list option in a command line."""
+    values = [word.removeprefix(f"{name}=") for word in shlex.split(command) if word.startswith(f"{name}=")]
+    return values[-1].split(",") if values else []
+
+
+def _describe_run(diagnosis: Diagnosis, run: PastRun) -> str:
+    what = format_message(f"ended/{run.get('does') or 'apply'}", layout=run["layout"], node=run.get("node"))
+    how = format_message(f"ended/{run['result'].replace(' ', '-')}")
+    return format_message("ended", what=what, when=diagnosis.format_time(run["begun_at"]), how=how)
+
+
+def _build_journal_command(run: PastRun) -> str:
+    return f"salt-run corosync.journal {run['jid']}"

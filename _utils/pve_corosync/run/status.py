@@ -1,0 +1,44 @@
+"""The questions that status asks after the facts: pings, then the facts of the exit checklist."""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+
+from pve_corosync.cluster import reach
+from pve_corosync.cluster.active_layout import find_active_layouts
+from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.diagnosis.status import build_status
+from pve_corosync.findings import Finding
+from pve_corosync.pillar.config import ParsedPillar
+from pve_corosync.plan.request import build_request
+from pve_corosync.report import PastRun, Report
+from pve_corosync.run import checks, ping
+from pve_corosync.run.backend import MasterBackend
+
+
+def examine_cluster(
+    name: str,
+    pillar: ParsedPillar,
+    backend: MasterBackend,
+    observed: Cluster,
+    findings: Collection[Finding] = (),
+    *,
+    skip: Collection[str] = (),
+    past: Collection[PastRun] = (),
+) -> tuple[Report, Cluster]:
+    """Return the report of ``corosync.status``, and the cluster with all that was asked for it.
+
+    The other parameters are those of ``diagnosis.status.build_status``.
+    """
+    if not pillar.config:
+        return build_status(name, pillar, observed, findings, skip=skip, past=past), observed
+    active = find_active_layouts(observed, pillar.config.layouts)
+    request = build_request(pillar.config, next(iter(active), None), skip=list(skip))
+    request = request.with_effective_layout(observed)
+    observed = ping.add_pings(request, backend, observed)
+    report = build_status(name, pillar, observed, findings, skip=skip, past=past)
+    # over a network that is down, the ssh of the exit facts would only time out
+    if report["retcode"] or reach.view_networks(observed.toward(request.layout, request.skip)).failed:
+        return report, observed
+    observed = checks.add_exit_facts(request, backend, observed)
+    return build_status(name, pillar, observed, findings, skip=skip, past=past), observed
