@@ -70,7 +70,10 @@ def test_plan_test_and_run_tell_the_same_change(pair):
     assert tested["result"] is None and done["result"] is True, done
     assert tested["changes"] == done["changes"]
     assert set(done["changes"]["diff"]) == {"pve1", "pve2", "cluster"} == set(planned["diffs"])
-    assert "+    ring0_addr: 198.51.100.10" in done["changes"]["diff"]["pve1"]
+    printed = [
+        place for place, diff in done["changes"]["diff"].items() if "ring0_addr: 198.51.100.10" in diff
+    ]
+    assert printed == ["pve1"], "the three files change alike"
     assert len(pair.texts()) == 1 and seen.versions == sorted(seen.versions)
     links = corosync_conf.parse(pair.texts().pop()).links()
     assert {n: link["addresses"] for n, link in links.items()} == {0: PUBLIC, 1: VRACK}

@@ -60,7 +60,7 @@ def list_unproved(facts: dict, layout: Layout, node_name: str, note: object = No
     if node.busy:
         reasons.append(format_message("unproved-busy"))
     reasons += [*_check_links(node, layout), *_check_members(node, layout)]
-    if not node.key or note != build_note(facts):
+    if not node.key or not _is_current(note, build_note(facts)):
         reasons.append(format_message("unproved-note"))
     if reasons:
         return reasons
@@ -90,6 +90,12 @@ def build_note(facts: dict) -> dict[str, Any]:
         "published": node.published,
         "datacenter": node.datacenter,
     }
+
+
+def _is_current(note: object, current: dict[str, Any]) -> bool:
+    """Return whether a stored note equals the present one; that of a release before 0.5.0 lacks two keys."""
+    added = {key: current[key] for key in ("published", "datacenter")}
+    return isinstance(note, dict) and added | note == current
 
 
 def _get_joined_members(node: Node) -> dict[str, dict]:

@@ -6,6 +6,7 @@ from collections.abc import Callable, Mapping
 from typing import Any
 
 from pve_corosync.highstate.rebuild_request import request_rebuild
+from pve_corosync.messages import format_message
 from pve_corosync.render import state_comments
 from pve_corosync.report import Report
 
@@ -50,7 +51,7 @@ def enforce_layout(
 
 
 def _describe_changes(report: Report) -> dict:
-    """Return the state's changes: the steps, and one diff for each file.
+    """Return the state's changes: the steps, and the diff of each file.
 
     After a run, the diffs show the files as read back, so they include a failed step that did write.
     """
@@ -63,4 +64,14 @@ def _describe_changes(report: Report) -> dict:
         done = report.get("done") or ()
         steps = [row["text"] for row in done if row["ok"]]
         steps += [f"{row['text']} (failed)" for row in done if diffs and not row["ok"]]
-    return {key: value for key, value in (("steps", steps), ("diff", diffs)) if value}
+    return {key: value for key, value in (("steps", steps), ("diff", _drop_repeats(diffs))) if value}
+
+
+def _drop_repeats(diffs: dict[str, str]) -> dict[str, str]:
+    """Return the diffs, with a reference in place of each that repeats an earlier one below its header."""
+    first_places: dict[str, str] = {}
+    shown = {}
+    for place, diff in diffs.items():
+        first = first_places.setdefault(diff.partition("\n@@")[2] or diff, place)
+        shown[place] = diff if first == place else format_message("same-diff", place=first)
+    return shown
