@@ -85,6 +85,7 @@ class Confirmation(TypedDict):
 
     seconds: float
     layout: str
+    target: str  #: the layout, or words for the links that it had before an edit of the pillar
     command: str
 
 

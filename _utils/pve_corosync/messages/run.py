@@ -6,18 +6,23 @@ run-broken | the run stopped on the master: {error!r}; its journal: {journal}
     -> correct the cause, then: {again}
 back-not-ready | {node}: {error}
     -> on {node}: systemctl status pve-corosync-back.timer
-back-not-ready/none | no other layout was active before, so there is none to roll back to without a confirmation
+back-not-ready/none | no layout can describe the links that run now, so the nodes could not roll back to them
     -> leave out confirm: {again}
+back-not-ready/unarmed | this run had no rollback, because no layout can describe the links that ran before
+    -> check the result: {salt-run:corosync.status}
+previous-links | the previous links of {layout}
 halves-unsaved | {node} could not save its /etc/pve: {error}
     -> salt {minion} pmxcfs.save {run}; nothing was merged
 halves-lost | {node} lost files when the /etc/pve of {survivor} replaced its own: {first}
     -> on {node}: ls -R {folder}/pve shows the old files; copy back what you need, one file at a time
 file-older | {nodes:and} {nodes:has|have} an older corosync.conf, with which Corosync ends when it meets the others
     -> once {nodes:it is|they are} back: {again}
-went-back | {lost:and} lost quorum, so the run was rolled back to {layout}
+went-back | {lost:and} lost quorum, so the run was rolled back to {target}
     -> see why: {again}
-back-failed | {lost:and} lost quorum, and the rollback to {layout} failed: {why}
+back-failed | {lost:and} lost quorum, and the rollback to {target} failed: {why}
     -> try again: {again}
+back-failed/edited |
+    -> undo the edit in the pillar, then: {again}
 layout-not-reached | failed checks: {items}
     -> compare what is seen and expected in the checklist
 layout-not-reached/unasked | no check could be made
@@ -27,14 +32,14 @@ check-by-hand | no run can repair the check '{item}': {seen}
 broken-off | broken off
 ha-left | {summary}; HA is still disarmed
 layout-is-reached | the layout is active
-no-way-back | there is no layout to roll back to; nothing was changed
+no-way-back | no rollback is possible; nothing was changed
 died-before | a network went down before anything was changed
 unsaved | a node could not save its /etc/pve; nothing was changed
 node-refused | a node refused; nothing was changed
 stopped-in-step | stopped in step {number} of {count}
 stopped-in-step/quorum | quorum is back; stopped in step {number} of {count}
-also-went-back | {summary}; rolled back to {layout}
-way-back-failed | {lost:and} lost quorum, and the rollback to {layout} failed
+also-went-back | {summary}; rolled back to {target}
+way-back-failed | {lost:and} lost quorum, and the rollback to {target} failed
 steps-done-not-true | all steps are done, but some checks failed
 unchanged-not-true | nothing was changed, but some checks failed
 reached-already | already active (config_version {version}), nothing was changed
@@ -174,7 +179,7 @@ step-begins/some | step {number}/{count} {act} on {nodes}: {text} (waits for {wa
 round-of-step | {text} ({phase})
 write-file | write the new file, without a reload
 step-done-late | step {number} is done after all
-going-back | {lost:and} lost quorum: rolling back to {layout}
-to-confirm | rolling back to {layout} in {seconds:g} s, unless you type: {command}
+going-back | {lost:and} lost quorum: rolling back to {target}
+to-confirm | rolling back to {target} in {seconds:g} s, unless you type: {command}
 asking-state | checking the nodes
 """  # noqa: E501

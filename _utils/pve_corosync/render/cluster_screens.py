@@ -163,8 +163,11 @@ def _format_applied(report: Report, verdict: Verdict) -> list[Block]:
 def _format_confirmation(report: Report) -> Block:
     if not (confirm := report.get("confirm")):
         return []
-    text = "The nodes go back to {layout} {seconds:g} s after the last step, unless:"
-    return [*wrap_text(text.format_map(confirm)), *format_command_lines(confirm["command"])]
+    text = "The nodes go back to {target} {seconds:g} s after the last step, unless:"
+    return [
+        *wrap_text(text.format_map({"target": confirm["layout"], **confirm})),
+        *format_command_lines(confirm["command"]),
+    ]
 
 
 def format_failover(report: Report) -> list[Block]:

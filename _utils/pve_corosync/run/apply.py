@@ -15,10 +15,11 @@ from pve_corosync.cluster import pinned_layout
 from pve_corosync.cluster.active_layout import list_regained_networks
 from pve_corosync.cluster.node import Node
 from pve_corosync.cluster.response_schemas import FACTS, checked
-from pve_corosync.findings import Finding, found
+from pve_corosync.findings import Finding, errors, found
 from pve_corosync.messages import format_message
 from pve_corosync.plan.plan import Plan, Step
 from pve_corosync.plan.request import Request
+from pve_corosync.plan.rollback_target import RollbackTarget
 from pve_corosync.report import Report
 from pve_corosync.results import Result, is_success
 from pve_corosync.run import ping, probe
@@ -26,7 +27,7 @@ from pve_corosync.run.backend import Observation, RunBackend
 from pve_corosync.run.ha_guard import HaGuard
 from pve_corosync.run.layout_run import LayoutRun
 from pve_corosync.run.request_commands import format_command
-from pve_corosync.run.rollback import Rollback
+from pve_corosync.run.rollback import Rollback, build_rollback_request, describe_target
 from pve_corosync.run.run import texts_by_node
 from pve_corosync.run.split_brain import Merge
 
@@ -59,8 +60,8 @@ def apply(
         result = attempt(run, rollback, run.refresh_facts(seen))
         if result == "failed" and run.has_lost_network():
             result = _try_again(run, rollback)
-        if result == "failed" and rollback.layout and (lost := rollback.find_lost_quorum()):
-            roll_back(run, rollback.layout, lost)
+        if result == "failed" and rollback.target and (lost := rollback.find_lost_quorum()):
+            roll_back(run, rollback.target, lost)
         run.result = result
     return run.final_report()
 
@@ -78,9 +79,9 @@ def attempt(run: LayoutRun, rollback: Rollback, findings: list[Finding]) -> Resu
         if not _arm_inherited_ha(run):
             return "failed"
         return run.verify(already=True)
-    if rollback.confirm and not rollback.layout:
-        words = {"again": format_command(run.request, "apply")}
-        run.add_findings(found("back-not-ready", "none", severity="error", words=words), first=True)
+    unarmed = rollback.check_target(plan)
+    if errors(unarmed):
+        run.add_findings(*unarmed, first=True)
         return run.ends("refused", format_message("no-way-back"))
     run.announce(plan)
     if result := run.test_ports(plan):
@@ -93,7 +94,7 @@ def attempt(run: LayoutRun, rollback: Rollback, findings: list[Finding]) -> Resu
         older = _update_skipped(run, plan.steps[-1])
     run.report_quorum_loss()
     result = "failed" if failed else run.verify()
-    run.add_findings(*merge.lost(), *without_rollback)
+    run.add_findings(*merge.lost(), *unarmed, *without_rollback)
     run.report_older_files(older)
     if run.still_disarmed:
         result = run.ends("failed", format_message("ha-left", summary=run.report.get("summary")))
@@ -102,17 +103,20 @@ def attempt(run: LayoutRun, rollback: Rollback, findings: list[Finding]) -> Resu
     return result
 
 
-def roll_back(run: LayoutRun, layout: str, lost: list[str]) -> None:
-    """Take the cluster to the layout that the run came from, and report it.
+def roll_back(run: LayoutRun, target: RollbackTarget, lost: list[str]) -> None:
+    """Take the cluster to the configuration that the run came from, and report it.
 
     The run has failed all the same: its layout is not reached.
 
     :param lost: the nodes that lost their quorum in the run.
     """
-    data: dict[str, Any] = {"layout": layout, "lost": lost}
-    run.backend.report_progress(format_message("going-back", **data))
+    data: dict[str, Any] = {"layout": target.layout, "lost": lost}
+    words: dict[str, Any] = {"target": describe_target(target), "lost": lost}
+    run.backend.report_progress(format_message("going-back", **words))
     run.backend.write_journal("going back", **data)
-    way = LayoutRun(run.request.with_layout(layout), run.backend, f"{run.jid}{BACK}", run.started_by)
+    way = LayoutRun(
+        build_rollback_request(run.request, target), run.backend, f"{run.jid}{BACK}", run.started_by
+    )
     way.by = run.by
     way.previous_record = run.previous_record
     own = frozenset({run.jid, f"{run.jid}{AGAIN}"})
@@ -124,14 +128,13 @@ def roll_back(run: LayoutRun, layout: str, lost: list[str]) -> None:
     if way.staged:
         run.report.pop("confirm", None)  # the nodes have given up the rollback that waited for it
     if is_success(result):
-        run.report["summary"] = format_message(
-            "also-went-back", summary=run.report.get("summary"), layout=layout
-        )
-        item = found("went-back", words={"again": format_command(run.request, "plan")}, **data)
+        run.report["summary"] = format_message("also-went-back", summary=run.report.get("summary"), **words)
+        item = found("went-back", words=words | {"again": format_command(run.request, "plan")}, **data)
     else:
-        run.report["summary"] = format_message("way-back-failed", **data)
-        again = commands.command("apply", layout, **way.request.options)
-        item = found("back-failed", words={"why": way.report.get("summary"), "again": again}, **data)
+        run.report["summary"] = format_message("way-back-failed", **words)
+        words |= {"why": way.report.get("summary")}
+        words |= {"again": commands.command("apply", target.layout, **way.request.options)}
+        item = found("back-failed", "" if target.is_in_pillar else "edited", words=words, **data)
     run.add_findings(item, first=True)
     _report_next(run)
 
@@ -221,8 +224,8 @@ def _finish(run: LayoutRun, rollback: Rollback, done: bool) -> list[Finding]:
     if good:
         call["reached"] = _reached(run, good[-1].version)
     run.report.pop("confirm", None)
-    if done and rollback.confirm and rollback.layout:
-        rollback.ask_for_confirmation(rollback.layout)
+    if done and rollback.confirm and rollback.target:
+        rollback.ask_for_confirmation(rollback.target)
         return rollback.find_unready_nodes(run.give_back(run.request.nodes, **call, confirm=rollback.confirm))
     run.give_back(run.request.nodes, **call)
     return []

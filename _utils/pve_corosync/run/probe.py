@@ -366,6 +366,9 @@ def before(run: Run, plan: Plan, observed: Cluster) -> tuple[list[Finding], Clus
         return [], None
     run.backend.report_progress(format_message("probing/new", count=len(links), links=links))
     tested = measure(run, links)
+    links = _drop_optional_down(request.layout, links, judge(links, observed, *tested)["ways"])
+    if not links:
+        return [], None
     verdict = judge(links, observed, *tested)
     later = None
 
@@ -381,6 +384,17 @@ def before(run: Run, plan: Plan, observed: Cluster) -> tuple[list[Finding], Clus
     run.backend.report_progress(summary)
     run.mark_forced(verdict["findings"])
     return [*verdict["findings"], found("link-probed", links=list(links), words={"summary": summary})], later
+
+
+def _drop_optional_down(layout: Layout, links: dict[str, LinkTest], ways: list[dict]) -> dict[str, LinkTest]:
+    """Return the links without optional ones that connect no nodes at all, and so break no membership."""
+    optional = {(number, layout.links[number].network) for number in layout.optional}
+    not_down = {way["link"] for way in ways if way["arrives"] is not False}
+    return {
+        key: link
+        for key, link in links.items()
+        if key in not_down or (link.link, link.network) not in optional
+    }
 
 
 def unconnected(step: Step, by_node: dict[str, StepOutcome]) -> set[int]:

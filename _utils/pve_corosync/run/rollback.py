@@ -1,4 +1,4 @@
-"""Rollback of a run to the previous layout, if the run costs quorum or is not confirmed.
+"""Rollback of a run to the configuration that ran before, if the run costs quorum or is not confirmed.
 
 The master rolls back if it can (:func:`.apply.roll_back`). The nodes prepare the rollback too, in case the
 master is lost or no confirmation arrives.
@@ -6,18 +6,23 @@ master is lost or no confirmation arrives.
 
 from __future__ import annotations
 
+from dataclasses import replace
+from functools import cached_property
 from typing import Any
 
 from pve_corosync import commands
 from pve_corosync.cluster.ha import list_armed_nodes
-from pve_corosync.findings import Finding
+from pve_corosync.findings import Finding, found
 from pve_corosync.messages import format_message
 from pve_corosync.plan import phases
 from pve_corosync.plan.plan import Plan
+from pve_corosync.plan.request import Request
+from pve_corosync.plan.rollback_target import RollbackTarget, find_rollback_target, is_running
 from pve_corosync.plan.rounds import compute_step_timeout
 from pve_corosync.report import Confirmation
 from pve_corosync.run.ha_guard import MEMBERS_S
 from pve_corosync.run.layout_run import LayoutRun, make_not_ready_finding
+from pve_corosync.run.request_commands import format_command
 from pve_corosync.verification import quorum_history
 
 #: seconds beyond the runner's time limit for one step, after which a node considers the runner dead.
@@ -25,7 +30,7 @@ RESERVE_S = 10.0
 
 
 class Rollback:
-    """The rollback of one run.
+    """The rollback of one run; its properties are known once the run has its first plan.
 
     :param wanted: roll back if nodes lose quorum in the run.
     :param confirm: seconds allowed for confirmation after the last step; 0 if none is required.
@@ -36,13 +41,31 @@ class Rollback:
         self.wanted = wanted
         self.confirm = confirm
 
-    @property
-    def layout(self) -> str | None:
-        """The layout to roll back to; None if the run keeps its layout or had no quorum to lose."""
+    @cached_property
+    def is_needed(self) -> bool:
+        """Whether the run awaits a confirmation, or its change could cost quorum."""
         run = self.run
-        if not (self.confirm or (self.wanted and run.quorate_before)):
+        if self.confirm:
+            return True
+        has_quorum_to_lose = self.wanted and bool(run.quorate_before)
+        return has_quorum_to_lose and not is_running(run.request.config, run.request.view(run.before))
+
+    @cached_property
+    def target(self) -> RollbackTarget | None:
+        """What to roll back to; None if no rollback is needed or possible."""
+        if not self.is_needed:
             return None
-        return next((name for name in run.layouts_before if name != run.request.layout.name), None)
+        request = self.run.request
+        return find_rollback_target(request.config, request.view(self.run.before), self.run.layouts_before)
+
+    def check_target(self, plan: Plan) -> list[Finding]:
+        """Return a finding if a planned change has no rollback; it is an error if the run has ``confirm``."""
+        if self.target or not self.is_needed:
+            return []
+        if self.confirm:
+            words = {"again": format_command(self.run.request, "apply")}
+            return [found("back-not-ready", "none", severity="error", words=words)]
+        return [found("back-not-ready", "unarmed")] if plan.path == "planned" else []
 
     def find_lost_quorum(self) -> list[str]:
         """Return the nodes that had quorum before the run and have none now."""
@@ -52,22 +75,32 @@ class Rollback:
         return quorum_history.find_quorum_losers(run.quorate_before, run.observed)
 
     def describe_for_nodes(self, plan: Plan) -> dict[str, Any] | None:
-        """Return the rollback for the nodes to prepare; None if there is no layout to roll back to."""
+        """Return the rollback for the nodes to prepare; None if there is no target."""
         run = self.run
-        if not self.layout:
+        if not self.target:
             return None
         silence = max(compute_step_timeout(step, run.settings) for step in plan.steps)
         silence += run.settings["outcome_patience"] + RESERVE_S
         if plan.expected_loss_s and list_armed_nodes(run.observed, run.request.nodes):
             # HA is disarmed before the first step and rearmed after the last; no step renews the lock then
             silence += run.settings["ha_timeout"] + MEMBERS_S
-        pillar = run.request.config.raw_pillar | {"skip": run.request.skip}
-        return {"layout": self.layout, "pillar": pillar, "quiet": silence, "confirm": bool(self.confirm)}
+        pillar = self.target.config.raw_pillar | {"skip": run.request.skip}
+        return {
+            "layout": self.target.layout,
+            "pillar": pillar,
+            "quiet": silence,
+            "confirm": bool(self.confirm),
+        }
 
-    def ask_for_confirmation(self, layout: str) -> None:
+    def ask_for_confirmation(self, target: RollbackTarget) -> None:
         run = self.run
         command = commands.command("confirm", skip=run.request.skip)
-        confirmation: Confirmation = {"seconds": self.confirm, "layout": layout, "command": command}
+        confirmation: Confirmation = {
+            "seconds": self.confirm,
+            "layout": target.layout,
+            "target": describe_target(target),
+            "command": command,
+        }
         run.report["confirm"] = confirmation
         run.backend.report_progress(format_message("to-confirm", **confirmation))
 
@@ -80,6 +113,16 @@ class Rollback:
         responded = [name for name in request.nodes if name in answers]
         failures = phases.values(responded, answers)[1]
         return [make_not_ready_finding(name, text) for name, text in failures.items()]
+
+
+def describe_target(target: RollbackTarget) -> str:
+    """Return the name of a rollback's target for a message."""
+    return target.layout if target.is_in_pillar else format_message("previous-links", layout=target.layout)
+
+
+def build_rollback_request(request: Request, target: RollbackTarget) -> Request:
+    """Return the request that undoes a run."""
+    return replace(request, config=target.config).with_layout(target.layout)
 
 
 def decide_rollback(pending: dict | None, now: float, lock: dict | None, quorate: bool) -> str:

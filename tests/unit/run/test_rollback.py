@@ -246,7 +246,12 @@ def returned(nodes=NODES, prepare=None, **how):
 def test_a_run_that_is_to_be_confirmed_leaves_the_way_back_ready_and_ends_with_how_to_keep_it():
     backend, report = returned()
     assert report["result"] == "reached" and {row["due"] for row in backend.ready.values()} == {120}
-    assert report["confirm"] == {"seconds": 120, "layout": "degraded", "command": "salt-run corosync.confirm"}
+    assert report["confirm"] == {
+        "seconds": 120,
+        "layout": "degraded",
+        "target": "degraded",
+        "command": "salt-run corosync.confirm",
+    }
     assert render.format_report(report | {"do": "apply"})[-2:] == [
         "The nodes go back to degraded 120 s after the last step, unless:",
         "  salt-run corosync.confirm",
@@ -438,3 +443,17 @@ def test_master_and_network_die_in_each_step_and_the_nodes_have_quorum_again(aft
         backend.request = backend.request.with_layout("degraded")
         assert apply(backend.request, backend, jid="r2")["result"] in ("reached", "already")
     assert went_back, "there is a step in which the quorum is lost"
+
+
+def test_a_planned_change_without_a_rollback_says_so():
+    report = run(cluster("nominal", dead=(), links={1: "vrack", 2: "public"}))
+    assert report["result"] == "reached"
+    assert [(item["code"], item["severity"]) for item in report["findings"]] == [
+        ("back-not-ready", "warning")
+    ]
+
+
+def test_the_journal_does_not_lead_a_rollback_to_a_network_that_is_down():
+    backend = cluster("degraded", links={1: "vrack", 2: "public"})
+    backend.began_with = ["nominal"]
+    assert apply(backend.request, backend, confirm=120)["result"] == "refused"

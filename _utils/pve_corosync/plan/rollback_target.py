@@ -1,0 +1,146 @@
+"""The target of a rollback: the configuration that ran before a change, with or without a name. Pure.
+
+After an edit, the pillar lacks the links that run. The target then has a copy of the pillar in which the
+active layout has these links again. So nodes of every release can roll back to it, and they record the layout
+that they had before.
+"""
+
+from __future__ import annotations
+
+import copy
+import itertools
+from collections.abc import Iterable
+from dataclasses import dataclass
+from typing import Any
+
+from pve_corosync.cluster import pinned_layout
+from pve_corosync.cluster.active_layout import find_active_layouts
+from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.cluster.topology import Topology
+from pve_corosync.conf.links import PRECISION, has_options
+from pve_corosync.pillar import link_options, reader
+from pve_corosync.pillar.config import ClusterConfig, parse_pillar
+from pve_corosync.pillar.layout import Layout
+
+#: the settings of totem that a layout can have.
+TOTEM_KEYS = ("token", "token_coefficient")
+#: ``{link: {node: address}}``
+RunningLinks = dict[int, dict[str, str]]
+
+
+@dataclass(frozen=True)
+class RollbackTarget:
+    """A layout, and the configuration that defines it."""
+
+    config: ClusterConfig
+    layout: str
+    #: False if the operator's pillar has other links or settings under this name.
+    is_in_pillar: bool = True
+
+
+def find_rollback_target(
+    config: ClusterConfig, cluster: Cluster, origins: Iterable[str] = ()
+) -> RollbackTarget | None:
+    """Return the configuration that runs now; None if no layout can describe it.
+
+    :param cluster: seen from the requested layout, before any change.
+    :param origins: the layouts that were active before a run that stopped halfway. They count only if that
+        run has left links that no layout can describe, such as a temporary one.
+    """
+    active = find_active_layouts(cluster, config.layouts)
+    others = [name for name in active if name != cluster.layout.name]
+    for name in others:
+        if _has_running_settings(config.layouts[name], cluster):
+            return RollbackTarget(config, name)
+    name = active[0] if active else pinned_layout.get_enforced_layout(config, cluster)
+    if restored := _restore_running_links(config, cluster, name):
+        return RollbackTarget(restored, name, is_in_pillar=False)
+    down = Topology(cluster).dead()
+    for name in others or origins:
+        if name == cluster.layout.name or not config.layouts.has(name):
+            continue
+        if any(link.network not in down for link in config.layouts[name].links.values()):
+            return RollbackTarget(config, name)
+    return None
+
+
+def is_running(config: ClusterConfig, cluster: Cluster) -> bool:
+    """Return whether the requested layout runs already, so that a rollback would restore nothing."""
+    layout = cluster.layout
+    return layout.name in find_active_layouts(cluster, config.layouts) and _has_running_settings(
+        layout, cluster
+    )
+
+
+def _has_running_settings(layout: Layout, cluster: Cluster) -> bool:
+    """Return whether corosync.conf has the link options and the totem settings of a layout."""
+    view = cluster.view
+    return all(view.totem.get(key) == value for key, value in layout.totem.items()) and all(
+        has_options(_read_options(cluster, number), link) for number, link in layout.links.items()
+    )
+
+
+def _read_options(cluster: Cluster, number: int) -> dict[str, str]:
+    """Return the options of a link in corosync.conf, as far as the pillar can express them."""
+    options = cluster.view.interfaces.get(number, {})
+    return {key: value for key, value in options.items() if key in link_options.PILLAR_NAMES}
+
+
+def _restore_running_links(config: ClusterConfig, cluster: Cluster, name: str) -> ClusterConfig | None:
+    """Return the configuration with the running links as the layout ``name``; None if it is not valid."""
+    running = _read_running_links(cluster)
+    if not running:
+        return None
+    pillar = copy.deepcopy(reader.plain(config.raw_pillar))
+    down = Topology(cluster).dead()
+    links = {}
+    for number, addresses in running.items():
+        network = _add_network(pillar, config, addresses)
+        options = link_options.from_conf(dict(_read_options(cluster, number).items() - PRECISION.items()))
+        links[number] = {"network": network, **options} | ({"optional": True} if network in down else {})
+    totem = {key: cluster.view.totem[key] for key in TOTEM_KEYS if key in cluster.view.totem}
+    layouts = pillar["layouts"] = {str(key): layout for key, layout in pillar["layouts"].items()}
+    _move_totem_to_layouts(pillar)
+    # a totem setting is removed only if another layout has it, so the replaced layout stays
+    if name in layouts:
+        layouts[_find_free_name(f"{name}-edited", layouts)] = layouts[name]
+    layouts[name] = {"links": links, "primary": config.layouts[name].primary, **totem}
+    return parse_pillar(pillar).config
+
+
+def _read_running_links(cluster: Cluster) -> RunningLinks:
+    """Return the links of the daemons, with IP addresses for host names; none if the daemons disagree."""
+    nodes = [node for node in cluster.members.values() if node.runs]
+    if not nodes or any(node.running != nodes[0].running for node in nodes):
+        return {}
+    links: RunningLinks = {}
+    for name, row in nodes[0].nodelist.items():
+        for number in row["addresses"]:
+            if name in cluster.layout.nodes:
+                links.setdefault(number, {})[name] = nodes[0].address(row, number)
+    return links
+
+
+def _add_network(pillar: dict[str, Any], config: ClusterConfig, addresses: dict[str, str]) -> str:
+    """Return the name of the network with these addresses, and add it to the pillar if that lacks it."""
+    for name, known in sorted(config.networks.items()):
+        if all(known.get(node) == address for node, address in addresses.items() if node in config.nodes):
+            return name
+    taken = itertools.chain.from_iterable(node["addresses"] for node in pillar["nodes"].values())
+    name = _find_free_name("previous", taken)
+    for node in addresses.keys() & config.nodes.keys():
+        pillar["nodes"][node]["addresses"][name] = addresses[node]
+    return name
+
+
+def _move_totem_to_layouts(pillar: dict[str, Any]) -> None:
+    """Give each layout the cluster's totem settings, so that a further layout can do without them."""
+    shared = {key: pillar.pop(key) for key in TOTEM_KEYS if key in pillar}
+    for name, layout in pillar["layouts"].items():
+        pillar["layouts"][name] = shared | layout
+
+
+def _find_free_name(stem: str, taken: Iterable[str]) -> str:
+    used = set(taken)
+    names = itertools.chain([stem], (f"{stem}{number}" for number in itertools.count(2)))
+    return next(name for name in names if name not in used)

@@ -1,0 +1,105 @@
+"""A rollback returns to the configuration that ran before, whether a layout has its name or not."""
+
+import pytest
+from pve_corosync import conf, render
+
+from tests.support.network_designs import DESIGNS, build_site
+from tests.support.simulated_master import SimulatedMaster
+
+
+@pytest.fixture
+def master(request, tmp_path, monkeypatch):
+    with build_site(DESIGNS[getattr(request, "param", "guide")]) as site:
+        yield SimulatedMaster(site, tmp_path, monkeypatch)
+
+
+def read_configuration(site):
+    """Return the links and the token of each node's file, without the option that every run adds."""
+    found = {}
+    for name, daemon in site.sim.daemons.items():
+        document = conf.parse(daemon.local)
+        links = document.links()
+        for link in links.values():
+            link["options"].pop("knet_ping_precision", None)
+        found[name] = links, document.get("totem.token"), dict(daemon.links)
+    return found
+
+
+def add_link(pillar):
+    pillar["layouts"]["nominal"]["links"][2] = {"network": "lan"}
+
+
+def move_link(pillar):
+    pillar["layouts"]["nominal"]["links"][1] = {"network": "lan"}
+
+
+def remove_link(pillar):
+    del pillar["layouts"]["nominal"]["links"][1]
+
+
+def change_priority(pillar):
+    pillar["layouts"]["nominal"]["links"][1]["priority"] = 20
+
+
+def set_token(pillar):
+    pillar["token"] = 5000
+
+
+def remove_network(pillar):
+    remove_link(pillar)
+    pillar["layouts"].pop("degraded", None)
+    for node in pillar["nodes"].values():
+        del node["addresses"]["ring1"]
+
+
+@pytest.mark.parametrize("master", ["recommended"], indirect=True)
+@pytest.mark.parametrize(
+    "edit", [add_link, move_link, remove_link, change_priority, set_token, remove_network]
+)
+def test_an_edit_that_is_not_confirmed_is_undone(master, edit):
+    before = read_configuration(master.site)
+    edit(master.site.pillar)
+    report = master.run("apply", confirm=120)
+    assert report["result"] == "reached", report["summary"]
+    assert read_configuration(master.site) != before
+    assert report["confirm"]["target"] in " ".join(render.format_report(report))
+
+    assert [row["result"] for row in master.let_confirmation_expire()] == ["reached", "already", "already"]
+    assert read_configuration(master.site) == before
+    assert {record["layout"] for record in master.site.backend.reached.values()} == {"nominal"}
+
+
+def test_an_earlier_failover_is_not_the_target(master):
+    assert [master.run(name)["retcode"] for name in ("failover", "failback")] == [0, 0]
+    before = read_configuration(master.site)
+    master.site.pillar["layouts"]["nominal"]["links"][1] = {"network": "public"}
+    assert master.run("apply", confirm=120)["confirm"]["layout"] == "nominal"
+    master.let_confirmation_expire()
+    assert read_configuration(master.site) == before
+
+
+def test_an_edit_during_a_failover_is_undone_without_a_failback(master):
+    site = master.site
+    site.sim.dead = {"private"}
+    assert master.run("failover", "degraded")["retcode"] == 0
+    before = read_configuration(site)
+    del site.pillar["layouts"]["degraded"]["links"][1]
+    assert master.run("apply", "degraded", confirm=120)["confirm"]["layout"] == "degraded"
+    reports = master.let_confirmation_expire()
+    assert [row["retcode"] for row in reports] == [0, 0, 0], reports[0]["findings"]
+    assert read_configuration(site) == before and site.has_quorum()
+
+
+def test_an_edit_that_costs_quorum_is_rolled_back_by_the_master(master):
+    site = master.site
+    site.pillar["layouts"]["nominal"]["links"][0] = {"network": "public"}
+    site.backend.cuts = {len(master.run("plan")["steps"]): "public"}
+    report = master.run("apply")
+    assert (report["result"], report["back"]["result"]) == ("failed", "reached")
+    assert site.links() == ["private"] and site.has_quorum()
+
+
+def test_a_restart_arms_no_rollback(master):
+    assert master.run("restart")["result"] == "reached"
+    staged = [kwarg for function, _nodes, kwarg in master.site.backend.calls if function == "corosync.stage"]
+    assert staged and not any("back" in kwarg for kwarg in staged)
