@@ -56,6 +56,7 @@ class World(master.Master):
         facts = self.sim.observed()["nodes"]
         for name, row in facts.items():
             row |= {} if name in self.older else {"code": {}, "reached": self.nodes.reached.get(name)}
+            row |= {} if name in self.older else {"guards_moves": True}
             row["datacenter"] = datacenter.settings(self.nodes.datacenter_cfg)
         if fun == "corosync.facts":
             return {name: {"return": facts[name]} for name in ids if name in facts}

@@ -6,9 +6,9 @@ import ipaddress
 import shlex
 from unittest import mock
 
+import pytest
 from pve_corosync import pillar_generator
 from pve_corosync.diagnosis import status, verdict
-from pve_corosync.highstate.enforced_layout import select_enforced_layout
 from pve_corosync.masterless import local_step, node_request
 from pve_corosync.masterless.node_run import NameScope
 from pve_corosync.pillar.config import load_config, parse_pillar
@@ -171,18 +171,11 @@ class Site:
         return run(self._backend_for(self._node_request(name, layout, **lists)), **flags)
 
     def highstate(self):
-        """Hold the links on each node, and then names and datacenter.cfg by that node's own note."""
+        """Apply the product's states on each node in turn. It needs Salt."""
+        minions = pytest.importorskip("tests.support.simulated_minion")
         for name in self.nodes:
-            request = self._node_request(name)
-            backend = self._backend_for(request)
-            run(backend, hold=True)
-            layout = select_enforced_layout(request, backend.gather()[0].as_seen_by(name))[0].layout
-            backend.pve_node_names(name, layout.primary_addresses)
-            if self.sim.daemons[name].published != layout.primary_addresses[name]:
-                backend.pve_node_restart_pve_cluster(name, layout.primary_addresses[name])
-            backend.pve_node_data_network(
-                name, layout.name, request.config.default_layout, layout.abandoned_addresses
-            )
+            self.backend.sleep(1)  # a run on a node is named by its second
+            minions.Minion(self.backend, name, self.pillar).highstate()
 
     def reboot(self):
         """Start every daemon anew, from its file."""

@@ -24,11 +24,13 @@ import itertools
 import json
 
 from pve_corosync.api.settings import parse_settings
+from pve_corosync.cluster.node import Node
 from pve_corosync.cluster.step_outcome import make_outcome
 from pve_corosync.commands import Console
 from pve_corosync.highstate.enforced_layout_run import HighstateRun
 from pve_corosync.masterless import node_request, node_run
 from pve_corosync.masterless.apply import apply_on_node
+from pve_corosync.node import data_network, ping, runs
 from pve_corosync.pillar.config import load_config
 from pve_corosync.plan.plan import Step
 from pve_corosync.plan.request import build_request, list_participants
@@ -100,6 +102,8 @@ class SimulatedCluster(FollowupFunctions, MemberFunctions):
     """
 
     jid, settings, boot = "20261123", SETTINGS, "boot of the master"
+    #: functions that return a text without having failed.
+    RETURN_TEXT = ("corosync.node_name", "pve_node.services_due")
 
     def __init__(self, request, sim):
         self.request, self.sim, self.clock = request, sim, 0.0
@@ -135,7 +139,6 @@ class SimulatedCluster(FollowupFunctions, MemberFunctions):
         self.guests = {}  # what pvecm.guests returns
         self.open = set()  # (address, port) where something answers
         self.datacenter = {}  # what pve_node.migration_network returns
-        self.datacenter_cfg, self.replaced = "", {}  # the file, and what is replaced in it
 
         # what earlier runs have left
         self.finished_runs = frozenset()  # names of runs that are known to be dead
@@ -218,11 +221,23 @@ class SimulatedCluster(FollowupFunctions, MemberFunctions):
             nodes = {name: facts for name, facts in nodes.items() if self.answers(name)}
             observed = {"nodes": nodes, "silent": sorted(set(self.request.minions) - set(nodes))}
         for name, facts in observed["nodes"].items():
-            facts |= {"undo": self.undo.get(name), "reached": self.reached.get(name)}
-            facts["datacenter"] = datacenter.settings(self.datacenter_cfg)
-            if name in self.busy:
-                facts["busy"] = {"txn": self.busy[name], "by": "x", "since": 0.0}
+            facts |= self.read_kept_facts(name)
         return as_cluster(observed), []
+
+    def read_kept_facts(self, name):
+        """The facts of a node that are not its daemon's: its own records, and its copy of datacenter.cfg."""
+        facts = {"undo": self.undo.get(name), "reached": self.reached.get(name)}
+        if name in self.sim.daemons and self.sim.daemons[name].mounted:
+            facts["datacenter"] = datacenter.settings(
+                self.sim.read_etc_pve(name).get(data_network.CONFIG) or ""
+            )
+        if name in self.busy:
+            facts["busy"] = {"txn": self.busy[name], "by": "x", "since": 0.0}
+        return facts
+
+    def report_facts(self, name):
+        """What ``corosync.facts`` returns on a node."""
+        return self.sim.facts(name, self.sim.find_partition(name)) | self.read_kept_facts(name)
 
     def call_nodes(self, nodes, function, kwarg, wait, on_response=None, grace=None):
         self.calls.append((function, list(nodes), kwarg))
@@ -248,7 +263,7 @@ class SimulatedCluster(FollowupFunctions, MemberFunctions):
         self.clock = begun + (takes if len(answers) == len(nodes) else patience)
         return answers
 
-    def call(self, name, function, kwarg):
+    def call(self, name, function, kwarg, args=()):
         """What a function returns on a node, ... if its answer does not arrive."""
         if function.startswith("ha_manager.") and not hasattr(self, function.replace(".", "_")):
             self.ha_done.append((function.partition(".")[2], name))
@@ -257,7 +272,7 @@ class SimulatedCluster(FollowupFunctions, MemberFunctions):
             return self.returns[function, name]
         if function in OF_ETC_PVE and not self.sim.daemons[name].mounted:
             return NOT_MOUNTED
-        return getattr(self, function.replace(".", "_"))(name, **kwarg)
+        return getattr(self, function.replace(".", "_"))(name, *args, **kwarg)
 
     # ---- those of a run on the master
 
@@ -293,7 +308,10 @@ class SimulatedCluster(FollowupFunctions, MemberFunctions):
         return self.gather()
 
     def start(self):
-        daemon = self.sim.daemons[self.own]
+        return self.start_corosync(self.own)
+
+    def start_corosync(self, name):
+        daemon = self.sim.daemons[name]
         if daemon.key is None:
             return "Could not open /etc/corosync/authkey"
         try:
@@ -304,11 +322,21 @@ class SimulatedCluster(FollowupFunctions, MemberFunctions):
 
     # ---- functions of nodes: a run to a layout
 
-    def corosync_facts(self, name, timeout):
-        return self.sim.observed()["nodes"][name]
+    def corosync_facts(self, name, timeout=None, **_how):
+        return self.report_facts(name)
+
+    def corosync_node_name(self, name):
+        return name
+
+    def corosync_runtime(self, name):
+        return self.report_facts(name)["runtime"]
+
+    def corosync_quorum(self, name):
+        return self.report_facts(name)["quorum"]
 
     def corosync_ping(self, name, networks):
-        return self.sim.ping(name, networks)
+        node = Node(name, {"addresses": self.sim.addresses(name)})
+        return self.run_on_node(name, ping.ping_all, node, networks)
 
     def corosync_wait(self, name, deadline, version=None, quorate=False, writable=False, connected=None):
         daemon = self.sim.daemons[name]
@@ -328,7 +356,7 @@ class SimulatedCluster(FollowupFunctions, MemberFunctions):
         finally:
             self.own, self.request = asker.node_name, asker
 
-    def corosync_stage(self, name, txn, steps, by, takes_over=(), back=None, look=False, rehearsal=None):
+    def corosync_stage(self, name, txn, steps, by, takes_over=(), back=None, rehearsal=None, **_how):
         if self.busy.get(name) not in (None, txn, *takes_over):
             return f"run {self.busy[name]} is under way"
         if takes_over:
@@ -421,7 +449,7 @@ class SimulatedCluster(FollowupFunctions, MemberFunctions):
             self.rehearsed[name] = rehearsed
         self.locks.discard(name)
         if reached:
-            self.reached[name] = reached | {"since": reached["since"] or self.clock, "time": self.clock}
+            self.run_on_node(name, runs.keep_reached, reached)
         if confirm and self.ready.get(name):
             self.ready[name]["due"] = confirm
         else:
@@ -436,7 +464,10 @@ class SimulatedCluster(FollowupFunctions, MemberFunctions):
     def corosync_drop_undo(self, name):
         return {"dropped": self.undo.pop(name, None) is not None}
 
-    def pve_probe_links(self, name, txn, links):
+    def pve_probe_answer(self, name, call):
+        return self.pve_probe_links(name, **json.loads(bytes.fromhex(call)))
+
+    def pve_probe_links(self, name, txn, links, seconds=None):
         found = {}
         for key, link in links.items():
             network = self.sim.nets[link["addresses"][name]]

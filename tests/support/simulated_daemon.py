@@ -96,6 +96,11 @@ class Daemon:
         self.next_boot = {}  # what is wrong with the files and units of the next one
         self.routes = []  # of packets to the other nodes, where these are told
         self.hosts = self.published = None  # the nodes' names in /etc/hosts, the own one's in .members
+        self.disk = {}  # other files, ``{path: bytes}``; replaced as a whole, since copies share it
+        self.etc_pve, self.etc_pve_version = (
+            {},
+            0,
+        )  # its copy of the other files there
         self.unit = "inactive"  # what systemd says while corosync does not run; "active" of one that hangs
         self.key = "0" * 64  # the digest of the cluster's key on its disk
         self.start(text)

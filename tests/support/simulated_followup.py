@@ -3,10 +3,11 @@
 import json
 
 from pve_corosync.cluster import certificates
-from pve_corosync.tools import datacenter
+from pve_corosync.node import data_network, files, primary_network
 
 from tests.support import simulation
 from tests.support.checklist_facts import exit_facts
+from tests.support.simulated_machine import on_node
 
 NOT_MOUNTED = "/etc/pve is not mounted"
 
@@ -18,22 +19,48 @@ class FollowupFunctions:
         """``{node: address}`` that /etc/pve/.members has."""
         return {name: daemon.published for name, daemon in self.sim.daemons.items()}
 
-    def pve_node_names(self, name, addresses, test=False, force=()):
-        daemon, network = self.sim.daemons[name], self.sim.nets.get(addresses[name])
-        if (network, name) in self.sim.gone or network is None:
-            return f"{addresses[name]} is on no interface of this node"
-        changed = daemon.hosts != addresses
-        daemon.hosts = daemon.hosts if test else dict(addresses)
-        return {"changed": changed, "diff": "-old\n+new" if changed else ""}
+    @property
+    def datacenter_cfg(self):
+        """The newest copy of the file; to set it gives it to all nodes."""
+        return self._read_newest(data_network.CONFIG) or ""
 
-    def pve_node_data_network(
-        self, name, layout, home, left, test=False, networks=(), primary=None, force=()
-    ):
-        old, replaced = self.datacenter_cfg, self.replaced
-        new, still = datacenter.follow(old, replaced, layout, home, left, networks)
-        if not test:
-            self.datacenter_cfg, self.replaced = new, json.loads(json.dumps(still))
-        return datacenter.changed(old, new)
+    @datacenter_cfg.setter
+    def datacenter_cfg(self, text):
+        self._write_everywhere(data_network.CONFIG, text)
+
+    @property
+    def replaced(self):
+        """The record of what a failover has replaced in that file."""
+        return json.loads(self._read_newest(data_network.RECORD) or "{}")
+
+    @replaced.setter
+    def replaced(self, record):
+        self._write_everywhere(data_network.RECORD, json.dumps(record) if record else None)
+
+    def _read_newest(self, file):
+        return max(self.sim.daemons.values(), key=lambda daemon: daemon.etc_pve_version).etc_pve.get(file)
+
+    def _write_everywhere(self, file, text):
+        for daemon in self.sim.daemons.values():
+            daemon.etc_pve = daemon.etc_pve | {file: text}
+
+    def run_on_node(self, name, function, *args, **kwargs):
+        """Return what a function of ``pve_corosync.node`` returns on a node, or the text of its error."""
+        try:
+            with on_node(self, name):
+                return function(*args, **kwargs)
+        except (files.Failed, files.BadArgument) as error:
+            return str(error)
+
+    def pve_node_names(self, name, addresses, test=False, force=()):
+        return self.run_on_node(name, primary_network.update_hosts, addresses, test, force)
+
+    def pve_node_data_network(self, name, layout, home, left, test=False, primary=None, **more):
+        function = data_network.switch_networks
+        return self.run_on_node(name, function, layout, home, left, test, names=primary, **more)
+
+    def pve_node_services_due(self, name):
+        return "pve-cluster was restarted" if name in self.due else ""
 
     def pve_node_migration_network(self, name):
         return self.datacenter.get(name, {"set": {}, "networks": {}, "problems": []})
@@ -56,9 +83,8 @@ class FollowupFunctions:
 
     def pve_certs_update(self, name, force=None):
         address = self.sim.daemons[name].published
-        changed = bool(force) or self.certified.get(name, address) != address
-        self.certified[name] = address
-        return {"changed": changed}
+        before, self.certified[name] = self.certified.get(name, address), address
+        return {"changed": bool(force) or before != address, "before": before, "after": address}
 
     def pve_certs_facts(self, name, address=None):
         keys = {peer: [f"key of {peer}"] for peer in self.sim.daemons}
@@ -72,7 +98,9 @@ class FollowupFunctions:
             "foreign": name in self.foreign,
             "faults": faults,
             "problems": [f"certificate: {text}" for text in faults],
+            "to_update": [f"certificate: {text}" for text in faults],
             "host_key_problems": [],
+            "kept": None,
         }
         found = certificates.accept_kept(found, keep=False)
         return found | {"host_key": {"fingerprint": f"key of {name}"}, "known_hosts": known}

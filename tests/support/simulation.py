@@ -118,6 +118,10 @@ class Sim:
     #: networks on a bridge without a port; ``{network: interface}`` where that is not one of its own.
     portless: frozenset = frozenset()
     interfaces: dict = {}
+    #: networks without Ethernet, as behind a router or in a tunnel: a ping that fails there is "not known".
+    routed: frozenset = frozenset()
+    #: the number of the membership, in the ring id.
+    ring = 0x1E
 
     def __init__(self, links, nodes, dead=(), version=5, options=None, silent=(), votes=None):
         text = conf(links, nodes, version, options, votes)
@@ -169,15 +173,6 @@ class Sim:
                     f"{address(net, self.daemons[name].nodeid)}/24"
                 )
         return found
-
-    def ping(self, name, networks):
-        """What ``corosync.ping`` returns on a node."""
-        return {
-            at: self.alive(self.nets[at], name, peer) and not self.daemons[peer].off
-            for addresses in networks
-            for peer, at in addresses.items()
-            if peer != name and name in addresses
-        }
 
     def up(self, one, two):
         """Numbers of the links that connect two nodes."""
@@ -245,6 +240,38 @@ class Sim:
         daemons = [self.daemons[name] for name in group]
         votes = {name: count for daemon in daemons for name, count in daemon.votes.items()}
         return bool(daemons) and sum(votes.get(name, 0) for name in group) >= max(d.needs for d in daemons)
+
+    def find_partition(self, name):
+        """The nodes that a node sees, itself among them; none if its daemon is stopped."""
+        return next((group for group in self.partitions() if name in group), [])
+
+    def has_quorum(self, name):
+        return self.quorate(self.find_partition(name))
+
+    # -- the other files of /etc/pve
+
+    def read_etc_pve(self, name):
+        """``{file: text}`` of a node's copy; it is old if the node had no quorum since the last write."""
+        self.sync_etc_pve()
+        return self.daemons[name].etc_pve
+
+    def write_etc_pve(self, name, file, text):
+        """Write a file on a node with quorum; None removes it."""
+        texts = self.read_etc_pve(name) | {file: text}
+        daemon = self.daemons[name]
+        daemon.etc_pve = {key: value for key, value in texts.items() if value is not None}
+        daemon.etc_pve_version = 1 + max(row.etc_pve_version for row in self.daemons.values())
+        self.sync_etc_pve()
+
+    def sync_etc_pve(self):
+        """Give the nodes with quorum the newest copy among them."""
+        if len({daemon.etc_pve_version for daemon in self.daemons.values()}) == 1:
+            return
+        for group in filter(self.quorate, self.partitions()):
+            mounted = [self.daemons[name] for name in group if self.daemons[name].mounted]
+            newest = max(mounted, key=lambda daemon: daemon.etc_pve_version, default=None)
+            for daemon in mounted:
+                daemon.etc_pve, daemon.etc_pve_version = newest.etc_pve, newest.etc_pve_version
 
     # -- acts
 
@@ -341,7 +368,7 @@ class Sim:
             "state": "hung" if me.hung else "mounted" if mounted else "not mounted",
             "mounted": mounted,
             "writable": mounted and (me.cluster is None or me.runs and self.quorate(group)),
-            "members": self.members() if mounted and me.cluster else None,
+            "members": self.members(name, group) if mounted and me.cluster else None,
         }
         return found
 
@@ -350,11 +377,17 @@ class Sim:
         first = next((d.links.get(0) for d in self.daemons.values() if d.links.get(0)), {})
         return {n: first.get(n) or address("vrack", d.nodeid) for n, d in self.daemons.items()}
 
-    def members(self):
-        """What ``/etc/pve/.members`` has."""
-        names = self.names()
-        rows = {n: {"id": d.nodeid, "ip": d.published or names[n]} for n, d in self.daemons.items()}
-        return {"nodelist": {n: {"online": True} | row for n, row in rows.items()}}
+    def members(self, name, group=None):
+        """What ``/etc/pve/.members`` has on a node, which is in that group."""
+        group = self.find_partition(name) if group is None else group
+        me, names = self.daemons[name], self.names()
+        cluster = {"name": me.cluster_name, "version": me.version, "nodes": len(me.votes)}
+        rows = {
+            n: {"id": d.nodeid, "online": n in group, "ip": d.published or names[n]}
+            for n, d in self.daemons.items()
+        }
+        cluster["quorate"] = self.quorate(group)
+        return {"nodename": name, "version": 1, "cluster": cluster, "nodelist": rows}
 
     def _facts(self, name, group):
         me, quorate = self.daemons[name], self.quorate(group)
@@ -400,7 +433,7 @@ class Sim:
             },
             "quorum": {
                 "quorate": quorate,
-                "ring_id": f"{min(ids)}.1e",
+                "ring_id": f"{min(ids)}.{self.ring:x}",
                 "expected": total,
                 "highest_expected": total,
                 "total": sum(me.votes.get(n, 0) for n in group),

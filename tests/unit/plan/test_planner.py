@@ -209,6 +209,7 @@ def stopped(observed, *names):
         observed["nodes"][name].update(runtime=None, quorum=None, links={})
         observed["nodes"][name]["corosync"]["state"] = "inactive"
         observed["nodes"][name]["pmxcfs"]["writable"] = False
+        observed["nodes"][name]["pmxcfs"]["members"]["cluster"] = None  # it has not run since the boot
     return observed
 
 

@@ -189,7 +189,7 @@ def test_a_test_run_tells_the_change_and_makes_none():
     report = move(backend, test=True)
     assert (report["result"], report["changes"]["restart"]) == ("test", ["pve1", "pve2"])
     assert backend.published() == VRACK and backend.sim.daemons["pve1"].hosts == VRACK
-    assert "  +new" in render.format_report(report)
+    assert f"  +{PUBLIC['pve1']} pve1" in render.format_report(report)
 
 
 def test_one_node_that_refuses_keeps_all_as_they_are():
