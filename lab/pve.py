@@ -16,6 +16,7 @@ PROGRAMS = {
     "pvesm": "usr/sbin/pvesm",
     "ha-manager": "usr/sbin/ha-manager",
     "qm": "usr/sbin/qm",
+    "pct": "usr/sbin/pct",
     "pvesh": "usr/bin/pvesh",
 }
 UNITS = ("pve-cluster", "pve-firewall", "pvestatd", "pvedaemon", "pveproxy", "pve-ha-lrm", "pve-ha-crm")

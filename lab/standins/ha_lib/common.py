@@ -18,6 +18,8 @@ CALLS = Path("/var/log/ha-manager-calls.log")
 MASTER_LOCK = PVE / "priv/lock/ha_manager_lock"
 FENCE_AFTER = float(os.environ.get("FENCE_AFTER", "60"))
 IDLE_ROUNDS = 60
+#: the state of a service while it moves, by its kind: a container is stopped for that.
+MOVES = {"vm": "migrate", "ct": "relocate"}
 DEAD_AFTER = 30
 #: an idle LRM of the real ones writes every five seconds or so (measured with pmxcfs 8.1.3 and 9.1.6)
 WRITE_EVERY = 5

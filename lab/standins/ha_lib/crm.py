@@ -7,6 +7,7 @@ from contextlib import suppress
 
 from ha_lib.common import (
     MASTER_LOCK,
+    MOVES,
     NODE,
     PVE,
     Status,
@@ -22,6 +23,7 @@ from ha_lib.common import (
     resources,
     waiting_commands,
 )
+from ha_lib.guests import find_lock, read_config
 
 
 def take_mastership():
@@ -65,9 +67,9 @@ def carry_out_commands(status):
         taken.unlink()
 
 
-def ask_for_migration(row, target):
+def ask_for_migration(name, row, target):
     row.pop("running", None)
-    row.update(state="migrate", target=target, uid=uuid.uuid4().hex)
+    row.update(state=MOVES[name.partition(":")[0]], target=target, uid=uuid.uuid4().hex)
 
 
 def take_result(name, row):
@@ -88,9 +90,9 @@ def next_state(name, row, status, modes):
     """Take one service as far as it gets in one round (Manager.pm manage)."""
     states = status["node_status"]
     online = sorted(node for node, state in states.items() if state == "online")
-    if row["state"] == "migrate":
+    if row["state"] in MOVES.values():
         take_result(name, row)
-    if row["state"] == "migrate" or status.get("disarm"):
+    if row["state"] in (*MOVES.values(), "error") or status.get("disarm"):
         return
     mode = modes.get(row["node"], "active")
     if mode == "restart":
@@ -103,11 +105,11 @@ def next_state(name, row, status, modes):
         row["maintenance_node"] = row["node"]
         places = [other.get("target") or other["node"] for other in status["service_status"].values()]
         if online:
-            ask_for_migration(row, min(online, key=places.count))
+            ask_for_migration(name, row, min(online, key=places.count))
     elif row.get("maintenance_node") in online:
         origin = row.pop("maintenance_node")
         if origin != row["node"]:
-            ask_for_migration(row, origin)
+            ask_for_migration(name, row, origin)
 
 
 def manage(status):
@@ -131,13 +133,17 @@ def manage(status):
         for name, state in config.items():
             wanted = "started" if state in ("started", "enabled") else "stopped"
             row = known.setdefault(name, {"state": wanted, "node": home(name)})
-            if row["state"] in ("started", "stopped"):
+            is_stopping = (row["state"], wanted) == ("started", "stopped")
+            if is_stopping and find_lock(read_config(name.partition(":")[2])):
+                row["state"] = "error"  # its stop has failed, and it still runs
+            elif row["state"] in ("started", "stopped") or (row["state"], state) == ("error", "disabled"):
                 row["state"] = wanted
-    moving = [name for name, row in known.items() if row["state"] == "migrate"]
+    moving = [name for name, row in known.items() if row["state"] in MOVES.values()]
     if disarm and not moving:
         if disarm["mode"] == "freeze":
             for row in known.values():
-                row["state"] = "freeze"
+                if row["state"] != "error":
+                    row["state"] = "freeze"
         if all(modes[node] == "disarm" for node, state in states.items() if state == "online"):
             disarm["state"] = "disarmed"
         return

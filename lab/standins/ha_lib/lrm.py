@@ -1,10 +1,10 @@
 """pve-ha-lrm: it holds a watchdog while it has services, and carries out their migrations."""
 
 import time
-from pathlib import Path
 
 from ha_lib.common import (
     IDLE_ROUNDS,
+    MOVES,
     NODE,
     Status,
     Stop,
@@ -17,14 +17,15 @@ from ha_lib.common import (
     record,
     resources,
 )
+from ha_lib.guests import get_pid_file
 from ha_lib.migration import Migration
 
 
 def run_guests(status):
     """Start what is to run here, as an LRM does; a guest that has left does not run here any more."""
     for name, row in status.get("service_status", {}).items():
-        pid = Path("/run/qemu-server", f"{name.partition(':')[2]}.pid")
-        if row["node"] != NODE:
+        pid = get_pid_file(name)
+        if row["node"] != NODE or row["state"] == "stopped":
             pid.unlink(missing_ok=True)
         elif row["state"] == "started":
             pid.parent.mkdir(exist_ok=True)
@@ -43,9 +44,8 @@ class Lrm:
     def migrate(self, status):
         """Start the migrations that the manager asks for, and report those that have ended."""
         rows = status.get("service_status", {}).items()
-        asked = {
-            row["uid"]: (name, row) for name, row in rows if (row["state"], row["node"]) == ("migrate", NODE)
-        }
+        moving = [(name, row) for name, row in rows if row["state"] in MOVES.values()]
+        asked = {row["uid"]: (name, row) for name, row in moving if row["node"] == NODE}
         self.results = {uid: result for uid, result in self.results.items() if uid in asked}
         for uid in asked.keys() - self.results.keys() - self.migrations.keys():
             name, row = asked[uid]

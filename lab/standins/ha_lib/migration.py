@@ -1,4 +1,4 @@
-"""A migration is a task on its source node (PVE/QemuMigrate.pm); it fails for a local ISO or device."""
+"""A migration is a task on its source node (PVE/QemuMigrate.pm); HA stops a container before it begins."""
 
 import json
 import os
@@ -8,6 +8,7 @@ import time
 from pathlib import Path
 
 from ha_lib.common import NODE, PVE, found_in, paced, write
+from ha_lib.guests import get_pid_file, list_errors
 
 #: the tasks that have ended, a line of JSON each.
 TASKS = Path("/var/log/pve/tasks/lab.jsonl")
@@ -15,33 +16,8 @@ TASKS = Path("/var/log/pve/tasks/lab.jsonl")
 SECONDS = 8
 
 
-def read_config(vmid):
-    return "".join(path.read_text() for path in found_in(f"nodes/{NODE}/*/{vmid}.conf"))
-
-
-def list_local_isos(config):
-    return re.findall(r"(?m)^\w+: (local:iso/[^,\n]+)", config)
-
-
-def list_local_devices(config):
-    return re.findall(r"(?m)^((?:hostpci|usb)\d+):", config)
-
-
 def list_tasks():
     return [json.loads(line) for line in TASKS.read_text().splitlines()] if TASKS.exists() else []
-
-
-def list_errors(config):
-    """Return the log lines of a migration that cannot succeed."""
-    if devices := list_local_devices(config):
-        why = f"can't migrate VM which uses local devices: {', '.join(devices)}"
-        return [f"ERROR: migration aborted (duration 00:00:00): {why}"]
-    lines = [f"can't migrate local disk '{iso}': local cdrom image" for iso in list_local_isos(config)]
-    if lines:
-        why = "Problem found while scanning volumes - can't migrate VM - check log"
-        lines += [f"ERROR: {why}", "aborting phase 1 - cleanup resources"]
-        lines.append(f"ERROR: migration aborted (duration 00:00:00): {why}")
-    return lines
 
 
 def turn_replication(vmid, source, target):
@@ -58,13 +34,16 @@ class Migration:
     """One attempt to move a guest off this node."""
 
     def __init__(self, service, target):
-        self.vmid = service.partition(":")[2]
+        kind, _, self.vmid = service.partition(":")
+        self.type = "qmigrate" if kind == "vm" else "vzmigrate"
         self.target = target
         self.started = int(time.time())
         self.upid = (
-            f"UPID:{NODE}:{os.getpid():08X}:00000000:{self.started:08X}:qmigrate:{self.vmid}:root@pam:"
+            f"UPID:{NODE}:{os.getpid():08X}:00000000:{self.started:08X}:{self.type}:{self.vmid}:root@pam:"
         )
-        self.errors = list_errors(read_config(self.vmid))
+        self.errors = list_errors(service, target)
+        if kind == "ct":
+            get_pid_file(service).unlink(missing_ok=True)
         seconds = 0 if self.errors else paced(SECONDS)
         self.worker = subprocess.Popen([f"task {self.upid}", str(seconds)], executable="sleep")
 
@@ -82,7 +61,7 @@ class Migration:
         lines = [f"starting migration of VM {self.vmid} to node '{self.target}'", *self.errors]
         log = [f"{time.strftime('%F %T')} {line}" for line in lines]
         log.append("TASK ERROR: migration aborted" if self.errors else "TASK OK")
-        task = {"upid": self.upid, "type": "qmigrate", "id": self.vmid, "starttime": self.started, "log": log}
+        task = {"upid": self.upid, "type": self.type, "id": self.vmid, "starttime": self.started, "log": log}
         task["status"] = "migration aborted" if self.errors else "OK"
         TASKS.parent.mkdir(parents=True, exist_ok=True)
         with TASKS.open("a") as file:

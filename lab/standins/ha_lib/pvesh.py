@@ -5,28 +5,42 @@ import re
 import sys
 
 from ha_lib.common import NODE, found_in, quorate
-from ha_lib.migration import list_local_devices, list_local_isos, list_tasks, read_config
+from ha_lib.guests import find_lock, get_pid_file, list_local_devices, list_local_disks, read_config
+from ha_lib.migration import list_tasks
+
+#: by the name in the API's paths: the kind of guest, and the folder of its configuration.
+KINDS = {"qemu": ("vm", "qemu-server"), "lxc": ("ct", "lxc")}
 
 
-def get_preconditions(vmid):
+def fail(text, status=255):
+    print(text, file=sys.stderr)
+    sys.exit(status)
+
+
+def get_preconditions(kind, folder, vmid):
     if not quorate():
-        sys.exit("cluster not ready - no quorum?")
-    config = read_config(vmid)
+        fail("cluster not ready - no quorum?")
+    config = read_config(vmid, NODE)
     if not config:
-        sys.exit(f"Configuration file 'nodes/{NODE}/qemu-server/{vmid}.conf' does not exist")
+        fail(f"Configuration file 'nodes/{NODE}/{folder}/{vmid}.conf' does not exist", 2)
+    if lock := find_lock(config):
+        fail(f"{kind.upper()} is locked ({lock})")
     others = [path.name for path in found_in("nodes/*") if path.name != NODE]
+    running = int(get_pid_file(f"{kind}:{vmid}").exists())
+    if kind == "ct":  # nothing about its mounts
+        return {"running": running, "allowed-nodes": others, "not-allowed-nodes": {}}
     return {
-        "running": 1,
+        "running": running,
         "allowed_nodes": others,
         "not_allowed_nodes": {node: {} for node in others},
-        "local_disks": [{"volid": iso, "cdrom": 1, "is_unused": 0} for iso in list_local_isos(config)],
+        "local_disks": list_local_disks(config),
         "local_resources": list_local_devices(config),
     }
 
 
 def get(path, options):
-    if match := re.fullmatch(rf"/nodes/{NODE}/qemu/(\d+)/migrate", path):
-        return get_preconditions(match[1])
+    if match := re.fullmatch(rf"/nodes/{NODE}/(qemu|lxc)/(\d+)/migrate", path):
+        return get_preconditions(*KINDS[match[1]], match[2])
     tasks = {task["upid"]: task for task in reversed(list_tasks())}
     limit = int(options.get("--limit", 50))
     if path == f"/nodes/{NODE}/tasks":

@@ -58,7 +58,7 @@ def test_what_a_folder_of_proxmox_ve_lacks_stands_in(tmp_path):
     (tmp_path / "usr/sbin").mkdir(parents=True)
     (tmp_path / "usr/sbin/ha-manager").touch()
     assert pve.describe(tmp_path) == (
-        "real: ha-manager; stand-ins: pmxcfs, pvecm, pvesr, pvesm, qm, pvesh, pve-cluster.service, "
+        "real: ha-manager; stand-ins: pmxcfs, pvecm, pvesr, pvesm, qm, pct, pvesh, pve-cluster.service, "
         "pve-ha-lrm.service, pve-ha-crm.service"
     )
 
