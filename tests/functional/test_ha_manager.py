@@ -241,7 +241,7 @@ def manager(node, disarm=None, request=(), states=(), **services):
     """Write what HA's manager keeps: its services as ``vm100={"node": …}``."""
     states = {"pve1": "online", "pve2": "online"} | dict(states)
     rows = {
-        name.replace("vm", "vm:"): {"state": "started", "running": 1} | row for name, row in services.items()
+        f"{name[:2]}:{name[2:]}": {"state": "started", "running": 1} | row for name, row in services.items()
     }
     status = {
         "timestamp": int(time.time()),
@@ -270,6 +270,7 @@ def test_what_ha_does_at_a_reboot(node, text, policy):
         "policy": policy,
         "maintenance": False,
         "state": "online",
+        "failed": [],
         "disarmed": "",
         "services": {"vm:100": "started"},
         "stuck": [],
@@ -415,6 +416,7 @@ def bar_pve2(service, cause):
         ({"local_disks": [{"volid": "local:iso/a.iso", "cdrom": 1}]}, ["local:iso/a.iso"], False),
         ({"local_disks": [{"volid": "zfs:vm-100-cloudinit", "cdrom": 1}]}, [], False),
         ({"local_disks": [{"volid": "zfs:vm-100-disk-0", "cdrom": 0}]}, [], False),
+        ({"local_disks": [{"volid": "/dev/disk/by-id/ata-1", "cdrom": 0}]}, ["/dev/disk/by-id/ata-1"], False),
         ({"mapped-resource-info": {"usb0": {}, "hostpci0": {"live-migration": 1}}}, ["usb0"], False),
         ({"not_allowed_nodes": {"pve2": {"unavailable_storages": ["fast"]}}}, ["fast"], False),
         (bar_pve2("vm:101", "resource-affinity"), [], True),
@@ -431,10 +433,88 @@ def test_proxmox_ve_is_asked_whether_a_guest_can_migrate(node, answer, obstacles
     assert node.calls("pvesh") == ["pvesh get /nodes/pve1/qemu/100/migrate --output-format json"]
 
 
-def test_a_guest_of_which_proxmox_ve_says_nothing_is_unchecked(node):
-    manager(node, vm100={"node": "pve1"})
-    node.tool("pvesh", "echo 'VM is locked (backup)' >&2; exit 255")
-    assert node.salt["ha_manager.at_reboot"](preconditions=True)["unchecked"] == ["vm:100"]
+@pytest.mark.parametrize(
+    "service, error, obstacles, unchecked",
+    [
+        ("vm100", "VM is locked (backup)", {"vm:100": ["lock (backup)"]}, []),
+        ("ct100", "CT is locked (snapshot)", {"ct:100": ["lock (snapshot)"]}, []),
+        ("vm100", "cluster not ready - no quorum?", {}, ["vm:100"]),
+        ("ct100", "No 'get' handler defined for '/nodes/pve1/lxc/100/migrate'", {}, []),  # Proxmox VE 8
+    ],
+)
+def test_an_error_of_proxmox_ve_is_an_obstacle_or_no_answer(node, service, error, obstacles, unchecked):
+    manager(node, **{service: {"node": "pve1"}})
+    node.file("etc/pve/nodes/pve1/lxc/100.conf", "rootfs: local:100/disk.raw\n")
+    node.tool("pvesh", f'echo "{error}" >&2; exit 255')
+    report = node.salt["ha_manager.at_reboot"](preconditions=True)
+    assert (report["obstacles"], report["unchecked"]) == (obstacles, unchecked)
+
+
+@pytest.mark.parametrize(
+    "replicas, replicate, is_obstacle, is_barred",
+    [
+        ([], 1, True, False),
+        (["pve2"], 1, False, True),
+        (["pve2", "pve3"], 1, False, False),
+        (["pve2"], 0, True, False),
+    ],
+)
+def test_a_local_disk_with_a_snapshot_migrates_only_to_its_replica(
+    node, replicas, replicate, is_obstacle, is_barred
+):
+    manager(node, states={"pve3": "online"}, vm100={"node": "pve1"})
+    jobs = [f"local: 100-{number}\n\ttarget {name}\n" for number, name in enumerate(replicas)]
+    node.file("etc/pve/replication.cfg", "\n".join([*jobs, "local: 1000-0\n\ttarget pve3\n"]))
+    disk = {"volid": "zfs:vm-100-disk-0", "replicate": replicate, "referenced_in_snapshot": {"before": 1}}
+    node.tool("pvesh", f"echo '{json.dumps({'local_disks': [disk]})}'")
+    report = node.salt["ha_manager.at_reboot"](preconditions=True)
+    assert report["obstacles"] == (
+        {"vm:100": ["snapshot before of zfs:vm-100-disk-0"]} if is_obstacle else {}
+    )
+    assert bool(report["barred"]) == is_barred
+
+
+STORAGES = """\
+zfspool: zfs
+\tpool tank
+
+lvmthin: thin
+\tthinpool data
+
+zfspool: fast
+\tnodes pve1,pve3
+
+rbd: ceph
+\tpool rbd
+"""
+
+
+@pytest.mark.parametrize(
+    "config, obstacles",
+    [
+        ("mp0: /srv/data,mp=/data", ["mp0 (/srv/data)"]),
+        ("mp1: mp=/data,volume=/dev/sdb", ["mp1 (/dev/sdb)"]),
+        ("mp0: /mnt/nas,mp=/data,shared=1", []),
+        ("mp0: thin:vm-100-disk-1,mp=/data", []),
+        ("unused0: fast:subvol-100-disk-1", ["storage fast (not on pve2)"]),
+        ("lock: backup", ["lock (backup)"]),
+        ("[old]\nrootfs: thin:vm-100-disk-0", ["snapshot old of thin:vm-100-disk-0"]),
+        ("[old]\nrootfs: zfs:subvol-100-disk-0\nmp0: /srv,mp=/srv\nmp1: ceph:vm-100-disk-1,mp=/a", []),
+        ("[pve:pending]\nmp0: thin:8,mp=/data", []),
+    ],
+)
+def test_the_mounts_of_a_container_are_read_because_proxmox_ve_does_not_report_them(node, config, obstacles):
+    manager(node, states={"pve3": "online"}, ct100={"node": "pve1"})
+    node.file("etc/pve/storage.cfg", STORAGES)
+    node.file("etc/pve/nodes/pve1/lxc/100.conf", f"rootfs: zfs:subvol-100-disk-0,size=8G\n{config}\n")
+    node.tool("pvesh", """echo '{"allowed-nodes":["pve2","pve3"],"not-allowed-nodes":{},"running":1}'""")
+    report = node.salt["ha_manager.at_reboot"](preconditions=True)
+    assert (report["obstacles"].get("ct:100", []), report["unchecked"]) == (obstacles, [])
+
+
+def test_a_service_in_the_state_error_is_reported(node):
+    manager(node, vm100={"node": "pve1", "state": "error"}, vm101={"node": "pve2", "state": "error"})
+    assert node.salt["ha_manager.at_reboot"]()["failed"] == ["vm:100"]
 
 
 def test_the_cause_of_a_failed_migration_comes_from_the_log_of_its_task(node):

@@ -12,8 +12,8 @@ from typing import Any
 
 from pve_corosync.cluster.ha_services import MOVING
 
-#: failed migrations of one guest after which waiting is useless.
-MAX_FAILURES = 3
+#: failed migrations of one guest after which waiting is useless. A container is down meanwhile.
+MAX_FAILURES = {"vm": 3, "ct": 1}
 #: seconds in maintenance mode without any move. HA decides in the first of these six rounds.
 STALL_S = 60
 
@@ -38,8 +38,11 @@ class Evacuation:
         attempts = report.get("attempts") or {}
         for service, uid in attempts.items():
             self._attempts[service].add(uid)
-        self.failing = [service for service in attempts if len(self._attempts[service]) > MAX_FAILURES]
+        self.failing = list(filter(self._has_failed_too_often, attempts))
         states = report["services"].values()
         if not is_in_maintenance(report) or not states or any(state in MOVING for state in states):
             self._last_move = now
         self.is_stalled = now - self._last_move > STALL_S
+
+    def _has_failed_too_often(self, service: str) -> bool:
+        return len(self._attempts[service]) > MAX_FAILURES[service.partition(":")[0]]

@@ -106,6 +106,10 @@ class Services:
         rows = [service for service in self.rows if node in (service.node, service.target)]
         return {service.name: service.state for service in rows if service.state not in AT_REST}
 
+    def list_failed(self, node: str) -> list[str]:
+        """Return the services on a node that are in the state ``error``; their guests may still run."""
+        return [row.name for row in self.rows if row.node == node and row.state == "error"]
+
     def list_targets(self, node: str) -> list[str]:
         """Return the other nodes that are online for HA."""
         return sorted(name for name, state in self.nodes.items() if state == "online" and name != node)

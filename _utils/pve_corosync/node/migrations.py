@@ -7,9 +7,11 @@ import json
 import logging
 import os
 import time
+from collections.abc import Callable, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
+from pve_corosync.cluster import ha
 from pve_corosync.cluster.ha_services import AT_REST, Services
 from pve_corosync.node import files, subprocesses
 from pve_corosync.tools import migration
@@ -21,38 +23,63 @@ BUDGET_S = 25.0
 WORKERS = 4
 TASK_TIMEOUT = 10.0
 LOG_LINES = 5000
+STORAGE_CFG = "storage.cfg"
+REPLICATION_CFG = "replication.cfg"
 
 
-def query_preconditions(services: Services, node: str) -> dict[str, Any]:
+def query_preconditions(
+    services: Services, node: str, read_files: Callable[..., Mapping[str, str | None]]
+) -> dict[str, Any]:
     """Return what may keep HA's guests on this node: ``{"obstacles", "barred", "unchecked"}``.
 
-    ``obstacles`` has ``{"vm:100": ["hostpci0"]}``. HA's rules may leave the ``barred`` ones no other node.
-    Proxmox VE gave no answer for the ``unchecked`` ones.
+    ``obstacles`` has ``{"vm:100": ["hostpci0"]}``. For the ``barred`` ones, HA may find no node that can take
+    them. Proxmox VE gave no answer for the ``unchecked`` ones.
+
+    :param read_files: ``pmxcfs.files``.
     """
     names = [row.name for row in services.rows if row.node == node and row.state in ("started", "starting")]
     targets = services.list_targets(node)
     idle = [row.name for row in services.rows if row.state in AT_REST]
-    deadline = time.monotonic() + BUDGET_S
-
-    def query(service: str) -> Any:
-        kind, _, vmid = service.partition(":")
-        return _query_api(
-            f"/nodes/{node}/{migration.PATHS[kind]}/{vmid}/migrate", deadline - time.monotonic()
-        )
-
-    with ThreadPoolExecutor(WORKERS) as pool:
-        answers = dict(zip(names, pool.map(query, names)))
+    configs = {name: f"nodes/{node}/lxc/{name[3:]}.conf" for name in names if name.startswith("ct:")}
+    texts = read_files(STORAGE_CFG, REPLICATION_CFG, *configs.values()) if names else {}
+    storages = ha.sections(texts.get(STORAGE_CFG) or "")
+    jobs = ha.sections(texts.get(REPLICATION_CFG) or "")
     obstacles = {}
     barred = []
-    for name, answer in answers.items():
+    unchecked = []
+    for name, answer in _query_guests(node, names).items():
+        config = texts[configs[name]] if name in configs else ""
+        if answer is None or config is None:
+            unchecked.append(name)
         answer = answer or {}
-        if guest_obstacles := migration.list_obstacles(answer, targets):
-            obstacles[name] = guest_obstacles
+        replicas = [
+            job.get("target", "") for key, job in jobs.items() if key.startswith(f"local:{name[3:]}-")
+        ]
+        allowed = migration.list_allowed_nodes(answer, name, targets, idle)
+        found = migration.list_obstacles(answer, targets, replicas)
+        found += migration.list_container_obstacles(config or "", storages, allowed)
         group = {name, *answer.get("dependent-ha-resources", ())}
-        if group & services.bound or migration.is_barred(answer, name, targets, idle):
+        if found:
+            obstacles[name] = sorted(set(found))
+        elif group & services.bound or migration.may_stay(answer, allowed, replicas):
             barred.append(name)
-    unchecked = [name for name, answer in answers.items() if answer is None]
     return {"obstacles": obstacles, "barred": barred, "unchecked": unchecked}
+
+
+def _query_guests(node: str, services: list[str]) -> dict[str, dict[str, Any] | None]:
+    """Return the preconditions of each guest's migration, None where Proxmox VE gives no answer in time."""
+    deadline = time.monotonic() + BUDGET_S
+
+    def query(service: str) -> dict[str, Any] | None:
+        kind, _, vmid = service.partition(":")
+        path = f"/nodes/{node}/{migration.PATHS[kind]}/{vmid}/migrate"
+        answer, error = _query_api(path, deadline - time.monotonic())
+        if kind == "ct" and migration.is_unknown_call(error):
+            return {}
+        return migration.parse_refusal(error) if error else answer
+
+    with ThreadPoolExecutor(WORKERS) as pool:
+        return dict(zip(services, pool.map(query, services)))
 
 
 def read_last_error(service: str, seconds: float) -> str:
@@ -61,10 +88,10 @@ def read_last_error(service: str, seconds: float) -> str:
     tasks = f"/nodes/{files.host()}/tasks"
     since = str(int(time.time() - seconds))
     filters = ["--vmid", vmid, "--typefilter", migration.TASKS[kind], "--since", since, "--limit", "1"]
-    last = _query_api(tasks, TASK_TIMEOUT, *filters)
+    last = _query_api(tasks, TASK_TIMEOUT, *filters)[0]
     if not last or last[0].get("status") == "OK":
         return ""
-    lines = _query_api(f"{tasks}/{last[0]['upid']}/log", TASK_TIMEOUT, "--limit", str(LOG_LINES))
+    lines = _query_api(f"{tasks}/{last[0]['upid']}/log", TASK_TIMEOUT, "--limit", str(LOG_LINES))[0]
     return migration.find_cause(lines or ()) or last[0].get("status", "")
 
 
@@ -78,14 +105,13 @@ def has_incoming() -> bool:
     return False
 
 
-def _query_api(path: str, timeout: float, *options: str) -> Any:
-    """Return the API's answer, None if it gives none in time."""
+def _query_api(path: str, timeout: float, *options: str) -> tuple[Any, str]:
+    """Return the API's answer and "", or None and the error."""
     if timeout <= 0:
-        return None
+        return None, "no time left"
+    command = ["pvesh", "get", path, *options, "--output-format", "json"]
     try:
-        return json.loads(
-            subprocesses.output(["pvesh", "get", path, *options, "--output-format", "json"], timeout)
-        )
+        return json.loads(subprocesses.output(command, timeout)), ""
     except (files.Failed, ValueError) as exc:
         log.info("pvesh get %s: %s", path, exc)
-        return None
+        return None, str(exc)

@@ -1,43 +1,100 @@
 """Parsers for a guest's migration in Proxmox VE: its preconditions, and the log of a failed task.
 
 Sources: qemu-server ``PVE/API2/Qemu.pm`` (migrate_vm_precondition) and ``PVE/QemuMigrate.pm``; pve-container
-``PVE/API2/LXC.pm``, which answers from Proxmox VE 9 on; pve-manager ``PVE/API2/Tasks.pm``.
+``PVE/LXC/Migrate.pm`` and ``PVE/API2/LXC.pm``, which answers from Proxmox VE 9 on, and only about locks and
+HA's rules; pve-manager ``PVE/API2/Tasks.pm``.
 """
 
 from __future__ import annotations
 
 import re
-from collections.abc import Collection, Iterable
+from collections.abc import Collection, Iterable, Mapping
 from typing import Any
 
 #: by the kind of guest: its name in the API's paths, and the type of its migration task.
 PATHS = {"vm": "qemu", "ct": "lxc"}
 TASKS = {"vm": "qmigrate", "ct": "vzmigrate"}
 
+#: the types of local storage from which a container migrates with its snapshots.
+SNAPSHOT_TYPES = ("zfspool", "btrfs")
+#: the types of storage that are shared without ``shared 1`` (pve-storage, ``@SHARED_STORAGE``).
+SHARED_TYPES = ("iscsi", "nfs", "cifs", "rbd", "cephfs", "iscsidirect", "zfs", "drbd", "glusterfs")
+
 _CLOUD_INIT = re.compile(r"vm-\d+-cloudinit")
 _ERROR = re.compile(r"(?:ERROR: |(?=can't ))(.+)")
+_LOCKED = re.compile(r"\b(?:VM|CT) is locked \((\S+)\)")
+_MOUNT = re.compile(r"^(rootfs|mp\d+|unused\d+):\s*(\S.*)", re.MULTILINE)
 
 
-def list_obstacles(answer: dict[str, Any], targets: Collection[str]) -> list[str]:
-    """Return the devices, images and storages that keep a running guest from all of the target nodes.
+def parse_refusal(error: str) -> dict[str, Any] | None:
+    """Return the answer that an error of the call for preconditions amounts to; None if it is no answer."""
+    match = _LOCKED.search(error)
+    return {"lock": match[1]} if match else None
 
-    :param answer: of ``GET /nodes/NODE/qemu/VMID/migrate``.
+
+def is_unknown_call(error: str) -> bool:
+    """Return whether an error of ``pvesh`` says that this Proxmox VE does not have the call."""
+    return "handler defined for" in error
+
+
+def list_obstacles(answer: dict[str, Any], targets: Collection[str], replicas: Collection[str]) -> list[str]:
+    """Return the locks, devices, disks and storages that keep a running guest from all of the target nodes.
+
+    :param answer: of ``GET /nodes/NODE/qemu/VMID/migrate``, or of :func:`parse_refusal`.
+    :param replicas: the nodes to which the guest is replicated.
     """
     obstacles = list(answer.get("local_resources") or ())
+    if lock := answer.get("lock"):
+        obstacles.append(_format_lock(lock))
     for name, device in (answer.get("mapped-resource-info") or {}).items():
         if not device.get("live-migration"):
             obstacles.append(name)
     for disk in answer.get("local_disks") or ():
-        if disk.get("cdrom") and not _CLOUD_INIT.search(disk["volid"]):
+        is_image = disk.get("cdrom") and not _CLOUD_INIT.search(disk["volid"])
+        if is_image or disk["volid"].startswith("/"):
             obstacles.append(disk["volid"])
-    missing = [_list_missing(answer, node) for node in targets]
+    missing = [_list_missing(answer, node, replicas) for node in targets]
     if all(missing):
         obstacles += [name for names in missing for name in names]
     return sorted(set(obstacles))
 
 
-def is_barred(answer: dict[str, Any], service: str, targets: Collection[str], idle: Collection[str]) -> bool:
-    """Return whether HA's rules leave a guest none of the target nodes that could take it.
+def list_container_obstacles(
+    config: str, storages: Mapping[str, Mapping[str, str]], targets: Collection[str]
+) -> list[str]:
+    """Return the locks, mount points and storages that keep a container from any one of the target nodes.
+
+    HA stops a container before it tries, and may choose the same node again and again.
+
+    :param config: its file. :param storages: the sections of storage.cfg, ``{"zfspool:tank": options}``.
+    """
+    current, *rest = re.split(r"^\[(.+)\]\s*$", config, flags=re.MULTILINE)
+    by_name = {}
+    for section, options in storages.items():
+        kind, _, name = section.partition(":")
+        by_name[name] = {**options, "type": kind}
+    obstacles = [_format_lock(lock) for lock in re.findall(r"^lock:\s*(\S+)", current, re.MULTILINE)]
+    for key, volume, is_shared in _list_mounts(current):
+        name = volume.partition(":")[0]
+        nodes = re.findall(r"[^\s,;]+", by_name.get(name, {}).get("nodes", ""))
+        if volume.startswith("/") and not is_shared:
+            obstacles.append(f"{key} ({volume})")
+        elif nodes and (lacking := [node for node in targets if node not in nodes]):
+            obstacles.append(f"storage {name} (not on {', '.join(lacking)})")
+    for section, text in zip(rest[::2], rest[1::2]):
+        if ":" in section:  # as pve:pending, which is no snapshot
+            continue
+        for _key, volume, _is_shared in _list_mounts(text):
+            storage = by_name.get(volume.partition(":")[0])
+            if storage and not _can_keep_snapshots(storage):
+                obstacles.append(_format_snapshot(section, volume))
+    return sorted(set(obstacles))
+
+
+def list_allowed_nodes(
+    answer: dict[str, Any], service: str, targets: Collection[str], idle: Collection[str]
+) -> list[str]:
+    """Return the target nodes that HA's rules allow a guest.
 
     :param idle: services that do not run. The answer names them too, but they bar no node (Usage.pm).
     """
@@ -46,8 +103,15 @@ def is_barred(answer: dict[str, Any], service: str, targets: Collection[str], id
         blockers = _get_objections(answer, node).get("blocking-ha-resources") or ()
         return any(row["sid"] == service or row["sid"] not in idle for row in blockers)
 
-    usable = [node for node in targets if not _list_missing(answer, node)]
-    return bool(usable) and all(map(is_blocked, usable))
+    return [node for node in targets if not is_blocked(node)]
+
+
+def may_stay(answer: dict[str, Any], allowed: Collection[str], replicas: Collection[str]) -> bool:
+    """Return whether HA has no node for a guest, or may choose one that cannot take it.
+
+    :param allowed: from :func:`list_allowed_nodes`. HA chooses among them by their load alone.
+    """
+    return not allowed or any(_list_missing(answer, node, replicas) for node in allowed)
 
 
 def find_cause(log: Iterable[dict[str, Any]]) -> str:
@@ -61,6 +125,44 @@ def _get_objections(answer: dict[str, Any], node: str) -> dict[str, Any]:
     return by_node.get(node) or {}
 
 
-def _list_missing(answer: dict[str, Any], node: str) -> list[str]:
+def _list_missing(answer: dict[str, Any], node: str, replicas: Collection[str]) -> list[str]:
+    """Return the storages, devices and snapshots that a guest needs on a node, and does not find there."""
     objections = _get_objections(answer, node)
-    return [*objections.get("unavailable_storages", ()), *objections.get("unavailable-resources", ())]
+    missing = [*objections.get("unavailable_storages", ()), *objections.get("unavailable-resources", ())]
+    return missing + _list_snapshots(answer, node in replicas)
+
+
+def _list_snapshots(answer: dict[str, Any], has_replica: bool) -> list[str]:
+    """Return the snapshots that prevent a live migration: those of disks without a replica on its target."""
+    snapshots = []
+    for disk in answer.get("local_disks") or ():
+        is_replicated = has_replica and disk.get("replicate", 1)
+        is_exempt = disk.get("cdrom") or disk.get("is_vmstate") or disk["volid"].startswith("/")
+        if not (is_replicated or is_exempt):
+            names = disk.get("referenced_in_snapshot") or ()
+            snapshots += [_format_snapshot(name, disk["volid"]) for name in names]
+    return snapshots
+
+
+def _list_mounts(config: str) -> list[tuple[str, str, bool]]:
+    """Return the key, the volume or path, and the flag ``shared`` of each mount point of a container."""
+    mounts = []
+    for key, value in _MOUNT.findall(config):
+        options = {}
+        for entry in value.strip().split(","):
+            name, equals, setting = entry.partition("=")
+            options[name if equals else "volume"] = setting if equals else name
+        mounts.append((key, options.get("volume", ""), options.get("shared") in ("1", "on", "yes", "true")))
+    return mounts
+
+
+def _can_keep_snapshots(storage: Mapping[str, str]) -> bool:
+    return storage["type"] in (*SNAPSHOT_TYPES, *SHARED_TYPES) or storage.get("shared", "0") != "0"
+
+
+def _format_lock(name: str) -> str:
+    return f"lock ({name})"
+
+
+def _format_snapshot(name: str, volume: str) -> str:
+    return f"snapshot {name} of {volume}"
