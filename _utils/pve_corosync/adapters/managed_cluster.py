@@ -124,7 +124,8 @@ class ManagedCluster(MasterRunBackend):
 
         def report_silence(minions: list[str], slow: bool) -> None:
             nodes = [node_of[minion] for minion in minions]
-            self.warn("  " + format_message("no-answer-yet/slow" if slow else "no-answer-yet", nodes=nodes))
+            key = "no-answer-yet/slow" if slow else "no-answer-yet"
+            self.warn("  " + format_message(key, nodes=nodes, function=function))
 
         answers: dict[str, dict] = {}
         for group, arguments in compat.split_call(function, kwarg, names, self.reported):

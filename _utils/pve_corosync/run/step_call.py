@@ -82,7 +82,7 @@ class StepCall:
 
     def _report_once(self, key: str, names: set[str]) -> None:
         """Write a progress message about nodes, only once."""
-        line = "  " + format_message(key, nodes=sorted(names))
+        line = "  " + format_message(key, nodes=sorted(names), function="corosync.step")
         if names and line not in self.reported:
             self.reported.add(line)
             self.backend.report_progress(line)
