@@ -189,7 +189,7 @@ def device(
 
 @public
 def ready(
-    node: Name | None = None,
+    node: Names | None = None,
     skip: SomeNames | None = None,
     force: SomeNames | None = None,
     cluster: Name | None = None,
@@ -199,12 +199,12 @@ def ready(
     Check whether a node can be rebooted now. Nothing is changed.
 
     The checks cover the quorum of the other nodes, HA, the node's guests and their replication, whether
-    the node will rejoin after the reboot, and running tasks. If Ceph is configured, it is asked whether
-    the node's OSDs and monitor can be stopped.
+    the node will rejoin after the reboot, storage that it serves to other nodes, and running tasks. If Ceph
+    is configured, it is asked whether the node's OSDs, monitor and metadata servers can be stopped.
 
     node
-        The name of the node. By default, all nodes are checked, and the report names the one to reboot
-        first.
+        Node names, separated by commas; by default, all nodes. Each is checked as if it were the only one
+        to be rebooted, and the report names the one to reboot first.
 
     skip
         Nodes to skip, such as ``pve3`` or ``pve3,pve4``, in addition to those that the pillar skips.
@@ -218,8 +218,7 @@ def ready(
     brief
         Return the text and the main keys instead of the full report. Orchestrations use this.
 
-    Exit code: 0 if the node is ready (without ``node``: if all nodes are), 1 if not, 2 for a wrong
-    argument.
+    Exit code: 0 if each node is ready, 1 if not, 2 for a wrong argument.
 
     To check and then reboot, use ``corosync.reboot``. A script that reboots by itself must test the
     report's ``result``, as below: salt-run also exits with 0 if this function is not loaded.
@@ -234,9 +233,7 @@ def ready(
     managed, request = managed_cluster.load_with_request(
         salt_master.of(globals()), None, skip, force, cluster
     )
-    return reboot_run.report_readiness(
-        request, managed, managed.gather_unlocked()[0], [node] if node else None
-    )
+    return reboot_run.report_readiness(request, managed, managed.gather_unlocked()[0], node)
 
 
 @public
@@ -259,8 +256,9 @@ def reboot(
     node's OSDs, removes it when they are up again, and waits until Ceph allows the next reboot.
 
     The run stops at the first node that is not ready or does not come back. It also stops if another
-    command, such as a failover, needs the cluster. Run it again to resume. It installs no packages, and
-    refuses to reboot the machine that runs this master.
+    command, such as a failover, needs the cluster. Run it again to resume. If it stops before a node goes
+    down, it undoes its changes to HA and Ceph. It installs no packages, and refuses to reboot the machine
+    that runs this master.
 
     nodes
         Node names, separated by commas, in the order of their reboots.
@@ -274,14 +272,16 @@ def reboot(
 
     maintenance
         Let HA move its guests off each node first, and back afterwards. If the other nodes lose quorum
-        during the reboot, HA is disarmed for that time. A fourth positional argument other than True or
-        False is read as ``cluster``, followed by ``timeout``, ``progress`` and ``brief``.
+        during the reboot, HA is disarmed for that time. With ``shutdown_policy=migrate`` the guests are
+        always moved first. A fourth positional argument other than True or False is read as ``cluster``,
+        followed by ``timeout``, ``progress`` and ``brief``.
 
     cluster
         The name of the cluster. Required only if the master manages several.
 
     timeout
-        Seconds to wait for one node to come back, at most 3600. Each wait for Ceph has the same limit.
+        Seconds to wait for one node to come back, at most 3600. Each wait for Ceph or storage has the same
+        limit.
 
     progress
         Print each step to standard error while it runs.

@@ -11,7 +11,22 @@ from lab.patience import patient
 pytestmark = pytest.mark.nightly
 
 GUEST = "/etc/pve/nodes/pve1/qemu-server/100.conf"
-ISO = "local:iso/setup.iso"
+CONTAINER = "/etc/pve/nodes/pve1/lxc/101.conf"
+ROOT = "hostname: mail\nrootfs: local-zfs:subvol-101-disk-0,size=1M\n"
+SECOND_DISK = "scsi1: local-zfs:vm-100-disk-1,size=1M,replicate=0\n"
+#: the file of a guest, the lines that keep it on its node, and how the check and the failed task name that.
+OBSTACLES = {
+    "path": (GUEST, "scsi1: /dev/disk/by-id/ata-1,size=4T\n", "/dev/disk/by-id/ata-1", "local file/device"),
+    "snapshot": (GUEST, f"{SECOND_DISK}\n[old]\n{SECOND_DISK}", "snapshot old", "non-replicated snapshot"),
+    "lock": (GUEST, "lock: backup\n", "lock (backup)", "VM is locked"),
+    "bind mount": (CONTAINER, "mp0: /srv/data,mp=/data\n", "mp0 (/srv/data)", "bind mount point"),
+}
+
+
+@pytest.fixture
+def three(booted_three):
+    booted_three.reset()
+    return booted_three
 
 
 def arm_at_real_pace(lab):
@@ -40,29 +55,54 @@ def check_rolling_reboot(lab, *options):
     assert "service vm:100 (pve1, started)" in status and "fencing armed" in status and " mode" not in status
 
 
-def test_a_guest_that_cannot_migrate_is_named_before_and_ends_a_forced_run(lab):
-    arm_at_real_pace(lab)
-    config = lab.read("pve1", GUEST)
-    lab.write("pve1", GUEST, f"{config}ide2: {ISO},media=cdrom\n")
-    boots = read_boots(lab)
-    command = ["corosync.reboot", "pve1", "maintenance=True"]
-    code, report = run(lab, *command, "force=reboot-quorum")
-    assert (code, codes(report)) == (1, ["reboot-unmovable"]) and ISO in report["findings"][0]["text"], report
+def is_running(lab, program):
+    return " running " in lab.exec("pve1", [program, "list"], check=True).stdout
 
-    begun = time.monotonic()
-    code, report = run(lab, *command, "force=reboot-quorum,reboot-unmovable")
-    assert time.monotonic() - begun < patient(120)
-    failure = report["findings"][0]
-    assert code == 1 and f"can't migrate local disk '{ISO}'" in failure["text"], report
-    assert failure["command"] == lab.retarget("salt pve1 ha_manager.maintenance pve1 enable=False")
-    assert "pve1 is in HA's maintenance mode" in lab.salt_run("corosync.status").stdout
-    assert read_boots(lab) == boots
-    lab.write("pve1", GUEST, config)
+
+@pytest.mark.timeout(1800)
+def test_a_guest_that_cannot_leave_is_refused_and_runs_again_after_a_forced_run(three):
+    """With ``shutdown_policy=migrate``, under which the shutdown would hang."""
+    lab = three
+    lab.exec("pve1", ["mkdir", "-p", "/etc/pve/nodes/pve1/lxc"], check=True)
+    lab.write("pve1", CONTAINER, ROOT)
+    lab.write("pve1", "/etc/pve/datacenter.cfg", "ha: shutdown_policy=migrate\n")
+    lab.exec("pve1", ["ha-manager", "add", "ct:101", "--state", "started"], check=True)
+    arm_at_real_pace(lab)
+    wait_for(lambda: is_running(lab, "qm") and is_running(lab, "pct"), 60, what="both guests to run")
+    boots = read_boots(lab)
+
+    def check_refusal(code, named, *options):
+        for function in ("corosync.ready", "corosync.reboot"):
+            status, report = run(lab, function, "pve1", *options)
+            assert (status, codes(report)) == (1, [code]) and named in report["findings"][0]["text"], report
+
+    for case, (path, lines, named, cause) in OBSTACLES.items():
+        config = lab.read("pve1", path)
+        lab.write("pve1", path, config + lines)
+        check_refusal("reboot-unmovable", named)
+        begun = time.monotonic()
+        status, report = run(lab, "corosync.reboot", "pve1", "force=reboot-unmovable")
+        assert (status, codes(report)) == (1, ["reboot-failed"]), report
+        assert cause in report["findings"][0]["text"], report
+        wait_for(lambda: is_running(lab, "qm") and is_running(lab, "pct"), 15, what="both guests to run")
+        seconds = time.monotonic() - begun
+        print(f"{case}: both guests run on pve1 {seconds:.0f} s after the command")
+        assert seconds < 120 + patient(5)  # HA's rounds do not depend on the machine
+        assert " mode" not in lab.exec("pve1", ["ha-manager", "status"], check=True).stdout
+        lab.write("pve1", path, config)
+
+    lab.write("pve1", GUEST, lab.read("pve1", GUEST) + "lock: backup\n")
+    lab.exec("pve1", ["ha-manager", "set", "vm:100", "--state", "stopped"], check=True)  # its stop fails
+    wait_for(
+        lambda: "(pve1, error)" in lab.exec("pve1", ["ha-manager", "status"]).stdout, 30, what="the error"
+    )
+    check_refusal("reboot-ha", "vm:100", "force=reboot-unmovable,reboot-guests,reboot-replication")
+    assert is_running(lab, "qm") and is_running(lab, "pct") and read_boots(lab) == boots
 
 
 def test_two_nodes_are_rebooted_in_one_run(lab):
     check_rolling_reboot(lab, "force=reboot-quorum")
 
 
-def test_three_nodes_are_rebooted_in_one_run(booted_three):
-    check_rolling_reboot(booted_three)
+def test_three_nodes_are_rebooted_in_one_run(three):
+    check_rolling_reboot(three)

@@ -255,7 +255,7 @@ def test_a_node_may_be_rebooted_if_ha_allows_it_and_its_corosync_starts_again(th
         "pve1", ["sh", "-c", "mkdir -p /run/qemu-server && touch /run/qemu-server/100.pid"], check=True
     )
     code, said = ready(three, "pve1")
-    assert "HA stops" in said and ready(three, "pve2")[0] == 0
+    assert "VM 100 (shop) would be down" in said and ready(three, "pve2")[0] == 0
     good = three.read("pve2", "/etc/corosync/corosync.conf")
     three.write("pve2", "/etc/corosync/corosync.conf", good.replace("linknumber: 0", "linknumber: 0  # VLAN"))
     code, said = ready(three, "pve2")

@@ -1,14 +1,18 @@
 """A stand-in for the command ``ceph`` that lags and hangs, and the contract that holds it to the real one.
 
 Each node has a monitor, a manager and an OSD; the pool has a copy on each and needs two. ``check_contract``
-runs on the stand-in in CI, and on real Ceph at night (tests/lab/test_ceph.py).
+runs on the stand-in in CI, and on real Ceph at night (tests/lab/test_ceph.py). A test may start metadata
+servers, which the contract does not cover: their answers follow Ceph's MDSMonitor.cc.
 """
 
 import json
 from datetime import datetime, timezone
 
+from pve_corosync.node import ceph as node_ceph
+from pve_corosync.node import files, subprocesses
 from pve_corosync.node.subprocesses import Result
 from pve_corosync.tools import ceph
+from pve_corosync.tools.corosync import OutputError
 
 #: seconds until the answers follow a daemon that stopped or started: the slowest that were measured.
 LAG_S = {("osd", False): 20, ("osd", True): 10, ("mon", False): 15, ("mon", True): 5}
@@ -23,6 +27,7 @@ class CephStandIn:
     def __init__(self, nodes, now, sleep):
         self.nodes, self.now, self.sleep = list(nodes), now, sleep
         self.changes = {(kind, node): [(-1000.0, True)] for kind in ("osd", "mon", "mgr") for node in nodes}
+        self.changes |= {("mds", node): [(-1000.0, False)] for node in nodes}
         self.noout = set()
 
     def switch(self, kind, node, on, at=None):
@@ -47,7 +52,8 @@ class CephStandIn:
         match words:
             case ["node", "ls"]:
                 ids = {node: [number] for number, node in enumerate(self.nodes)}
-                return answer({"mon": {node: [node] for node in self.nodes}, "osd": ids})
+                servers = {node: [node] for node in self.running("mds")}
+                return answer({"mon": {node: [node] for node in self.nodes}, "osd": ids, "mds": servers})
             case ["osd", "dump"]:
                 return answer(self.dump())
             case ["mon", "stat"]:
@@ -58,6 +64,12 @@ class CephStandIn:
                 return self.ok_to_stop("osd", osds[name]) if self.running("mgr") else HANGS
             case ["mon", "ok-to-stop", name]:
                 return self.ok_to_stop("mon", name)
+            case ["mds", "ok-to-stop", name] if self.running("mds") == [name]:
+                return Result(
+                    16, "", "Error EBUSY: insufficent standby MDS daemons to stop active gids 4", 0.2
+                )
+            case ["mds", "ok-to-stop", _]:
+                pass
             case ["osd", "set-group", "noout", *names]:
                 self.noout |= set(names)
             case ["osd", "unset-group", "noout", *names]:
@@ -83,6 +95,52 @@ class CephStandIn:
             for n, node in enumerate(self.nodes)
         ]
         return {"last_up_change": changed, "osds": rows}
+
+
+def add_ceph(backend, nodes, folder, monkeypatch):
+    """Give a simulated cluster ``ceph``, which the node's own code asks.
+
+    ``backend.stops`` has (node, OSDs that served, flags) for each reboot.
+    """
+    backend.ceph = site = CephStandIn(nodes, backend.elapsed, backend.sleep)
+    backend.stops = []
+    ready_facts, reboot_node = backend.corosync_ready_facts, backend.corosync_reboot_node
+    monkeypatch.setattr(subprocesses, "run", lambda argv, *_: site.run(argv[3:-2]))
+
+    def enter(name):
+        monkeypatch.setattr(files, "root", lambda: str(folder / name))
+
+    def with_ceph(name, brief=False):
+        enter(name)
+        facts = ready_facts(name, brief)
+        if brief:
+            return facts | {"noout": node_ceph.read_undo_record()}
+        try:
+            return facts | {
+                "ceph": {"configured": True} | ceph.survey_daemons(name, site.run_all, site.now())
+            }
+        except OutputError as error:
+            return facts | {"ceph": None, "problems": {"ceph": str(error)}}
+
+    def noout(name, osds=None):
+        enter(name)
+        try:
+            node_ceph.set_noout(osds) if osds else node_ceph.unset_noout()
+        except files.Failed as error:
+            return str(error)
+        return {}
+
+    def reboot_with_ceph(name, boot):
+        if ("systemctl reboot", name) in backend.returns:
+            return reboot_node(name, boot)
+        backend.stops.append((name, len(site.running("osd", lagging=True)), sorted(site.noout)))
+        for kind in ("osd", "mon", "mgr", *["mds"] * (name in site.running("mds"))):
+            site.switch(kind, name, False)
+            site.switch(kind, name, True, at=backend.clock + backend.boots_for + 40)
+        return reboot_node(name, boot)
+
+    backend.corosync_ready_facts, backend.corosync_reboot_node = with_ceph, reboot_with_ceph
+    backend.corosync_ceph_noout = noout
 
 
 def check_contract(site):

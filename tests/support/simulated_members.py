@@ -24,9 +24,10 @@ class MemberFunctions:
 
     def ha_manager_maintenance(self, name, node, enable, timeout):
         assert name != node and timeout == 0
+        changed = enable != (node in self.kept_free)
         change = self.kept_free.add if enable else self.kept_free.discard
         change(node)
-        return {"changed": True, "maintenance": enable, "services": {}}
+        return {"changed": changed, "maintenance": enable, "services": {}}
 
     # ---- a reboot
 
@@ -43,6 +44,9 @@ class MemberFunctions:
             "problems": {},
         }
         return quiet | {"boot": daemon.boot, "tasks": self.tasks.get(name, [])}
+
+    def corosync_storage_states(self, name, timeout=None):
+        return {"local": True}
 
     def corosync_reboot_node(self, name, boot):
         daemon = self.sim.daemons[name]

@@ -8,6 +8,8 @@ from pve_corosync.cluster.ha import FENCE_AFTER
 from pve_corosync.cluster.node import Node
 from pve_corosync.diagnosis.diagnosis import Diagnosis
 from pve_corosync.messages import format_message
+from pve_corosync.report import PastRun
+from pve_corosync.results import UNDER_WAY
 
 
 def describe_reset(nodes: Mapping[str, Node]) -> list[str]:
@@ -27,12 +29,21 @@ def describe_reset(nodes: Mapping[str, Node]) -> list[str]:
 
 
 def describe_maintenance(diagnosis: Diagnosis) -> list[str]:
-    """Return the lines on the nodes in HA's maintenance mode, each with the command that ends it."""
+    """Return the lines on the nodes in HA's maintenance mode, with the command that ends it.
+
+    A run that is rebooting the node ends it by itself.
+    """
     quorate = [name for name, node in diagnosis.nodes.items() if node.quorate]
     if not quorate:
         return []
+    last = diagnosis.past_runs[0] if diagnosis.past_runs else PastRun()
+    is_rebooting = last.get("does") == "reboot" and last["result"] == UNDER_WAY
+    rebooted = (last.get("node") or "").split(",") if is_rebooting else []
     lines = []
     for name in diagnosis.nodes[quorate[0]].ha.get("maintenance") or ():
+        if name in rebooted:
+            lines.append(format_message("reboot/maintenance", node=name, run=last["jid"]))
+            continue
         command = diagnosis.node_command(quorate[:1], f"ha_manager.maintenance {name} enable=False")
         lines += [format_message("ha/maintenance", node=name), f"  {command}"]
     return lines

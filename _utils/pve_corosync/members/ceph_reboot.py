@@ -5,11 +5,13 @@ The node records where the flag was set, so any later run can remove it. A flag 
 
 from __future__ import annotations
 
+import shlex
 from collections.abc import Sequence
 from typing import Any
 
+from pve_corosync import commands
 from pve_corosync.cluster.response_schemas import checked
-from pve_corosync.findings import errors
+from pve_corosync.findings import Finding, errors, found
 from pve_corosync.members.ceph import SURVEY_SCHEMA, check_ceph
 from pve_corosync.members.procedure import Procedure, Stopped
 from pve_corosync.messages import format_message
@@ -73,8 +75,8 @@ def wait_until_stoppable(run: Procedure, node: str, patience: float) -> None:
         run.backend.sleep(PAUSE_S)
 
 
-def set_noout(run: Procedure, node: str) -> list[str]:
-    """Keep Ceph from rebalancing while a node is down; return the node's daemons that are up.
+def list_daemons(run: Procedure, node: str) -> tuple[list[str], list[str]]:
+    """Return a node's daemons that are up, and its OSDs that lack the flag ``noout``.
 
     :raises Stopped: Ceph does not answer, and that is not forced.
     """
@@ -84,14 +86,16 @@ def set_noout(run: Procedure, node: str) -> list[str]:
         if "reboot-unread" not in run.request.force:
             raise Stopped(text)
         run.backend.report_progress(text)
-        return []
+        return [], []
     if not survey["configured"]:
-        return []
-    if osds := [name for name in survey["osds"] if name not in survey["noout"]]:
-        run.run_on_node(
-            node, format_message("reboot/ceph-noout", osds=osds), "corosync.ceph_noout", {"osds": osds}
-        )
-    return survey["up"]
+        return [], []
+    return survey["up"], [name for name in survey["osds"] if name not in survey["noout"]]
+
+
+def set_noout(run: Procedure, node: str, osds: Sequence[str]) -> None:
+    """Keep Ceph from rebalancing while a node is down."""
+    text = format_message("reboot/ceph-noout", osds=osds)
+    run.run_on_node(node, text, "corosync.ceph_noout", {"osds": list(osds)})
 
 
 def wait_for_daemons(run: Procedure, node: str, daemons: Sequence[str], patience: float) -> None:
@@ -112,12 +116,25 @@ def wait_for_daemons(run: Procedure, node: str, daemons: Sequence[str], patience
         raise Stopped(format_message("reboot/ceph-down", node=node, missing=missing))
 
 
-def unset_noout(run: Procedure, nodes: Sequence[str]) -> None:
-    """Remove the flags that this run or an interrupted one has set on some nodes."""
+def unset_noout(run: Procedure, node: str, osds: Sequence[str]) -> None:
+    """Remove the flag from the OSDs that a node has in its note."""
+    run.run_on_node(node, format_message("reboot/ceph-unset", osds=osds), "corosync.ceph_noout")
+
+
+def unset_noted_noout(run: Procedure, nodes: Sequence[str]) -> None:
+    """Remove the flags that an interrupted run has set on some nodes."""
     facts = run.ask(nodes, "corosync.ready_facts", {"brief": True}, SURVEY_S)[0] if nodes else {}
     for node, row in facts.items():
         if osds := row.get("noout"):
-            run.run_on_node(node, format_message("reboot/ceph-unset", osds=osds), "corosync.ceph_noout")
+            unset_noout(run, node, osds)
+
+
+def describe_noout(run: Procedure, node: str, osds: Sequence[str]) -> Finding:
+    """Return the warning that the flag remains, with a command that works if the node is offline."""
+    minion = run.request.minions[run.choose_other_node(node)]
+    unset = shlex.join(["ceph", "osd", "unset-group", "noout", *osds])
+    command = commands.salt([minion], f"cmd.run {shlex.quote(unset)}")
+    return found("ceph-noout", "left", command=command, words={"minion": minion}, node=node, osds=list(osds))
 
 
 def _fetch_survey(run: Procedure, node: str) -> tuple[dict[str, Any] | None, str]:

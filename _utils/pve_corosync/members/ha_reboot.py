@@ -6,16 +6,14 @@ HA is disarmed it moves nothing, ignores the maintenance mode, and shuts down no
 
 from __future__ import annotations
 
-import contextlib
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable
 
 from pve_corosync import commands
-from pve_corosync.cluster.ha_evacuation import MAX_FAILURES, STALL_S, Evacuation, is_in_maintenance
+from pve_corosync.cluster.ha_evacuation import STALL_S, Evacuation, is_in_maintenance
 from pve_corosync.cluster.loss import predict_loss
-from pve_corosync.findings import found
+from pve_corosync.findings import Finding, found
 from pve_corosync.members.procedure import Procedure, Stopped, stop_on_findings
 from pve_corosync.messages import format_message
-from pve_corosync.plan.writer import choose_writer
 from pve_corosync.run.ha_guard import HaGuard
 
 #: seconds for HA to move all guests of a node, live and with their disks.
@@ -40,12 +38,11 @@ def list_manual_commands(node: str, member: str, disarms: bool, force: Iterable[
     return [*lines, f"salt {member} ha_manager.maintenance {node} enable=False"]
 
 
-def evacuate(run: Procedure, node: str) -> None:
-    """Put a node into maintenance mode, and wait until HA has moved its guests away.
+def wait_until_empty(run: Procedure, node: str) -> None:
+    """Wait until HA has moved its guests off a node in maintenance mode.
 
     :raises Stopped: a guest remains on the node.
     """
-    _set_maintenance(run, node, enable=True)
     evacuation = Evacuation(run.backend.elapsed())
     announced: set[str] = set()
 
@@ -56,10 +53,9 @@ def evacuate(run: Procedure, node: str) -> None:
         evacuation.observe(responses[node], run.backend.elapsed())
         pending = _describe_remaining(responses[node])
         if evacuation.failing:
-            raise Stopped(_explain_failure(run, node, evacuation), _format_end_command(run, node))
+            raise Stopped(_explain_failure(run, node, evacuation))
         if evacuation.is_stalled:
-            text = format_message("reboot/stalled", node=node, services=pending, seconds=STALL_S)
-            raise Stopped(text, _format_end_command(run, node))
+            raise Stopped(format_message("reboot/stalled", node=node, services=pending, seconds=STALL_S))
         if pending and pending not in announced:
             announced.add(pending)
             run.backend.report_progress(format_message("reboot/until-empty", node=node, services=pending))
@@ -81,12 +77,7 @@ def _explain_failure(run: Procedure, node: str, evacuation: Evacuation) -> str:
     kwargs = {"service": service, "seconds": min(run.backend.elapsed() - evacuation.started_at, MOVE_S)}
     error = run.ask([node], "ha_manager.migration_error", kwargs, ERROR_S)[0].get(node, {}).get("cause")
     key = "reboot/migration-failed" if error else "reboot/migration-failed/no-task"
-    return format_message(key, node=node, service=service, count=MAX_FAILURES, error=error)
-
-
-def _format_end_command(run: Procedure, node: str) -> str:
-    """Return the command that ends the maintenance of a node."""
-    return f"salt {run.request.minions[node]} ha_manager.maintenance {node} enable=False"
+    return format_message(key, node=node, service=service, error=error)
 
 
 def disarm_if_needed(run: Procedure, node: str, outage: float, guard: HaGuard) -> None:
@@ -101,17 +92,7 @@ def disarm_if_needed(run: Procedure, node: str, outage: float, guard: HaGuard) -
     stop_on_findings(guard.before(outage, cluster))
 
 
-def put_in_service(run: Procedure, node: str, guard: HaGuard, maintenance: bool) -> None:
-    """Arm HA if a run disarmed it, and end the maintenance mode so that the guests move back."""
-    if findings := guard.after():
-        run.add_findings(*findings)
-        stop_on_findings(findings)
-    if maintenance:
-        _set_maintenance(run, node, enable=False)
-        _wait_until_online(run, node)
-
-
-def _wait_until_online(run: Procedure, node: str) -> None:
+def wait_until_online(run: Procedure, node: str) -> None:
     """Wait until HA has ended the maintenance of a node; the command for that is only queued."""
 
     def describe_pending() -> str:
@@ -128,29 +109,40 @@ def _wait_until_online(run: Procedure, node: str) -> None:
         raise Stopped(pending)
 
 
-def _set_maintenance(run: Procedure, node: str, enable: bool) -> None:
-    others = [name for name in run.request.nodes if name != node]
-    member = choose_writer(others, run.observe_cluster())
+def describe_unsettled(run: Procedure, node: str) -> str:
+    """Return the services that HA still has to start on a node or move back to it, or the error."""
+    responses, failures = run.ask([node], "ha_manager.at_reboot")
+    unsettled = (responses.get(node) or {}).get("unsettled", {})
+    return failures.get(node) or ", ".join(f"{name} {state}" for name, state in unsettled.items())
+
+
+def wait_for_guests(run: Procedure, node: str) -> None:
+    """Wait for the guests of a node after an evacuation that was given up; the report has the outcome."""
+    run.backend.report_progress(format_message("reboot/until-guests", node=node))
+    text = format_message("reboot/in-service", node=node)
+    run.wait_for(node, text, END_S, lambda: describe_unsettled(run, node))
+
+
+def set_maintenance(run: Procedure, node: str, enable: bool) -> bool:
+    """Queue the command that begins or ends the maintenance of a node; return whether it is a change."""
     text = format_message("reboot/clear" if enable else "reboot/back", node=node)
-    run.run_on_node(member, text, "ha_manager.maintenance", {"node": node, "enable": enable, "timeout": 0})
+    call = {"node": node, "enable": enable, "timeout": 0}
+    return run.run_on_node(run.choose_other_node(node), text, "ha_manager.maintenance", call)["changed"]
 
 
-@contextlib.contextmanager
-def warn_if_left_in_maintenance(run: Procedure, node: str) -> Iterator[None]:
-    """Warn of a remaining maintenance mode and displaced guests after a block, even if it stops."""
-    try:
-        yield
-    except Stopped:
-        _warn_of_maintenance(run, node)
-        raise
-    _warn_of_maintenance(run, node)
+def describe_maintenance(run: Procedure, node: str) -> Finding:
+    """Return the warning that a node is in maintenance mode, with a command that works if it is offline."""
+    minion = run.request.minions[run.choose_other_node(node)]
+    command = commands.salt([minion], f"ha_manager.maintenance {node} enable=False")
+    return found("reboot-maintenance", node=node, command=command)
 
 
-def _warn_of_maintenance(run: Procedure, node: str) -> None:
+def report_displaced_guests(run: Procedure, node: str) -> None:
+    """Add findings on the guests that stay away from a node after its reboot."""
     responses = run.ask([node], "ha_manager.at_reboot", {}, run.settings["gather_timeout"])[0]
     report = responses.get(node, {})
     if report.get("maintenance"):
-        run.add_findings(found("reboot-maintenance", node=node, command=_format_end_command(run, node)))
+        run.add_findings(describe_maintenance(run, node))
     for service, place in (report.get("staying") or {}).items():
         run.add_findings(found("reboot-stays", node=node, service=service, place=place))
 

@@ -15,6 +15,7 @@ from pve_corosync.history import journal
 from pve_corosync.messages import format_message
 from pve_corosync.plan.plan import Step
 from pve_corosync.plan.request import Request
+from pve_corosync.plan.writer import choose_writer
 from pve_corosync.report import ChecklistItem, DoneRow, Report, normalize_report
 from pve_corosync.results import Result
 from pve_corosync.run.backend import MasterBackend
@@ -58,7 +59,8 @@ class Procedure(Run):
         """Return the result of a procedure that stopped halfway."""
         params = {"error": error, "again": commands.command(self.does, self.node)}
         finding = found(f"{self.does}-failed", command=error.command, node=self.node, words=params)
-        return self.ends("failed", format_message("stopped-after", count=self.acts), finding)
+        self.add_findings(finding, first=True)
+        return self.ends("failed", format_message("stopped-after", count=self.acts))
 
     def observe_cluster(self) -> Cluster:
         """Return the cluster with full facts: procedures need the configuration of the next boot."""
@@ -88,6 +90,11 @@ class Procedure(Run):
             return cluster
         stop_on_findings(self.take_over(held))
         return self.observe_cluster()
+
+    def choose_other_node(self, node: str) -> str:
+        """Return the node that acts for another one, which may be offline."""
+        others = [name for name in self.request.nodes if name != node]
+        return choose_writer(others or [node], self.observe_cluster())
 
     def note_act(self, row: DoneRow) -> None:
         self.backend.write_journal(row["text"], tag=self.does, **row)

@@ -22,7 +22,8 @@ from pve_corosync.diagnosis.network_users import list_users
 from pve_corosync.findings import Finding, errors, found, ordered
 from pve_corosync.members.ceph import SURVEY_SCHEMA, check_ceph
 from pve_corosync.members.ready_check import Check, NodeChecks
-from pve_corosync.members.ready_guests import GUESTS_SCHEMA, HA_SCHEMA, Guest, GuestChecks, HaOnNode
+from pve_corosync.members.ready_guests import GUESTS_SCHEMA, HA_SCHEMA, Guest, GuestChecks, HaOnNode, Stage
+from pve_corosync.members.ready_storage import StorageChecks
 from pve_corosync.members.replicas import JOBS_SCHEMA, Job, ReplicaChecks
 from pve_corosync.messages import format_message
 from pve_corosync.report import Report
@@ -99,9 +100,16 @@ class RebootReadiness:
     running: int = 0  #: guests
     boot: str = ""
     manual_steps: tuple[str, ...] = ()  #: the commands that HA needs around a reboot, in order
+    needs_evacuation: bool = False  #: HA has to empty the node first
+    due_jobs: tuple[str, ...] = ()  #: late replication jobs that the scheduler may be about to start
 
     def find_blockers(self, force: Collection[str] = ()) -> list[Finding]:
         return errors([check.finding for check in self.checks if check.finding], force)
+
+    def is_only_due(self, blockers: Sequence[Finding]) -> bool:
+        """Return whether the blockers are replication jobs that the scheduler may be about to start."""
+        codes = [item["code"] for item in blockers]
+        return codes == ["reboot-replication"] and set(blockers[0]["data"]["jobs"]) <= set(self.due_jobs)
 
     def to_dict(self, force: Collection[str] = ()) -> dict[str, Any]:
         rows = []
@@ -124,6 +132,7 @@ def assess_readiness(
     error: str = "",
     maintenance: bool = False,
     disarms: bool = True,
+    stage: Stage = Stage.NO_RUN,
 ) -> RebootReadiness:
     """Return whether a node may be rebooted.
 
@@ -143,7 +152,7 @@ def assess_readiness(
         return RebootReadiness(name, (Check("node", finding["text"], finding),))
     replicas = {job.name.partition("-")[0]: job.target for job in facts.jobs or ()}
     guest_checks = GuestChecks(
-        cluster, node, facts.problems, facts.guests, facts.ha, replicas, maintenance, disarms
+        cluster, node, facts.problems, facts.guests, facts.ha, replicas, maintenance, disarms, stage
     )
     return _RebootChecks(cluster, node, facts.problems, facts, guest_checks).run_checks(runs)
 
@@ -189,11 +198,13 @@ class _RebootChecks(NodeChecks):
     def run_checks(self, runs: Sequence[str]) -> RebootReadiness:
         loss = predict_loss(self.cluster, self.node)
         guests = self.guest_checks
+        replicas = ReplicaChecks(self.cluster, self.node, self.problems, self.facts.jobs)
         checks = [
             *self._check_quorum(loss),
             guests.check_fencing(loss),
             *guests.check_guests(),
-            ReplicaChecks(self.cluster, self.node, self.problems, self.facts.jobs).check_replication(),
+            replicas.check_replication(),
+            *StorageChecks(self.cluster, self.node, self.problems).check_served_storages(),
         ]
         if ceph := check_ceph(self.node.name, self.facts.ceph, self.problems.get("ceph", "")):
             checks.append(ceph)
@@ -205,7 +216,13 @@ class _RebootChecks(NodeChecks):
         ]
         by_hand = guests.list_manual_steps([check.finding for check in checks if check.finding])
         return RebootReadiness(
-            self.node.name, tuple(checks), len(guests.list_running()), self.facts.boot, by_hand
+            self.node.name,
+            tuple(checks),
+            len(guests.list_running()),
+            self.facts.boot,
+            by_hand,
+            guests.needs_evacuation,
+            tuple(replicas.list_due()),
         )
 
     # -- the other nodes

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
+from enum import Enum, auto
 
 from pve_corosync.cluster import response_schemas
 from pve_corosync.cluster.ha_services import MOVING
@@ -25,7 +26,7 @@ HA_SCHEMA = {
     "policy! disarmed": response_schemas.text,
     "maintenance!": response_schemas.flag,
     "services! unsettled": {response_schemas.text: response_schemas.text},
-    "stuck barred unchecked": [response_schemas.text],
+    "stuck barred unchecked failed": [response_schemas.text],
     "obstacles": {response_schemas.text: [response_schemas.text]},
 }
 #: the shutdown policy with which HA moves its guests away.
@@ -34,6 +35,14 @@ MIGRATE = "migrate"
 IGNORE = "ignore"
 #: with more guests than this, one command that moves them all is suggested.
 MAX_SINGLE_MIGRATIONS = 4
+
+
+class Stage(Enum):
+    """The moment of a check, which decides how much of it is a prediction."""
+
+    NO_RUN = auto()  #: the operator reboots the node, and nobody checks that its guests have left
+    BEFORE_EVACUATION = auto()  #: a run checks again when HA has emptied the node
+    AFTER_EVACUATION = auto()
 
 
 @dataclass(frozen=True)
@@ -60,9 +69,10 @@ class HaOnNode:
     unsettled: Mapping[str, str] | None  #: services that HA still has to move to the node
     stuck: Sequence[str] | None  #: services that HA cannot move to any other node
     disarmed: str | None  #: the mode in which HA is disarmed
-    obstacles: Mapping[str, Sequence[str]] | None  #: devices and images that keep each from migrating
-    barred: Sequence[str] | None  #: services that HA's rules may pin to the node
+    obstacles: Mapping[str, Sequence[str]] | None  #: what keeps each from migrating
+    barred: Sequence[str] | None  #: services for which HA may find no node that can take them
     unchecked: Sequence[str] | None  #: services whose migration check Proxmox VE did not answer
+    failed: Sequence[str] | None  #: services in the state ``error``
 
 
 @dataclass(frozen=True)
@@ -74,6 +84,13 @@ class GuestChecks(NodeChecks):
     replicas: Mapping[str, str]  #: ``{vmid: the node that has its replica}``
     maintenance: bool  #: the run has HA move its guests away first
     disarms: bool  #: HA can be disarmed by a command
+    stage: Stage
+
+    @property
+    def needs_evacuation(self) -> bool:
+        """Whether HA is to move its guests away. A run has it do so before the reboot, not during it."""
+        ha = self.ha
+        return self.maintenance or bool(ha and ha.services and (ha.maintenance or ha.policy == MIGRATE))
 
     def list_manual_steps(self, findings: list[Finding]) -> tuple[str, ...]:
         """Return the commands to run around the reboot if HA blocks it."""
@@ -125,8 +142,8 @@ class GuestChecks(NodeChecks):
             names = list(ha.services)
         if names and disarmed:  # it neither moves its guests nor stops them
             yield self._fail("guests", "reboot-ha", disarmed, guests=names)
-        elif names and ha:
-            yield self._check_ha_guests(ha, names)
+        elif names:
+            yield from self._check_ha_guests(managed, names)
         if unmanaged:
             not_onboot = [guest.vmid for guest in unmanaged if not guest.onboot]
             names = _format_guests(unmanaged)
@@ -140,19 +157,42 @@ class GuestChecks(NodeChecks):
             managed.update(self.ha.services)
         return [guest for guest in self.list_running() if guest.service in managed]
 
-    def _check_ha_guests(self, ha: HaOnNode, names: list[str]) -> Check:
-        """Check that armed HA moves its guests away instead of stopping them."""
-        if not (self.maintenance or ha.maintenance or ha.policy == MIGRATE):
-            return self._fail("guests", "reboot-guests", "ha", guests=names)
+    def _check_ha_guests(self, managed: list[Guest], names: list[str]) -> Iterator[Check]:
+        """Check that armed HA moves its guests away instead of stopping them, or has done so."""
+        ha = self.ha
+        if failed := [guest.service for guest in managed if ha and guest.service in (ha.failed or ())]:
+            yield self._fail("guests", "reboot-ha", "error", guests=failed)
+        elif self.stage is Stage.AFTER_EVACUATION:
+            yield self._fail("guests", "reboot-ha", "remains", guests=names)
+        elif ha and not (self.maintenance or ha.maintenance or ha.policy == MIGRATE):
+            params = {"described": _describe_guests(managed) or names}
+            yield self._fail("guests", "reboot-guests", "ha", params, guests=names)
+        elif ha:
+            yield from list(self._list_objections(ha)) or [self._describe_move(ha, managed, names)]
+
+    def _list_objections(self, ha: HaOnNode) -> Iterator[Check]:
+        """Yield the reasons to expect that HA does not empty the node."""
         if ha.stuck:
-            return self._fail("guests", "reboot-ha", "stuck", guests=list(ha.stuck))
-        if ha.obstacles:
-            obstacles = sorted({name for names in ha.obstacles.values() for name in names})
-            return self._fail("guests", "reboot-unmovable", guests=list(ha.obstacles), obstacles=obstacles)
-        if ha.barred and not self.maintenance:  # a run with maintenance sees whether the node empties
-            return self._fail("guests", "reboot-unmovable", "rules", guests=list(ha.barred))
+            yield self._fail("guests", "reboot-ha", "stuck", guests=list(ha.stuck))
+            return
+        for service, obstacles in (ha.obstacles or {}).items():
+            variant = "container" if service.startswith("ct:") else ""
+            yield self._fail("guests", "reboot-unmovable", variant, guests=[service], obstacles=obstacles)
+        if self.stage is not Stage.NO_RUN:
+            return
+        if ha.barred:
+            yield self._fail("guests", "reboot-unmovable", "rules", guests=list(ha.barred))
+        elif ha.maintenance and ha.services and not self.list_moving():
+            yield self._fail("guests", "reboot-unmovable", "maintenance", guests=list(ha.services))
+        if ha.unchecked:
+            yield self._fail("guests", "reboot-unread", "migration", guests=list(ha.unchecked))
+
+    def _describe_move(self, ha: HaOnNode, managed: list[Guest], names: list[str]) -> Check:
         key = "ready-guests-migrate/unchecked" if ha.unchecked else "ready-guests-migrate"
-        return Check("guests", format_message(key, guests=names, unchecked=ha.unchecked or ()))
+        text = format_message(key, guests=names, unchecked=ha.unchecked or ())
+        if containers := [guest for guest in managed if guest.kind == "ct"]:
+            text = format_message("ready-guests-restart", text=text, guests=_describe_guests(containers))
+        return Check("guests", text)
 
     def _list_migration_commands(self, guests: list[Guest]) -> list[str]:
         """Return the commands that move guests, each to the node that has its replica if there is one."""
@@ -184,3 +224,7 @@ class GuestChecks(NodeChecks):
 
 def _format_guests(guests: list[Guest]) -> list[str]:
     return [f"{guest.vmid} {guest.name}" for guest in guests]
+
+
+def _describe_guests(guests: list[Guest]) -> list[str]:
+    return [format_message(f"guest/{guest.kind}", vmid=guest.vmid, name=guest.name) for guest in guests]

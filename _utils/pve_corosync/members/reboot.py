@@ -1,6 +1,6 @@
 """Rolling reboot: one node at a time, each only if the cluster tolerates it.
 
-Nothing is installed. Guests are moved only with ``maintenance``, by HA.
+Nothing is installed. Only HA moves guests: before the reboot, which follows once they are seen to have left.
 """
 
 from __future__ import annotations
@@ -17,16 +17,17 @@ from pve_corosync.cluster.loss import predict_loss
 from pve_corosync.cluster.response_schemas import checked
 from pve_corosync.diagnosis import verdict
 from pve_corosync.findings import Finding, check_force, found
-from pve_corosync.members import ceph_reboot, ha_reboot, ready
-from pve_corosync.members.procedure import Procedure, Stopped, procedure
+from pve_corosync.members import ceph_reboot, ha_reboot, ready, replicas, storage_reboot
+from pve_corosync.members.procedure import WAIT, Procedure, Stopped, procedure
 from pve_corosync.members.ready import RebootFacts, RebootReadiness
+from pve_corosync.members.ready_guests import Stage
+from pve_corosync.members.reboot_changes import RebootChanges
 from pve_corosync.messages import format_message
 from pve_corosync.plan import phases
 from pve_corosync.plan.request import Request
 from pve_corosync.report import ChecklistItem, Report
 from pve_corosync.results import Result
 from pve_corosync.run.backend import MasterBackend
-from pve_corosync.run.ha_guard import HaGuard
 from pve_corosync.run.ping import ping_networks
 from pve_corosync.run.plan_report import describe_request
 from pve_corosync.run.planning import select_active_layout
@@ -53,6 +54,13 @@ MEMBER_S = 180
 VERIFY_S = 120
 #: the places of a failed item that has none recorded, as in earlier releases.
 ANYWHERE = ["*"]
+#: seconds for the scheduler to start a replication job that is due, and between two checks of that.
+DUE_S = 2 * replicas.SCHEDULER_S
+DUE_PAUSE_S = 10.0
+
+
+class NotRebooted(Stopped):
+    """The node was told to reboot, and has not gone down."""
 
 
 @dataclass(frozen=True)
@@ -61,9 +69,10 @@ class PriorState:
 
     boot: str
     wrong: dict[str, list[str]]  #: failed items of the exit checklist, and where each failed
-    maintenance: bool = False  #: HA has moved its guests away for the reboot
     finished: bool = False  #: an interrupted run saw it return, and moved on to the next node
     ceph: Sequence[str] = ()  #: its Ceph daemons that were up
+    storages: Sequence[str] | None = ()  #: its storages that were active, None if that is not known
+    noout: Sequence[str] = ()  #: its OSDs on which the run has set that flag
 
     @classmethod
     def read(cls, record: dict[str, Any], finished: bool) -> PriorState:
@@ -71,7 +80,8 @@ class PriorState:
         wrong = record.get("where")
         if wrong is None:
             wrong = dict.fromkeys(record.get("wrong") or (), ANYWHERE)
-        return cls(record["boot"], wrong, record.get("maintenance", False), finished, record.get("ceph", ()))
+        lists = {key: record.get(key, ()) for key in ("ceph", "storages", "noout")}
+        return cls(record["boot"], wrong, finished, **lists)
 
     def excuses(self, row: ChecklistItem) -> bool:
         """Return whether a failing item already failed before the reboot, in the same places."""
@@ -112,6 +122,7 @@ def gather_readiness(
     observed: Cluster,
     nodes: Sequence[str],
     maintenance: bool = False,
+    stage: Stage = Stage.NO_RUN,
 ) -> dict[str, RebootReadiness]:
     """Return the reboot readiness of each given node.
 
@@ -133,7 +144,7 @@ def gather_readiness(
     disarms = _can_disarm(request, backend, cluster)
     return {
         name: ready.assess_readiness(
-            cluster, name, facts_by_node.get(name), runs, errors.get(name, ""), maintenance, disarms
+            cluster, name, facts_by_node.get(name), runs, errors.get(name, ""), maintenance, disarms, stage
         )
         for name in nodes
     }
@@ -160,52 +171,88 @@ def reboot(
     :param nodes: from :func:`select_nodes`.
     :param patience: seconds for one node, from the command to its answer afterwards.
     :param maintenance: HA moves its guests off each node first, and back afterwards; see ``ha_reboot``.
+        Under the shutdown policy ``migrate`` it always does, but only with this may HA be disarmed.
     """
     request = run.request
     cluster = run.take_over_dead_runs(test)
     if run.refused(_check_master_host(run, nodes)):
         return "refused"
     if test:
-        return _report_readiness(run, gather_readiness(request, run.backend, cluster, nodes, maintenance))
-    earlier = _find_rebooted_earlier(run, nodes, patience)
+        answers = gather_readiness(request, run.backend, cluster, nodes, maintenance, Stage.BEFORE_EVACUATION)
+        return _report_readiness(run, answers)
+    journal = run.backend.read_unfinished_attempts(run.does, run.node)
+    earlier = _find_rebooted_earlier(run, journal, nodes, patience)
     maintenance = maintenance and any(node.ha.get("configured") for node in cluster.answered.values())
-    guard = HaGuard(run)
-    guard.inherit(cluster)
+    changes = RebootChanges(run, journal)
+    changes.guard.inherit(cluster)
+    for node, state in earlier.items():
+        if not state.finished:
+            changes.resume(node, state.noout)
     joined = [name for name, facts in cluster.answered.items() if not facts.fresh]
-    ceph_reboot.unset_noout(run, [name for name in joined if name not in earlier])
     still_failing: list[str] = []
-    for number, node in enumerate(nodes):
-        prior = earlier.get(node)
-        if prior:
-            run.backend.report_progress(format_message("reboot-earlier", node=node))
-        if prior and prior.finished:
-            continue
-        outage = OutageDetector(run, node)
-        with ha_reboot.warn_if_left_in_maintenance(run, node):
+    with changes.undone_at_end():
+        ceph_reboot.unset_noted_noout(run, [name for name in joined if name not in earlier])
+        for number, node in enumerate(nodes):
+            prior = earlier.get(node)
+            if prior:
+                run.backend.report_progress(format_message("reboot-earlier", node=node))
+            if prior and prior.finished:
+                continue
+            outage = OutageDetector(run, node)
+            error = ""
             if not prior:
                 if number:
                     ceph_reboot.wait_until_stoppable(run, node, patience)
-                readiness = _prepare_node(run, node, maintenance)
+                readiness = _prepare_node(run, node, maintenance, changes)
                 if readiness.find_blockers(request.force):
                     return _report_readiness(run, {node: readiness}, rebooted=nodes[:number])
-                prior = _start_reboot(run, node, patience, guard if maintenance else None)
-            still_failing = _wait_for_recovery(run, node, prior, patience, outage, guard)
+                prior, error = _start_reboot(run, node, patience, maintenance, changes)
+            try:
+                _wait_for_boot(run, node, prior, patience, outage, error)
+            except NotRebooted:
+                changes.rebooting.discard(node)
+                raise
+            still_failing = _wait_for_recovery(run, node, prior, patience, outage, changes)
     return run.ends("done", _summarize(run, nodes, [*earlier], still_failing))
 
 
-def _prepare_node(run: Procedure, node: str, maintenance: bool) -> RebootReadiness:
-    """Return whether a node may be rebooted now; with ``maintenance``, after HA's guests have left it."""
-    readiness = gather_readiness(run.request, run.backend, run.observe_cluster(), [node], maintenance)[node]
-    if not maintenance or readiness.find_blockers(run.request.force):
+def _prepare_node(run: Procedure, node: str, maintenance: bool, changes: RebootChanges) -> RebootReadiness:
+    """Return whether a node may be rebooted now; if HA is to move its guests, after they have left it."""
+    readiness = _check_node(run, node, maintenance, Stage.BEFORE_EVACUATION)
+    if not readiness.needs_evacuation or readiness.find_blockers(run.request.force):
         return readiness
-    ha_reboot.evacuate(run, node)  # this may take an hour, so check again
-    return gather_readiness(run.request, run.backend, run.observe_cluster(), [node], maintenance)[node]
+    changes.begin_maintenance(node)
+    ha_reboot.wait_until_empty(run, node)
+    return _check_node(run, node, maintenance, Stage.AFTER_EVACUATION)
+
+
+def _check_node(run: Procedure, node: str, maintenance: bool, stage: Stage) -> RebootReadiness:
+    """Return the readiness of a node. If its only obstacle is replication that is due, wait for that."""
+    started = run.backend.elapsed()
+    is_announced = False
+    while True:
+        cluster = run.observe_cluster()
+        readiness = gather_readiness(run.request, run.backend, cluster, [node], maintenance, stage)[node]
+        blockers = readiness.find_blockers(run.request.force)
+        if not readiness.is_only_due(blockers) or run.backend.elapsed() - started > DUE_S:
+            return readiness
+        if not is_announced:
+            is_announced = True
+            text = format_message("reboot/until-replicated", node=node, jobs=readiness.due_jobs)
+            run.backend.report_progress(text)
+        run.stop_if_preempted()
+        run.backend.sleep(DUE_PAUSE_S)
 
 
 def _wait_for_recovery(
-    run: Procedure, node: str, prior: PriorState, patience: float, outage: OutageDetector, guard: HaGuard
+    run: Procedure,
+    node: str,
+    prior: PriorState,
+    patience: float,
+    outage: OutageDetector,
+    changes: RebootChanges,
 ) -> list[str]:
-    """Wait until a node is a full member again; return the checklist items that fail as before."""
+    """Wait until a booted node is a full member again; return the checklist items that fail as before."""
     failing: list[ChecklistItem] = []
 
     def describe_new_failures(items: list[ChecklistItem]) -> str:
@@ -224,12 +271,15 @@ def _wait_for_recovery(
         if pending:
             raise Stopped(format_message("reboot/not-as-before", node=node, seconds=seconds, left=pending))
 
-    _wait_for_boot(run, node, prior, patience, outage)
     wait("reboot/member", MEMBER_S, _check_links)
-    ha_reboot.put_in_service(run, node, guard, prior.maintenance)
-    wait("reboot/in-service", patience, _check_ha)
+    changes.arm()
     ceph_reboot.wait_for_daemons(run, node, prior.ceph, patience)
-    ceph_reboot.unset_noout(run, [node])
+    changes.unset_noout(node)
+    storage_reboot.wait_until_active(run, node, prior.storages, patience)
+    changes.end_maintenance(node)
+    changes.rebooting.discard(node)
+    wait("reboot/in-service", patience, _check_ha)
+    ha_reboot.report_displaced_guests(run, node)
     _repeat_failed_replication(run, node)
     wait("reboot/checks", VERIFY_S, _check_all)
     return sorted({row["item"] for row in failing})
@@ -261,7 +311,9 @@ def _check_master_host(run: Procedure, nodes: Sequence[str]) -> list[Finding]:
     return [found("reboot-master", node=node) for node in master_hosts]
 
 
-def _find_rebooted_earlier(run: Procedure, nodes: Sequence[str], patience: float) -> dict[str, PriorState]:
+def _find_rebooted_earlier(
+    run: Procedure, journal: Sequence[dict], nodes: Sequence[str], patience: float
+) -> dict[str, PriorState]:
     """Return the nodes whose current boot was caused by an interrupted run of the same command.
 
     An unreachable node is included if it may still be rebooting.
@@ -269,7 +321,7 @@ def _find_rebooted_earlier(run: Procedure, nodes: Sequence[str], patience: float
     begun: dict[str, dict] = {}
     new_boots: dict[str, str] = {}
     finished: Sequence[str] = ()
-    for row in run.backend.read_unfinished_attempts(run.does, run.node):
+    for row in journal:
         if row["event"] == "reboot begins":
             begun[row["node"]] = row
             new_boots.pop(row["node"], None)
@@ -306,53 +358,65 @@ def _report_readiness(
     return run.ends("refused" if report["retcode"] else "test", summary, *report["findings"])
 
 
-def _start_reboot(run: Procedure, node: str, patience: float, guard: HaGuard | None) -> PriorState:
-    """Start a node's reboot, and return its prior state.
+def _start_reboot(
+    run: Procedure, node: str, patience: float, may_disarm: bool, changes: RebootChanges
+) -> tuple[PriorState, str]:
+    """Start a node's reboot; return its prior state, and the error of the call if there was one.
 
-    :param guard: disarms HA first if needed; given if HA has moved the node's guests away.
+    A call without an answer may have arrived, so only the node's boot id tells whether it reboots.
     """
     items = run.run_exit_checklist()[1]
     failed_items = {row["item"]: row.get("where") or ANYWHERE for row in items if not row["ok"]}
-    daemons = ceph_reboot.set_noout(run, node)
-    prior = PriorState(
-        run.query_node(node, *BOOT_ID_CALL)["boot"], failed_items, maintenance=guard is not None, ceph=daemons
-    )
-    if guard:
-        ha_reboot.disarm_if_needed(run, node, patience, guard)
+    storages = storage_reboot.list_active(run, node)
+    daemons, osds = ceph_reboot.list_daemons(run, node)
+    boot = run.query_node(node, *BOOT_ID_CALL)["boot"]
+    changes.set_noout(node, osds)
+    if may_disarm:
+        ha_reboot.disarm_if_needed(run, node, patience, changes.guard)
+    text = format_message("reboot", node=node)
+    run.stop_if_preempted(text)
     details: dict[str, Any] = {
         "wrong": sorted(failed_items),
         "where": failed_items,
-        "maintenance": prior.maintenance,
+        "maintenance": node in changes.maintenance,
+        "ceph": daemons,
+        "storages": storages,
+        "noout": osds,
     }
-    run.backend.write_journal("reboot begins", node=node, boot=prior.boot, ceph=daemons, **details)
-    run.run_on_node(node, format_message("reboot", node=node), "corosync.reboot_node", {"boot": prior.boot})
+    run.backend.write_journal("reboot begins", node=node, boot=boot, **details)
+    changes.rebooting.add(node)
+    failures = run.do(text, [node], "corosync.reboot_node", {"boot": boot}, WAIT, progress=text)[1]
     run.backend.report_progress(format_message("reboot/wait", node=node, minutes=patience / 60))
-    return prior
+    return PriorState.read({"boot": boot} | details, finished=False), failures.get(node, "")
 
 
 def _wait_for_boot(
-    run: Procedure, node: str, prior: PriorState, patience: float, outage: OutageDetector
+    run: Procedure, node: str, prior: PriorState, patience: float, outage: OutageDetector, error: str
 ) -> None:
     """Wait until the node reports a new boot id.
 
-    :raises Stopped: systemd refuses the reboot; the reboot never begins; the node does not come back.
+    :param error: of the call that was to reboot it.
+    :raises NotRebooted: systemd refuses the reboot, or it never begins.
+    :raises Stopped: the node does not come back.
     """
     started = run.backend.elapsed()
-    went_down = False
+    last_silence = started
     while True:
         answer = run.ask([node], *BOOT_ID_CALL, POLL_S)[0].get(node)
-        elapsed = run.backend.elapsed() - started
-        if answer and answer["boot"] != prior.boot:
+        now = run.backend.elapsed()
+        if not answer:
+            last_silence = now
+        elif answer["boot"] != prior.boot:
             break
-        went_down = went_down or not answer
-        if answer and answer.get("refused"):
-            raise Stopped(format_message("reboot/refused", node=node, why=answer["refused"]))
-        if not went_down and elapsed > BEGINS_S:
-            raise Stopped(format_message("reboot/not-begun", node=node, seconds=BEGINS_S))
-        if elapsed > patience:
+        elif answer.get("refused"):
+            raise NotRebooted(format_message("reboot/refused", node=node, why=answer["refused"]))
+        elif now - last_silence > BEGINS_S:
+            key = "reboot/not-asked" if error else "reboot/not-begun"
+            raise NotRebooted(format_message(key, node=node, seconds=BEGINS_S, error=error))
+        if now - started > patience:
             raise Stopped(format_message("reboot/away", node=node, minutes=patience / 60))
         run.stop_if_preempted()
-        if went_down:
+        if last_silence > started:
             outage.check()
         run.backend.sleep(PAUSE_S)
     run.backend.write_journal("rebooted", node=node, boot=answer["boot"])
@@ -413,10 +477,8 @@ def _check_membership(cluster: Cluster, name: str) -> ChecklistItem:
 
 def _check_ha(run: Procedure, node: str) -> list[ChecklistItem]:
     """Return the checklist item that HA runs the node's services again and has moved them back."""
-    responses, failures = run.ask([node], "ha_manager.at_reboot")
-    moving = [f"{name} {state}" for name, state in (responses.get(node) or {}).get("unsettled", {}).items()]
-    observed = failures.get(node) or ", ".join(moving)
-    return [{"item": "HA", "ok": not (moving or failures), "seen": observed, "expected": ""}]
+    observed = ha_reboot.describe_unsettled(run, node)
+    return [{"item": "HA", "ok": not observed, "seen": observed, "expected": ""}]
 
 
 def _check_all(run: Procedure, node: str) -> list[ChecklistItem]:

@@ -76,6 +76,13 @@ class ReplicaChecks(NodeChecks):
 
     jobs: Sequence[Job] | None  #: None if they could not be read
 
+    def list_due(self) -> list[str]:
+        """Return the jobs that are overdue and have not failed.
+
+        ``pvesr`` does not print since when a job is due, so a daily job is overdue until the scheduler comes.
+        """
+        return [job.name for job in self.jobs or () if job.due == OVERDUE and not job.failed]
+
     def check_replication(self) -> Check:
         """Check that every job has succeeded, and that none is overdue."""
         subject = "replication"

@@ -8,17 +8,26 @@ reboot-fence | without quorum, HA resets {nodes:and} after 60 s
 reboot-guests | {guests} {guests:runs|run} on {node}, and {guests:stops|stop} with it
     -> move {guests:it|them}, on {node}: {moves}
 reboot-guests/off | {guests} {guests:runs|run} on {node}, and {guests:stops|stop} with it; {off} {off:does|do} not start again by {off:itself|themselves}
-reboot-guests/ha | HA stops {guests} with {node}, and starts {guests:it|them} again with it
+reboot-guests/ha | {described:and} would be down during the reboot
     -> have HA move {guests:it|them} away first: {salt-run:corosync.reboot {node} maintenance=True}
 reboot-ha/freeze | HA is disarmed: nobody would shut down {guests}, and the reboot would be a power cut for {guests:it|them}
     -> salt {minion} ha_manager.arm; then: {salt-run:corosync.ready {node}}
 reboot-ha/ignore | HA is disarmed and has {guests} on {node}: the shutdown would not end before HA is armed
     -> salt {minion} ha_manager.arm; then: {salt-run:corosync.ready {node}}
+reboot-ha/error | HA has {guests:and} in the state error, and would neither move {guests:it|them} nor shut {guests:it|them} down
+    -> find the cause and shut the guest down; then, on {node}: ha-manager set {guests[0]} --state disabled
+reboot-ha/remains | {guests:and} still {guests:runs|run} on {node}, although HA was told to empty it
+    -> salt {minion} ha_manager.status
 reboot-ha/stuck | HA can move {guests} to no other node now: the shutdown of {node} would not end
     -> wait until HA has a manager and another node online: salt {minion} ha_manager.status
-reboot-unmovable | Proxmox VE reports that {guests} cannot migrate, because of {obstacles:and}. HA would try for ever
-    -> eject the image, detach the device, or provide it on another node; then: {salt-run:corosync.ready {node}}
-reboot-unmovable/rules | HA's rules may leave {guests} no other node, and then the shutdown of {node} would not end
+reboot-unmovable | {guests} cannot migrate, because of {obstacles:and}. HA would try for ever
+    -> remove the obstacle, or shut the guest down; then: {salt-run:corosync.ready {node}}
+reboot-unmovable/container | {guests} cannot migrate, because of {obstacles:and}. HA would stop the container and leave it down
+reboot-unmovable/rules | HA may find no node that can take {guests}, and then the shutdown of {node} would not end
+    -> have HA empty {node} first, which shows it: {salt-run:corosync.reboot {node} maintenance=True}
+reboot-unmovable/maintenance | {node} is in HA's maintenance mode, but {guests:and} {guests:has|have} not left it
+    -> salt {minion} ha_manager.status
+reboot-unread/migration | Proxmox VE did not answer whether {guests:and} can migrate. If not, the shutdown of {node} would not end
     -> have HA empty {node} first, which shows it: {salt-run:corosync.reboot {node} maintenance=True}
 reboot-stays | {service} stays on {place}: HA does not move it back to {node}
 reboot-busy/moving | HA is moving {services}
@@ -31,19 +40,25 @@ ready-ha-idle | no watchdog is open on the other nodes
 ready-guests-none | none runs on {node}
 ready-guests-maintenance | none runs on {node}, and HA keeps it free (maintenance mode)
 ready-guests-migrate | HA moves {guests} away, and back afterwards
-ready-guests-migrate/unchecked | HA will try to move {guests} away; whether {unchecked:and} can migrate is not known
+ready-guests-migrate/unchecked | HA will try to move {guests} away; the run reboots only if {unchecked:and}, which could not be checked, {unchecked:has|have} left too
+ready-guests-restart | {text}. Each move restarts {guests:and}
+guest/vm | VM {vmid} ({name})
+guest/ct | container {vmid} ({name})
 reboot/in-service | HA is in service on {node}
 reboot/clear | have HA move its guests off {node}
 reboot/empty | HA has no guests on {node}
 reboot/until-empty | waiting for HA to empty {node}: {services}
 reboot/stalled | HA has moved nothing off {node} for {seconds} s: {services}. Its rules may allow no other node
-reboot/migration-failed | the migration of {service} off {node} failed {count} times: {error}
-reboot/migration-failed/no-task | the migration of {service} off {node} failed {count} times: see journalctl -u pve-ha-lrm there
+reboot/migration-failed | the migration of {service} off {node} failed: {error}
+reboot/migration-failed/no-task | the migration of {service} off {node} failed: see journalctl -u pve-ha-lrm there
 reboot/not-clear | HA has not begun
 reboot/not-empty | HA still has guests on {node}: {services}
 reboot/until-online | waiting for HA to end the maintenance of {node}
+reboot/until-guests | waiting for the guests of {node} to run there again
 reboot/online | HA has ended the maintenance of {node}
 reboot/not-online | HA has not ended the maintenance of {node}: see ha-manager status
 reboot/back | have HA move its guests back to {node}
+reboot/maintenance | {node} is in HA's maintenance mode for its reboot (run {run}).
+reboot/operators-maintenance | {node} was already in HA's maintenance mode, and stays in it
 reboot-maintenance | {node} is in HA's maintenance mode still: its guests stay elsewhere
 """  # noqa: E501

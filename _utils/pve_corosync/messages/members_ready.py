@@ -27,7 +27,7 @@ reboot-quorum/none | no node has quorum: no guest would start on {node} after th
     -> {salt-run:corosync.status}
 reboot-replication | replication of {jobs} failed or never ran: if {node} does not come back, its replica is old
     -> salt {minion} pvesr.run {jobs[0]}
-reboot-replication/old | job {jobs[0]} is behind its schedule. If {node} does not come back, its replica is {age} old
+reboot-replication/old | job {jobs[0]} is due and has not run. If {node} does not come back, its replica is {age} old
 reboot-replication/unknown | the replica of {jobs[0]} is {age} old; whether its schedule allows that is not known
 reboot-unread/ceph | not known whether Ceph can do without {node}: {error}
     -> check its monitors and its manager, on {node}: ceph status
@@ -36,6 +36,8 @@ reboot-ceph | Ceph cannot do without {node} now: {refusals:;}
 reboot-ceph/monitor | Ceph still counts {monitors:and}, which {monitors:does|do} not answer
 reboot-ceph/settling | an OSD went up or down in the last {seconds} s, and Ceph's answer may be out of date
     -> wait {seconds} s, then: {salt-run:corosync.ready {node}}
+reboot-storage | {node} serves the storage {storage}. Guests of {nodes:and} that use it would hang during the reboot
+    -> shut them down or move their disks; then add {add:force=reboot-storage}
 reboot-start | {node} would not come back as it is: {why}
     -> {salt-run:corosync.apply {layout}}
 reboot-start/key |
@@ -54,7 +56,8 @@ ready-quorum/nobody | no other node has quorum together with {node}
 ready-replication-none | no job
 ready-replication | {job} last ran {age} ago
 ready-ceph | it can do without {daemons:and}
-ready-ceph/none | no OSD or monitor is up on {node}
+ready-ceph/none | no OSD, monitor or metadata server is up on {node}
+ready-backups | {node} serves {storage}, so backups to it fail during the reboot
 ready-start | its corosync.conf is current
 ready-links | {networks} up
 ready-links-spare | down: {networks}; every pair has another link
@@ -71,6 +74,7 @@ reboot | reboot {node}
 reboot/wait | waiting for {node}, at most {minutes:g} min
 reboot/refused | systemd refuses to reboot {node}: {why}
 reboot/not-begun | {node} was not rebooted: it still answers from the same boot after {seconds} s
+reboot/not-asked | {node} was not rebooted: {error}
 reboot/outage | the network failed during the reboot: {status}
 reboot/no-member | {node} is not back in the membership that has quorum
 reboot/away | {node} did not come back within {minutes:g} min: look at its console
@@ -80,7 +84,16 @@ reboot/ceph-unknown | noout could not be set for {node}: {error}
 reboot/ceph-noout | set noout on {osds}
 reboot/ceph-unset | remove noout from {osds}
 reboot/ceph-back | {daemons:and} up again
-reboot/ceph-down | Ceph is not back on {node}, and noout is still set: {missing}
+reboot/ceph-down | Ceph is not back on {node}: {missing}
+ceph-noout/left | the run has set noout on {osds:and} of {node}, so Ceph does not replace their data
+reboot/until-replicated | waiting for replication on {node}: {jobs:and} {jobs:is|are} due
+reboot/until-storage | waiting for the storages of {node}
+reboot/storage-unknown | not known which storages are active on {node}: {error}
+reboot/storage | the storages of {node} are active again
+reboot/storage-down | {node} is up, but its storages are not back: {missing}
+reboot/undo | undoing what the run has changed
+reboot/undo-failed | could not undo it: {error}
+reboot/left | {text}. To undo it: {command}
 reboot/started | {node} has started
 reboot/member | {node} is a member again
 reboot/replicate | replicate {job} to {node}

@@ -2,7 +2,7 @@
 
 Its answers lag. ``osd ok-to-stop`` uses the manager's statistics, which follow the OSD map by seconds, and
 hangs without a manager. ``mon ok-to-stop`` counts a stopped monitor until the next election, so each monitor
-of the quorum is asked itself.
+of the quorum is asked itself. The answers about metadata servers are those of Ceph's MDSMonitor.cc.
 """
 
 from __future__ import annotations
@@ -26,10 +26,14 @@ def survey_daemons(node: str, run_all: RunAll, now: float) -> dict[str, Any]:
     :raises OutputError: Ceph gave no answer, or one that is not understood.
     """
     maps = run_all({"hosts": ["node", "ls"], "osds": ["osd", "dump"], "monitors": ["mon", "stat"]})
+    for result in maps.values():
+        if result.rc != 0:
+            raise OutputError("ceph", result.complaint, "the command failed")
     try:
-        hosts, dump, stat = (_read_json(maps[name]) for name in ("hosts", "osds", "monitors"))
+        hosts, dump, stat = (json.loads(maps[name].out) for name in ("hosts", "osds", "monitors"))
         ids = _list_daemons(hosts, "osd", node)
         monitors = _list_daemons(hosts, "mon", node)
+        metadata_servers = _list_daemons(hosts, "mds", node)  # only those in the map of the file systems
         quorum = [row["name"] for row in stat["quorum"]]
         osds = {f"osd.{row['osd']}": row for row in dump["osds"] if row["osd"] in ids}
         up = [name for name, row in osds.items() if row["up"]]
@@ -38,20 +42,24 @@ def survey_daemons(node: str, run_all: RunAll, now: float) -> dict[str, Any]:
         if osds:
             changed = datetime.strptime(dump["last_up_change"], "%Y-%m-%dT%H:%M:%S.%f%z").timestamp()
     except (ValueError, KeyError, TypeError) as exc:
-        raise OutputError("ceph", repr(exc), "not understood") from None
+        raise OutputError("ceph", str(exc), "its answer is not understood") from None
     questions = {}
     if osds:
         questions["osd"] = ["osd", "ok-to-stop", *osds]
     if monitors:
         questions["mon"] = ["mon", "ok-to-stop", *monitors]
         questions |= {f"mon.{name}": ["tell", f"mon.{name}", "version"] for name in quorum}
+    if metadata_servers:
+        questions["mds"] = ["mds", "ok-to-stop", *metadata_servers]
     results = run_all(questions)
-    verdicts = {kind: results[kind] for kind in ("osd", "mon") if kind in results}
+    up += [f"mon.{name}" for name in monitors if name in quorum]
+    up += [f"mds.{name}" for name in metadata_servers]
+    verdicts = {kind: results[kind] for kind in ("osd", "mon", "mds") if kind in results}
     unanswered = [f"{kind} ok-to-stop: {row.complaint}" for kind, row in verdicts.items() if _has_failed(row)]
     return {
         "osds": list(osds),
         "noout": noout,
-        "up": up + [f"mon.{name}" for name in monitors if name in quorum],
+        "up": up,
         "refusals": [row.complaint for row in verdicts.values() if row.rc in REFUSALS],
         "unanswered": unanswered,
         "lagging": [name for name, row in results.items() if name not in verdicts and row.rc != 0],
@@ -61,12 +69,6 @@ def survey_daemons(node: str, run_all: RunAll, now: float) -> dict[str, Any]:
 
 def _has_failed(result: Any) -> bool:
     return result.rc not in (0, *REFUSALS)
-
-
-def _read_json(result: Any) -> Any:
-    if result.rc != 0:
-        raise OutputError("ceph", result.complaint, "no answer")
-    return json.loads(result.out)
 
 
 def _list_daemons(hosts: dict[str, Any], kind: str, node: str) -> list:

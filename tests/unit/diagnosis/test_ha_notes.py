@@ -2,6 +2,7 @@
 
 import pytest
 from pve_corosync.diagnosis import verdict
+from pve_corosync.history import journal
 from pve_corosync.messages import format_message
 from pve_corosync.verification.ha_release import check_ha_released
 
@@ -47,3 +48,14 @@ def test_a_disarmed_ha_is_named_with_its_mode():
     cluster = observe({"armed": False, "disarm": {"state": "disarmed", "mode": "freeze"}})
     (finding,) = check_ha_released(LAYOUTS["nominal"], cluster)
     assert "(mode freeze)" in finding["text"]
+
+
+@pytest.mark.parametrize(
+    "nodes, result, advises",
+    [("pve1,pve2", "under way", False), ("pve1", "under way", True), ("pve2", "failed", True)],
+)
+def test_the_end_of_a_maintenance_is_not_advised_while_a_run_reboots_that_node(nodes, result, advises):
+    begun = {"event": "begun", "jid": "1", "cluster": "prod", "time": 900.0, "reboot": nodes}
+    run = journal.summarize_run([begun], has_ended=False) | {"result": result}
+    lines = verdict.verdict(observe({"maintenance": ["pve2"]}), LAYOUTS, "nominal", past=[run])["also"]
+    assert any("enable=False" in line for line in lines) == advises

@@ -6,10 +6,8 @@ from pve_corosync.node import ceph as node_ceph
 from pve_corosync.node import files, subprocesses
 from pve_corosync.pillar.config import load_config
 from pve_corosync.plan.request import build_request
-from pve_corosync.tools import ceph
-from pve_corosync.tools.corosync import OutputError
 
-from tests.support.ceph_standin import CephStandIn, check_contract
+from tests.support.ceph_standin import add_ceph, check_contract
 from tests.support.simulated_cluster import cluster, pillar
 
 NODES = ("pve1", "pve2", "pve3")
@@ -17,48 +15,15 @@ NODES = ("pve1", "pve2", "pve3")
 
 @pytest.fixture
 def backend(tmp_path, monkeypatch):
-    """Three nodes with Ceph; ``backend.stops`` has (node, OSDs that served, flags) for each reboot."""
+    """Three nodes with Ceph."""
     backend = cluster("nominal", dead=(), nodes=NODES)
-    backend.ceph = site = CephStandIn(NODES, backend.elapsed, backend.sleep)
-    backend.stops = []
-    ready_facts, reboot_node = backend.corosync_ready_facts, backend.corosync_reboot_node
-    monkeypatch.setattr(subprocesses, "run", lambda argv, *_: site.run(argv[3:-2]))
-
-    def enter(name):
-        monkeypatch.setattr(files, "root", lambda: str(tmp_path / name))
-
-    def with_ceph(name, brief=False):
-        enter(name)
-        facts = ready_facts(name, brief)
-        if brief:
-            return facts | {"noout": node_ceph.read_undo_record()}
-        try:
-            return facts | {
-                "ceph": {"configured": True} | ceph.survey_daemons(name, site.run_all, site.now())
-            }
-        except OutputError as error:
-            return facts | {"ceph": None, "problems": {"ceph": str(error)}}
-
-    def noout(name, osds=None):
-        enter(name)
-        node_ceph.set_noout(osds) if osds else node_ceph.unset_noout()
-        return {}
-
-    def reboot_with_ceph(name, boot):
-        backend.stops.append((name, len(site.running("osd", lagging=True)), sorted(site.noout)))
-        for kind in ("osd", "mon", "mgr"):
-            site.switch(kind, name, False)
-            site.switch(kind, name, True, at=backend.clock + backend.boots_for + 40)
-        return reboot_node(name, boot)
-
-    backend.corosync_ready_facts, backend.corosync_reboot_node = with_ceph, reboot_with_ceph
-    backend.corosync_ceph_noout = noout
+    add_ceph(backend, NODES, tmp_path, monkeypatch)
     return backend
 
 
-def reboot(backend, *nodes, force=()):
+def reboot(backend, *nodes, force=(), patience=900):
     return reboots.reboot(
-        build_request(load_config(pillar(NODES)), force=force), backend, *nodes, patience=900
+        build_request(load_config(pillar(NODES)), force=force), backend, *nodes, patience=patience
     )
 
 
@@ -125,3 +90,53 @@ def test_a_node_of_an_earlier_release_is_not_known_if_another_has_ceph(backend, 
         (item,) = reboot(backend, "pve2")["findings"]
         assert item["code"] == "reboot-unread" and "salt pve2 saltutil.sync_all" in item["text"]
     assert reboot(backend, "pve2", force=["reboot-unread"] if elsewhere else [])["result"] == "done"
+
+
+@pytest.mark.parametrize(
+    "servers, result", [(["pve2"], "refused"), (["pve2", "pve3"], "done"), (["pve3"], "done")]
+)
+def test_the_only_metadata_server_is_not_rebooted(backend, servers, result):
+    for node in servers:
+        backend.ceph.switch("mds", node, True, at=-500)
+    report = reboot(backend, "pve2")
+    assert (report["result"], codes(report)) == (result, ["reboot-ceph"] * (result == "refused"))
+    assert backend.ceph.running("mds") == servers
+
+
+def test_a_node_that_does_not_return_is_reported_with_a_command_for_another_node(backend):
+    backend.boots_for = 1e6
+    for _attempt in range(2):
+        report = reboot(backend, "pve1", patience=60)
+        assert (codes(report), backend.ceph.noout) == (["reboot-failed", "ceph-noout"], {"osd.0"})
+        other = backend.request.minions["pve2"]
+        assert report["findings"][1]["command"] == f"salt {other} cmd.run 'ceph osd unset-group noout osd.0'"
+        backend.earlier = list(backend.notes)
+
+
+@pytest.mark.parametrize("refusal", ["Operation inhibited", ""])
+def test_a_node_that_does_not_go_down_keeps_no_flag(backend, refusal):
+    backend.returns["systemctl reboot", "pve2"] = refusal
+    assert (codes(reboot(backend, "pve2")), backend.ceph.noout) == (["reboot-failed"], set())
+
+
+def test_the_flag_is_noted_before_it_is_set(tmp_path, monkeypatch):
+    """The minion may be killed between the two, and a flag without a note is never removed."""
+    notes = []
+
+    def run_ceph(*_args):
+        notes.append(node_ceph.read_undo_record())
+        return subprocesses.Result(0, "", "", 0.1)
+
+    monkeypatch.setattr(files, "root", lambda: str(tmp_path))
+    monkeypatch.setattr(subprocesses, "run", run_ceph)
+    node_ceph.set_noout(["osd.1"])
+    node_ceph.unset_noout()
+    assert notes == [["osd.1"], ["osd.1"]] and node_ceph.read_undo_record() == []
+
+
+@pytest.mark.parametrize("code, out", [(1, ""), (0, "no JSON")])
+def test_a_failure_of_the_command_is_no_python_expression(backend, code, out):
+    backend.ceph.run = lambda _words: subprocesses.Result(code, out, "RADOS object not found", 0.1)
+    (item,) = reboot(backend, "pve2")["findings"]
+    assert item["code"] == "reboot-unread" and "Error(" not in item["text"]
+    assert ("RADOS object not found" in item["text"]) == bool(code)

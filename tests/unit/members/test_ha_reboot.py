@@ -9,7 +9,6 @@ from pve_corosync.plan.request import build_request
 from tests.support.simulated_cluster import ARMED, cluster, pillar
 
 NODES = ("pve1", "pve2", "pve3")
-END = "salt pve1 ha_manager.maintenance pve1 enable=False"
 
 
 @pytest.fixture
@@ -62,7 +61,7 @@ def test_failed_migrations_end_the_run_with_their_error(backend, error, named):
         return {"services": {"vm:100": "migrate"}, "attempts": {"vm:100": str(backend.clock // 20)}}
 
     failure = reboot_pve1(backend, try_again)["findings"][0]
-    assert (failure["code"], failure["command"]) == ("reboot-failed", END)
+    assert (failure["code"], backend.kept_free) == ("reboot-failed", set())
     assert named in failure["text"] and backend.clock < 120
 
 
@@ -75,7 +74,7 @@ def test_one_long_migration_is_waited_for_and_announced_once(backend):
 def test_a_guest_that_ha_leaves_where_it_is_ends_the_run(backend):
     backend.stay = {"pve1"}
     failure = reboot_pve1(backend, dict)["findings"][0]
-    assert "vm:100 (started)" in failure["text"] and failure["command"] == END and backend.clock < 120
+    assert "vm:100 (started)" in failure["text"] and not backend.kept_free and backend.clock < 120
 
 
 def test_a_guest_that_does_not_come_back_is_a_note(backend):
@@ -83,27 +82,3 @@ def test_a_guest_that_does_not_come_back_is_a_note(backend):
     (note,) = done["findings"]
     assert (done["result"], note["severity"]) == ("done", "info")
     assert note["text"] == format_message("reboot-stays", node="pve1", service="vm:101", place="pve2")
-
-
-@pytest.mark.parametrize(
-    "reported, maintenance, key",
-    [
-        ({"obstacles": {"vm:100": ["hostpci0"]}}, True, "reboot-unmovable"),
-        ({"barred": ["vm:100"]}, False, "reboot-unmovable/rules"),
-        ({"barred": ["vm:100"]}, True, None),
-        ({"unchecked": ["vm:100"]}, False, None),
-    ],
-)
-def test_what_may_keep_a_guest_on_its_node_is_said_before(backend, reported, maintenance, key):
-    facts = backend.corosync_ready_facts
-    guests = {"100": {"kind": "vm", "name": "web", "runs": True, "onboot": True}}
-    ha = {"policy": "migrate", "maintenance": False, "services": {"vm:100": "started"}} | reported
-    backend.corosync_ready_facts = lambda name, brief=False: facts(name, brief) | {"guests": guests, "ha": ha}
-    done = reboot_pve1(backend, dict, maintenance)
-    if key:
-        (refusal,) = done["findings"]
-        assert refusal["code"] == "reboot-unmovable"
-        assert refusal["text"] == format_message(key, node="pve1", guests=["vm:100"], obstacles=["hostpci0"])
-        assert "stop" not in refusal["remedy"] and not backend.kept_free
-        done = reboot_pve1(backend, dict, maintenance, force=["reboot-unmovable"])
-    assert done["result"] == "done"

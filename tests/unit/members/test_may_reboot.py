@@ -2,10 +2,12 @@
 
 import pytest
 from pve_corosync import commands, render
+from pve_corosync.cluster import external_servers
 from pve_corosync.cluster.response_schemas import checked
 from pve_corosync.diagnosis import status
 from pve_corosync.members import ready
 from pve_corosync.members.ready import RebootFacts
+from pve_corosync.members.ready_guests import Stage
 from pve_corosync.messages import format_finding, format_message
 from pve_corosync.pillar.config import parse_pillar
 from pve_corosync.verification import checklist
@@ -30,11 +32,11 @@ QUIET = {
 }
 
 
-def answer(world, own=None, nodes=3, runs=(), name="pve2", maintenance=False):
+def answer(world, own=None, nodes=3, runs=(), name="pve2", **how):
     facts, wrong = checked(QUIET | (own or {}), ready.FACTS_SCHEMA)
     assert not wrong
     cluster = as_cluster(world, layout(nodes=nodes))
-    return ready.assess_readiness(cluster, name, RebootFacts.from_dict(facts), runs, maintenance=maintenance)
+    return ready.assess_readiness(cluster, name, RebootFacts.from_dict(facts), runs, **how)
 
 
 def texts(world):
@@ -166,6 +168,49 @@ def test_what_becomes_of_the_guests_of_ha(own, maintenance, refuses):
     assert [item["code"] for item in result.find_blockers()] == ([refuses] if refuses else [])
     left = result.find_blockers(["reboot-guests", "reboot-ha"])
     assert len(left) == (refuses == "reboot-ha"), "a power cut cannot be forced"
+
+
+@pytest.mark.parametrize(
+    "reported, key, blocks_a_run",
+    [
+        ({"obstacles": {"vm:101": ["hostpci0"]}}, "reboot-unmovable", True),
+        ({"obstacles": {"ct:101": ["hostpci0"]}}, "reboot-unmovable/container", True),
+        ({"failed": ["vm:101"], "services": {}}, "reboot-ha/error", True),
+        ({"barred": ["vm:101"]}, "reboot-unmovable/rules", False),
+        ({"maintenance": True}, "reboot-unmovable/maintenance", False),
+        ({"unchecked": ["vm:101"]}, "reboot-unread/migration", False),
+    ],
+)
+def test_a_doubt_whether_a_guest_leaves_is_no_yes_unless_a_run_sees_it_leave(reported, key, blocks_a_run):
+    world, facts = under_ha(policy="migrate", **reported)
+    (item,) = answer(world, facts).find_blockers()
+    guests = list(reported.get("obstacles", ["vm:101"]))
+    assert item["text"] == format_message(key, node="pve2", guests=guests, obstacles=["hostpci0"])
+    assert bool(against(world, facts, stage=Stage.BEFORE_EVACUATION)) == blocks_a_run
+    assert set(against(world, facts, stage=Stage.AFTER_EVACUATION)) == {"reboot-ha"}
+
+
+@pytest.mark.parametrize(
+    "kind, servers, is_lost",
+    [
+        ("nfs", [VRACK["pve2"]], True),
+        ("cifs", ["pve2.example.org"], True),
+        ("nfs", [VRACK["pve3"]], False),
+        ("nfs", ["127.0.0.1"], False),
+        ("rbd", [VRACK["pve2"], VRACK["pve3"]], False),
+        ("rbd", [], False),
+        ("pbs", [VRACK["pve2"]], False),
+    ],
+)
+def test_the_server_of_a_storage_of_other_nodes_is_not_ready(kind, servers, is_lost):
+    world = observed(3)
+    for name in ("pve1", "pve2"):
+        storages = {"tank": {"type": kind, "servers": servers}}
+        world["nodes"][name]["servers"] = external_servers.describe_servers(name) | {"storages": storages}
+    lost = {code: item["data"] for code, item in against(world).items()}
+    assert lost == (
+        {"reboot-storage": {"node": "pve2", "storage": "tank", "nodes": ["pve1"]}} if is_lost else {}
+    )
 
 
 @pytest.mark.parametrize("unread", ["what HA has on the node", "the resources of HA"])

@@ -51,10 +51,11 @@ def test_nodes_are_rebooted_in_the_order_given_each_whole_before_the_next(backen
     report = reboot(backend, "pve2", "pve1")
     assert (report["result"], report["retcode"]) == ("done", 0), report
     assert rebooted(backend) == ["pve2", "pve1"]
-    assert [row["text"] for row in report["done"]][:5] == [
+    assert [row["text"] for row in report["done"]][:6] == [
         format_message("reboot", node="pve2"),
         format_message("reboot/started", node="pve2"),
         format_message("reboot/member", node="pve2"),
+        format_message("reboot/storage", node="pve2"),
         format_message("reboot/in-service", node="pve2"),
         format_message("reboot/checks", node="pve2"),
     ]
@@ -293,7 +294,7 @@ def test_ha_that_cannot_be_disarmed_is_left_to_the_run():
     assert does == ["stop_lrm", "stop_crm", "start_crm", "start_lrm"] and backend.kept_free == set()
 
 
-def test_what_came_in_the_way_while_guests_left_stops_it_and_the_maintenance_is_named(backend):
+def test_what_came_in_the_way_while_guests_left_stops_it_and_ends_the_maintenance(backend):
     with_ha(backend)
     change = backend.ha_manager_maintenance
 
@@ -304,13 +305,15 @@ def test_what_came_in_the_way_while_guests_left_stops_it_and_the_maintenance_is_
     backend.ha_manager_maintenance = changed
     report = reboot(backend, "pve1", maintenance=True)
     assert (report["result"], rebooted(backend)) == ("refused", [])
-    assert {item["code"] for item in report["findings"]} == {"reboot-busy", "reboot-maintenance"}
+    assert {item["code"] for item in report["findings"]} == {"reboot-busy"} and not backend.kept_free
 
 
-def test_the_maintenance_is_named_wherever_the_run_stops(backend):
-    with_ha(backend).returns["systemctl reboot", "pve1"] = "Access denied"
+def test_the_maintenance_of_a_node_that_does_not_return_is_named(backend):
+    with_ha(backend).boots_for = 1e6
     report = reboot(backend, "pve1", maintenance=True)
     assert [item["code"] for item in report["findings"]] == ["reboot-failed", "reboot-maintenance"]
+    other = backend.request.minions["pve2"]
+    assert report["findings"][1]["command"] == f"salt {other} ha_manager.maintenance pve1 enable=False"
 
 
 def test_a_node_that_has_not_joined_yet_is_asked_nothing_about_ha():
@@ -327,7 +330,7 @@ def test_a_guest_that_ha_cannot_move_prevents_the_reboot(backend):
     assert (report["result"], rebooted(backend)) == ("failed", [])
     codes = {item["code"]: item for item in report["findings"]}
     assert "vm:100 (started)" in codes["reboot-failed"]["text"]
-    assert "ha_manager.maintenance pve1 enable=False" in codes["reboot-maintenance"]["remedy"]
+    assert "reboot-maintenance" not in codes and not backend.kept_free
 
 
 def test_interrupted_while_ha_is_disarmed_the_same_command_arms_it():

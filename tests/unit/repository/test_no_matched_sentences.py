@@ -24,7 +24,7 @@ CODES = {
     *("broken off", "not true", "under way"),  # results
     *("primary network", "exit checklist", "quorum device"),  # phases
     *("links connected", "cluster file system"),  # items of the checklist
-    *("reboot begins", "the layout is active"),  # events
+    *("reboot begins", "maintenance begins", "maintenance ended", "the layout is active"),  # events
     "left alone",  # what was done to a service
 }
 MATCHERS = {

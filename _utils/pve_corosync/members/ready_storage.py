@@ -1,0 +1,40 @@
+"""The storages that a node serves to the other nodes, which lose them during its reboot. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import dataclass
+
+from pve_corosync import addresses as ip
+from pve_corosync.cluster.node import Node
+from pve_corosync.members.ready_check import Check, NodeChecks
+from pve_corosync.messages import format_message
+
+#: the type of a backup server, on which no guest runs.
+BACKUP_TYPE = "pbs"
+
+
+@dataclass(frozen=True)
+class StorageChecks(NodeChecks):
+    """The check of the storages whose server is one node."""
+
+    def check_served_storages(self) -> Iterator[Check]:
+        """Check that no other node has a storage whose only server is this node."""
+        users: dict[tuple[str, str], list[str]] = {}
+        for other in self.cluster.members.values():
+            for name, row in (other.servers.get("storages") or {}).items():
+                if row["servers"] and all(self._is_served_to(other, server) for server in row["servers"]):
+                    users.setdefault((name, row["type"]), []).append(other.name)
+        for (name, kind), nodes in sorted(users.items()):
+            if kind == BACKUP_TYPE:
+                yield Check("storage", format_message("ready-backups", node=self.node.name, storage=name))
+            else:
+                yield self._fail("storage", "reboot-storage", storage=name, nodes=nodes)
+
+    def _is_served_to(self, other: Node, server: str) -> bool:
+        """Return whether another node reaches this one by the address or name of a server."""
+        if other.name == self.node.name:
+            return False
+        if not ip.parse(server):
+            return server.partition(".")[0] == self.node.name
+        return server in self.node.own and server not in other.own and not ip.unusable(server)

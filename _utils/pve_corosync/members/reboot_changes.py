@@ -1,0 +1,146 @@
+"""What a reboot changes around a node: HA's maintenance mode, HA's arming and Ceph's ``noout``.
+
+A run takes back its own changes, and none of the operator's. If it stops before the node goes down, it does
+so at once. After that they protect guests and data, so the report names them, and the same command resumes.
+"""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from functools import partial
+
+from pve_corosync.findings import Finding
+from pve_corosync.members import ceph_reboot, ha_reboot
+from pve_corosync.members.procedure import Procedure, Stopped, stop_on_findings
+from pve_corosync.messages import format_message
+from pve_corosync.run.ha_guard import HaGuard
+
+#: the events of the journal between which the maintenance mode of a node belongs to the command.
+MAINTENANCE_BEGINS = "maintenance begins"
+MAINTENANCE_ENDED = "maintenance ended"
+
+
+class RebootChanges:
+    """The changes that one command has made and not yet taken back.
+
+    :param journal: the lines of its interrupted runs.
+    """
+
+    def __init__(self, run: Procedure, journal: Iterable[dict]) -> None:
+        self.run = run
+        self.guard = HaGuard(run)
+        self.maintenance: set[str] = set()
+        self.noout: dict[str, Sequence[str]] = {}  #: ``{node: OSDs}``
+        self.rebooting: set[str] = set()  #: nodes that may have gone down, and have not recovered
+        for row in journal:
+            # Earlier releases have only the key of the line "reboot begins".
+            if row["event"] == MAINTENANCE_BEGINS or row.get("maintenance"):
+                self.maintenance.add(row["node"])
+            elif row["event"] == MAINTENANCE_ENDED:
+                self.maintenance.discard(row["node"])
+
+    def resume(self, node: str, osds: Sequence[str]) -> None:
+        """Take over a reboot that an interrupted run has begun, and the flags that it has set."""
+        self.rebooting.add(node)
+        if osds:
+            self.noout[node] = osds
+
+    def begin_maintenance(self, node: str) -> None:
+        """Put a node into maintenance mode. The note comes first: the run may be killed between the two."""
+        is_inherited = node in self.maintenance
+        if not self.run.query_node(node, "ha_manager.at_reboot")["maintenance"]:
+            self._note_maintenance(node, is_own=True)
+        has_changed = ha_reboot.set_maintenance(self.run, node, enable=True)
+        self._note_maintenance(node, is_own=is_inherited or has_changed)
+        if node not in self.maintenance:
+            self.run.backend.report_progress(format_message("reboot/operators-maintenance", node=node))
+
+    def end_maintenance(self, node: str) -> None:
+        """End the maintenance mode of a node if this command began it, and wait until HA has done so."""
+        if node in self.maintenance:
+            ha_reboot.set_maintenance(self.run, node, enable=False)
+            ha_reboot.wait_until_online(self.run, node)
+            self._note_maintenance(node, is_own=False)
+
+    def _note_maintenance(self, node: str, is_own: bool) -> None:
+        if is_own != (node in self.maintenance):
+            self.run.backend.write_journal(MAINTENANCE_BEGINS if is_own else MAINTENANCE_ENDED, node=node)
+            self.maintenance ^= {node}
+
+    def set_noout(self, node: str, osds: Sequence[str]) -> None:
+        if osds:
+            self.noout[node] = osds
+            ceph_reboot.set_noout(self.run, node, osds)
+
+    def unset_noout(self, node: str) -> None:
+        """Remove the flag from the OSDs of a node on which a run has set it."""
+        if node in self.noout:
+            ceph_reboot.unset_noout(self.run, node, self.noout[node])
+            del self.noout[node]
+        else:
+            ceph_reboot.unset_noted_noout(self.run, [node])
+
+    def arm(self) -> None:
+        """Arm HA if a run has disarmed it."""
+        findings = self.guard.after()
+        self.run.add_findings(*findings)
+        stop_on_findings(findings)
+
+    @contextlib.contextmanager
+    def undone_at_end(self) -> Iterator[None]:
+        """Take back what remains at the end of a block, however it ends, or else name it."""
+        has_report = True
+        try:
+            yield
+        except BaseException as exc:
+            has_report = isinstance(exc, Stopped)
+            raise
+        finally:
+            if not self.rebooting and not self.run.backend.is_preempted():
+                self._undo(waits=has_report)
+            self._attempt(partial(self._name_remaining, has_report))
+
+    def _undo(self, waits: bool) -> None:
+        """:param waits: also wait until the guests are back; not after Ctrl-C."""
+        if not (self.noout or self.guard.undo or self.maintenance):
+            return
+        self.run.backend.report_progress(format_message("reboot/undo"))
+        for node in list(self.noout):
+            self._attempt(partial(self.unset_noout, node))
+        self._attempt(self._arm_if_all_answer)
+        if self.guard.undo:  # HA ignores the end of a maintenance while it is disarmed
+            return
+        for node in sorted(self.maintenance):
+            self._attempt(partial(self._return_guests if waits else self._queue_end, node))
+
+    def _arm_if_all_answer(self) -> None:
+        if self.guard.undo and set(self.run.request.nodes) <= set(self.run.observe_cluster().answered):
+            self.arm()
+
+    def _return_guests(self, node: str) -> None:
+        self.end_maintenance(node)
+        ha_reboot.wait_for_guests(self.run, node)
+
+    def _queue_end(self, node: str) -> None:
+        # Without a change, the call that begins the maintenance may still be on its way.
+        if ha_reboot.set_maintenance(self.run, node, enable=False):
+            self._note_maintenance(node, is_own=False)
+
+    def _attempt(self, step: Callable[[], None]) -> None:
+        """Carry out a step. Its error must hide neither the other steps nor the reason why the run ends."""
+        try:
+            step()
+        except Exception as exc:
+            self.run.backend.report_progress(format_message("reboot/undo-failed", error=exc))
+
+    def _name_remaining(self, has_report: bool) -> None:
+        findings: list[Finding] = []
+        for node in sorted(self.maintenance):
+            findings.append(ha_reboot.describe_maintenance(self.run, node))
+        for node, osds in self.noout.items():
+            findings.append(ceph_reboot.describe_noout(self.run, node, osds))
+        self.run.add_findings(*findings)
+        for item in () if has_report else findings:
+            line = format_message("reboot/left", text=item["text"], command=item["command"])
+            self.run.backend.report_progress(line)
