@@ -29,15 +29,16 @@ class World(master.Master):
         self.quick, self.kept = [], None
         self.age, self.waits = 500.0, []
         self.older = set()  # nodes with the first release
-        self.calls = []  # (function, the minions that are waited for, the names of its arguments)
+        self.calls = []  # (function, the nodes that are waited for, the names of its arguments)
         self.while_staged, self.pongs, self.state = lambda: None, 40, "running"
         self.nodes = SimulatedCluster(build_request(load_config(plain_pillar(nodes))), self.sim)
+        self.node_of = minions = {simulation.minion(name): name for name in nodes}
         super().__init__(
             {"cachedir": str(tmp_path), "pve_corosync": {}, "conf_file": "/etc/salt/master"},
             client=None,
             bus=None,
-            accepted=lambda target, kind: set(nodes) & set(target) if kind == "list" else set(nodes),
-            pillar=lambda minion: {"corosync": self.given} if minion in nodes else {},
+            accepted=lambda target, kind: set(minions) & set(target) if kind == "list" else set(minions),
+            pillar=lambda minion: {"corosync": self.given} if minion in minions else {},
             fire=lambda data, tag: self.fired.append((tag, json.loads(json.dumps(data)))),
             jid="20261126000000000000",
         )
@@ -51,7 +52,14 @@ class World(master.Master):
         self.waits.append(seconds)
         self.clock += seconds
 
-    def publish(self, ids, fun, kwarg, wait, optional=(), on_response=None, **_more):  # noqa: PLR0913
+    def publish(self, ids, fun, kwarg, wait, optional=(), on_response=None, **_more):
+        """Salt's bus, which knows only minion ids."""
+        nodes, optional = ([self.node_of[minion] for minion in given] for given in (ids, optional))
+        heard = on_response and (lambda name, event: on_response(simulation.minion(name), event))
+        answers = self.call_nodes(nodes, fun, kwarg, wait, optional, heard)
+        return {simulation.minion(name): event for name, event in answers.items()}
+
+    def call_nodes(self, ids, fun, kwarg, wait, optional, on_response):
         self.calls.append((fun, sorted({*ids} - {*optional}), sorted(kwarg)))
         facts = self.sim.observed()["nodes"]
         for name, row in facts.items():
@@ -122,6 +130,7 @@ class World(master.Master):
     def site(self):
         return managed_cluster.ManagedCluster(self, "prod", None)
 
-    def due(self, minion="pve2"):
+    def due(self, node="pve2"):
         """When the reactor starts a look without anything new, as it is told."""
-        return json.loads((pathlib.Path(self.state_dir()) / f"watch/{minion}.json").read_text())["due"]
+        note = pathlib.Path(self.state_dir(), f"watch/{simulation.minion(node)}.json")
+        return json.loads(note.read_text())["due"]

@@ -33,7 +33,7 @@ def world(tmp_path, monkeypatch):
 
 def test_an_outage_with_the_watch_is_three_sentences(world):
     world.sim.dead.add("vrack")
-    corosync_watch.watch_look(minion="pve1")
+    corosync_watch.watch_look(minion="pve1.site.example")
     began, quorum, ended = sentences(world)
     assert began.endswith("failing over to degraded")
     assert (quorum, ended) == ("the cluster has quorum on layout degraded", "failover to degraded: done")

@@ -105,12 +105,13 @@ def test_the_runs_of_an_earlier_release_are_in_the_journal(master):
 
 def test_the_watch_goes_on_with_what_an_earlier_release_knew(master):
     master.world.clock, failovers, paused, goal, code = WATCHED.get(master.release, (1.8e9, 0, 0, None, None))
+    index = lookup.read(master.state)
     told = corosync_watch.watch()["watch"]
     assert (told["failovers"], told["paused_s"]) == (failovers, paused)
     assert (told["goal"] or {}).get("layout") == goal and (told["said"] or {}).get("code") == code
     if master.release in WATCHED:
         assert told["last"]["do"] in ("failover", "go-on") and told["last"]["time"] < master.world.clock
-        assert lookup.read(master.state) == {"pve1": "prod", "pve2": "prod"}
+        assert index == {"pve1": "prod", "pve2": "prod"}
     if (master.state / lookup.FLEET).exists() and master.release in WATCHED:
         assert (
             lookup.get(master.state, lookup.FLEET)

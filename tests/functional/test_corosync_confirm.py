@@ -6,6 +6,7 @@ import pathlib
 import pytest
 from pve_corosync.adapters import master
 
+from tests.support import simulation
 from tests.support.simulated_cluster import pillar
 
 REPO = pathlib.Path(__file__).resolve().parents[2]
@@ -13,6 +14,7 @@ SPEC = importlib.util.spec_from_file_location("runner_corosync_confirm", REPO / 
 RUNNER = importlib.util.module_from_spec(SPEC)
 SPEC.loader.exec_module(RUNNER)
 NODES = ("pve1", "pve2", "pve3")
+NODE_OF = {simulation.minion(name): name for name in NODES}
 
 
 class Master(master.Master):
@@ -24,7 +26,7 @@ class Master(master.Master):
             {"cachedir": str(path), "pve_corosync": {}},
             client=None,
             bus=None,
-            accepted=lambda target, kind: set(NODES) & set(target) if kind == "list" else set(NODES),
+            accepted=lambda target, kind: set(NODE_OF) & set(target) if kind == "list" else set(NODE_OF),
             pillar=lambda minion: {"corosync": pillar(NODES) | given},
             fire=lambda data, tag: None,
             jid="20261218000000000000",
@@ -33,7 +35,7 @@ class Master(master.Master):
     def publish(self, ids, fun, kwarg, wait, **_more):
         assert (fun, kwarg) == ("corosync.disarm_back", {})
         self.asked = list(ids)
-        return {name: dict(self.says[name]) for name in ids if name in self.says}
+        return {minion: dict(self.says[NODE_OF[minion]]) for minion in ids if NODE_OF[minion] in self.says}
 
 
 @pytest.fixture

@@ -108,7 +108,7 @@ def states_that_only_show(world, given):
 
 
 def the_watch(world, given):
-    report = corosync_watch.watch_look(minion="pve1")
+    report = corosync_watch.watch_look(minion="pve1.site.example")
     steps = report.get("steps") or {}
     return not report["retcode"], [*steps.values()][-1]["report"] if steps else ""
 

@@ -28,7 +28,7 @@ def watch_site(tmp_path, monkeypatch):
 
 def look(world):
     world.jid = str(int(world.jid) + 1)
-    return runner.watch_look(minion="pve1")
+    return runner.watch_look(minion="pve1.site.example")
 
 
 @pytest.mark.parametrize(

@@ -37,7 +37,7 @@ def fault(number, tmp_path, monkeypatch):
     monkeypatch.setattr(managed_cluster.ManagedCluster, "sleep", staticmethod(world.sleep))
     for _ in range(3):
         try:
-            runner.watch_look(minion="pve1")
+            runner.watch_look(minion="pve1.site.example")
         except TwoSides:
             return f"two sides have quorum: {outage}"
         world.clock += 60

@@ -39,7 +39,7 @@ def world(size):
                 for peer, row in rows.items()
             },
         }
-    request = node_request.build_node_request(pillar(nodes), "pve1", "pve1")
+    request = node_request.build_node_request(pillar(nodes), "pve1.site.example", "pve1")
     return request, observed, noop_proof.build_note(observed["nodes"]["pve1"])
 
 

@@ -165,7 +165,7 @@ def two_node(backend):
 
 
 def votes(backend):
-    edited(backend, "nodeid: 1\n    quorum_votes: 1", "nodeid: 1\n    quorum_votes: 2")
+    edited(backend, "nodeid: 7\n    quorum_votes: 1", "nodeid: 7\n    quorum_votes: 2")
 
 
 def filtered(backend):

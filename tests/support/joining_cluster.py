@@ -15,8 +15,8 @@ from tests.support.simulation import Sim, address, version_of
 KEY = "0" * 64
 #: of the node to rebuild
 VOTES = 2
-#: (ids of the nodes, votes other than 1, fresh nodes with the one to rebuild first); the names say whether
-#: the others have quorum
+#: (numbers of the nodes, votes other than 1, fresh nodes with the one to rebuild first); the names say
+#: whether the others have quorum
 CLUSTERS = {
     "no quorum": ({"pve1": 1, "pve3": 3}, {"pve3": VOTES}, ["pve3"]),
     "quorum": ({"pve1": 1, "pve2": 4, "pve5": 5}, {"pve1": 2, "pve2": VOTES}, ["pve2"]),
@@ -38,15 +38,15 @@ class Joining(SimulatedCluster):
     """A cluster with a node that was installed anew; the master is cut off before effect number ``cut``."""
 
     def __init__(self, kind):
-        self.ids, votes, fresh = CLUSTERS[kind]
+        self.numbers, votes, fresh = CLUSTERS[kind]
         self.node, *self.fresh = fresh
-        sim = Sim({0: "vrack"}, self.ids, votes=votes)
+        sim = Sim({0: "vrack"}, self.numbers, votes=votes)
         for name in fresh:
             sim.daemons[name].wipe()
-        super().__init__(build_request(load_config(pillar(self.ids))), sim)
+        super().__init__(build_request(load_config(pillar(self.numbers))), sim)
         self.jid, self.cut, self.effects = "0", None, 0
         self.called_at = 1e9  # the number of effects after which an operator's command waits
-        self.databases = set(self.ids)  # nodes whose pmxcfs has one
+        self.databases = set(self.numbers)  # nodes whose pmxcfs has one
         self.complains = ""  # what pvecm add ends with, once, after the join itself
 
     def is_preempted(self):
@@ -90,7 +90,7 @@ class Joining(SimulatedCluster):
         return {"public": "ssh-rsa A", "host_key": "ssh-rsa B"} | keys
 
     def pvecm_old_keys(self, name, names, keys, host_keys):
-        assert names == [self.node, *member(self.ids[self.node])["addresses"].values()]
+        assert names == [self.node, *member(self.node, self.numbers[self.node])["addresses"].values()]
         assert (keys, host_keys) == (["SHA256:new"], ["SHA256:host"])
         return super().pvecm_old_keys(name, names, keys, host_keys)
 
@@ -106,7 +106,7 @@ class Joining(SimulatedCluster):
     def pvecm_add(self, name, host, links, nodeid=None, votes=None):
         if reasons := self.pvecm_joinable(name)["reasons"]:
             return f"this node cannot join: {reasons}"
-        peer = next(other for other, n in self.ids.items() if address("vrack", n) == host)
+        peer = next(other for other, n in self.numbers.items() if address("vrack", n) == host)
         if not self.writable(peer):
             return "cluster not ready - no quorum?"
         doc, own = conf.parse(self.sim.daemons[peer].cluster), self.sim.daemons[name]
@@ -167,5 +167,5 @@ def rebuild(backend, test=False, **more):
     backend.busy |= dict.fromkeys(backend.locks, backend.jid)
     backend.jid = str(int(backend.jid) + 1)
     return rebuilds.rebuild(
-        build_request(load_config(pillar(backend.ids) | more)), backend, backend.node, test=test
+        build_request(load_config(pillar(backend.numbers) | more)), backend, backend.node, test=test
     )

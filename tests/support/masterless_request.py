@@ -3,9 +3,10 @@
 from pve_corosync.masterless import node_request
 
 from tests.support.simulated_cluster import pillar
+from tests.support.simulation import minion
 
 NODES = ("pve1", "pve2", "pve3")
 
 
 def request(own):
-    return node_request.build_node_request(pillar(NODES), own, own, "degraded")
+    return node_request.build_node_request(pillar(NODES), minion(own), own, "degraded")

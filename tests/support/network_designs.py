@@ -122,7 +122,7 @@ class Site:
         return self.backend
 
     def _node_request(self, name, layout=None, **lists):
-        return node_request.build_node_request(self.pillar, name, name, layout, **lists)
+        return node_request.build_node_request(self.pillar, simulation.minion(name), name, layout, **lists)
 
     # ---- what an operator types
 

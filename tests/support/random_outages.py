@@ -22,6 +22,7 @@ from pve_corosync.plan.request import build_request
 from tests.support import simulated_daemon, simulation
 from tests.support.clusters import as_cluster
 from tests.support.simulated_cluster import SimulatedCluster, member, pillar, run
+from tests.support.simulation import find_targets, minion
 
 
 def _comment(text):
@@ -80,7 +81,7 @@ class Site:
 
     def status_on(self, name):
         """The verdict of ``corosync.status`` on a node's own console."""
-        request = node_request.build_node_request(self.pillar, name, name)
+        request = node_request.build_node_request(self.pillar, minion(name), name)
         observed = SimulatedCluster(request, self.sim).gather()[0]
         findings = status.compare_layouts(
             request.config.layouts, request.layout.name, observed, request.skip
@@ -138,7 +139,7 @@ class Outage(Site):
         rng, count = self.rng, len(self.nodes)
         if rng.random() < 0.5:
             name = f"pve{count + 1}"
-            self.pillar["nodes"][name] = member(count + 1)
+            self.pillar["nodes"][name] = member(name, count + 1)
             self.sim.planned = {name: simulation.fresh(name, count + 1) if rng.random() < 0.5 else None}
             self.faults.append(f"{name}: has not joined")
         elif count > 2:
@@ -262,7 +263,7 @@ def play(outage, command, consoles=None):
     """
     words, pillar_ = shlex.split(command), outage.pillar
     if words[-2].startswith("service."):
-        for name in words[-3].split(",") if words[0] == "salt" else consoles:
+        for name in find_targets(words[-3], outage.pillar["nodes"]) if words[0] == "salt" else consoles:
             _service(outage.sim, name, words[-2].removeprefix("service."), words[-1])
         return None
     if words[0] == "salt-run":
@@ -282,12 +283,14 @@ def play(outage, command, consoles=None):
     if "corosync.apply" not in words:
         return None
     layout = next((word for word in words[words.index("corosync.apply") + 1 :] if "=" not in word), None)
-    target = words[words.index("corosync.apply") - 1].split(",")
+    target = words[words.index("corosync.apply") - 1]
     report = {}
-    for name in target if words[0] == "salt" else consoles or outage.nodes:
+    for name in find_targets(target, pillar_["nodes"]) if words[0] == "salt" else consoles or outage.nodes:
         if name in outage.sim.unknown or outage.sim.daemons[name].off:
             continue
-        backend = SimulatedCluster(node_request.build_node_request(pillar_, name, name, layout), outage.sim)
+        backend = SimulatedCluster(
+            node_request.build_node_request(pillar_, minion(name), name, layout), outage.sim
+        )
         report = run(backend, degraded="degraded=True" in words, rejoin="rejoin=True" in words)
     return report
 

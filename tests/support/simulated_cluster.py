@@ -53,17 +53,17 @@ OF_ETC_PVE = {
 }
 
 
-def member(nodeid):
+def member(name, number):
     """A node of the pillar."""
-    networks = ("vrack", "public")
-    return {"nodeid": nodeid, "addresses": {net: simulation.address(net, nodeid) for net in networks}}
+    addresses = {net: simulation.address(net, number) for net in ("vrack", "public")}
+    return {"nodeid": simulation.nodeid(number), "minion": simulation.minion(name), "addresses": addresses}
 
 
 def pillar(nodes=NODES):
     """A cluster on the vRack, with a layout for its failure."""
     return {
         "cluster_name": "prod",
-        "nodes": {name: member(nodeid) for name, nodeid in simulation.numbered(nodes).items()},
+        "nodes": {name: member(name, number) for name, number in simulation.numbered(nodes).items()},
         "layouts": {
             "nominal": {"links": {0: {"network": "vrack"}}, "primary": "vrack"},
             "degraded": {"links": {0: {"network": "public"}, 1: {"network": "vrack"}}, "primary": "public"},

@@ -4,6 +4,14 @@ import hashlib
 import math
 import re
 
+#: the ids of the first nodes. Nodes come and go, so real ids have gaps and do not follow the names.
+NODEIDS = {1: 7, 2: 3, 3: 5, 4: 2, 5: 9}
+
+
+def nodeid(number):
+    """Corosync's id of the node with a number."""
+    return NODEIDS.get(number, number + 10)
+
 
 class Unreadable(ValueError):
     """Corosync refuses the file."""
@@ -85,8 +93,8 @@ def file_facts(text):
 class Daemon:
     """One node: its local file, its copy of the cluster file, and what its corosync runs."""
 
-    def __init__(self, name, nodeid, text):
-        self.name, self.nodeid = name, nodeid
+    def __init__(self, name, number, text):
+        self.name, self.number, self.nodeid = name, number, nodeid(number)
         self.cluster = text
         self.mounted = True  # /etc/pve
         self.hung = self.full = False  # its /etc/pve, its disk

@@ -116,7 +116,7 @@ class FollowupFunctions:
         daemon, ssh = self.sim.daemons[name], {}
         for peer, address in self.published().items():
             network = self.sim.nets[address]
-            way = {"from": simulation.address(network, daemon.nodeid), "to": address}
+            way = {"from": simulation.address(network, daemon.number), "to": address}
             alive = self.sim.alive(network, name, peer) and not self.sim.daemons[peer].off
             row = {"ok": True, "connection": way, "error": ""}
             ssh[peer] = row if alive else {"ok": False, "connection": None, "error": "timed out"}

@@ -261,7 +261,7 @@ class Machine:
         """Return ``(network, node)`` of an address; None for what is not known."""
         network = self.sim.nets.get(address)
         daemons = self.sim.daemons.items() if network else ()
-        owners = [name for name, row in daemons if simulation.address(network, row.nodeid) == address]
+        owners = [name for name, row in daemons if simulation.address(network, row.number) == address]
         return network, next(iter(owners), None)
 
     def reaches(self, address):

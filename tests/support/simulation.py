@@ -19,7 +19,7 @@ import itertools
 from pve_corosync.cluster.external_servers import describe_servers
 from pve_corosync.pillar.layout import Layout, Link, Member
 
-from tests.support.simulated_daemon import Daemon, file_facts, version_of
+from tests.support.simulated_daemon import Daemon, file_facts, nodeid, version_of
 
 TEMPLATE = """logging {{
   debug: off
@@ -47,21 +47,32 @@ NOW = 1763900000.0
 NETS = {"vrack": "10.66.0.{}", "public": "198.51.100.{}", "third": "192.0.2.{}"}
 
 
-def address(network, nodeid):
-    """Address of a node on a network."""
-    return NETS[network].format(nodeid)
+def address(network, number):
+    """Address of the node with a number, such as 2 for pve2, on a network."""
+    return NETS[network].format(number)
+
+
+def minion(node):
+    """The minion id of a node; Salt's default is the FQDN."""
+    return f"{node}.site.example"
+
+
+def find_targets(target, nodes):
+    """The nodes that a list of minion ids in a command selects; Salt does not know a node's name."""
+    node_of = {minion(node): node for node in nodes}
+    return [node_of[word] for word in target.split(",")]
 
 
 def layout(links, nodes, name="goal", options=None, primary=None):
     """A resolved layout; links is ``{number: network}``, primary the lowest's."""
-    ids = {node: Member(number, node) for number, node in enumerate(nodes, 1)}
-    networks = {net: {node: address(net, row.nodeid) for node, row in ids.items()} for net in NETS}
+    ids = {node: Member(nodeid(n), minion(node)) for node, n in numbered(nodes).items()}
+    networks = {net: {node: address(net, n) for node, n in numbered(nodes).items()} for net in NETS}
     rows = {n: Link(net, networks[net], (options or {}).get(n, {})) for n, net in links.items()}
     return Layout(name, "prod", ids, rows, networks, primary or links[min(links)])
 
 
 def numbered(nodes):
-    """``{node: id}`` of nodes in a row, or of such a mapping."""
+    """``{node: number}`` of nodes in a row, or of such a mapping."""
     return nodes if isinstance(nodes, dict) else {node: number for number, node in enumerate(nodes, 1)}
 
 
@@ -70,7 +81,7 @@ def conf(links, nodes, version, options=None, votes=None):
     blocks, faces = "", ""
     for node, i in numbered(nodes).items():
         rings = "".join(f"    ring{n}_addr: {address(net, i)}\n" for n, net in sorted(links.items()))
-        blocks += f"  node {{\n    name: {node}\n    nodeid: {i}\n"
+        blocks += f"  node {{\n    name: {node}\n    nodeid: {nodeid(i)}\n"
         blocks += f"    quorum_votes: {(votes or {}).get(node, 1)}\n{rings}  }}\n"
     for n in sorted(links):
         extra = "".join(f"    {k}: {v}\n" for k, v in sorted((options or {}).get(n, {}).items()))
@@ -128,7 +139,7 @@ class Sim:
         self.daemons = {n: Daemon(n, i, text) for n, i in numbered(nodes).items()}
         self.dead, self.silent, self.skipped, self.gone = set(dead), set(silent), set(), set()
         self.blocked = set()
-        self.nets = {address(net, d.nodeid): net for net in NETS for d in self.daemons.values()}
+        self.nets = {address(net, d.number): net for net in NETS for d in self.daemons.values()}
         self.lost = []
 
     def copy(self):
@@ -170,7 +181,7 @@ class Sim:
         for net in NETS:
             if (net, name) not in self.gone:
                 found.setdefault(self.interface(net), []).append(
-                    f"{address(net, self.daemons[name].nodeid)}/24"
+                    f"{address(net, self.daemons[name].number)}/24"
                 )
         return found
 
@@ -375,7 +386,7 @@ class Sim:
     def names(self):
         """``{node: address}`` that the names lead to unless a run has moved them: on link 0."""
         first = next((d.links.get(0) for d in self.daemons.values() if d.links.get(0)), {})
-        return {n: first.get(n) or address("vrack", d.nodeid) for n, d in self.daemons.items()}
+        return {n: first.get(n) or address("vrack", d.number) for n, d in self.daemons.items()}
 
     def members(self, name, group=None):
         """What ``/etc/pve/.members`` has on a node, which is in that group."""
@@ -396,7 +407,7 @@ class Sim:
         token = 3000 + 650 * max(0, count - 2)
         return {
             "node": name,
-            "minion": name,
+            "minion": minion(name),
             "time": NOW,
             "corosync": {"version": "3.1.7", "state": "active", "encrypts": False},
             "local": file_facts(me.local),
@@ -445,7 +456,7 @@ class Sim:
             "addresses": self.addresses(name),
             "portless": sorted(map(self.interface, self.portless)),
             "names": {n: [ip] for n, ip in (self.names() if me.hosts is None else me.hosts).items()},
-            "next_boot": next_boot(name, {"vmbr0": [address(net, me.nodeid) for net in NETS]}) | me.next_boot,
+            "next_boot": next_boot(name, {"vmbr0": [address(net, me.number) for net in NETS]}) | me.next_boot,
             "authkey": {"sha256": me.key, "mode": "0400", "owner": "root:root"} if me.key else None,
             "ha": {"armed": False, "configured": False} | me.ha,
             "busy": None,
@@ -462,8 +473,8 @@ def next_boot(name, interfaces):
     return {"units": units, "name": name, "file": "/etc/network/interfaces", "interfaces": interfaces}
 
 
-def fresh(name, nodeid):
+def fresh(name, number):
     """The facts of a node that was just installed."""
-    sim = Sim({0: "vrack"}, {name: nodeid})
+    sim = Sim({0: "vrack"}, {name: number})
     sim.daemons[name].wipe()
     return sim.facts(name, [name])

@@ -70,13 +70,10 @@ def without_etc_pve(cluster: Cluster) -> list[str]:
 
 
 def movers(cluster: Cluster) -> list[str]:
-    """Return the nodes whose own pmxcfs publishes another address than wanted, by nodeid: these need a
-    restart."""
-    layout = cluster.layout
+    """Return the nodes whose own pmxcfs publishes another address than wanted: these need a restart."""
     wanted = wanted_primary(cluster.layout, cluster.skip)
     nodes = {name: node for name, node in cluster.members.items() if name in wanted}
-    moved = [name for name, node in nodes.items() if node.published.get(name) != wanted[name]]
-    return sorted(moved, key=lambda name: layout.nodes[name].nodeid)
+    return [name for name, node in nodes.items() if node.published.get(name) != wanted[name]]
 
 
 def datacenter_findings(networks: dict[str, dict]) -> list[Finding]:

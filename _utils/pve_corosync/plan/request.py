@@ -123,7 +123,7 @@ def build_request(
 
 
 def list_participants(layout: Layout, skip: Collection[str], console: Console | None = None) -> list[str]:
-    """Return the nodes that a run works on, by node ID; the node of a masterless run comes first."""
+    """Return the nodes that a run works on, by name; the node of a masterless run comes first."""
     local = console.node if console else None
     names = [name for name, member in layout.nodes.items() if name not in skip and not member.unknown]
-    return sorted(names, key=lambda name: (name != local, layout.nodes[name].nodeid))
+    return sorted(names, key=lambda name: (name != local, name))

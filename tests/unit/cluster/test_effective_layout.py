@@ -110,5 +110,5 @@ def test_the_node_that_waited_meets_the_others_and_the_next_run_does_the_rest():
 def test_a_node_with_most_votes_that_reaches_nobody_keeps_its_link_for_them():
     sim = Sim({0: "vrack"}, THREE, dead={"vrack"}, silent={"pve2", "pve3"})
     for daemon in sim.daemons.values():
-        daemon.start(daemon.local.replace("nodeid: 1\n    quorum_votes: 1", "nodeid: 1\n    quorum_votes: 3"))
+        daemon.start(daemon.local.replace("nodeid: 7\n    quorum_votes: 1", "nodeid: 7\n    quorum_votes: 3"))
     assert networks(fitted(sim, skip=["pve2", "pve3"])) == {0: "vrack", 1: "public"}

@@ -173,7 +173,7 @@ def test_a_failover_typed_without_skip_writes_nothing_and_names_the_command_that
 
 def test_each_node_does_its_part_of_the_same_failover():
     site = cut(key=None)
-    request = node_request.build_node_request(pillar(THREE), "pve1", "pve1", "nominal")
+    request = node_request.build_node_request(pillar(THREE), "pve1.site.example", "pve1", "nominal")
     report = apply_on_node(node_run.NodeRun(request, SimulatedCluster(request, site.sim)))
     assert report["verdict"]["command"] == "salt-call --local corosync.apply degraded degraded=True"
     play(site, report["verdict"]["command"])

@@ -41,7 +41,7 @@ def test_no_reset_is_announced_with_quorum_or_without_a_watchdog():
 def test_a_node_in_maintenance_mode_is_named_with_the_command_that_ends_it():
     text, command = list_lines({"maintenance": ["pve2"]})[:2]
     assert text == format_message("ha/maintenance", node="pve2")
-    assert command == "  salt pve1 ha_manager.maintenance pve2 enable=False"
+    assert command == "  salt pve1.site.example ha_manager.maintenance pve2 enable=False"
 
 
 def test_a_disarmed_ha_is_named_with_its_mode():

@@ -60,7 +60,7 @@ def test_a_silent_member_is_not_off():
     verdict = judge_halves(pve2="the minion is silent", pve4="the minion is silent")
     assert format_message("blocked/member", nodes=["pve2", "pve4"]) in verdict["text"]
     assert " off" not in verdict["text"]
-    assert verdict["command"] == "salt -L pve2,pve4 test.ping"
+    assert verdict["command"] == "salt -L pve2.site.example,pve4.site.example test.ping"
 
 
 def test_only_the_node_that_no_link_reaches_may_be_off():

@@ -29,8 +29,8 @@ USERS = [format_message("user/migration"), format_message("user/replication"), *
 def site(layout="nominal", dead=(), subnet="10.66.0"):
     """A cluster on the vRack; migration, Ceph and an NFS server are in a subnet."""
     tree = pillar(NODES)
-    for row in tree["nodes"].values():
-        row["addresses"]["third"] = simulation.address("third", row["nodeid"])
+    for number, row in enumerate(tree["nodes"].values(), 1):
+        row["addresses"]["third"] = simulation.address("third", number)
     sim = simulation.Sim({0: "vrack"}, NODES, dead=dead)
     sim.storage_cfg = f"nfs: nas\n\tserver {subnet}.50\n\nrbd: guests\n\tpool guests\n"
     sim.ceph_conf = f"[global]\npublic_network = {subnet}.0/24\n"

@@ -51,7 +51,7 @@ def test_one_node_with_another_cipher_in_its_file(site, rebooted):
     if rebooted:
         random_outages.boot(site.sim, "pve3")
         daemon.crypt = "none"
-        assert site.verdict()["command"] == "salt pve3 corosync.apply rejoin=True"
+        assert site.verdict()["command"] == "salt pve3.site.example corosync.apply rejoin=True"
     type_what_status_names(site)
     assert site.sim.partitions() == [THREE]
     assert against_reboot(site, "pve3") == set()

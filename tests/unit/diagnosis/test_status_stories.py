@@ -9,7 +9,7 @@ THREE = ["pve1", "pve2", "pve3"]
 TWO = THREE[:2]
 BOTH = {0: "vrack", 1: "public"}
 FAILED_OVER = {0: "public", 1: "vrack"}
-REJOIN = "salt pve3 corosync.apply rejoin=True"
+REJOIN = "salt pve3.site.example corosync.apply rejoin=True"
 
 
 def with_third_network(site):
@@ -71,7 +71,7 @@ def test_no_start_is_named_that_the_node_would_refuse():
     dead |= {("public", "pve1", other) for other in nodes}
     site = Site(nodes, FAILED_OVER, dead=dead)
     site.sim.harm("pve4", "corosync has failed")
-    assert play(site, "salt pve4 corosync.apply rejoin=True")["result"] == "refused"
+    assert play(site, "salt pve4.site.example corosync.apply rejoin=True")["result"] == "refused"
     play(site, site.verdict()["command"])
     assert majority(site.sim) == ["pve1", "pve2", "pve4"]
 

@@ -63,11 +63,11 @@ def test_released_ha_is_not_forgotten():
     observed["nodes"]["pve1"]["ha"] = {"armed": False, "disarm": {"mode": "freeze"}}
     told = judge(None, observed=observed)
     assert (told["kind"], told["ok"]) == ("ha-released", False)
-    assert told["command"] == "salt pve1 ha_manager.arm"
+    assert told["command"] == "salt pve1.site.example ha_manager.arm"
     observed["nodes"]["pve2"]["busy"] = {"txn": "7", "since": AT, "by": ""}
     assert judge(None, observed=observed)["kind"] == "busy"
     told = judge(sim(), past=[run("nominal", "failed", codes=["ha-not-in-service"])])
-    assert told["command"] == "salt pve1 ha_manager.status"
+    assert told["command"] == "salt pve1.site.example ha_manager.status"
 
 
 def test_a_quorum_device_that_gives_no_vote():
@@ -78,21 +78,21 @@ def test_a_quorum_device_that_gives_no_vote():
     told = judge(None, observed=observed, findings=[item])
     assert (told["kind"], told["ok"]) == ("qdevice", False)
     assert told["text"] == format_message("arbiter", cluster="prod", votes="2 of 3 votes", host="")
-    assert told["command"] == "salt pve1 cmd.run 'corosync-qdevice-tool -s'"
+    assert told["command"] == "salt pve1.site.example cmd.run 'corosync-qdevice-tool -s'"
     observed["nodes"]["pve2"]["quorum"]["qdevice_votes"] = None
     told = judge(None, observed=observed, findings=[item])
     assert told["text"] == format_message(
         "arbiter/idle", cluster="prod", votes="2 of 3 votes", nodes=["pve2"]
     )
-    assert told["command"] == "salt pve2 service.start corosync-qdevice"
+    assert told["command"] == "salt pve2.site.example service.start corosync-qdevice"
 
 
 def test_other_code_and_other_errors():
     item = finding("node-other-name", "the keys differ", remedy="copy the key")
     told = judge(sim(), findings=[item])
     assert (told["kind"], told["command"], told["also"]) == ("wrong", "", ["copy the key"]), "no command"
-    item = finding("node-other-name", "the keys differ", command="salt pve1 corosync.facts")
-    assert judge(sim(), findings=[item])["command"] == "salt pve1 corosync.facts"
+    item = finding("node-other-name", "the keys differ", command="salt pve1.site.example corosync.facts")
+    assert judge(sim(), findings=[item])["command"] == "salt pve1.site.example corosync.facts"
 
 
 def test_a_broken_pillar_does_not_hide_the_quorum():

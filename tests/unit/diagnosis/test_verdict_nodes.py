@@ -22,7 +22,7 @@ def test_a_corosync_that_does_not_run_is_started(unit, call):
     world = sim(nodes=THREE)
     vars(world.daemons["pve2"]).update(runs=False, unit=unit)
     told = judge(world, THREE)
-    assert (told["kind"], told["command"]) == ("stopped", f"salt pve2 {call}")
+    assert (told["kind"], told["command"]) == ("stopped", f"salt pve2.site.example {call}")
 
 
 REBUILD = "salt-run corosync.rebuild pve2"
@@ -66,7 +66,7 @@ def test_a_cluster_that_is_still_to_be_made():
     assert told["text"] == format_message(
         "fresh/all", cluster="prod", installed=format_message("installed", nodes=TWO)
     )
-    assert told["command"] == "salt pve1 cmd.run 'pvecm create prod --link0 10.66.0.1'"
+    assert told["command"] == "salt pve1.site.example cmd.run 'pvecm create prod --link0 10.66.0.1'"
 
 
 def test_the_quorum_comes_before_a_reinstalled_node():
@@ -106,4 +106,6 @@ def test_no_writable_etc_pve_in_spite_of_quorum():
     observed["nodes"]["pve2"]["pmxcfs"] |= {"state": "not mounted"}
     told = judge(None, observed=observed)
     assert told["text"] == format_message("read-only/off", **about)
-    assert told["command"] == "salt pve2 service.start pve-cluster", "it does not mend itself in some seconds"
+    assert told["command"] == "salt pve2.site.example service.start pve-cluster", (
+        "it does not mend itself in some seconds"
+    )

@@ -108,7 +108,7 @@ def test_a_node_that_missed_a_change_takes_the_file_of_the_others():
     """Its links are alive, and nobody has them any more. The others change nothing for it."""
     told = judge(None, THREE, observed=returned({0: "public", 1: "vrack"}))
     assert told["text"] == format_message("behind", cluster="prod", lost=["pve3"], have=TWO)
-    assert (told["kind"], told["command"]) == ("cut-off", "salt pve3 corosync.apply rejoin=True")
+    assert (told["kind"], told["command"]) == ("cut-off", "salt pve3.site.example corosync.apply rejoin=True")
 
 
 def test_the_files_of_those_with_quorum_come_first():
@@ -129,9 +129,9 @@ def test_a_daemon_that_hangs_on_one_of_two_nodes_is_restarted():
     world.harm("pve2", "corosync hangs")
     told = judge(world)
     assert told["text"].endswith(format_message("hung/restart", nodes=["pve2"]))
-    assert (told["kind"], told["command"]) == ("no-quorum", "salt pve2 service.restart corosync")
+    assert (told["kind"], told["command"]) == ("no-quorum", "salt pve2.site.example service.restart corosync")
     world.daemons["pve2"].local = simulation.conf({0: "vrack"}, TWO, 4)
-    assert judge(world)["command"] == "salt pve2 service.stop corosync"
+    assert judge(world)["command"] == "salt pve2.site.example service.stop corosync"
 
 
 def test_the_restart_of_a_daemon_that_still_votes_says_what_it_costs():
@@ -141,7 +141,7 @@ def test_the_restart_of_a_daemon_that_still_votes_says_what_it_costs():
         observed["nodes"]["pve2"] |= {"runtime": None, "quorum": None, "links": {}}
         told = judge(None, nodes, observed=observed)
         assert told["text"].endswith(format_message(key, nodes=["pve2"]))
-        assert told["command"] == "salt pve2 service.restart corosync"
+        assert told["command"] == "salt pve2.site.example service.restart corosync"
 
 
 def test_who_a_node_is_comes_before_what_it_does():

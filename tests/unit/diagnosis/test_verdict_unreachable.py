@@ -26,11 +26,11 @@ def test_a_minion_without_an_accepted_key_is_asked_nothing():
     told = judge(sim(nodes=THREE, silent=("pve2",)), THREE, findings=[item])
     keyless = format_message("unheard/key", nodes=["pve2"])
     assert told["text"] == format_message("silent", cluster="prod", unheard=keyless)
-    assert (told["kind"], told["command"]) == ("silent", "salt-key -a pve2")
+    assert (told["kind"], told["command"]) == ("silent", "salt-key -a pve2.site.example")
     assert format_message("accept", node="pve2") in told["also"]
     told = judge(off("pve2", nodes=TWO), findings=[item])
     assert told["text"].endswith(f"{keyless}. {format_message('blocked/key')}")
-    assert (told["kind"], told["command"]) == ("no-quorum", "salt-key -a pve2")
+    assert (told["kind"], told["command"]) == ("no-quorum", "salt-key -a pve2.site.example")
 
 
 def test_a_node_that_may_be_off_is_booted_before_anything_is_changed():
@@ -55,10 +55,10 @@ def test_of_silent_nodes_nothing_is_concluded():
     told = judge(None, observed=nobody)
     assert (told["kind"], told["ok"]) == ("unreachable", False)
     assert told["text"] == format_message("unreachable", cluster="prod", nodes=TWO)
-    assert told["command"] == "salt -L pve1,pve2 test.ping"
+    assert told["command"] == "salt -L pve1.site.example,pve2.site.example test.ping"
     assert told["also"] == [
         format_message("unreachable/ssh"),
-        "  salt-ssh -L pve1,pve2 corosync.status",
+        "  salt-ssh -L pve1.site.example,pve2.site.example corosync.status",
         format_message("unreachable/console"),
         "  salt-call --local corosync.status",
     ]
@@ -68,14 +68,18 @@ def test_a_silent_node_is_left_out_only_where_the_rest_has_the_votes():
     told = judge(sim(silent=("pve2",)))
     assert (told["kind"], told["also"]) == ("silent", [])
     told = judge(sim(nodes=THREE, silent=("pve3",)), THREE)
-    assert told["command"] == "salt pve3 test.ping" and "skip=pve3" in told["also"][0]
+    assert told["command"] == "salt pve3.site.example test.ping" and "skip=pve3" in told["also"][0]
 
 
 @pytest.mark.parametrize("links", [{0: "vrack"}, {0: "vrack", 1: "public"}, {0: "public", 1: "vrack"}])
 def test_a_node_that_is_off_is_no_dead_network(links):
     """Nothing is to be repaired, and a failover would change nothing."""
     told = judge(off("pve2", links=links), THREE)
-    assert (told["kind"], told["ok"], told["command"]) == ("silent", False, "salt pve2 test.ping")
+    assert (told["kind"], told["ok"], told["command"]) == (
+        "silent",
+        False,
+        "salt pve2.site.example test.ping",
+    )
     unheard = format_message("unheard/off", nodes=["pve2"])
     assert told["text"] == format_message("silent/off", cluster="prod", unheard=unheard, nodes=["pve2"])
     assert told["also"] == [format_message("silent/without", nodes=["pve2"], how="skip=pve2")]
@@ -105,7 +109,7 @@ def test_of_two_nodes_one_is_off():
 def test_a_minion_without_the_code_is_not_silent():
     told = judge(None, observed={"nodes": {}, "silent": list(TWO)}, refusals={"pve2": LACKS})
     assert told["kind"] == "no-code"
-    assert told["command"] == "salt pve2 saltutil.sync_all"
+    assert told["command"] == "salt pve2.site.example saltutil.sync_all"
 
 
 @pytest.mark.parametrize("silent", [TWO, ["pve2"]])
@@ -121,12 +125,12 @@ def test_one_node_without_the_code_answers_and_is_told_to_sync():
     assert told["text"] == format_message(
         "silent", cluster="prod", unheard=format_message("unheard/code", nodes=["pve2"])
     )
-    assert told["command"] == "salt pve2 saltutil.sync_all"
+    assert told["command"] == "salt pve2.site.example saltutil.sync_all"
     told = judge(sim(silent=("pve2",)), refusals={"pve2": "boom"})
     assert told["text"] == format_message(
         "silent", cluster="prod", unheard=format_message("unheard/facts", nodes=["pve2"])
     )
-    assert told["command"] == "salt pve2 corosync.facts"
+    assert told["command"] == "salt pve2.site.example corosync.facts"
 
 
 def test_silence_beside_a_node_without_the_code_is_told_apart():
@@ -137,25 +141,25 @@ def test_silence_beside_a_node_without_the_code_is_told_apart():
         refusals={"pve5": LACKS},
         past=[run("gone from the pillar", "failed")],
     )
-    assert told["kind"] == "silent" and told["command"] == "salt pve4 test.ping"
+    assert told["kind"] == "silent" and told["command"] == "salt pve4.site.example test.ping"
     unheard = format_message("unheard", nodes=["pve4"]), format_message("unheard/code", nodes=["pve5"])
     assert "; ".join(unheard) in told["text"]
-    assert "  salt pve5 saltutil.sync_all" in told["also"]
+    assert "  salt pve5.site.example saltutil.sync_all" in told["also"]
     assert [text for text in told["also"] if text.endswith("salt-run corosync.journal 7")]
     world, lacks = sim({0: "vrack", 1: "public"}, THREE, dead={"public"}, silent=("pve3",)), LACKS
     dead = judge(world, THREE, refusals={"pve3": lacks})
-    assert dead["kind"] == "dead-link" and "  salt pve3 saltutil.sync_all" in dead["also"]
+    assert dead["kind"] == "dead-link" and "  salt pve3.site.example saltutil.sync_all" in dead["also"]
 
 
 def test_no_quorum_and_a_node_without_the_code_is_not_said_to_be_silent():
     told = judge(sim(dead={"vrack"}, silent=("pve2",)), refusals={"pve2": LACKS})
     assert told["kind"] == "no-quorum" and format_message("unheard", nodes=["pve2"]) not in told["text"]
     assert format_message("unheard/code", nodes=["pve2"]) in told["text"]
-    assert told["command"] == "salt pve2 saltutil.sync_all"
+    assert told["command"] == "salt pve2.site.example saltutil.sync_all"
 
 
 def test_nodes_that_all_answer_with_an_error_are_not_out_of_reach():
     told = judge(None, observed={"nodes": {}, "silent": list(TWO)}, refusals={"pve1": "boom"})
     unheard = format_message("unheard", nodes=["pve2"]), format_message("unheard/facts", nodes=["pve1"])
     assert told["kind"] == "no-facts" and "; ".join(unheard) in told["text"]
-    assert told["command"] == "salt pve1 corosync.facts"
+    assert told["command"] == "salt pve1.site.example corosync.facts"

@@ -104,8 +104,8 @@ def watched(world, **layouts):
     for answer in answers.values():
         given = answer["return"]["pillar"]
         given["watch"] = {"failover": "degraded"}
-        for node in given["nodes"].values():
-            node["addresses"]["third"] = simulation.address("third", node["nodeid"])
+        for number, node in enumerate(given["nodes"].values(), 1):
+            node["addresses"]["third"] = simulation.address("third", number)
         for name, network in layouts.items():
             given["layouts"][name] = {"links": {0: {"network": network}}, "primary": network}
     clusters, _moved = fleet.sort(owners("a"), answers)

@@ -171,7 +171,7 @@ def test_a_node_takes_the_file_of_the_others_and_moves_nobody(links, layout):
     assert sim.partitions()[0] == ["pve1", "pve2"]
     assert sim.daemons["pve3"].runs == (links == {0: "vrack"})
     others = {name: sim.daemons[name].local for name in ("pve1", "pve2")}
-    asked = node_request.build_node_request(pillar(NODES), "pve3", "pve3", layout)
+    asked = node_request.build_node_request(pillar(NODES), "pve3.site.example", "pve3", layout)
     report = run(SimulatedCluster(asked, sim))
     if layout and links == {0: "vrack"}:
         assert report["result"] == "refused", "without quorum nothing is touched"
@@ -185,7 +185,7 @@ def test_a_file_of_the_same_version_is_replaced_too():
     """pve3 was edited by hand: it encrypts nothing, and understands nobody."""
     sim = late({0: "public", 1: "vrack"}, 9, crypt="none")
     sim.daemons["pve3"].local = sim.daemons["pve3"].local.replace("secauth: on", "secauth: off")
-    asked = node_request.build_node_request(pillar(NODES), "pve3", "pve3")
+    asked = node_request.build_node_request(pillar(NODES), "pve3.site.example", "pve3")
     assert run(SimulatedCluster(asked, sim))["result"] == "reached" and sim.partitions() == [list(NODES)]
 
 
@@ -196,7 +196,7 @@ def test_a_node_that_is_off_keeps_no_other_from_its_start():
     for name in ("pve3", "pve4"):
         sim.harm(name, "it is off")
     sim.harm("pve2", "corosync has failed")
-    asked = node_request.build_node_request(pillar(nodes), "pve2", "pve2")
+    asked = node_request.build_node_request(pillar(nodes), "pve2.site.example", "pve2")
     assert run(SimulatedCluster(asked, sim))["result"] == "waiting"
     assert sim.partitions() == [["pve1", "pve2"]] and sim.daemons["pve1"].version == 5
 
@@ -206,7 +206,7 @@ def test_the_command_for_one_node_moves_no_cluster_that_has_it_already(typed):
     """The vRack is repaired, so the pillar's layout could be reached."""
     sim = late({0: "public"}) if typed == 2 else Sim({0: "public", 1: "vrack"}, NODES, version=9)
     before = sim.daemons["pve1"].local
-    asked = node_request.build_node_request(pillar(NODES), "pve3", "pve3")
+    asked = node_request.build_node_request(pillar(NODES), "pve3.site.example", "pve3")
     for _ in range(typed):
         report = run(SimulatedCluster(asked, sim), rejoin=True)
     assert (report["result"], report["retcode"], report["layout"]) == ("already", 0, "degraded"), report
@@ -225,7 +225,7 @@ def test_a_node_that_boots_after_another_has_done_its_share_gets_in(how):
     sim.settle()
     assert not sim.daemons["pve2"].runs
     asked = node_request.build_node_request(
-        pillar(NODES), "pve2", "pve2", "degraded" if "degraded" in how else None
+        pillar(NODES), "pve2.site.example", "pve2", "degraded" if "degraded" in how else None
     )
     run(SimulatedCluster(asked, sim), **how)
     assert sim.partitions() == [["pve1", "pve2"]] and sim.quorate(["pve1", "pve2"])

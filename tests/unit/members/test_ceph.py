@@ -88,7 +88,7 @@ def test_a_node_of_an_earlier_release_is_not_known_if_another_has_ceph(backend, 
     backend.corosync_ready_facts = mixed
     if elsewhere:
         (item,) = reboot(backend, "pve2")["findings"]
-        assert item["code"] == "reboot-unread" and "salt pve2 saltutil.sync_all" in item["text"]
+        assert item["code"] == "reboot-unread" and "salt pve2.site.example saltutil.sync_all" in item["text"]
     assert reboot(backend, "pve2", force=["reboot-unread"] if elsewhere else [])["result"] == "done"
 
 

@@ -74,7 +74,7 @@ def test_a_device_that_changes_is_read_again_by_its_service():
     carry_out(backend)
     assert carry_out(backend, DEVICE | {"prefer": "pve2"})["result"] == "done"
     assert backend.did == [("step", "pve1", "pve2"), ("device_start", "pve1", "pve2")]
-    assert backend.nodes["pve1"]["tie_breaker"] == "2"
+    assert backend.nodes["pve1"]["tie_breaker"] == "3", "the id of pve2"
     backend.arbiter["authority"] = PEM.format("another")  # reinstalled
     assert carry_out(backend)["result"] == "done"
     assert [row[0] for row in backend.did] == [*("device_request", "device_certificate") * 2, "device_start"]

@@ -283,7 +283,7 @@ def test_ha_that_cannot_be_disarmed_is_left_to_the_run():
             build_request(load_config(pillar(THREE[:2]))), backend, backend.gather()[0], ["pve2"]
         )["nodes"]["pve2"]
 
-    assert "salt pve1 ha_manager.disarm" in ready()["by_hand"]
+    assert "salt pve1.site.example ha_manager.disarm" in ready()["by_hand"]
     backend.ha["pve1"] = ARMED | {"disarm_supported": False}
     assert "disarm" not in str(ready())
     (remedy,) = [row["remedy"] for row in ready()["checks"] if row["what"] == "HA"]
@@ -353,6 +353,6 @@ def test_at_the_end_the_command_that_arms_ha_is_named(backend):
     report = reboot(backend, "pve1")
     words = {
         "summary": format_message("rebooted/only", nodes=["pve1"]),
-        "command": "salt pve1 ha_manager.arm",
+        "command": "salt pve1.site.example ha_manager.arm",
     }
     assert report["summary"] == format_message("rebooted/disarmed", **words)

@@ -14,13 +14,13 @@ from pve_corosync.plan.request import build_request
 from tests.support.clusters import as_cluster
 from tests.support.joining_cluster import CLUSTERS, VOTES, Cut, Joining, rebuild
 from tests.support.simulated_cluster import pillar
-from tests.support.simulation import address
+from tests.support.simulation import address, minion, nodeid
 
 
 def check(backend):
     row = conf.parse(backend.file()).nodes()[backend.node]
     assert backend.whole()
-    assert row["nodeid"] == backend.ids[backend.node]
+    assert row["nodeid"] == nodeid(backend.numbers[backend.node])
     return row["votes"]
 
 
@@ -40,7 +40,7 @@ def test_a_rebuilt_node_keeps_its_id_and_its_votes(kind):
     assert check(backend) == VOTES
     (call,) = [kwarg for function, _, kwarg in backend.calls if function == "pvecm.add"]
     given = {key: call.get(key) for key in ("nodeid", "votes")}
-    wanted = {"nodeid": backend.ids[backend.node], "votes": VOTES}
+    wanted = {"nodeid": nodeid(backend.numbers[backend.node]), "votes": VOTES}
     assert given == (dict.fromkeys(wanted) if kind.startswith("quorum") else wanted), "the entry keeps them"
     assert rebuild(backend)["result"] == "already"
 
@@ -93,7 +93,7 @@ def test_what_pvecm_could_not_do_after_the_join_is_done_by_the_same_run(kind):
     assert check(backend) == VOTES
     rows = [(row["ok"], row["text"]) for row in report["done"]]
     (bad,) = [place for place, (ok, _) in enumerate(rows) if not ok]
-    links = [f"0: {address('vrack', backend.ids[backend.node])}"]
+    links = [f"0: {address('vrack', backend.numbers[backend.node])}"]
     assert rows[bad][1] == format_message(
         "join", node=backend.node, member="pve1", host="10.66.0.1", links=links
     )
@@ -128,7 +128,7 @@ def test_a_node_that_would_not_come_back_from_a_reboot_is_rebuilt_with_a_warning
     assert report["result"] == "rebuilt"
     assert [row["item"] for row in report["checklist"] if not row["ok"]] == ["next start"]
     (warning,) = [row for row in report["findings"] if row["code"] == "check-by-hand"]
-    assert warning["remedy"] == f"salt {backend.node} service.enable networking"
+    assert warning["remedy"] == f"salt {minion(backend.node)} service.enable networking"
 
 
 def test_a_join_with_another_id_is_not_gone_on_with():
@@ -141,7 +141,7 @@ def test_a_join_with_another_id_is_not_gone_on_with():
             return add(name, **kwarg)
         finally:
             for daemon in backend.sim.daemons.values():
-                daemon.cluster = daemon.cluster.replace("nodeid: 4", "nodeid: 9")
+                daemon.cluster = daemon.cluster.replace(f"nodeid: {nodeid(4)}\n", "nodeid: 99\n")
 
     backend.pvecm_add = other
     report = rebuild(backend)
@@ -166,7 +166,7 @@ def test_a_key_of_the_old_disk_is_named_with_the_command_that_takes_it_out():
     (item,) = [item for item in report["findings"] if item["code"] == "rebuild-old-key"]
     assert (report["retcode"], item["severity"]) == (0, "warning")
     assert item["data"]["file"] == "authorized_keys"
-    assert item["remedy"].endswith("salt pve1 pvecm.drop_key SHA256:old")
+    assert item["remedy"].endswith("salt pve1.site.example pvecm.drop_key SHA256:old")
     backend = Joining("quorum")
     backend.returns["pvecm.old_keys", "pve1"] = "ERROR: /etc/pve did not answer"
     report = rebuild(backend)
@@ -189,11 +189,11 @@ def test_the_lock_of_a_rebuild_that_was_killed_is_taken_over_and_that_of_another
 
 def test_an_entry_with_another_id_or_address_is_taken_out_first():
     backend = Joining("quorum")
-    layout = build_request(load_config(pillar(backend.ids))).layout
+    layout = build_request(load_config(pillar(backend.numbers))).layout
     seen, links = backend.gather()[0], {0: address("vrack", 4)}
     assert choose_entry_action(layout, "pve2", as_cluster(seen), links) == "keep"
     assert choose_entry_action(layout, "pve2", as_cluster(seen), {0: "10.66.0.99"}) == "delnode"
-    layout.nodes["pve2"] = Member(2, "pve2")
+    layout.nodes["pve2"] = Member(20, minion("pve2"))
     assert choose_entry_action(layout, "pve2", as_cluster(seen), links) == "delnode"
 
 
@@ -209,7 +209,7 @@ def test_a_node_with_another_key_or_another_file_is_not_half_joined():
     seen["nodes"]["pve2"]["authkey"] = {"sha256": "other"}
     assert not is_half_joined("pve2", as_cluster(seen), empty)
     found = check_join(
-        build_request(load_config(pillar(backend.ids))).layout, "pve2", as_cluster(seen), empty
+        build_request(load_config(pillar(backend.numbers))).layout, "pve2", as_cluster(seen), empty
     )
     assert [item["code"] for item in found] == ["rebuild-not-empty"]
     assert "rm -f /etc/corosync/corosync.conf" in found[0]["remedy"], "the commands, not only advice"
@@ -217,8 +217,8 @@ def test_a_node_with_another_key_or_another_file_is_not_half_joined():
 
 def test_an_id_that_another_node_has_is_refused():
     backend = Joining("quorum")
-    layout = build_request(load_config(pillar(backend.ids))).layout
-    layout.nodes["pve2"] = Member(5, "pve2")
+    layout = build_request(load_config(pillar(backend.numbers))).layout
+    layout.nodes["pve2"] = Member(nodeid(5), minion("pve2"))
     found = check_join(layout, "pve2", as_cluster(backend.gather()[0]), {"reasons": [], "half": False})
     assert [item["code"] for item in found] == ["rebuild-nodeid"] and "pve5" in found[0]["text"]
 

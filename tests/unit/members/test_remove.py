@@ -81,7 +81,7 @@ def test_what_stands_in_the_way_is_named_all_at_once_and_nothing_is_done():
     assert codes(remove(living)) == ["remove-alive"]
 
     poor = leaving()  # pve2 has done its part of an earlier removal
-    edit(poor, "nodeid: 3\n    quorum_votes: 1", "nodeid: 3\n    quorum_votes: 2")
+    edit(poor, "nodeid: 5\n    quorum_votes: 1", "nodeid: 5\n    quorum_votes: 2")
     poor.sim.daemons["pve2"].local = simulation.conf({0: "vrack"}, THREE[:2], 6)
     report = remove(poor)
     assert codes(report) == ["remove-no-quorum"] and "expected 1" not in report["findings"][0]["remedy"]
@@ -98,7 +98,7 @@ def test_a_node_that_answers_but_does_not_run_is_taken_out_with_a_warning():
     assert report["result"] == "removed", report
     assert sorted(codes(report, "warning")) == ["rebuild-old-key", "remove-answers"]
     (item,) = [item for item in report["findings"] if item["code"] == "remove-answers"]
-    assert item["remedy"].endswith("salt pve3 service.disable corosync")
+    assert item["remedy"].endswith("salt pve3.site.example service.disable corosync")
 
 
 @pytest.mark.parametrize("code", ["remove-guests", "remove-replication"])

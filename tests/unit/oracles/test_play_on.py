@@ -178,7 +178,7 @@ class Game(Outage):
         for item in report["findings"]:
             if item["code"] == "node-not-in-pillar" and item["remedy"] in report["verdict"]["also"]:
                 name = item["data"]["node"]
-                self.pillar["nodes"][name] = member(self.sim.daemons[name].nodeid)
+                self.pillar["nodes"][name] = member(name, self.sim.daemons[name].number)
                 self.sim.unknown = frozenset()
                 self.sim.silent.discard(name)
                 return True

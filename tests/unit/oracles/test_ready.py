@@ -71,8 +71,8 @@ class Site:
         self.faults.append(f"{name}: {fault}")
 
     def _addresses(self, name, without):
-        nodeid = self.sim.daemons[name].nodeid
-        return (simulation.address(net, nodeid) for net in simulation.NETS if net != without)
+        number = self.sim.daemons[name].number
+        return (simulation.address(net, number) for net in simulation.NETS if net != without)
 
     def _edit(self):
         """Somebody has left another file on one node, which its daemon does not run."""

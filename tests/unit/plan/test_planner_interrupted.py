@@ -108,7 +108,7 @@ def test_a_node_comes_back_with_the_old_links():
     sim = simulation.Sim(NOMINAL, NODES[3], ["vrack"])
     new = simulation.conf(DEGRADED, NODES[3], 9)
     for name in ("pve1", "pve2"):
-        sim.daemons[name] = simulation.Daemon(name, sim.daemons[name].nodeid, new)
+        sim.daemons[name] = simulation.Daemon(name, sim.daemons[name].number, new)
     plan = planned(layout, sim.observed())
     assert plan.steps[0].nodes == ["pve3"]
     carry(sim, plan, layout, 1)
@@ -227,7 +227,7 @@ def test_partitions_with_links_that_contradict_each_other(old, new, dead):
     sim = simulation.Sim(old, NODES[3], [dead])
     for name in ("pve1", "pve2"):
         sim.daemons[name] = simulation.Daemon(
-            name, sim.daemons[name].nodeid, simulation.conf(new, NODES[3], 9)
+            name, sim.daemons[name].number, simulation.conf(new, NODES[3], 9)
         )
     carry(sim, planned(layout, sim.observed()), layout, 1)
 
@@ -251,7 +251,7 @@ def test_daemons_that_all_run_something_else(scene):
     sim = simulation.Sim(NOMINAL, nodes, dead)
     for name, (links, version, reloaded) in zip(nodes, rows):
         text = simulation.conf(links, nodes, version)
-        sim.daemons[name] = simulation.Daemon(name, sim.daemons[name].nodeid, text)
+        sim.daemons[name] = simulation.Daemon(name, sim.daemons[name].number, text)
         if not reloaded:
             sim.daemons[name].local = simulation.conf(goal, nodes, version + 1)
     layout = simulation.layout(goal, nodes)

@@ -102,8 +102,8 @@ class RandomCase:
                 options = self._options(0.15)
             text = simulation.conf(links, self.nodes, rng.randint(1, 12), options)
             for name in rng.sample(self.nodes, rng.randint(1, len(self.nodes) - 1)):
-                nodeid = sim.daemons[name].nodeid
-                sim.daemons[name] = simulation.Daemon(name, nodeid, text)
+                number = sim.daemons[name].number
+                sim.daemons[name] = simulation.Daemon(name, number, text)
         while rng.random() < 0.25:  # files that no daemon has taken, or that pmxcfs does not have
             text = simulation.conf(self._links(), self.nodes, rng.randint(1, 14), self._options(0.1))
             daemon = sim.daemons[rng.choice(self.nodes)]
@@ -150,7 +150,7 @@ class RandomCase:
             daemon = sim.daemons[name]
             if daemon.version >= max((d.version for d in answering), default=0):
                 model = self.rng.choice(answering) if answering else daemon
-                twin = simulation.Daemon(name, daemon.nodeid, simulation.text_of(model))
+                twin = simulation.Daemon(name, daemon.number, simulation.text_of(model))
                 twin.runs, twin.mounted = daemon.runs, daemon.mounted
                 sim.daemons[name] = twin
             sim.daemons[name].local = sim.daemons[name].cluster = simulation.text_of(sim.daemons[name])

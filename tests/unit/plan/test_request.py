@@ -31,6 +31,6 @@ def test_a_request_for_another_layout_is_live_and_not_planned():
 
 
 def test_a_node_comes_first_in_its_own_request_and_does_not_skip_itself():
-    request = build_node_request(pillar(THREE), "pve3", "pve3", skip=["pve2", "pve3"])
+    request = build_node_request(pillar(THREE), "pve3.site.example", "pve3", skip=["pve2", "pve3"])
     assert (request.nodes, request.skip) == (["pve3", "pve1"], ["pve2"])
     assert request.with_layout("degraded").node_name == "pve3"

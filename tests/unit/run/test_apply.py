@@ -58,7 +58,7 @@ def test_what_is_lost_is_told_before_and_after():
     def unnoticed():
         observed, findings = gather()[0].to_dict(), []
         for facts in observed["nodes"].values():
-            facts["quorum"] |= {"quorate": True, "members": [1, 2], "total": 2}
+            facts["quorum"] |= {"quorate": True, "members": [3, 7], "total": 2}
             facts["pmxcfs"] |= {"writable": True}
         return as_cluster(observed), findings
 

@@ -126,7 +126,7 @@ def test_a_node_without_etc_pve_keeps_nobody_from_what_follows_and_is_named():
     assert backend.sim.daemons["pve3"].hosts == public, "what its start will publish"
     assert {name: backend.published()[name] for name in NODES} == {name: public[name] for name in NODES}
     shown = render.format_report(report)
-    at = shown.index("  salt pve3 service.start pve-cluster")
+    at = shown.index("  salt pve3.site.example service.start pve-cluster")
     assert " ".join(shown[:at]) == format_message("read-only/off", cluster="prod", nodes=["pve3"])
     assert shown[at + 1 : at + 3] == ["Then go on:", f"  {AGAIN}"]
     assert [row["item"] for row in report["checklist"] if not row["ok"]] == ["cluster file system"]

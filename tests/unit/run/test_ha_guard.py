@@ -77,7 +77,7 @@ def test_ha_that_does_not_arm_again_fails_the_run_and_names_the_command():
     report = run(backend)
     assert report["result"] == "failed"
     (row,) = [item for item in report["findings"] if item["code"] == "ha-not-in-service"]
-    assert row["remedy"] == "salt -L pve1 ha_manager.arm"
+    assert row["remedy"] == "salt -L pve1.site.example ha_manager.arm"
     assert report["summary"].endswith(format_message("ha-left", summary=""))
     assert set(backend.undo) == set(NODES), "it stays noted"
 
@@ -124,7 +124,7 @@ def test_one_crm_that_does_not_start_leaves_no_lrm_stopped():
     assert report["result"] == "failed"
     assert {("start_lrm", name) for name in NODES} <= set(backend.ha_done)
     (row,) = [item for item in report["findings"] if item["code"] == "ha-not-in-service"]
-    assert row["remedy"] == "salt -L pve1 ha_manager.start_crm" and "is failed" in row["text"]
+    assert row["remedy"] == "salt -L pve1.site.example ha_manager.start_crm" and "is failed" in row["text"]
 
 
 @pytest.mark.parametrize(
@@ -150,8 +150,8 @@ def test_an_error_of_the_master_after_the_steps_leaves_ha_armed_or_names_the_com
         assert (report["result"], report["retcode"]) == ("failed", 1)
         codes = [item["code"] for item in report["findings"]]
         assert ("ha-not-in-service" in codes) is not done
-        assert done or "salt -L pve1 ha_manager.arm" in report["findings"][0]["remedy"]
-        assert done or any("salt -L pve1 ha_manager.arm" in text for text in backend.said)
+        assert done or "salt -L pve1.site.example ha_manager.arm" in report["findings"][0]["remedy"]
+        assert done or any("salt -L pve1.site.example ha_manager.arm" in text for text in backend.said)
         assert caught is None or "No space left" in json.dumps(report["findings"])
     assert (("arm", "pve1") in backend.ha_done) is done
     assert backend.calls[-1][0] == "corosync.finish" or what in ("ha_manager.arm", "corosync.finish")
@@ -257,4 +257,4 @@ def test_ha_that_somebody_disarmed_by_hand_is_told_and_left():
     observed = backend.gather()[0].to_dict()
     observed["nodes"]["pve1"]["ha"]["disarm"] = {"mode": "freeze"}
     (item,) = check_ha_released(backend.request.layout, as_cluster(observed))
-    assert item["remedy"].endswith("salt pve1 ha_manager.arm")
+    assert item["remedy"].endswith("salt pve1.site.example ha_manager.arm")

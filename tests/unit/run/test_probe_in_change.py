@@ -33,7 +33,7 @@ def test_a_filtered_port_refuses_before_anything_is_written_and_can_be_forced():
     assert "nothing was changed" in report["summary"]
     problem = report["findings"][0]
     assert (problem["code"], problem["data"]["nodes"]) == ("port-filtered", ["pve1", "pve2"])
-    assert "salt pve2 state.apply corosync.firewall" in problem["remedy"]
+    assert "salt pve2.site.example state.apply corosync.firewall" in problem["remedy"]
 
     backend = cluster(dead=(), force=["port-filtered"])
     backend.shut = PUBLIC_SHUT
@@ -101,7 +101,7 @@ def test_a_link_that_corosync_has_is_named_with_the_rule_to_add():
     ]
     for item in found:
         assert item["data"]["port"] == 5405
-        assert f"salt {item['data']['nodes'][1]} state.apply corosync.firewall" in item["remedy"]
+        assert f"salt {item['data']['nodes'][1]}.site.example state.apply corosync.firewall" in item["remedy"]
 
 
 def test_a_network_that_is_still_down_is_one_finding():

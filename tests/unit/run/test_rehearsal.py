@@ -72,7 +72,7 @@ def test_a_layout_that_adds_no_link_is_rehearsed_too():
         build_request(load_config(given), "degraded"), Sim({0: "public", 1: "vrack"}, NODES)
     )
     for daemon in backend.sim.daemons.values():
-        daemon.published = given["nodes"][f"pve{daemon.nodeid}"]["addresses"]["vrack"]
+        daemon.published = given["nodes"][daemon.name]["addresses"]["vrack"]
     backend.no_ssh.add("pve2")
     assert probe(backend)[1] == ["ssh-refused"]
 

@@ -13,6 +13,7 @@ from pve_corosync.run.apply import apply
 
 from tests.support.clusters import as_cluster
 from tests.support.simulated_cluster import ARMED, NODES, SETTINGS, cluster, pillar, run, step_calls
+from tests.support.simulation import minion
 
 
 def failed_over(**how):
@@ -262,7 +263,7 @@ def test_the_nodes_go_back_without_those_that_the_run_went_without():
     backend, report = returned(THREE, skip=["pve3"], silent=["pve3"])
     (stage,) = [kwarg for function, _nodes, kwarg in backend.calls if function == "corosync.stage"]
     for given, refused in ((pillar(THREE), True), (stage["back"]["pillar"], False)):
-        request = node_request.build_node_request(given, "pve1", "pve1", "degraded")
+        request = node_request.build_node_request(given, "pve1.site.example", "pve1", "degraded")
         assert bool(errors(plan_on_node(request, as_cluster(backend.sim.observed())).findings)) is refused, (
             given
         )
@@ -399,7 +400,7 @@ def killed(number, after):
 def node_goes_back(backend, name):
     """What ``corosync.go_back`` has a node do: its own share, then what the cluster can do together."""
     seen = backend.sim.observed()
-    request = node_request.build_node_request(pillar(), name, name, backend.ready[name]["layout"])
+    request = node_request.build_node_request(pillar(), minion(name), name, backend.ready[name]["layout"])
     if backend.sim.quorate(next(group for group in backend.sim.partitions() if name in group)):
         made = plan_on_node(request, as_cluster(seen))
         assert not errors(made.findings), made.findings

@@ -56,7 +56,7 @@ def test_a_silent_node_is_named_with_what_to_type_when_it_is_back():
     sim = cut("the minion is silent")
     (item,) = [item for item in run(sim)[1]["findings"] if item["code"] == "file-older"]
     assert item["data"] == {"nodes": ["pve3"]}
-    assert item["remedy"].endswith(" salt pve3 corosync.apply rejoin=True")
+    assert item["remedy"].endswith(" salt pve3.site.example corosync.apply rejoin=True")
 
 
 def test_a_node_that_the_pillar_lacks_is_named_by_its_name():

@@ -50,10 +50,10 @@ CORRECT_INTERFACES = format_finding(
     "start-address", "", {"node": "pve2", "file": "/etc/network/interfaces", "addresses": []}
 )[1]
 BY_HAND = [
-    ("next start", disable_unit, "salt pve2 service.enable corosync"),
+    ("next start", disable_unit, "salt pve2.site.example service.enable corosync"),
     ("next start", lose_addresses, CORRECT_INTERFACES),
-    ("HA", report_on_pve2(ha=ha(lrm="inactive")), "salt pve2 service.start pve-ha-lrm"),
-    ("HA", report_on_pve2(ha=ha(fencing="disarmed")), "salt pve1 ha_manager.arm"),
+    ("HA", report_on_pve2(ha=ha(lrm="inactive")), "salt pve2.site.example service.start pve-ha-lrm"),
+    ("HA", report_on_pve2(ha=ha(fencing="disarmed")), "salt pve1.site.example ha_manager.arm"),
     ("migration network", report_on_pve2(migration=NO_ADDRESS), "datacenter.cfg"),
 ]
 
