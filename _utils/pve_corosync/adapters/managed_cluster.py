@@ -46,6 +46,7 @@ class ManagedCluster(MasterRunBackend):
         name, self.pillar, self.findings = known
         self.minions = reader.map_minions(self.pillar)
         self.reported: dict[str, Collection[str]] = {}  #: ``{node: keys of its facts}``
+        self.is_admitted = False  #: whether the nodes' answers have passed their checks once
         unknown = []
         for node in self.skip:
             if node not in self.minions:
@@ -99,8 +100,11 @@ class ManagedCluster(MasterRunBackend):
 
         From now on a node with an earlier release gets only the arguments that it takes.
         """
-        cluster, findings = decode_cluster(self.minions, answers, self.accepted, self.master.code, self.skip)
+        cluster, findings = decode_cluster(
+            self.minions, answers, self.accepted, self.master.code, self.skip, self.is_admitted
+        )
         nodes = cluster.answered
+        self.is_admitted |= bool(nodes) and not errors(findings)
         self.reported = {name: node.facts.keys() for name, node in nodes.items()}
         findings += sync_state.check_pillar(self.minions, nodes, self.pillar, self.skip)
         return cluster, findings + self.findings

@@ -53,6 +53,7 @@ def decode_cluster(
     accepted: Collection[str] | None = None,
     code: dict[str, Any] | None = None,
     skip: Collection[str] = (),
+    is_admitted: bool = False,
 ) -> tuple[Cluster, list[Finding]]:
     """Return the cluster that answered, and findings on the answers themselves.
 
@@ -62,6 +63,7 @@ def decode_cluster(
     :param code: the digest of this project's code here, ``{"core", "modules"}`` as ``node.files.code``
         returns it; a part that is None is not compared.
     :param skip: nodes that the work goes on without.
+    :param is_admitted: the run has passed the comparison of the code before.
     """
     nodes = dict[str, Node]()
     silent = []
@@ -91,7 +93,7 @@ def decode_cluster(
             findings.append(found("node-misnamed", variant, **identity, seen=own_name))
     compat.restore_keys(node.facts for node in nodes.values())
     if code:
-        findings += check_code(minions, nodes, code, skip)
+        findings += check_code(minions, nodes, code, skip, is_admitted)
     return Cluster(nodes, tuple(sorted(silent)), refusals), findings
 
 

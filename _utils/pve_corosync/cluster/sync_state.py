@@ -10,6 +10,7 @@ from __future__ import annotations
 from collections.abc import Collection
 from typing import Any
 
+from pve_corosync import commands
 from pve_corosync.cluster.node import Node
 from pve_corosync.findings import Finding, found
 from pve_corosync.messages import format_message
@@ -17,9 +18,16 @@ from pve_corosync.pillar.digest import compute_digest
 
 
 def check_code(
-    minions: dict[str, str], nodes: dict[str, Node], code: dict[str, str | None], skip: Collection[str] = ()
+    minions: dict[str, str],
+    nodes: dict[str, Node],
+    code: dict[str, str | None],
+    skip: Collection[str] = (),
+    is_admitted: bool = False,
 ) -> list[Finding]:
     """Return the findings on code that differs from the master's.
+
+    They keep a run from starting, but never from ending, and an outage cannot wait for a sync. Each release
+    works with the others (tests/compat).
 
     ``cluster.responses.decode_cluster`` explains the arguments.
     """
@@ -29,18 +37,25 @@ def check_code(
     ]
     master_digest = _format_digest(code)
     formatted = {name: _format_digest(digests[name]) for name in differing}
-    # without quorum a failover cannot wait for a sync; each release works with the others (tests/compat)
-    severity = "warning" if all(node.lost_quorum for node in nodes.values()) else None
+    severity = "warning" if is_admitted or _has_outage(nodes) else None
     if len(differing) == len(digests) > 1 and len(set(formatted.values())) == 1 and digests[differing[0]]:
-        ids = ",".join(minions[name] for name in differing)
+        ids = [minions[name] for name in differing]
         words = {"master": master_digest, "theirs": formatted[differing[0]], "minions": ids}
-        return [found("code-differs", "master", severity=severity, words=words, nodes=differing)]
+        variant = "master-package" if commands.IS_PACKAGE else "master"
+        return [found("code-differs", variant, severity=severity, words=words, nodes=differing)]
     findings = []
     for name in differing:
         words = {"master": master_digest, "theirs": formatted[name], "minion": minions[name]}
         data: dict[str, Any] = {"node": name, "code": digests[name], "here": code}
         findings.append(found("code-differs", severity=severity, words=words, **data))
     return findings
+
+
+def _has_outage(nodes: dict[str, Node]) -> bool:
+    """Return whether quorum is lost, or a link is down between two nodes whose daemons run."""
+    running = [node for node in nodes.values() if node.runs]
+    links = [up for node in running for peer in running for up in node.links.get(peer.name, {}).values()]
+    return not all(links) or all(node.lost_quorum for node in nodes.values())
 
 
 def _format_digest(code: dict) -> str:

@@ -275,7 +275,7 @@ class Diagnosis:
 
     def sync_command(self) -> str:
         """Return the command that syncs this project's code to the nodes that lack it."""
-        return self.node_command(self.without_code, "saltutil.sync_all")
+        return self.node_command(self.without_code, commands.get_sync_call())
 
     def accept_key_command(self) -> str:
         """Return the command that accepts a minion's key, and note that the minion may have been renamed."""

@@ -84,11 +84,7 @@ def judge(case: Diagnosis) -> Verdict:
         case.notes += network_users.describe_outage(case.topology.cluster, case.failed_networks)
     if kind not in ("last-run", "busy"):
         case.notes += unfinished_run.describe_unfinished_run(case)
-    if case.without_code and command != case.sync_command():
-        case.notes += [
-            f"{format_message('unheard/code', nodes=case.without_code)}:",
-            f"  {case.sync_command()}",
-        ]
+    _add_sync_advice(case, answer)
     if case.planned_text and kind != "away":
         case.notes.append(format_message("on-purpose/besides", planned=case.planned_text))
     if command in case.failovers:
@@ -96,6 +92,16 @@ def judge(case: Diagnosis) -> Verdict:
     if case.consoles:
         answer["on"] = case.consoles
     return answer
+
+
+def _add_sync_advice(case: Diagnosis, answer: Verdict) -> None:
+    """Add how nodes get this project's code. A package must be installed before the command helps."""
+    install = f" {format_message('code/installed')}" if commands.IS_PACKAGE else ""
+    if case.without_code and answer["command"] != case.sync_command():
+        lacking = format_message("unheard/code", nodes=case.without_code)
+        case.notes += [f"{lacking}.{install}", f"  {case.sync_command()}"]
+    elif case.without_code or answer["kind"] == "other-code":
+        answer["text"] += install
 
 
 def of_request(request: Request, observed: Cluster, findings: Iterable[Finding] = (), **more: Any) -> Verdict:
@@ -160,12 +166,14 @@ def other_code(case: Diagnosis) -> RuleResult:
         return None
     of_master = differing[0].get("nodes")  # one finding for all, else one a node
     nodes = sorted(of_master or {data["node"] for data in differing})
-    sync = case.node_command(nodes, "saltutil.sync_all")
+    text = case.format_message("code/master" if of_master else "code", nodes=nodes)
+    sync = case.node_command(nodes, commands.get_sync_call())
+    if commands.IS_PACKAGE:
+        return "other-code", text, sync
     if of_master:
-        case.notes.append(format_message("code/installed"))
-        return "other-code", case.format_message("code/master"), f"salt-run saltutil.sync_all && {sync}"
-    case.notes += [format_message("code/again"), format_message("code/installed")]
-    return "other-code", case.format_message("code", nodes=nodes), sync
+        return "other-code", text, f"salt-run saltutil.sync_all && {sync}"
+    case.notes.append(format_message("code/again"))
+    return "other-code", text, sync
 
 
 def upgrade(case: Diagnosis) -> RuleResult:

@@ -14,7 +14,7 @@ from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.responses import decode_cluster, decode_error, shorten_error
 from pve_corosync.diagnosis import status
 from pve_corosync.findings import advice, reason
-from pve_corosync.messages import pluralize
+from pve_corosync.messages import format_message, pluralize
 from pve_corosync.pillar import reader
 from pve_corosync.pillar.config import ClusterConfig, parse_pillar
 from pve_corosync.pillar.digest import compute_digest
@@ -176,8 +176,8 @@ def _without_pillar(name: str, group: dict, minions: str) -> ClusterRow:
         text = "an upgrade of this project is under way on its nodes"
     elif "no-code" in codes:
         kind = "no-code"
-        call = "saltutil.sync_all"
-        text = "its nodes answer, but without this project's code"
+        call = commands.get_sync_call()
+        text = format_message("fleet/no-package" if commands.IS_PACKAGE else "fleet/no-code")
     else:
         kind = "no-pillar"
         call = "saltutil.refresh_pillar"

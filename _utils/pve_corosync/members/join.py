@@ -22,6 +22,7 @@ from pve_corosync.members.nodelist_entry import (
     links_without,
     plan_removal,
 )
+from pve_corosync.messages import format_sync
 from pve_corosync.pillar.layout import Layout
 from pve_corosync.plan.plan import Step
 from pve_corosync.plan.writer import choose_writer
@@ -91,7 +92,7 @@ def check_join(
     findings = []
     answered = cluster.answered
     if not isinstance(joinable, dict):
-        command = f"salt {nodes[node].minion} saltutil.sync_all"
+        command = format_sync([nodes[node].minion])
         params = {"error": joinable}
         variant = "error" if joinable else ""
         findings.append(found("rebuild-silent", variant, command=command, node=node, words=params))

@@ -15,6 +15,7 @@ Commands for the master are fields too, and may contain other fields::
     {salt-run:corosync.apply {layout}}    a command; it names the cluster if the master has several
     {add:skip={node}}                     an argument to append to the typed command
     {go-on:{command}}                     the command that resumes a run: the typed one, if any
+    {sync:{minion}}                       how minions get this project's code, by the way of installation
 """
 
 from __future__ import annotations
@@ -30,7 +31,7 @@ from pve_corosync import commands
 from pve_corosync.texts import clean
 
 #: the fields that hold a command for the master
-COMMAND_FIELDS = ("salt-run", "add", "go-on")
+COMMAND_FIELDS = ("salt-run", "add", "go-on", "sync")
 #: the message files of this package
 CATALOGS = [importlib.import_module(f"{__name__}.{file.name}") for file in pkgutil.iter_modules(__path__)]
 _MESSAGE = re.compile(r"^(\S+) \|(?: (.+))?(?:\n    -> (.*))?$", re.MULTILINE)
@@ -95,7 +96,15 @@ def _format_command(field: str, text: str, values: dict[str, Any]) -> str:
     if field == "salt-run":
         return commands.salt_run(_CommandFormatter().vformat(text, (), values))
     text = _MessageFormatter().vformat(text, (), values)
+    if field == "sync":
+        return format_sync(text.split(", "))
     return commands.format_resume(text) if field == "go-on" else commands.argument(*text.split("=", 1))
+
+
+def format_sync(minions: Iterable[str]) -> str:
+    """Return how minions get this project's code."""
+    command = commands.salt(minions, commands.get_sync_call())
+    return format_message("sync/package", command=command) if commands.IS_PACKAGE else command
 
 
 def join_names(names: Iterable[str], conjunction: str = "and") -> str:

@@ -6,7 +6,7 @@ answer/late | no answer within the time
 answer | an empty answer
 answer/no-text | no text
 answer/no-reason | refused without a reason
-answer/no-code | {error} (this project's code may be missing there: saltutil.sync_all)
+answer/no-code | {error} (this project's code may be missing there)
 answer/two-releases | {error} (restart salt-minion there)
 answer/old-code | older than its digest
 
@@ -18,7 +18,7 @@ node-error | {node}: {why}
 node-error/upgrade |
     -> {salt-run:corosync.status}
 node-error/no-code |
-    -> salt {minion} saltutil.sync_all, then: salt {minion} corosync.facts
+    -> {sync:{minion}}, then: salt {minion} corosync.facts
 node-error/slow |
     -> look at its load: salt {minion} status.loadavg
 node-slow | {nodes:and} {nodes:is|are} slow: the answer took {seconds:.0f} s
@@ -27,9 +27,14 @@ node-misnamed | {node}: minion {minion!r} belongs to node {seen!r}
 node-misnamed/known |
     -> set corosync:nodes:{seen}:minion to {minion} in the pillar
 code-differs | {node} and the master run different versions of this project (there {theirs}, here {master})
-    -> salt {minion} saltutil.sync_all (an installed extension: the same version on both sides, then restart salt-minion)
+    -> {sync:{minion}}
 code-differs/master | the master and all nodes run different versions of this project (here {master}, there {theirs})
-    -> salt-run saltutil.sync_all, then: salt -L {minions} saltutil.sync_all (an installed extension: the same version on both sides, then restart salt-minion)
+    -> salt-run saltutil.sync_all, then: {sync:{minions}}
+code-differs/master-package | the master and all nodes run different versions of this project (here {master}, there {theirs})
+    -> {sync:{minions}}
+fleet/no-code | its nodes answer, but without this project's code
+fleet/no-package | its nodes lack this project's package; install it with salt-pip, then restart the minions
+sync/package | install the same pve-corosync package as on the master with salt-pip, then: {command}
 pillar-differs | {nodes:and} {nodes:has|have} another pillar `corosync` than the master
     -> salt {target} saltutil.refresh_pillar; if that does not help, check the top file: salt-run pillar.show_pillar {minion}
 pillar-differs/none | {nodes:and} {nodes:has|have} no pillar `corosync`, the master has one

@@ -7,7 +7,7 @@ reboot-silent | {node} does not answer
 reboot-silent/error | {node} does not report its state: {error}
     -> salt {minion} service.restart salt-minion
 reboot-silent/no-code | {node} lacks the code of this project: {error}
-    -> salt {minion} saltutil.sync_all
+    -> {sync:{minion}}
 reboot-unread | {node}: {part} could not be read: {error}
     -> correct that, then: {salt-run:corosync.ready {node}}
 reboot-unread/member | {members:and} {members:is|are} a member and {members:does|do} not answer: not known whether {members:it keeps|they keep} quorum while {node} is down
@@ -79,7 +79,7 @@ reboot/outage | the network failed during the reboot: {status}
 reboot/no-member | {node} is not back in the membership that has quorum
 reboot/away | {node} did not come back within {minutes:g} min: look at its console
 reboot/ceph-wait | waiting for Ceph on {node}: {why}
-reboot/ceph-earlier | it has an earlier release (salt {minion} saltutil.sync_all)
+reboot/ceph-earlier | it has an earlier release ({sync:{minion}})
 reboot/ceph-unknown | noout could not be set for {node}: {error}
 reboot/ceph-noout | set noout on {osds}
 reboot/ceph-unset | remove noout from {osds}

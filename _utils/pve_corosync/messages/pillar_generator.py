@@ -2,7 +2,7 @@
 
 TEXT = """
 adopt-none | no minion that matches {target!r} reported its facts: it is offline, or lacks this project's modules
-    -> salt {minions} test.ping, then salt {minions} saltutil.sync_all, then repeat the command
+    -> salt {minions} test.ping, then {sync:{target}}, then repeat the command
 adopt-stopped | {node}: Corosync does not run, so its links are unknown
     -> on {node}: systemctl status corosync
 adopt-stopped/fresh | {node} is in no cluster: it has no corosync.conf
@@ -10,7 +10,7 @@ adopt-stopped/fresh | {node} is in no cluster: it has no corosync.conf
 adopt-silent | {node} is a node of {cluster}, but did not answer: its minion id and its other networks are unknown
     -> salt '*' test.ping; then repeat the command
 adopt-error | {minion}: {error}
-    -> name the nodes' minions only, or salt {minion} saltutil.sync_all
+    -> name the nodes' minions only, or {sync:{minion}}
 adopt-error/nameless | {minion}: it did not report the name of its node
 adopt-twice | {minions:and} both are node {node}
     -> name the minions of one cluster

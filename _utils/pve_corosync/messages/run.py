@@ -151,7 +151,7 @@ ha-closed | HA resources are configured, but no watchdog is open on any node: {l
 ha-lost | there is no quorum
 ha-lost/cut | {nodes} has no quorum
 ha-lost-armed | {lost}, and the watchdog is open on {armed}: HA cannot be disarmed while a node is without quorum, and {loss:g} s more may reset a node. Use the live strategy now
-ha-lost-unknown | {lost}, and no node reported its HA state: LRM and CRM cannot be stopped first. Sync the modules (saltutil.sync_all), or use the live strategy
+ha-lost-unknown | {lost}, and no node reported its HA state: LRM and CRM cannot be stopped first. Give the nodes the master's version of this project, or use the live strategy
 ha-lost-stop | {lost}: LRM and CRM are stopped first, and started when all nodes are in one membership, because a part of the nodes that gets quorum first would fence the others
 ha-lost-silent | {text}; {silent} did not answer: keep it off, or it may be fenced
 ha-risk | the plan may be without quorum for {loss:g} s, and an armed node resets itself after {fence} s ({safe} s are safe); armed: {on}

@@ -13,6 +13,7 @@ from pve_corosync.node import files, upgrade
 from pve_corosync.pillar.digest import compute_digest
 
 from tests.support.clusters import as_cluster
+from tests.support.simulation import Sim
 
 HERE = {"core": "aaa", "modules": "bbb"}
 
@@ -52,6 +53,14 @@ def test_other_code_is_an_error_that_names_the_node_and_the_sync():
 def test_other_code_does_not_keep_a_cluster_without_quorum(quorate, severity):
     nodes = {name: {"code": {"core": name}, "quorum": {"quorate": quorate}} for name in ("pve1", "pve2")}
     assert {item["severity"] for item in sync_state.check_code(MINIONS, nodes_of(nodes), HERE)} == {severity}
+
+
+@pytest.mark.parametrize("peer_runs, severity", [(True, "warning"), (False, "error")])
+def test_other_code_does_not_keep_a_failover_from_going_on_while_a_link_is_down(peer_runs, severity):
+    sim = Sim({0: "public", 1: "vrack"}, ("pve1", "pve2", "pve3"), dead={"vrack"} if peer_runs else ())
+    sim.daemons["pve3"].runs = peer_runs
+    found = sync_state.check_code(MINIONS, as_cluster(sim).answered, HERE)
+    assert {item["severity"] for item in found} == {severity}
 
 
 def test_where_all_nodes_agree_the_master_is_behind():
