@@ -181,7 +181,7 @@ def _keep_down_links(cluster: Cluster, layout: Layout) -> Layout:
         is_unanimous = all(node.running.get(number) == addresses for node in running)
         if is_unanimous and set(addresses) == set(layout.nodes) and _is_down(cluster, running, number):
             options = cluster.view.interfaces.get(number, {})
-            links[number] = Link(name_network(layout, addresses), addresses, options)
+            links[number] = Link(name_network(layout, addresses), addresses, options, kept=True)
     if not links:
         return layout
     down_addresses = [link.addresses for link in links.values()]

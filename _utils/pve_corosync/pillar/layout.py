@@ -21,6 +21,8 @@ class Link:
     addresses: dict[str, str]  #: ``{node: IP}``
     options: dict[str, str] = field(default_factory=dict)  #: keys of corosync.conf
     optional: bool = False  #: the link may be down
+    #: it is down, and stays as it runs because a skipped node may need it; the pillar does not ask for it.
+    kept: bool = field(default=False, compare=False)
 
 
 @dataclass(frozen=True)
