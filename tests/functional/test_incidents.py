@@ -1,0 +1,74 @@
+"""Incidents are sequences: the rules of ``tests/support/incidents/rules.py`` hold after every event.
+
+At night, INCIDENTS is the number of sequences. A failure shows the command that replays it.
+"""
+
+import os
+
+import pytest
+
+from tests.support.incidents.drawing import draw_sequence
+from tests.support.incidents.player import play, shrink
+from tests.support.incidents.sequence import Sequence
+from tests.support.incidents.transcript import Transcript
+
+BATCH = 10
+NIGHTLY_COUNT = int(os.environ.get("INCIDENTS", "5000"))
+
+KNOWN = {
+    "a network fails again in a failback without a node": """guide/3/generated:
+        private fails; operator; pve3 goes off; private returns; private fails after change 2;
+        failback skip=pve3""",
+    "highstate on a node that missed the move of migration": """recommended/3/generated:
+        pve3 goes off; bulk fails; operator; pve3 boots; highstate on pve3; expect working""",
+    "highstate on a node that missed the move of the names": """rented/3/generated:
+        pve1 goes off; public fails; operator; pve1 boots; highstate; expect working""",
+    "another network fails after an interrupted failover": """minimum, migration network/2/generated:
+        lan fails; Ctrl-C after change 1; operator; lan returns; bulk fails""",
+    "a routed network for migration fails": """minimum, migration network/3/generated/routed=bulk:
+        bulk fails; hasty operator; failback; expect refused""",
+    "a failback before the repair": """home lab/3/generated:
+        cable fails; operator; failback; expect refused""",
+    "the failed network is renamed": """rented/2/generated:
+        public fails; operator; rename public; highstate; expect working""",
+    "one node cannot follow the failover": """rented, private migration/3/generated:
+        public fails on pve1; private fails""",
+    "the node that can make a majority has an old file": """guide/3/generated:
+        pve3 goes off; private fails; operator; public fails on pve2; pve3 boots""",
+    "an unused network has no cables": """home lab, spare card/3/generated/uncabled=bulk:
+        cable fails; operator; cable returns; operator; expect restored""",
+    "the links have moved and the names have not": """guide/2/generated:
+        private fails; apply degraded; failover; expect settled; expect working""",
+    "the watch sees the repair of both links": """recommended/3/generated:
+        ring0 fails; the watch checks; ring1 fails; the watch checks; expect working;
+        ring0 returns; ring1 returns; the watch checks; expect restored""",
+    "a node that missed the failover returns after the repair": """guide/3/generated:
+        pve3 goes off; private fails; operator; private returns; pve3 boots; operator; expect restored""",
+}
+
+
+def check(sequence):
+    """Fail with the shortest form of a sequence that breaks a rule."""
+    if broken := play(sequence):
+        sequence, broken = shrink(sequence, broken)
+        transcript = Transcript()
+        play(sequence, transcript.log)
+        replay = f"python -m tests.support.incidents --screens '{sequence}'"
+        pytest.fail(f"{transcript}\n\n{broken}\n\n{replay}", pytrace=False)
+
+
+@pytest.mark.parametrize("name", KNOWN)
+def test_a_known_incident(name):
+    check(Sequence.parse(KNOWN[name]))
+
+
+@pytest.mark.nightly
+@pytest.mark.parametrize("first", range(0, NIGHTLY_COUNT, BATCH))
+def test_drawn_incidents_at_night(first):
+    for seed in range(first, first + BATCH):
+        check(draw_sequence(seed))
+
+
+def test_a_sequence_is_read_as_it_is_written():
+    for sequence in map(draw_sequence, range(50)):
+        assert Sequence.parse(str(sequence)) == sequence

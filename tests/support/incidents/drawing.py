@@ -1,0 +1,110 @@
+"""Drawing a sequence from a seed. The product has no influence on it, so releases can be compared."""
+
+import random
+
+from tests.support.incidents.sequence import DESIGNS, Sequence
+from tests.support.network_designs import PILLARS
+
+
+def draw_sequence(seed):
+    """Return a sequence of 4 to 10 events, besides the operator's responses."""
+    rng = random.Random(seed)
+    name = rng.choice(sorted(DESIGNS))
+    design = DESIGNS[name]
+    unlinked = [network for network in design.networks if network not in design.links]
+    routed = rng.choice(unlinked) if unlinked and rng.random() < 0.25 else ""
+    spares = design.unused if len(design.networks) > 2 else ()
+    uncabled = rng.choice(spares) if spares and rng.random() < 0.3 else ""
+    count = rng.choice((2, 3, 3, 3, 4))
+    drawer = Drawer(rng, [network for network in design.networks if network != uncabled], count)
+    events = []
+    for _ in range(rng.randint(4, 10)):
+        events += drawer.draw_events()
+    return Sequence(name, count, rng.choice(PILLARS), tuple(events), routed, uncabled)
+
+
+class Drawer:
+    """What is broken so far, and the events that may follow."""
+
+    def __init__(self, rng, networks, count):
+        self.rng = rng
+        self.networks = networks
+        self.nodes = [f"pve{number}" for number in range(1, count + 1)]
+        self.failures = []  # (network, " on NODE" or "")
+        self.repaired = None  # the network that returned last; it is likely to fail again
+        self.off = []
+        self.has_master = True
+
+    def draw_events(self):
+        """Return an event, and mostly the operator's response to it."""
+        weights = {
+            self.fail_network: 8 / (1 + len(self.failures)) ** 1.5,
+            self.repair_network: 4 * bool(self.failures),
+            self.power_off: 2.5 if not self.off else 0.3 * (len(self.off) < len(self.nodes) - 1),
+            self.boot: 2 * bool(self.off),
+            self.highstate: 2,
+            self.edit_pillar: 1,
+            self.clear_cache: 0.5,
+            self.connect_master: 1,
+            self.watch: 1,
+            self.type_failover: 0.5,
+            self.type_failback: 4 if self.repaired and not self.failures else 0.5,
+        }
+        events = self.rng.choices(list(weights), list(weights.values()))[0]()
+        if self.rng.random() < 0.3:
+            return events
+        return [*events, *self._draw_trap(0.2), self.rng.choice(("operator", "operator", "hasty operator"))]
+
+    def _draw_trap(self, chance):
+        if self.rng.random() >= chance:
+            return []
+        network = (
+            self.repaired if self.repaired and self.rng.random() < 0.7 else self.rng.choice(self.networks)
+        )
+        event = self.rng.choice(("Ctrl-C", "kill", f"{network} fails", f"{network} fails"))
+        if event.endswith("fails"):
+            self.failures.append((network, ""))
+        return [f"{event} after change {self.rng.choice((1, 1, 2, 2, 3, 4, 5, 6))}"]
+
+    def fail_network(self):
+        where = f" on {self.rng.choice(self.nodes)}" if self.rng.random() < 0.3 else ""
+        self.failures.append((self.rng.choice(self.networks), where))
+        return ["{} fails{}".format(*self.failures[-1])]
+
+    def repair_network(self):
+        self.repaired, where = self.failures.pop(self.rng.randrange(len(self.failures)))
+        return [f"{self.repaired} returns{where}"]
+
+    def power_off(self):
+        self.off.append(self.rng.choice([name for name in self.nodes if name not in self.off]))
+        return [f"{self.off[-1]} goes off"]
+
+    def boot(self):
+        name = self.off.pop(self.rng.randrange(len(self.off)))
+        return [f"{name} boots", *[f"highstate on {name}"] * (self.rng.random() < 0.5)]
+
+    def highstate(self):
+        return [self.rng.choice(("highstate", f"highstate on {self.rng.choice(self.nodes)}"))]
+
+    def edit_pillar(self):
+        edit = self.rng.choice(("add_ring", "renumber", "rename", "remove"))
+        return [f"{edit} {self.rng.choice(self.networks)}"]
+
+    def clear_cache(self):
+        return ["the master loses its cache"]
+
+    def connect_master(self):
+        self.has_master = not self.has_master
+        return [f"the master is {'back' if self.has_master else 'cut off'}"]
+
+    def watch(self):
+        return ["the watch checks"]
+
+    def type_failover(self):
+        return self._type("failover")
+
+    def type_failback(self):
+        return self._type("failback")
+
+    def _type(self, function):
+        return [*self._draw_trap(0.5), function + (f" skip={','.join(self.off)}" if self.off else "")]

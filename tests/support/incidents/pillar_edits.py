@@ -1,0 +1,61 @@
+"""Edits of a world's pillar, as an administrator makes them. One that does not fit does nothing."""
+
+from tests.support import simulation
+
+
+def find_name(world, network):
+    """Return the pillar's name of a network of the simulation, None if it has none."""
+    name, row = next(iter(world.pillar["nodes"].items()))
+    address = simulation.address(network, world.sim.daemons[name].number)
+    return next((key for key, value in row["addresses"].items() if value == address), None)
+
+
+def list_links(layout):
+    return [link["network"] for link in layout["links"].values()]
+
+
+def add_ring(world, network):
+    name = find_name(world, network)
+    layout = world.pillar["layouts"]["nominal"]
+    if name and name not in list_links(layout):
+        layout["links"][max(layout["links"]) + 1] = {"network": name}
+
+
+def rename(world, network):
+    old = find_name(world, network)
+    if not old:
+        return
+    new = f"{old}x"
+    for row in world.pillar["nodes"].values():
+        row["addresses"][new] = row["addresses"].pop(old)
+    for layout in world.pillar["layouts"].values():
+        layout["primary"] = new if layout["primary"] == old else layout["primary"]
+        for link in layout["links"].values():
+            link["network"] = new if link["network"] == old else link["network"]
+
+
+def renumber(world, network):
+    """Give the nodes a new subnet, and the network's name to it. The old addresses stay on the nodes."""
+    name = find_name(world, network)
+    if not name or network in (world.design.migration, world.design.replication):
+        return
+    new = f"{network}2"
+    simulation.NETS[new] = f"172.16.{len(simulation.NETS)}.{{}}"
+    for node, row in world.pillar["nodes"].items():
+        row["addresses"][name] = simulation.address(new, world.sim.daemons[node].number)
+        world.sim.nets[row["addresses"][name]] = new
+
+
+def remove(world, network):
+    """Remove a network that only Corosync uses, its link, and the other layouts that use it."""
+    name = find_name(world, network)
+    layouts = world.pillar["layouts"]
+    nominal = layouts["nominal"]
+    is_needed = name == nominal["primary"] or list_links(nominal) == [name]
+    if not name or is_needed or network in (world.design.migration, world.design.replication):
+        return
+    nominal["links"] = {number: link for number, link in nominal["links"].items() if link["network"] != name}
+    for key in [key for key, layout in layouts.items() if name in (layout["primary"], *list_links(layout))]:
+        del layouts[key]
+    for row in world.pillar["nodes"].values():
+        del row["addresses"][name]

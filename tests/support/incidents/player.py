@@ -1,0 +1,281 @@
+"""Playing a sequence on a world, and shrinking one that breaks a rule."""
+
+import dataclasses
+import re
+import traceback
+
+from pve_corosync.run.run import Interrupted
+
+from tests.support.incidents import pillar_edits
+from tests.support.incidents.rules import BrokenRule, Judge
+from tests.support.incidents.world import LOCK_TTL_S, Killed, build_world
+from tests.support.simulated_cluster import TwoSides
+
+#: how many commands the operator types after an event.
+MAX_COMMANDS = 3
+#: commands that only ask; the operator has nothing more to type then.
+ASKING = re.compile(r"^ssh | test\.ping$| corosync\.(facts|journal|probe|status)\b")
+FAILBACK = re.compile(r"corosync\.(failback|apply nominal)\b")
+WATCH = {"failover": "auto", "home": "auto", "healthy_for": 60}
+#: ``{pattern: method of Player}``. The events "after change N" happen during the next run.
+EVENTS = {
+    r"(\w+) fails(?: on (\w+))?": "fail_network",
+    r"(\w+) returns(?: on (\w+))?": "repair_network",
+    r"(\w+) goes off": "power_off",
+    r"(\w+) boots": "boot",
+    r"highstate(?: on (\w+))?": "highstate",
+    r"(add_ring|renumber|rename|remove) (\w+)": "edit_pillar",
+    r"the master loses its cache": "clear_cache",
+    r"the master is (cut off|back)": "connect_master",
+    r"(Ctrl-C|kill|\w+ fails) after change (\d+)": "set_trap",
+    r"the watch checks": "watch",
+    r"(operator|hasty operator)": "operate",
+    r"((?:failover|failback|apply)\b.*)": "type_unasked",
+    r"expect (working|restored|refused|settled)": "expect",
+}
+
+
+class Player:
+    """The events of a sequence, and the operator who responds to them.
+
+    :param log: gets a line for each event and command, and the report of a command.
+    """
+
+    def __init__(self, world, sequence, log):
+        self.world = world
+        self.sequence = sequence
+        self.log = log
+        self.judge = Judge(world)
+        self.trap = None  # (event, changes until it happens)
+        self.is_disturbed = False  # the trap has sprung in this event
+        self.reports = []  # of the last command
+        world.on_change = self._count_change
+        # a step cannot know that a network has failed since the one before
+        world.on_effect = lambda: self.judge.check_harm(spares_quorum=not self.is_disturbed)
+
+    def play(self):
+        """Play the events. Then the operator responds, all is repaired, and the operator responds again."""
+        for event in self.sequence.events:
+            self.happen(event)
+        self.trap = None
+        self.happen("operator")
+        self.log("all is repaired")
+        self.world.has_master = True
+        self.world.sim.dead = {self.sequence.uncabled} - {""}
+        for name in self.world.sim.daemons:
+            self.world.boot(name)
+        self._settle()
+        typed = self.operate()
+        self.judge.check_return()
+        if sum(bool(FAILBACK.search(line)) for line in typed) > 1:
+            raise BrokenRule("return", "it took more than one failback")
+
+    def happen(self, event):
+        self.log(event)
+        self.is_disturbed = False
+        self.world.nodes.sleep(60)
+        for pattern, method in EVENTS.items():
+            if match := re.fullmatch(pattern, event):
+                getattr(self, method)(*match.groups())
+                return
+        raise ValueError(f"no such event: {event}")
+
+    def _settle(self):
+        self.world.settle()
+        self.judge.accept_state()
+
+    # ---- the hardware, the pillar and the master
+
+    def _list_cuts(self, network, node):
+        peers = [name for name in self.world.sim.daemons if name != node]
+        return {(network, node, peer) for peer in peers} if node else {network}
+
+    def fail_network(self, network, node=None):
+        self.world.sim.dead |= self._list_cuts(network, node)
+        self._settle()
+
+    def repair_network(self, network, node):
+        for name in [node] if node else [None, *self.world.sim.daemons]:
+            self.world.sim.dead -= self._list_cuts(network, name) - {self.sequence.uncabled}
+        self._settle()
+
+    def power_off(self, node):
+        self.world.power_off(node)
+        self._settle()
+
+    def boot(self, node):
+        self.world.boot(node)
+        self._settle()
+
+    def edit_pillar(self, edit, network):
+        getattr(pillar_edits, edit)(self.world, network)
+
+    def clear_cache(self):
+        self.world.clear_cache()
+
+    def connect_master(self, state):
+        self.world.has_master = state == "back"
+
+    def set_trap(self, event, changes):
+        self.trap = event, int(changes)
+
+    def _count_change(self):
+        self.world.on_effect()
+        if not self.trap:
+            return
+        event, changes = self.trap
+        if not event.endswith("fails") and self.world.is_on_node:
+            return
+        self.trap = (event, changes - 1) if changes > 1 else None
+        if self.trap:
+            return
+        self.log(f"    now: {event}")
+        self.is_disturbed = True
+        if event == "Ctrl-C":
+            raise Interrupted
+        if event == "kill":
+            self.world.is_killed = True
+            raise Killed
+        self.fail_network(event.split()[0])
+
+    # ---- the product by itself
+
+    def highstate(self, node):
+        for name in self.world.running:
+            if node in (None, name):
+                results = self.world.highstate(name)
+                self.log(f"    {name}: " + " | ".join(row["comment"] for row in results.values()))
+
+    def watch(self):
+        """Have the watch check twice, with the time between that a failback waits for."""
+        self.world.pillar["watch"] = WATCH
+        for _ in range(2 * self.world.has_master):
+            self._type("salt-run corosync.watch_look")
+            self.world.nodes.sleep(2 * WATCH["healthy_for"])
+
+    # ---- the operator
+
+    def type_unasked(self, arguments):
+        if self.world.has_master:
+            self._type(f"salt-run corosync.{arguments}")
+
+    def operate(self, who="operator"):
+        """Type what status names, judge the cluster, and return the commands.
+
+        A hasty operator asks status only if the last screen names no command.
+        """
+        typed = []
+        visited = set()  # the consoles on which the last one was typed
+        in_vain = None  # the command that has just changed nothing
+        while True:
+            screens = [report.get("verdict") for report in self.reports if typed and who != "operator"]
+            advice = self._read_advice(screens[-1] if screens else None) or self._ask_status()
+            if advice and advice == in_vain:
+                raise BrokenRule("progress", f"{advice[0]} has just changed nothing, and is named again")
+            if not advice:
+                break
+            if advice[0] in typed[-1:] and not visited.issuperset(advice[1]):
+                visited.update(advice[1])  # one command, typed on further consoles
+            elif len(typed) < MAX_COMMANDS:
+                typed.append(advice[0])
+                visited = set(advice[1])
+            else:
+                break
+            before = self._describe_cluster()
+            self._type(*advice)
+            if self.is_disturbed:
+                return typed
+            if refused := [report for report in self.reports if report.get("result") == "refused"]:
+                codes = {item["code"] for item in refused[0]["findings"] if item["severity"] == "error"}
+                raise BrokenRule(
+                    "progress", f"{advice[0]} was named, and is refused: {', '.join(sorted(codes))}"
+                )
+            in_vain = advice if before == self._describe_cluster() else None
+        self.expect("working")
+        return typed
+
+    def expect(self, state):
+        """Judge the cluster now, without an operator."""
+        if state == "working":
+            self.judge.check_quorum()
+            self.judge.check_traffic()
+        elif state == "restored":
+            self.judge.check_return()
+        elif state == "settled":
+            if advice := self._read_advice(self.reports[0]["verdict"]):
+                raise BrokenRule("progress", f"the run has done all, and names {advice[0]}")
+        elif self.reports[0]["result"] != "refused":
+            raise BrokenRule("no harm", "the command was not refused")
+
+    def _ask_status(self):
+        """Return ``(command, consoles)`` that status names: on the master, else on the first console."""
+        for console in [None] if self.world.has_master else self.world.running:
+            line = "salt-call --local corosync.status" if console else "salt-run corosync.status"
+            verdict = self._type(line, [console])[0].get("verdict") or {}
+            if verdict.get("kind") == "busy":
+                self.world.nodes.sleep(LOCK_TTL_S + 1)
+                verdict = self._type(line, [console])[0]["verdict"]
+            if advice := self._read_advice(verdict, console):
+                return advice
+        return None
+
+    def _read_advice(self, verdict, console=None):
+        command = verdict and verdict["command"]
+        if not command or ASKING.search(command) or self._is_for_later(verdict):
+            return None
+        if not self.world.has_master and not command.startswith("salt-call"):
+            return None
+        return command, tuple(verdict.get("on") or [console] if command.startswith("salt-call") else ())
+
+    def _is_for_later(self, verdict):
+        """Return whether a verdict says "repair the network, then fail back", and the repair is to come."""
+        is_down = bool(self.world.sim.dead - {self.sequence.uncabled})
+        return is_down and verdict["kind"] == "dead-link" and bool(FAILBACK.search(verdict["command"]))
+
+    def _type(self, line, consoles=()):
+        self.reports = self.world.type(line, consoles)
+        self.log(f"  $ {line}" + "".join(f" @{name}" for name in consoles if name), self.reports)
+        return self.reports
+
+    def _describe_cluster(self):
+        nodes = self.world.nodes
+        files = ("runs", "text", "local", "cluster", "hosts", "published", "etc_pve")
+        daemons = [[getattr(daemon, key) for key in files] for daemon in self.world.sim.daemons.values()]
+        return repr([daemons, nodes.certified, sorted(nodes.due), nodes.busy])
+
+
+def play(sequence, log=lambda text, reports=(): None):
+    """Play a sequence; return the :class:`BrokenRule`, or None. A crash breaks the rule of progress."""
+    with build_world(sequence) as world:
+        try:
+            Player(world, sequence, log).play()
+        except BrokenRule as broken:
+            return broken
+        except TwoSides as error:
+            return BrokenRule("no harm", f"split brain: {error}")
+        except Exception:
+            return BrokenRule("progress", f"a crash\n{traceback.format_exc(limit=-4)}")
+    return None
+
+
+def shrink(sequence, broken):
+    """Return a sequence that breaks the same rule and from which nothing can be left out, and how it does."""
+    while True:
+        for candidate in _list_simpler(sequence):
+            result = play(candidate)
+            if result and result.rule == broken.rule:
+                sequence, broken = candidate, result
+                break
+        else:
+            return sequence, broken
+
+
+def _list_simpler(sequence):
+    events = sequence.events
+    for length in range(len(events) - 1):
+        yield dataclasses.replace(sequence, events=events[:length])
+    for place in reversed(range(len(events))):
+        yield dataclasses.replace(sequence, events=events[:place] + events[place + 1 :])
+    for option in ("routed", "uncabled"):
+        if getattr(sequence, option):
+            yield dataclasses.replace(sequence, **{option: ""})

@@ -1,0 +1,132 @@
+"""What must hold in an incident. The rules read the simulated cluster, never a report.
+
+no harm   No command, highstate or watch takes quorum from a node. None moves names, migration or replication
+          from a network that works onto one that does not.
+quorum    If a network connects a majority of the nodes, there is quorum. If one connects all running nodes,
+          each has it.
+traffic   Names, migration and replication work between the nodes with quorum, if a network connects those.
+progress  No screen names a command that is refused, or one that has just changed nothing (``player.py``).
+return    When all is repaired, one failback restores every file.
+"""
+
+import ipaddress
+import itertools
+
+from pve_corosync.conf.links import PRECISION
+
+from tests.support import simulation
+
+
+class BrokenRule(BaseException):
+    """A rule does not hold; no run may take that for an error of its own."""
+
+    def __init__(self, rule, text):
+        super().__init__(f"{rule}: {text}")
+        self.rule = rule
+
+
+def list_quorate(sim):
+    return [name for group in sim.partitions() if sim.quorate(group) for name in group]
+
+
+def find_routes(sim, nodes):
+    """Return ``{(user, from, to): network}`` of the traffic between nodes, as Proxmox VE chooses it."""
+    routes = {}
+    for source, target in itertools.permutations(nodes, 2):
+        published = sim.nets[sim.daemons[target].published]
+        routes["hosts file", source, target] = sim.nets[sim.daemons[source].hosts[target]]
+        routes["names", source, target] = published
+        lines = dict(line.split(": ") for line in sim.read_etc_pve(source)["datacenter.cfg"].splitlines())
+        for user in ("migration", "replication"):
+            parts = lines.get(user, lines.get("migration", "")).split(",")
+            subnets = [part.removeprefix("network=") for part in parts if part.startswith("network=")]
+            routes[user, source, target] = _find_network(sim, subnets[0]) if subnets else published
+    return routes
+
+
+def _find_network(sim, subnet):
+    prefix = ipaddress.ip_network(subnet, strict=False)
+    return next(network for address, network in sim.nets.items() if ipaddress.ip_address(address) in prefix)
+
+
+class Judge:
+    """The rules, for one world."""
+
+    def __init__(self, world):
+        self.world = world
+        self.sim = world.sim
+        self.accept_state()
+
+    def accept_state(self):
+        """Take the cluster as it is now for given: the product is not to blame for it."""
+        self.quorate = list_quorate(self.sim)
+        self.routes = find_routes(self.sim, self.quorate)
+
+    def check_harm(self, spares_quorum=True):
+        """Compare the cluster with its state before the product's last act."""
+        quorate, routes = self.quorate, self.routes
+        self.accept_state()
+        if spares_quorum and (lost := [name for name in quorate if name not in self.quorate]):
+            raise BrokenRule("no harm", f"{', '.join(lost)} lost quorum")
+        for route, new in self.routes.items():
+            user, *pair = route
+            old = routes.get(route, new)
+            if old != new and self.sim.alive(old, *pair) and not self.sim.alive(new, *pair):
+                raise BrokenRule(
+                    "no harm", f"{user} of {'-'.join(pair)} moved from {old} onto {new}, which is down"
+                )
+
+    def check_quorum(self):
+        running = self.world.running
+        majority = len(self.sim.daemons) // 2 + 1
+        quorate = list_quorate(self.sim)
+        if len(running) >= majority and (networks := self.list_connecting(running)):
+            if lacking := [name for name in running if name not in quorate]:
+                raise BrokenRule("quorum", f"none on {', '.join(lacking)}, though {networks[0]} connects all")
+        for group in () if quorate else itertools.combinations(running, majority):
+            if networks := self.list_connecting(group):
+                raise BrokenRule("quorum", f"none, though {networks[0]} connects {', '.join(group)}")
+
+    def check_traffic(self):
+        quorate = list_quorate(self.sim)
+        networks = self.list_connecting(quorate)
+        for (user, *pair), network in find_routes(self.sim, quorate).items() if networks else ():
+            if not self.sim.alive(network, *pair):
+                text = (
+                    f"{user} of {'-'.join(pair)} is on {network}, which is down, though {networks[0]} works"
+                )
+                raise BrokenRule("traffic", text)
+
+    def check_return(self):
+        """Every file is as the pillar's layout wants it, and ``datacenter.cfg`` as it was."""
+        pillar = self.world.pillar
+        layout = pillar["layouts"][pillar["layout"]]
+        links = {number: self.get_addresses(link["network"]) for number, link in layout["links"].items()}
+        names = self.get_addresses(layout["primary"])
+        for name, daemon in self.sim.daemons.items():
+            wrong = {
+                "Corosync": not daemon.runs
+                or daemon.links != links
+                or any(row.keys() - PRECISION for row in daemon.options.values()),
+                "corosync.conf": not daemon.text == daemon.local == daemon.cluster,
+                "/etc/hosts": daemon.hosts != names,
+                ".members": daemon.published != names[name],
+                "datacenter.cfg": self.sim.read_etc_pve(name)["datacenter.cfg"]
+                != self.world.design.datacenter_cfg,
+            }
+            if files := [file for file, is_wrong in wrong.items() if is_wrong]:
+                raise BrokenRule("return", f"not restored on {name}: {', '.join(files)}")
+
+    def get_addresses(self, network):
+        """Return ``{node: address}`` of a network of the pillar."""
+        return {name: row["addresses"][network] for name, row in self.world.pillar["nodes"].items()}
+
+    def list_connecting(self, nodes):
+        """Return the networks that connect some nodes, and that the pillar knows."""
+        name, row = next(iter(self.world.pillar["nodes"].items()))
+        number = self.sim.daemons[name].number
+        known = [
+            net for net in simulation.NETS if simulation.address(net, number) in row["addresses"].values()
+        ]
+        pairs = list(itertools.combinations(nodes, 2))
+        return [network for network in known if all(self.sim.alive(network, *pair) for pair in pairs)]

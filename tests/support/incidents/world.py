@@ -1,0 +1,300 @@
+"""A simulated cluster with its Salt master and its consoles, on which command lines are typed.
+
+The runners, the journals, the watch, the states and the masterless code are the product's. Only Salt's bus is
+replaced, and below the nodes' code the machine (``simulated_machine.py``).
+"""
+
+import contextlib
+import copy
+import io
+import itertools
+import os
+import pkgutil
+import shlex
+import shutil
+import tempfile
+
+import pve_corosync
+import salt.utils.args
+from pve_corosync.adapters import base, master, salt_master
+from pve_corosync.cluster import compat
+from pve_corosync.cluster.step_outcome import make_outcome
+from pve_corosync.diagnosis import next_outage
+from pve_corosync.node import files
+from pve_corosync.plan.plan import Step
+from pve_corosync.run.run import Interrupted
+
+from tests.support.incidents.sequence import DESIGNS
+from tests.support.network_designs import build_site
+from tests.support.simulated_cluster import SimulatedCluster
+from tests.support.simulated_machine import Clock, replace_everywhere, replaced
+from tests.support.simulated_minion import Minion, load_folder, set_dunders
+
+#: the functions of nodes by which a run changes the cluster.
+CHANGING = {"corosync.step", "pve_node.names", "pve_node.restart_pve_cluster", "pve_node.data_network"}
+#: seconds after which the lock of a dead run expires on a node.
+LOCK_TTL_S = 900
+
+for _module in pkgutil.walk_packages(pve_corosync.__path__, "pve_corosync."):
+    __import__(_module.name)  # a module that is imported later would keep the real clock
+
+
+class Killed(BaseException):
+    """The process of a run is gone: nothing that it does from here on has an effect."""
+
+
+class Nodes(SimulatedCluster):
+    """Nodes whose steps fail as real ones do if a network fails during a run, and that hold locks."""
+
+    def __init__(self, request, sim):
+        super().__init__(request, sim)
+        self.on_step = lambda: None
+        self.locked_at = {}
+
+    def report_facts(self, name):
+        if name in self.busy and self.clock > self.locked_at[name] + LOCK_TTL_S:
+            del self.busy[name]
+        keys = [key for row in compat.OPTIONAL_ARGUMENTS.values() for key in row.values()]
+        current = dict.fromkeys(keys, True) | {"code": {}}  # how a master tells the release of a node
+        return current | super().report_facts(name) | {"time": Clock(self).time()}
+
+    def corosync_stage(self, name, txn, steps, by, **options):
+        self.report_facts(name)
+        answer = super().corosync_stage(name, txn, steps, by, **options)
+        if name in self.locks:
+            self.busy[name], self.locked_at[name] = txn, self.clock
+        return answer
+
+    def corosync_finish(self, name, txn, **options):
+        if self.busy.get(name) == txn:
+            del self.busy[name]
+        return super().corosync_finish(name, txn, **options)
+
+    def carry_out(self, name, step, writer, phase):
+        is_first = not any((node, step["number"], phase) in self.kept for node in self.sim.daemons)
+        if is_first and step["act"] in ("cluster", "publish") and not self.sim.has_quorum(writer):
+            outcome = make_outcome(name, step["number"], step["act"], phase)
+            self.fails |= {(node, step["number"]): "/etc/pve is read-only" for node in self.sim.daemons}
+            return outcome | {"error": "/etc/pve is read-only"}
+        if is_first:
+            self.fails = {}
+        outcome = super().carry_out(name, step, writer, phase)
+        if outcome["ok"] and phase != "files":
+            self.sim.settle()
+            missing = [row for row in self.sim.missing(Step.read(step)) if name in row[1:]]
+            if missing or step["wait"]["quorate"] and not outcome["seen"]["quorate"]:
+                self.sleep(step["deadline_s"])
+                lacks = [str(row) for row in missing] or ["quorate"]
+                outcome |= {"ok": False, "code": compat.TIMED_OUT, "missing": lacks, "error": "not seen"}
+        return outcome
+
+    def start_corosync(self, name):
+        error = super().start_corosync(name)
+        self.sim.ring += 1
+        self.sim.settle()
+        return error
+
+    def call(self, name, function, kwarg, args=()):
+        value = super().call(name, function, kwarg, args)
+        if function == "corosync.step":
+            self.on_step()
+        return value
+
+    def corosync_look_look(self, name, patience=None, counts=False):
+        facts = self.report_facts(name)
+        if not facts["runtime"]:
+            return {"state": "stopped"}
+        links = {
+            peer: {str(number): row["connected"] for number, row in rows.items()}
+            for peer, rows in facts["links"].items()
+        }
+        pongs = {True: int(self.clock), False: 0}
+        return {
+            "state": "running",
+            "age": 500.0 + self.clock - self.sim.daemons[name].booted,
+            "quorate": facts["quorum"]["quorate"],
+            "version": facts["runtime"]["version"],
+            "local": facts["local"]["version"],
+            "links": links,
+            "downs": {peer: dict.fromkeys(rows, self.sim.ring) for peer, rows in links.items()},
+            "pongs": {peer: {key: pongs[up] for key, up in rows.items()} for peer, rows in links.items()},
+        }
+
+    def corosync_watch_facts(self, name, timeout=None):
+        return {"facts": self.report_facts(name), "look": self.corosync_look_look(name), "ago": 0.0}
+
+
+class Master(master.Master):
+    """The master of a :class:`World`, for the job of one runner."""
+
+    def __init__(self, world, command):
+        self.world = world
+        super().__init__(
+            {"cachedir": world.cache, "pve_corosync": {}, "conf_file": "/etc/salt/master"},
+            client=None,
+            bus=None,
+            accepted=lambda target, kind: {id for id in world.node_of if kind != "list" or id in target},
+            pillar=lambda minion: {"corosync": copy.deepcopy(world.pillar)},
+            fire=lambda data, tag: None,
+            jid=str(next(world.jids)),
+            command=command,
+        )
+
+    def publish(self, ids, fun, kwarg, wait, optional=(), on_response=None, **_more):  # noqa: PLR0913
+        return self.world.publish(ids, fun, kwarg, on_response)
+
+
+class World:
+    """A cluster of a design, its pillar and its master; :func:`build_world` makes one."""
+
+    def __init__(self, site, cache):
+        self.design = site.design
+        self.sim = site.sim
+        self.pillar = site.pillar
+        self.nodes = Nodes(site.backend.request, site.sim)
+        self.nodes.on_step = lambda: self.is_on_node and self.on_change()
+        self.cache = cache
+        self.node_of = {row["minion"]: name for name, row in self.pillar["nodes"].items()}
+        self.jids = itertools.count(20261218000000000001)
+        self.has_master = True
+        self.is_killed = False
+        self.is_on_node = False  # the command that runs now
+        #: called after each change that a run makes, and after anything else that may have changed something.
+        self.on_change = lambda: None
+        self.on_effect = lambda: None
+
+    @property
+    def running(self):
+        """The nodes that have power."""
+        return [name for name, daemon in self.sim.daemons.items() if not daemon.off]
+
+    # ---- what happens to it
+
+    def settle(self):
+        """Let Corosync and pmxcfs do what they do by themselves after a change of the hardware."""
+        self.sim.ring += 1
+        self.sim.settle()
+        self.sim.sync_etc_pve()
+
+    def power_off(self, name):
+        self.sim.harm(name, "it is off")
+
+    def boot(self, name):
+        daemon = self.sim.daemons[name]
+        if not daemon.off:
+            return
+        daemon.off, daemon.booted = False, self.nodes.clock
+        daemon.published = daemon.hosts[name]
+        daemon.disk = {path: data for path, data in daemon.disk.items() if not path.startswith(files.RUN_DIR)}
+        daemon.start(daemon.local)
+        self.sim.silent.discard(name)
+        self.nodes.due.discard(name)
+        self.nodes.busy.pop(name, None)
+        self.nodes.ready.pop(name, None)
+
+    def clear_cache(self):
+        shutil.rmtree(self.cache)
+        os.mkdir(self.cache)
+
+    # ---- Salt
+
+    def publish(self, minions, function, kwarg, on_response=None):
+        """Return ``{minion: return event}`` of the minions that the master reaches."""
+        if self.is_killed:
+            raise Killed
+        names = {minion: self.node_of[minion] for minion in minions}
+        if function in ("corosync.stage", "corosync.finish"):  # the others carry out no step
+            self.sim.skipped = {*self.sim.daemons} - {*names.values()} if "stage" in function else set()
+        self.nodes.sleep(0.3)
+        events = {}
+        for minion, name in names.items():
+            if self.has_master and name in self.running:
+                events[minion] = self._respond(name, function, kwarg)
+        if function in CHANGING and not kwarg.get("test"):
+            self.on_change()
+        for minion, event in events.items() if on_response else ():
+            on_response(minion, event)
+        return events
+
+    def _respond(self, name, function, kwarg):
+        minion = self._get_minion(name)
+        if not minion.is_simulated(function):
+            return minion.respond(function, kwarg)
+        value = self.nodes.call(name, function, kwarg)
+        is_error = isinstance(value, str) and function not in self.nodes.RETURN_TEXT
+        return {"return": value, "retcode": int(is_error), "success": not is_error}
+
+    def _get_minion(self, name):
+        return Minion(self.nodes, name, self.pillar, is_local=not self.has_master)
+
+    def highstate(self, name):
+        self._begin_command(on_node=True)
+        results = self._get_minion(name).highstate()
+        self.on_effect()
+        return results
+
+    def type(self, line, consoles=()):
+        """Run a command line, and return its reports: one of a runner, else one of each node.
+
+        :param consoles: the nodes on which ``salt-call`` is typed, one after the other.
+        """
+        program, *words = shlex.split(line)
+        words = [word for word in words if not word.startswith("-")]
+        if program == "salt-run":
+            return [self._run(*words)]
+        names = consoles if program == "salt-call" else [self.node_of[id] for id in words.pop(0).split(",")]
+        return [self._call(name, *words) for name in names if name in self.running]
+
+    def _run(self, function, *words):
+        self._begin_command(on_node=False)
+        args, kwargs = salt.utils.args.parse_input(words, condition=False)
+        try:
+            return load_folder("_runners")[1][function](*args, **kwargs)
+        except (Interrupted, Killed):
+            return {"result": "interrupted", "retcode": 1, "findings": []}
+        finally:
+            self.is_killed = False
+            self.on_effect()
+
+    def _call(self, name, function, *words):
+        if function == "state.apply":
+            failed = [row for row in self.highstate(name).values() if not row["result"]]
+            return {"result": "failed" if failed else "reached", "findings": []}
+        self._begin_command(on_node=True)
+        args, kwargs = salt.utils.args.parse_input(words, condition=False)
+        report = self._get_minion(name).call(function, *args, **kwargs)
+        self.on_effect()
+        return report
+
+    def _begin_command(self, on_node):
+        self.is_on_node = on_node
+        self.nodes.sleep(2)
+        self.sim.skipped = set()
+
+
+@contextlib.contextmanager
+def build_world(sequence):
+    """Yield the :class:`World` at the start of a sequence."""
+    design = DESIGNS[sequence.design]
+    with build_site(design, sequence.count, sequence.pillar) as site, tempfile.TemporaryDirectory() as cache:
+        site.sim.routed = frozenset({sequence.routed} - {""})
+        site.sim.dead |= {sequence.uncabled} - {""}
+        world = World(site, cache)
+        clock = Clock(world.nodes)
+        append_line = files.append_line
+
+        def build_master(runner):
+            return Master(world, runner["__context__"].get(master.ORCHESTRATED, {}).get("command", ""))
+
+        changes = [
+            *replace_everywhere(time=clock),
+            *set_dunders(load_folder("_runners")[0], clock, context={}, opts={}),
+            (base.BaseBackend, "sleep", staticmethod(clock.sleep)),
+            (salt_master, "of", build_master),
+            (files, "append_line", lambda path, line: world.is_killed or append_line(path, line)),
+            # this forecast would take a third of the time; tests/unit/diagnosis/test_next_outage.py judges it
+            (next_outage, "predict_outage", lambda diagnosis: None),
+            (os, "fsync", lambda handle: None),
+        ]
+        with replaced(changes), contextlib.redirect_stderr(io.StringIO()):
+            yield world
