@@ -99,6 +99,14 @@ def test_an_edit_that_costs_quorum_is_rolled_back_by_the_master(master):
     assert site.links() == ["private"] and site.has_quorum()
 
 
+def test_a_rollback_does_not_move_the_node_names(master):
+    site = master.site
+    assert master.run("apply", "degraded")["result"] == "reached"
+    assert master.run("apply", confirm=120)["confirm"]["layout"] == "degraded"
+    master.let_confirmation_expire()
+    assert (site.links()[0], site.traffic()["names"]) == ("public", "private")
+
+
 def test_a_restart_arms_no_rollback(master):
     assert master.run("restart")["result"] == "reached"
     staged = [kwarg for function, _nodes, kwarg in master.site.backend.calls if function == "corosync.stage"]

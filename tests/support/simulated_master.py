@@ -1,17 +1,18 @@
 """The real runners and their adapters on a simulated cluster. Only Salt's bus and its pillar are replaced."""
 
 import copy
+import functools
 import importlib.util
 import itertools
 
 from pve_corosync.adapters import base, master, salt_master
-from pve_corosync.masterless import node_request
+from pve_corosync.masterless import rollback_timer
 from pve_corosync.pillar.config import load_config
 from pve_corosync.pillar.digest import compute_digest
 from pve_corosync.plan.request import build_request
 
 from tests.support.package_layout import REPO
-from tests.support.simulated_cluster import run
+from tests.support.simulated_minion import Minion
 
 YAML_ERROR = "Rendering SLS 'corosync' failed: mapping values are not allowed here, line 12"
 
@@ -29,6 +30,7 @@ class SimulatedMaster:
         self.context = {}
         self._jids = itertools.count(20261218000000000001)
         self._master = None
+        monkeypatch.setattr(rollback_timer, "RETRY_PAUSE_S", 0)
         monkeypatch.setattr(salt_master, "of", lambda _globals: self._master)
         monkeypatch.setattr(base.BaseBackend, "elapsed", lambda _backend: site.backend.elapsed())
         monkeypatch.setattr(base.BaseBackend, "sleep", lambda _backend, seconds: site.backend.sleep(seconds))
@@ -56,10 +58,9 @@ class SimulatedMaster:
         reports = []
         for name, record in dict(backend.ready).items():
             backend.ready[name] = None
-            backend.own = name
-            backend.jid = str(next(self._jids))
-            backend.request = node_request.build_node_request(record["pillar"], name, name, record["layout"])
-            reports.append(run(backend, degraded=True))
+            minion = Minion(backend, name, self.node_pillars[name], is_local=True)
+            functions = {"corosync.apply": functools.partial(minion.call, "corosync.apply")}
+            reports.append(rollback_timer._roll_back(functions, record | {"txn": "expired"}, RuntimeError))
         return reports
 
     def _find_function(self, name):

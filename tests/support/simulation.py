@@ -386,7 +386,7 @@ class Sim:
     def names(self):
         """``{node: address}`` that the names lead to unless a run has moved them: on link 0."""
         first = next((d.links.get(0) for d in self.daemons.values() if d.links.get(0)), {})
-        return {n: first.get(n) or address("vrack", d.number) for n, d in self.daemons.items()}
+        return {n: first.get(n) or address(next(iter(NETS)), d.number) for n, d in self.daemons.items()}
 
     def members(self, name, group=None):
         """What ``/etc/pve/.members`` has on a node, which is in that group."""
