@@ -105,7 +105,9 @@ def test_a_pillar_that_lost_a_layout_with_the_file_that_failed_is_not_used(minio
     asked(minion)
     del minion.pillar["layouts"]["degraded"]
     minion.more = ERRORS
-    assert minion.call("corosync.plan", "degraded")["result"] == "test"
+    refused = minion.call("corosync.plan", "degraded")
+    assert (refused["result"], refused["findings"][0]["code"]) == ("refused", "pillar-render")
+    assert minion.call("corosync.plan", "degraded", force="pillar-render")["result"] == "test"
 
 
 def test_a_pillar_that_was_taken_away_is_gone(minion):

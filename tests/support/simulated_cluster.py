@@ -141,6 +141,7 @@ class SimulatedCluster(FollowupFunctions, MemberFunctions):
         self.datacenter = {}  # what pve_node.migration_network returns
 
         # what earlier runs have left
+        self.findings = []  # on the pillars of the master
         self.finished_runs = frozenset()  # names of runs that are known to be dead
         self.busy = {}  # node -> the run that holds it
         self.in_flight = {}  # node -> what a step of a dead run there still does

@@ -294,6 +294,14 @@ def read_only(case: Diagnosis) -> RuleResult:
     return None
 
 
+def broken_pillar(case: Diagnosis) -> RuleResult:
+    """The pillar does not compile, so what is left of it or an old copy is no ground for advice."""
+    if not (item := case.get_finding("pillar-render")):
+        return None
+    case.notes += case.list_side_notes()
+    return "pillar", case.format_message("pillar/broken", why=item["text"]), case.pick_command([item])
+
+
 def unapplied_edit(case: Diagnosis) -> RuleResult:
     """The pillar adds, removes or moves a link, and nothing else is wrong."""
     edit = case.edit
@@ -446,6 +454,7 @@ LOOKS = (
     read_only,
     ha_released,
     network_failure.diagnose_stranded_traffic,
+    broken_pillar,
     qdevice,
     unfinished_run.diagnose_unfinished_run,
     unapplied_edit,

@@ -18,8 +18,10 @@ from pve_corosync.plan.request import Request
 from pve_corosync.plan.writer import choose_writer
 from pve_corosync.report import ChecklistItem, DoneRow, Report, normalize_report
 from pve_corosync.results import Result
+from pve_corosync.rules.broken_pillar import list_pillar_errors
 from pve_corosync.run.backend import MasterBackend
 from pve_corosync.run.checks import add_exit_facts
+from pve_corosync.run.pillar_refresh import refresh_pillars
 from pve_corosync.run.planning import select_active_layout
 from pve_corosync.run.run import Run, texts_by_node
 from pve_corosync.verification import checklist
@@ -86,6 +88,8 @@ class Procedure(Run):
         )  # it already omits dead runs if nobody holds the lock
         cluster, held, dead = drop_dead_locks(observed, self.backend.finished_runs)
         self.add_findings(*dead, *(item for item in findings if item["code"] == "run-dead"))
+        if not test and cluster.with_quorum:
+            refresh_pillars(self, findings)
         if not held or test:
             return cluster
         stop_on_findings(self.take_over(held))
@@ -185,8 +189,9 @@ def procedure(reports_disarmed_ha: bool = False) -> Callable[[Callable[..., Resu
             run.tells_released = reports_disarmed_ha
             journal_fields = {run.does: run.node} if nodes else {"phase": journal.DEVICE_PHASE}
             with run.recorded(**journal_fields, test=bool(options.get("test"))):
+                broken = list_pillar_errors(backend.findings)
                 try:
-                    run.result = function(run, *nodes, **options)
+                    run.result = "refused" if run.refused(broken) else function(run, *nodes, **options)
                 except Stopped as exc:
                     run.result = run.report_stop(exc)
             return normalize_report(run.report)

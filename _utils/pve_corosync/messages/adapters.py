@@ -36,11 +36,11 @@ claim | {minions} {minions:has|have} the nodes {nodes}
 no-grains | {text}; the master has no grains of {minions}
 no-grains/more | {text}; the master has no grains of {minions} and {count} more
 refresh-grains | if the pillar depends on grains: salt {target} saltutil.refresh_grains; otherwise {remedy}
-pillar-render | pillar of {minions}: {error}{used}
+pillar-render | the pillar of {minions} does not compile: {error}{used}
     -> correct it; salt-run pillar.show_pillar {minions[0]}
-pillar-render/of-node | {error}
+pillar-render/of-node | the pillar does not compile: {error}
     -> on the master: salt-run pillar.show_pillar {minion}
-pillar-render/local | {error}
+pillar-render/local | the pillar does not compile: {error}
     -> correct it in {folder}
 
 # the master, and nodes without one

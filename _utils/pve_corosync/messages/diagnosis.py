@@ -40,8 +40,8 @@ pillar-differs | {nodes:and} {nodes:has|have} another pillar `corosync` than the
 pillar-differs/none | {nodes:and} {nodes:has|have} no pillar `corosync`, the master has one
 pillar-last | this node has no pillar of its own; it uses the last one of its master, of {age}
     -> if that is outdated: copy the current one to /srv/pillar on this node
-last-pillar | ; the last good one is used
-last-pillar/of | ; the last good one is used, of {age}
+last-pillar | ; only in an outage, the last good one is used
+last-pillar/of | ; only in an outage, the last good one is used, of {age}
 last-pillar/age | {when} ({ago} ago)
 
 # other runs

@@ -164,6 +164,7 @@ ended/restart | to restart Corosync
 
 # without a pillar that can be read
 pillar | {cluster} {quorum}, and its pillar is wrong, so nothing can be planned: {why}.
+pillar/broken | {cluster} {quorum}, but {why}.
 pillar/none | {cluster} {quorum}, and it has no pillar `corosync`, so nothing can be planned.
 more | {text} (and {count} more)
 """  # noqa: E501

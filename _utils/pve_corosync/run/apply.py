@@ -26,6 +26,7 @@ from pve_corosync.run import ping, probe
 from pve_corosync.run.backend import Observation, RunBackend
 from pve_corosync.run.ha_guard import HaGuard
 from pve_corosync.run.layout_run import LayoutRun
+from pve_corosync.run.pillar_refresh import refresh_pillars
 from pve_corosync.run.request_commands import format_command
 from pve_corosync.run.rollback import Rollback, build_rollback_request, describe_target
 from pve_corosync.run.run import texts_by_node
@@ -70,6 +71,7 @@ def attempt(run: LayoutRun, rollback: Rollback, findings: list[Finding]) -> Resu
     """Plan from what was seen last, carry the plan out, and prove the layout; return the result."""
     if list_regained_networks(run.observed.toward(run.request.layout)):
         run.observed = ping.add_pings(run.request, run.backend, run.observed)
+    run.observed = ping.add_pings_for_pillar(run.request, run.backend, run.observed, findings)
     plan = run.record_plan(findings)
     if not plan:
         run.report_disarmed_ha(run.observed)
@@ -78,6 +80,8 @@ def attempt(run: LayoutRun, rollback: Rollback, findings: list[Finding]) -> Resu
         _note_active(run, plan.from_version)
         if not _arm_inherited_ha(run):
             return "failed"
+        if run.observed.with_quorum:
+            run.observed = refresh_pillars(run, findings) or run.observed
         return run.verify(already=True)
     unarmed = rollback.check_target(plan)
     if errors(unarmed):
@@ -92,6 +96,7 @@ def attempt(run: LayoutRun, rollback: Rollback, findings: list[Finding]) -> Resu
     older = []
     if not failed:
         older = _update_skipped(run, plan.steps[-1])
+        refresh_pillars(run, findings)
     run.report_quorum_loss()
     result = "failed" if failed else run.verify()
     run.add_findings(*merge.lost(), *unarmed, *without_rollback)

@@ -72,6 +72,10 @@ class MasterBackend(RunBackend, Protocol):
     warn: Callable[[str], None]
 
     @property
+    def findings(self) -> list[Finding]:
+        """The findings on the master's pillars; :meth:`gather` returns them too."""
+
+    @property
     def boot(self) -> str:
         """The boot ID of the master's machine."""
 

@@ -21,10 +21,12 @@ from pve_corosync.plan.request import Request
 from pve_corosync.render import progress
 from pve_corosync.render.progress_screen import ProgressScreen
 from pve_corosync.report import PhaseRow, Report
+from pve_corosync.rules import all_rules
 from pve_corosync.run import checks, followup_phases, ping
 from pve_corosync.run.apply import apply
 from pve_corosync.run.backend import MasterBackend, Observation
 from pve_corosync.run.forecast import forecast_phases
+from pve_corosync.run.layout_run import select_lasting_warnings
 from pve_corosync.run.progress_backend import ProgressBackend
 
 #: report keys taken from the failed phase, or else from the last phase.
@@ -170,6 +172,8 @@ class Phases:
             request = self.request.with_effective_layout(backend.observed)
             observed = ping.add_pings(request, backend, observed)
             report["verdict"] = verdict.of_request(request, observed, findings)
+            current = all_rules.check(request.view(observed))
+            findings = ordered([*findings, *select_lasting_warnings(rows[0], current)])
             if down := state_rows.list_down_networks(request.view(observed)):
                 backend.write_journal("networks down", down=down)
         seconds = {"total": self.screen.elapsed()}

@@ -6,13 +6,16 @@ from typing import Any
 
 from pve_corosync.cluster import state_rows
 from pve_corosync.diagnosis import verdict
+from pve_corosync.findings import ordered
 from pve_corosync.plan import phases
 from pve_corosync.plan.request import Request
 from pve_corosync.render import progress
 from pve_corosync.render.progress_screen import ProgressScreen
 from pve_corosync.report import Report
+from pve_corosync.rules import all_rules
 from pve_corosync.run.apply import apply
 from pve_corosync.run.backend import MasterBackend
+from pve_corosync.run.layout_run import select_lasting_warnings
 from pve_corosync.run.progress_backend import ProgressBackend
 
 
@@ -38,8 +41,11 @@ def change_links(
     if report["retcode"]:
         return report
     observed = progress_backend.observed
+    request = request.with_effective_layout(observed)
+    lasting = select_lasting_warnings(report, all_rules.check(request.view(observed)))
     return report | {
-        "verdict": verdict.of_request(request.with_effective_layout(observed), observed, report["findings"]),
+        "verdict": verdict.of_request(request, observed, report["findings"]),
+        "findings": ordered([*report["findings"], *lasting]),
         "state": state_rows.list_node_states(observed),
         "matrix": state_rows.build_link_matrix(observed),
         "networks": state_rows.list_network_states(observed.toward(request.layout)),

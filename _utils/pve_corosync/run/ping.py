@@ -6,7 +6,9 @@ from collections.abc import Collection
 
 from pve_corosync.cluster import reach
 from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.findings import Finding
 from pve_corosync.plan.request import Request
+from pve_corosync.rules.broken_pillar import is_pillar_broken
 from pve_corosync.run.backend import RunBackend
 
 #: seconds to wait for the nodes; each gives up its pings long before.
@@ -30,6 +32,15 @@ def add_pings(
     """
     cluster = observed.toward(request.layout, request.skip)
     return reach.record_pings(observed, _collect_answers(backend, cluster, networks))
+
+
+def add_pings_for_pillar(
+    request: Request, backend: RunBackend, observed: Cluster, findings: list[Finding]
+) -> Cluster:
+    """Add the pings that tell an outage from a working cluster, if the pillar does not compile."""
+    if is_pillar_broken(findings) and all(node.quorate for node in observed.answered.values()):
+        return add_pings(request, backend, observed)
+    return observed
 
 
 def _collect_answers(backend: RunBackend, cluster: Cluster, networks: Collection[str] | None) -> dict:

@@ -1,0 +1,135 @@
+"""A pillar that does not compile changes nothing outside an outage, and runs refresh the nodes' copies."""
+
+import copy
+
+import pytest
+from pve_corosync import render
+
+from tests.support.network_designs import DESIGNS, build_site
+from tests.support.simulated_master import SimulatedMaster
+
+
+@pytest.fixture
+def master(request, tmp_path, monkeypatch):
+    with build_site(DESIGNS[getattr(request, "param", "guide")]) as site:
+        master = SimulatedMaster(site, tmp_path, monkeypatch)
+        assert master.run("status")["result"] == "ok"
+        yield master
+
+
+def add_link(master):
+    """Add link 1 and apply it; return the pillar from before."""
+    old = copy.deepcopy(master.site.pillar)
+    master.site.pillar["layouts"]["nominal"]["links"][1] = {"network": "public"}
+    assert master.run("apply")["result"] == "reached"
+    return old
+
+
+def list_codes(report, severity):
+    return [item["code"] for item in report["findings"] if item["severity"] == severity]
+
+
+@pytest.fixture
+def outdated(master):
+    """A master with a YAML error, whose nodes have a copy of the pillar that lacks link 1."""
+    old = add_link(master)
+    master.node_pillars = dict.fromkeys(master.site.nodes, old)
+    master.break_pillar()
+    return master
+
+
+def test_status_begins_with_the_error_and_does_not_advise_the_old_copy(outdated):
+    report = outdated.run("status")
+    assert (report["retcode"], report["verdict"]["kind"]) == (1, "pillar")
+    assert "line 12" in report["verdict"]["text"]
+    assert "corosync.apply" not in " ".join(render.format_report(report))
+
+
+@pytest.mark.parametrize(
+    "command",
+    [
+        ("plan",),
+        ("apply",),
+        ("apply", "degraded"),
+        ("failover", "degraded"),
+        ("failback",),
+        ("restart", "nominal"),
+        ("device",),
+        ("remove", "pve3"),
+    ],
+    ids=" ".join,
+)
+def test_no_command_changes_a_working_cluster(outdated, command):
+    before = outdated.site.state()
+    report = outdated.run(*command)
+    assert (report["result"], report["retcode"]) == ("refused", 1)
+    assert list_codes(report, "error")[0] == "pillar-render"
+    assert outdated.site.state() == before
+
+
+def test_a_pillar_that_lost_a_link_with_the_broken_file_changes_nothing(master):
+    master.break_pillar(compiled=add_link(master))
+    assert master.run("apply")["result"] == "refused"
+    assert master.site.links() == ["private", "public"]
+
+
+def test_a_backup_link_that_is_down_is_no_outage(outdated):
+    outdated.site.sim.dead = {"public"}
+    assert outdated.run("apply")["result"] == "refused"
+
+
+def test_the_operator_can_override_the_error(master):
+    master.break_pillar(compiled=master.site.pillar)
+    assert master.run("failover", "degraded", force="pillar-render")["result"] == "reached"
+
+
+@pytest.mark.parametrize(
+    "master, network", [("guide", "private"), ("recommended", "lan")], indirect=["master"]
+)
+def test_an_outage_uses_the_copy_and_ends_with_the_warning(master, network):
+    master.break_pillar()
+    master.site.sim.dead = {network}
+    command = master.run("status")["verdict"]["command"].split()
+    assert command[:2] == ["salt-run", "corosync.failover"]
+    report = master.run("failover", *command[2:])
+    assert report["result"] == "reached" and master.site.has_quorum()
+    assert "pillar-render" in list_codes(report, "warning")
+
+
+def test_a_warning_that_is_still_true_stays_on_the_last_screen_of_a_link_change(master):
+    master.break_pillar()
+    master.site.sim.dead = {"private"}
+    report = master.run("apply", "degraded")
+    assert report["result"] == "reached" and "pillar-render" in list_codes(report, "warning")
+    assert "line 12" in " ".join(" ".join(render.format_report(report)).split())
+
+
+def test_a_link_change_ends_with_the_warning_that_the_names_have_not_moved(master):
+    assert "name-not-primary" in list_codes(master.run("apply", "degraded"), "warning")
+
+
+def test_apply_refreshes_the_nodes_pillar(master):
+    add_link(master)
+    assert list(master.node_pillars.values()) == [master.site.pillar] * 3
+    assert "pillar-differs" not in list_codes(master.run("status"), "warning")
+
+
+def test_apply_refreshes_it_without_a_change_of_links_too(master):
+    master.site.pillar["certificates"] = "keep"
+    report = master.run("apply")
+    assert report["result"] == "already" and "pillar-differs" not in list_codes(report, "warning")
+    assert list(master.node_pillars.values()) == [master.site.pillar] * 3
+
+
+def test_no_refresh_comes_before_the_last_step_of_a_failover(master):
+    master.site.pillar["certificates"] = "keep"
+    master.site.sim.dead = {"private"}
+    assert master.run("failover", "degraded")["result"] == "reached"
+    calls = [call[0] for call in master.site.backend.calls]
+    assert "corosync.step" not in calls[calls.index("saltutil.refresh_pillar") :]
+
+
+def test_a_preview_refreshes_nothing(master):
+    master.site.pillar["layouts"]["nominal"]["links"][1] = {"network": "public"}
+    assert master.run("apply", test=True)["result"] == "test"
+    assert master.site.pillar not in master.node_pillars.values()
