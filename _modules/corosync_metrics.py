@@ -19,6 +19,7 @@ from pve_corosync.adapters import salt_module as shell
 from pve_corosync.adapters.salt_module import public
 from pve_corosync.api.arguments import Path
 from pve_corosync.fleet import metrics as metrics_of
+from pve_corosync.fleet import node_view
 from pve_corosync.masterless.minion import LocalMinion
 from pve_corosync.node import files, runs
 from pve_corosync.pillar import reader
@@ -66,8 +67,11 @@ def metrics(path: Path | None = None) -> str:
             watch = {"armed": bool(config.watch.failover), "looked": runs.watch_looked()}
     except reader.LayoutError:
         known = {}  # corosync.status reports a wrong pillar; here its layouts are missing
+    facts = __salt__["corosync.facts"]()
+    if wanted:
+        facts = node_view.add_pings(facts, known[wanted], __salt__["corosync.ping"])
     text = metrics_of.text(
-        __salt__["corosync.facts"](),
+        facts,
         known,
         wanted,
         runs.newest_outcome(),

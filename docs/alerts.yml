@@ -23,6 +23,14 @@ groups:
         annotations:
           summary: '{{ $value }} links of {{ $labels.instance }} are down'
           action: 'salt-run corosync.status'
+      - alert: CorosyncNetworkDown
+        # the network of the node names, migration, replication or a storage, if it has no link
+        expr: min by (instance, network) (pve_corosync_network_up) == 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: 'network {{ $labels.network }} is in use, and down between {{ $labels.instance }} and other nodes'
+          action: 'salt-run corosync.status'
       - alert: CorosyncLinkBad
         # Proxmox asks for less than 5 ms; each reboot of the peer takes its links down once
         expr: >-

@@ -7,6 +7,8 @@ tests:
       - {series: 'pve_corosync_running{instance="pve1"}', values: '1x30'}
       - {series: 'pve_corosync_quorate{instance="pve1"}', values: '1x10 0x20'}
       - {series: 'pve_corosync_links_dead{instance="pve1"}', values: '0x10 1x20'}
+      - {series: 'pve_corosync_network_up{instance="pve1",network="bulk",peer="pve2"}', values: '1x30'}
+      - {series: 'pve_corosync_network_up{instance="pve1",network="bulk",peer="pve3"}', values: '1x10 0x20'}
       - {series: 'pve_corosync_link_latency_seconds{instance="pve1",peer="pve2",link="0"}', values: '0.0002x10 0.009x20'}
       - {series: 'pve_corosync_link_downs{instance="pve1",peer="pve2",link="1"}', values: '0x10 1x20'}  # a reboot
       - {series: 'pve_corosync_link_downs{instance="pve3",peer="pve2",link="0"}', values: '0x5 2x2 4x22'}
@@ -42,6 +44,14 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, instance: pve1}
             exp_annotations: {summary: 'pve1 has no quorum', action: 'salt-run corosync.status'}
+      - {eval_time: 12m, alertname: CorosyncNetworkDown, exp_alerts: []}
+      - eval_time: 14m
+        alertname: CorosyncNetworkDown
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: pve1, network: bulk}
+            exp_annotations:
+              summary: 'network bulk is in use, and down between pve1 and other nodes'
+              action: 'salt-run corosync.status'
       - {eval_time: 13m, alertname: CorosyncLinksDead, exp_alerts: []}
       - eval_time: 17m
         alertname: CorosyncLinksDead

@@ -78,7 +78,7 @@ def test_an_event_starts_a_process_that_asks_decides_and_acts(site):
     with site.heard() as event:
         assert site.run("corosync_heard.event", "pve1", "change", "True").data == "started"
         first = event("corosync/prod/watch/watch-second-look")
-        assert first["do"] == "wait" and "vrack pve1-pve2" in first["text"], first
+        assert first["do"] == "wait" and "vrack" in first["text"], first
         end = event("corosync/prod/watch/ended")
     assert end["decision"]["code"] == "watch-failover" and end["steps"]["links"]["retcode"] == 0, end
     assert list(end["steps"]) == ["links", "way"] and end["ok"], end

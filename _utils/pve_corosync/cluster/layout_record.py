@@ -112,7 +112,7 @@ def describe_networks(layout: Layout) -> dict[str, Any]:
 
 def _locate(recorded: Mapping[str, list[str]], networks: Networks) -> list[str]:
     """Return the present names of recorded networks: by address, or by name if one was renumbered."""
-    names = set()
+    names: set[str] = set()
     for name, addresses in recorded.items():
         same = [other for other, rows in networks.items() if not set(addresses).isdisjoint(rows.values())]
         names.update([name] if name in same else same or networks.keys() & {name})

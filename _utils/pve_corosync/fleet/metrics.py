@@ -13,6 +13,7 @@ from typing import Any
 from pve_corosync.cluster.active_layout import find_active_layouts
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.node import Node
+from pve_corosync.fleet import node_view
 from pve_corosync.pillar.derived_layouts import Layouts
 from pve_corosync.pillar.layout import Layout, choose_reference_layout
 
@@ -31,6 +32,7 @@ HELP = {
     "links_dead": "Links from this node that are not connected, but for optional ones.",
     "link_latency_seconds": "Average round trip of a link, as Corosync measures it.",
     "link_downs": "How often a link went down since Corosync started here.",
+    "network_up": "1 if a member answers on a network that is in use and has no link, 0 if it does not.",
     "failures_borne": "Further nodes that may fail, the ones with most votes first, before quorum is lost.",
     "votes_missing": "Votes that are expected and not there, of nodes and of a quorum device.",
     "version": "config_version of the local file, the cluster file and the running daemon.",
@@ -57,7 +59,7 @@ def text(
 ) -> str:
     """Return the metrics of one node.
 
-    :param facts: what ``corosync.facts`` returned. :param layouts: of the pillar, resolved; ``{}`` without.
+    :param facts: of ``corosync.facts``, with pings. :param layouts: of the pillar, resolved; ``{}`` without.
     :param wanted: the layout that the pillar wants. :param last: ``{"time", "ok"}`` of the last run here.
     :param watch: ``{"armed", "looked": seconds of the epoch or None}``; None if the pillar has none.
     :param rehearsed: ``{"layout", "ok", "time"}`` of the last rehearsal of a failover; None without one.
@@ -70,6 +72,9 @@ def text(
     samples += [("layout_in_force", {"layout": name}, name in in_force) for name in names]
     if wanted:
         samples.append(("layout_wanted", {"layout": wanted}, 1))
+    if wanted and wanted in layouts:
+        for network, peer, is_up in node_view.list_paths(facts, layouts[wanted]):
+            samples.append(("network_up", {"network": network, "peer": peer}, is_up))
     note = node.reached
     if note and note.is_planned(now) and note.layout != wanted and note.layout in in_force:
         samples.append(

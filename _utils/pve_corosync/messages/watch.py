@@ -2,7 +2,10 @@
 
 TEXT = """
 # why it acts
-cause | {links:and} {links:is|are} down
+cause | {networks:and} {networks:is|are} down
+cause/pairs | {network} is down between {pairs:and}
+cause/quorum | {cause}; no quorum
+cause/quorum-of | {cause}; no quorum on {nodes:and}
 cause/fixed-users | {cause} (no failover can move {users:and})
 cause/no-link | some nodes have no link in common
 cause/half-way | the move to {layout} was interrupted
@@ -47,7 +50,7 @@ watch-between | no layout of the pillar is active
     -> {salt-run:corosync.plan}
 watch-by-hand | layout {layout} was set manually; the watch leaves it
     -> to fail back: {salt-run:corosync.failback}
-watch-unseen | cannot see when {networks:and} {networks:is|are} repaired: layout {layout} has no link there
+watch-unseen | cannot see when {networks:and} {networks:is|are} repaired: layout {layout} has no link there, and a ping shows nothing
     -> add a link over {networks:and} to corosync:layouts:{layout}:links
 watch-home-ready | {networks:and} {networks:is|are} up again
     -> {salt-run:corosync.failback}

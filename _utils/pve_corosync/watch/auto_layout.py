@@ -1,15 +1,16 @@
-"""With ``watch: failover: auto``, the watch takes the failover that status would name. Pure."""
+"""The failover that status would name: the watch takes it with ``failover: auto``, or names it. Pure."""
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable
+from collections.abc import Collection
 
 from pve_corosync.cluster.cluster import Cluster
-from pve_corosync.diagnosis import failover_choice
-from pve_corosync.diagnosis.diagnosis import Diagnosis
+from pve_corosync.diagnosis.advice import advise_failover
+from pve_corosync.diagnosis.diagnosis import diagnose_request
+from pve_corosync.diagnosis.failover_search import Failover
 from pve_corosync.pillar.config import WatchPolicy
 from pve_corosync.pillar.keys import ANY_LAYOUT
-from pve_corosync.pillar.layout import Layout
+from pve_corosync.plan.request import Request
 
 
 def can_choose_layout(policy: WatchPolicy, layouts: Collection[str]) -> bool:
@@ -17,17 +18,15 @@ def can_choose_layout(policy: WatchPolicy, layouts: Collection[str]) -> bool:
     return policy.failover == ANY_LAYOUT and ANY_LAYOUT not in layouts
 
 
-def choose_layout(
-    cluster: Cluster, layouts: dict[str, Layout], wanted: str, skip: Iterable[str]
-) -> str | None:
-    """Return the layout that fits the links that are down; None if none is needed, or none helps."""
-    diagnosis = Diagnosis(cluster, layouts, wanted, skip=skip)
-    if not diagnosis.down_networks:
-        return None
-    if diagnosis.list_inquorate() or not all(diagnosis.topology.connected.values()):
-        failover = failover_choice.choose_failover(diagnosis, wanted)
-    elif failover_choice.has_traffic_on(diagnosis, diagnosis.down_networks):
-        failover = failover_choice.choose_move(diagnosis, diagnosis.down_networks)
-    else:
-        return None
-    return failover.layout if failover.layout and failover.strategy == "live" else None
+def choose_failover(request: Request, observed: Cluster) -> Failover:
+    """Return the failover that status would name; one without a layout if it needs a restart."""
+    failover = advise_failover(diagnose_request(request, observed)).failover
+    return failover if failover.strategy == "live" else Failover()
+
+
+def format_advised_command(request: Request, observed: Cluster) -> str:
+    """Return the command of that failover, or "" if there is none."""
+    failover = choose_failover(request, observed)
+    if not failover.layout:
+        return ""
+    return diagnose_request(request, observed).layout_command(failover.layout, failover.skip)

@@ -27,6 +27,7 @@ from pve_corosync.pillar.derived_layouts import Layouts
 from pve_corosync.pillar.layout import Layout
 from pve_corosync.texts import on_purpose
 from pve_corosync.watch import auto_layout
+from pve_corosync.watch.causes import describe_cause, describe_quorum_loss
 from pve_corosync.watch.snapshot import ClusterSnapshot, WatchedLink
 from pve_corosync.watch.state import DAY_S, Goal, State, Suspicion
 
@@ -34,6 +35,11 @@ from pve_corosync.watch.state import DAY_S, Goal, State, Suspicion
 FRESH_S = 15
 #: two checks of one suspicion are at most so far apart; while something is wrong an event comes every 10 s.
 SUSPECT_GAP_S = 30
+#: a network without a link sends no events. It is checked at the first sign of life after POLL_S, and every
+#: PING_S while it is suspected; between two processes there is a longer gap.
+POLL_S = 45
+PING_S = 5
+PING_GAP_S = 150
 #: the least time between the first check and the second, in seconds, and in intervals of knet's pings: one
 #: that was sent meanwhile can have been answered.
 SECOND_LOOK_S = 1
@@ -53,6 +59,14 @@ REST_TRIES = 5
 ACTS = ("failover", "go-on", "home")
 #: the answers of a check that could tell nothing of the cluster.
 BLIND = ("watch-run-under-way", "watch-silent", "watch-daemon")
+#: the answers that leave an outage to the operator; their remedy becomes the command that status names.
+FOR_OPERATOR = (
+    "watch-only-tells",
+    "watch-backup-dead",
+    "watch-nothing-left",
+    "watch-same-network",
+    "watch-too-many",
+)
 
 
 @dataclass(frozen=True)
@@ -97,7 +111,10 @@ def decide(
     if kind in ("quorum", "primary") and not case.failed_over:
         return case.down(kind, links)
     case = case.keep(suspect=None)
-    return case.away(kind, links) if case.is_away else case.at_home(kind, links)
+    decision, state = case.away(kind, links) if case.is_away else case.at_home(kind, links)
+    if decision.do == "nothing" and kind != "quorum" and (stopped := case.report_stopped_users(links)):
+        return Decision("nothing", stopped), state
+    return decision, state
 
 
 @dataclass(frozen=True)
@@ -224,27 +241,42 @@ class Situation:
 
         ``quorum``: a pair has no link left; ``primary``: the primary network of the active layout is down
         between a pair, or, if the watch may choose, that of migration or replication; ``backup``: another
-        link is.
+        link is, or another network in use.
         """
         down = [link for link in self.seen.links if not any(link.connected)]
-        up = {link.pair for link in self.seen.links if all(link.connected)}
-        if cut := set(itertools.combinations(sorted(self.seen.nodes), 2)) - up:
+        if cut := self.seen.cut_pairs:
             return "quorum", [link for link in down if link.pair in cut]
         if self.layout:
             layout = self.layouts[self.layout]
             if of_primary := [link for link in down if link.network == layout.primary]:
                 return "primary", of_primary
-            down = [link for link in down if int(link.number) not in layout.optional]
+            used = {usage.network for usage in self.seen.get_usage(down) if list_users(usage)}
+            down = [link for link in down if int(link.number) not in layout.optional or link.network in used]
+            down += self.seen.failed_pings
             busy = {usage.network for usage in self.seen.get_usage(down) if usage.has_movable_users}
             if self.may_choose and busy:
                 return "primary", [link for link in down if link.network in busy]
         return ("backup" if down else None), down
 
+    def report_stopped_users(self, links: list[WatchedLink]) -> Finding | None:
+        """Return what has stopped with some links, but for what a failover had to leave behind."""
+        usages = [
+            usage
+            for usage in self.seen.get_usage(links)
+            if usage.has_movable_users or (usage.has_fixed_users and usage.network not in self.seen.left)
+        ]
+        if not usages:
+            return None
+        users = dict.fromkeys(user for usage in usages for user in list_users(usage))
+        return found(
+            "watch-backup-dead", "used", words={"cause": describe_cause(self.seen, links), "users": [*users]}
+        )
+
     # -- what the cluster depends on is down
 
     def down(self, kind: str, links: list[WatchedLink]) -> Decided:
         """Decide where the cluster needs another layout: fail over if that helps, after a second check."""
-        cause = _down(links)
+        cause = (describe_quorum_loss if kind == "quorum" else describe_cause)(self.seen, links)
         if fixed := [user for usage in self.seen.get_usage(links) for user in list_fixed_users(usage)]:
             cause = format_message("cause/fixed-users", cause=cause, users=dict.fromkeys(fixed))
         failover = self.failover_layout
@@ -252,9 +284,7 @@ class Situation:
         if failover is None and self.may_choose:
             return case._do_nothing("watch-nothing-left", "no-layout", cause=cause)
         if failover is None:
-            known = commands.FAILOVER in self.layouts
-            command = commands.to_layout(commands.FAILOVER, self.home) if known else ""
-            return case._do_nothing("watch-only-tells", cause=cause, remedy=command)
+            return case._do_nothing("watch-only-tells", cause=cause)
         if self.layout == failover:
             return case._do_nothing("watch-nothing-left", cause=cause, layout=failover)
         networks = {link.network for link in links}
@@ -272,6 +302,8 @@ class Situation:
         # a node that does not know of it yet does so a second later, as its beacon looks each second
         unknown = not links or any(None in link.dead_for for link in links)
         most = SECOND_LOOK_S if unknown and not before else self._hold(kind)
+        if _has_pings(links):
+            most = min(most, PING_S)
         return case._wait("watch-second-look", min(most, max(0.1, suspect.due - self.now)), cause=cause)
 
     def _young_daemon(self, cause: str) -> Decided | None:
@@ -294,7 +326,7 @@ class Situation:
         lasts = (
             before
             and before.kind == kind
-            and before.first <= self.now <= before.seen + SUSPECT_GAP_S
+            and before.first <= self.now <= before.seen + (PING_GAP_S if _has_pings(links) else SUSPECT_GAP_S)
             and all(row in marks for row in before.links)
         )
         return before if lasts else None
@@ -351,10 +383,7 @@ class Situation:
             return self._do_nothing("watch-between")
         case = self.keep(goal=None)
         if kind == "backup":
-            users = dict.fromkeys(user for usage in self.seen.get_usage(links) for user in list_users(usage))
-            if users:
-                return case._do_nothing("watch-backup-dead", "used", cause=_down(links), users=[*users])
-            return case._do_nothing("watch-backup-dead", cause=_down(links))
+            return case._do_nothing("watch-backup-dead", cause=describe_cause(self.seen, links))
         return case._do_nothing("watch-healthy", layout=self.layout)
 
     # -- the failover layout is active
@@ -365,7 +394,8 @@ class Situation:
         layout = self.layout
         case = self
         if kind == "quorum":
-            return self._do_nothing("watch-nothing-left", cause=_down(links), layout=layout)
+            cause = describe_quorum_loss(self.seen, links)
+            return self._do_nothing("watch-nothing-left", cause=cause, layout=layout)
         if goal and goal.kind == "failover":
             return self._go_on(goal, format_message("cause/links-only", layout=layout))
         if self.plan_is_over and not self.state.away:  # the usual rule counts again
@@ -374,16 +404,21 @@ class Situation:
             return self._do_nothing("watch-by-hand", layout=layout)
         rows = self.layouts[self.home].links.values()
         wanted = {row.network for row in [row for row in rows if not row.optional] or rows}
+        wanted.update(self.seen.left)
         networks = {number: name for number, name in self.seen.networks.items() if name in wanted}
-        if unseen := wanted - set(networks.values()):
+        unlinked = wanted - set(networks.values())
+        if unseen := unlinked - self.seen.pinged.keys():
             return case._do_nothing("watch-unseen", layout=layout, networks=sorted(unseen))
-        return case._fail_back(networks)
+        return case._fail_back(networks, unlinked)
 
-    def _fail_back(self, networks: dict[str, str]) -> Decided:
-        """Decide to fail back once the networks of home have been healthy for long enough."""
+    def _fail_back(self, networks: dict[str, str], unlinked: set[str]) -> Decided:
+        """Decide to fail back once the networks of home have been healthy for long enough.
+
+        :param networks: those with a link, by its number. :param unlinked: the others.
+        """
         pairs = itertools.combinations(sorted(self.seen.nodes), 2)
         links = {(link.pair, link.number): link for link in self.seen.links}
-        down = set()
+        down = {name for name in unlinked if not self.seen.pinged[name]}
         marks = []
         for pair, number in itertools.product(pairs, sorted(networks)):
             link = links.get((pair, number))
@@ -394,7 +429,7 @@ class Situation:
         if down:
             case = self.keep(healthy=None, told=None)
             return case._do_nothing("watch-healing", "dead", networks=sorted(down), layout=self.layout)
-        names = sorted({*networks.values()})
+        names = sorted({*networks.values(), *unlinked})
         kept = self.state.healthy
         told = self.state.told
         if not kept or kept["marks"] != marks or kept["since"] > self.now:
@@ -406,7 +441,8 @@ class Situation:
         case = self.keep(healthy=kept | {"since": since}, told=told)
         left = since + self.policy.healthy_for - self.now
         if left > 0:
-            return case._wait("watch-healing", left, networks=names, seconds=left)
+            again_in = min(left, LATER_S) if unlinked else left  # only a link counts its failures
+            return case._wait("watch-healing", again_in, networks=names, seconds=left)
         if self.policy.home == "ask":
             return case.keep(told=told or self.now)._do_nothing("watch-home-ready", networks=names)
         goal = self.state.goal
@@ -430,12 +466,9 @@ class Situation:
         return Decision("nothing", found(code, case, remedy=remedy, words=words)), self.state
 
 
-def _down(links: list[WatchedLink]) -> str:
-    return (
-        format_message("cause", links=dict.fromkeys(map(str, links)))
-        if links
-        else format_message("cause/no-link")
-    )
+def _has_pings(links: list[WatchedLink]) -> bool:
+    """Return whether some are paths on a network without a link."""
+    return any(not link.number for link in links)
 
 
 def _marks(links: list[WatchedLink]) -> list[list]:

@@ -9,10 +9,10 @@ from dataclasses import dataclass, field, replace
 from typing import Any
 
 from pve_corosync import addresses as ip
-from pve_corosync.cluster import response_schemas
-from pve_corosync.cluster.active_layout import find_active_layouts
+from pve_corosync.cluster import reach, response_schemas
+from pve_corosync.cluster.active_layout import find_active_layouts, list_regained_networks
 from pve_corosync.cluster.cluster import Cluster
-from pve_corosync.cluster.network_usage import Usage, find_usage
+from pve_corosync.cluster.network_usage import Usage
 from pve_corosync.cluster.node import Node
 from pve_corosync.cluster.responses import extract_error
 from pve_corosync.diagnosis.failover_search import search_failover
@@ -69,7 +69,10 @@ class DaemonStatus:
 
 @dataclass(frozen=True)
 class WatchedLink:
-    """A link between two nodes; each list has one value per end, None if that end did not report it."""
+    """A link between two nodes; each list has one value per end, None if that end did not report it.
+
+    A path on a network without a link has this form too, with "" as its number.
+    """
 
     pair: tuple[str, str]
     number: str
@@ -80,8 +83,9 @@ class WatchedLink:
     pongs: list[int | None]  #: how many pings were answered
     dead_for: list[float | None]  #: seconds that it is known to be down
 
-    def __str__(self) -> str:
-        return f"{self.network or f'link {self.number}'} {'-'.join(self.pair)}"
+    @classmethod
+    def from_failed_ping(cls, pair: tuple[str, str], network: str) -> WatchedLink:
+        return cls(pair, "", network, 0, [False, False], [None, None], [None, None], [None, None])
 
 
 @dataclass(frozen=True)
@@ -97,6 +101,15 @@ class ClusterSnapshot:
     planned: dict[str, Any] | None = None  #: ``{"layout", "until", "why"}`` of a planned failover
     usage: dict[str, Usage] = field(default_factory=dict)  #: by network
     chosen_layout: str | None = None  #: the layout that suits the outage, if the watch may choose
+    #: the paths that are down on networks in use without a link.
+    failed_pings: tuple[WatchedLink, ...] = ()
+    pinged: dict[str, bool] = field(default_factory=dict)  #: whether each network without a link is up
+    left: tuple[str, ...] = ()  #: the networks that a failback needs again, besides those of its links
+
+    @property
+    def needs_polling(self) -> bool:
+        """Whether a network is in use that has no link: no beacon reports its failure."""
+        return any(usage.is_used and not usage.links for usage in self.usage.values())
 
     def with_status(
         self, values: dict[str, dict], locked: bool = False, dead_runs: Collection[str] = ()
@@ -134,6 +147,12 @@ class ClusterSnapshot:
                     WatchedLink((one, two), number, self.networks.get(number), interval, *values_by_field)
                 )
         return links
+
+    @functools.cached_property
+    def cut_pairs(self) -> set[tuple[str, str]]:
+        """The pairs of nodes that have no link left."""
+        up = {link.pair for link in self.links if all(link.connected)}
+        return set(itertools.combinations(sorted(self.nodes), 2)) - up
 
 
 def parse_responses(answers: dict) -> tuple[dict, dict]:
@@ -212,15 +231,36 @@ def build_snapshot(
     """Return a snapshot without daemon status, which :meth:`ClusterSnapshot.with_status` adds.
 
     :param layouts: all layouts of the pillar, resolved.
-    :param preferred: the layouts to prefer if several are active.
+    :param preferred: the layouts to prefer if several are active, the pillar's first.
     :param nodes: the nodes that the layouts need, without skipped nodes.
     """
     cluster = cluster.as_seen_by(*nodes)
     names = find_active_layouts(cluster, layouts)
     layout = next((name for name in [*preferred, *names] if name in names), None)
     networks = _map_links_to_networks(next(iter(layouts.values())), cluster.answered.values())
-    usage = find_usage(cluster.toward(next(iter(layouts.values()))))
-    return ClusterSnapshot(layout, networks, dict.fromkeys(nodes), usage=usage)
+    home = layouts[preferred[0]]
+    active = layouts[layout] if layout else home
+    view = reach.view_networks(cluster.toward(active, home.nodes.keys() - set(nodes)))
+    states = {name: view.state(name) for name, usage in view.usage.items() if not usage.links}
+    failed_pings = []
+    for name in states:
+        failed_pings += [WatchedLink.from_failed_ping(pair, name) for pair in view.failed.get(name, ())]
+    left = list_regained_networks(cluster.toward(home))
+    if active.primary != home.primary:
+        left.append(home.primary)
+    return ClusterSnapshot(
+        layout,
+        networks,
+        dict.fromkeys(nodes),
+        usage=view.usage,
+        failed_pings=tuple(failed_pings),
+        pinged={
+            name: state is reach.State.UP
+            for name, state in states.items()
+            if state is not reach.State.UNKNOWN
+        },
+        left=tuple(left),
+    )
 
 
 def _map_links_to_networks(layout: Layout, nodes: Iterable[Node]) -> dict[str, str | None]:

@@ -110,7 +110,7 @@ class WatchStore:
         now = time.time()
         if (
             state.said
-            and state.said["code"] == decision["code"]
+            and (state.said["code"], state.said.get("remedy")) == (decision["code"], decision["remedy"])
             and now - state.said["time"] < REPEAT_AFTER_S
         ):
             return state
