@@ -25,6 +25,8 @@ KNOWN = {
         pve1 goes off; public fails; operator; pve1 boots; highstate; expect working""",
     "another network fails after an interrupted failover": """minimum, migration network/2/generated:
         lan fails; Ctrl-C after change 1; operator; lan returns; bulk fails""",
+    "the network fails again between /etc/hosts and the restart": """home lab, cable as link 0/2/generated:
+        lan fails; operator; lan returns; lan fails after change 2; operator""",
     "a routed network for migration fails": """minimum, migration network/3/generated/routed=bulk:
         bulk fails; hasty operator; failback; expect refused""",
     "a failback before the repair": """home lab/3/generated:

@@ -65,8 +65,10 @@ class FollowupFunctions:
     def pve_node_migration_network(self, name):
         return self.datacenter.get(name, {"set": {}, "networks": {}, "problems": []})
 
-    def pve_node_restart_pve_cluster(self, name, address, timeout=60):
+    def pve_node_restart_pve_cluster(self, name, address, timeout=60, force=()):
         assert self.sim.daemons[name].hosts[name] == address, "it publishes what the name leads to"
+        if refusal := self.run_on_node(name, lambda: primary_network.build_guard((), force).check_restart()):
+            return refusal
         self.sim.daemons[name].published = address
         self.due.add(name)
         return {"changed": True}

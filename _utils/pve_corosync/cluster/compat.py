@@ -29,6 +29,7 @@ OPTIONAL_ARGUMENTS = {
     "corosync.outcome": {"wait": "code"},
     "corosync.finish": {"reached": "reached"},
     "pve_node.names": {"force": "guards_moves"},
+    "pve_node.restart_pve_cluster": {"force": "guards_moves"},
     "pve_node.data_network": dict.fromkeys(("networks", "primary", "force"), "guards_moves"),
 }
 #: the ``code`` of a step's outcome if the deadline passed before the step had its effect.

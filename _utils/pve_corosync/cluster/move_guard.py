@@ -32,10 +32,26 @@ class MoveGuard:
     force: Collection[str] = ()
 
     def check_names(self, wanted: Addresses) -> str:
-        """Check a move of the node names. It is complete only when pve-cluster publishes the new address."""
-        is_half_done = self.names == wanted and self.published.get(self.node) != wanted[self.node]
-        source = self.published if is_half_done else self.names
-        return self._check(format_message("move-refused/names"), source, wanted)
+        """Check a change of the hosts file; if it has these addresses already, the restart that follows."""
+        if self.names == wanted:
+            return self.check_restart()
+        return self._check(format_message("move-refused/names"), self.names, wanted)
+
+    def check_restart(self) -> str:
+        """Check a restart of pve-cluster, which publishes the address in the hosts file.
+
+        Nodes that have restarted already hide their old addresses. So it is also refused if nobody answers.
+        """
+        address = self.names.get(self.node)
+        if OVERRIDE in self.force or not address or self.published.get(self.node, address) == address:
+            return ""
+        users = format_message("move-refused/names")
+        peers = [peer for peer in self.names if peer != self.node and peer not in self.offline]
+        answers = self._ping(self.names, peers)
+        if answers and not any(answers.values()):
+            silent = [self.names[peer] for peer in answers]
+            return format_message("move-refused/silent", users=users, node=self.node, new=silent)
+        return "" if all(map(answers.get, peers)) else self._check(users, self.published, self.names)
 
     def check_data(
         self, old: str, new: str, replaced: dict[str, dict], networks: Iterable[Addresses], names: Addresses
@@ -79,8 +95,11 @@ class MoveGuard:
         return format_message("move-refused", users=users, node=self.node, peers=lost, old=old, new=new)
 
     def _list_reachable(self, addresses: Addresses, peers: list[str]) -> list[str]:
-        """Return the peers that answer a ping on a network now."""
+        return [peer for peer, answered in self._ping(addresses, peers).items() if answered]
+
+    def _ping(self, addresses: Addresses, peers: list[str]) -> dict[str, bool]:
+        """Return whether each peer answers on a network now; one that could not be tried is absent."""
         if not peers or self.node not in addresses:
-            return []
+            return {}
         answers = self.ping([{name: addresses[name] for name in (self.node, *peers)}])
-        return [peer for peer in peers if answers.get(addresses[peer])]
+        return {peer: bool(answers[addresses[peer]]) for peer in peers if addresses[peer] in answers}

@@ -134,7 +134,7 @@ def wait_members(addresses: dict, timeout: float) -> dict:
         time.sleep(PAUSE)
 
 
-def restart(address: str, timeout: float, always: bool) -> dict:
+def restart(address: str, timeout: float, always: bool, force: Collection[str] = ()) -> dict:
     """Restart pve-cluster, and wait until it is writable and publishes its new address.
 
     See ``pve_node.restart_pve_cluster`` for the arguments and the result.
@@ -155,6 +155,8 @@ def restart(address: str, timeout: float, always: bool) -> dict:
         )
     if reason := cluster_file.find_write_obstacle():
         raise files.Failed(f"{reason}: that comes before a restart of pve-cluster")
+    if refusal := build_guard((), force).check_restart():
+        raise files.Failed(refusal)
     start = time.monotonic()
     timeout = min(timeout, MAX_WAIT)
 

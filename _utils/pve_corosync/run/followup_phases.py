@@ -229,7 +229,7 @@ def _restart_pve_cluster(run: Phase, node: str, address: str) -> bool:
     """Restart pve-cluster on one node; return whether all nodes show its address, and the next one may go."""
     limit = phases.RESTART_LIMIT_S
     wait = limit + run.settings["step_margin"]
-    call = {"address": address, "timeout": limit}
+    call = {"address": address, "timeout": limit} | _describe_override(run.request)
     if run.do(format_message("restart-pve-cluster"), [node], "pve_node.restart_pve_cluster", call, wait)[1]:
         return False
     text = format_message("members-show", node=node, address=address)

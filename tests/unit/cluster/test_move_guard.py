@@ -58,6 +58,12 @@ def test_a_move_that_stopped_before_the_restart_is_checked_again():
     assert not make_guard(SPARE.values(), names=SPARE, published=SPARE).check_names(SPARE)
 
 
+def test_the_last_node_does_not_follow_the_others_onto_a_network_that_has_failed():
+    published = SPARE | {"pve1": LAN["pve1"]}
+    assert make_guard(SPARE.values(), names=SPARE, published=published).check_restart()
+    assert not make_guard([SPARE["pve3"]], names=SPARE, published=published).check_restart()
+
+
 def test_a_fresh_node_gets_its_names():
     assert not make_guard(SPARE.values(), names={"pve1": LAN["pve1"]}, published={}).check_names(SPARE)
 
