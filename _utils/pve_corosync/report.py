@@ -275,6 +275,7 @@ class Report(TypedDict, total=False):
     manual: str | None
     alerts: str | None
     example: str | None
+    reactors: str | None
 
 
 class BriefReport(TypedDict, total=False):

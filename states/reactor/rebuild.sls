@@ -1,9 +1,5 @@
 {#- Reactor of pve-corosync: join a reinstalled node to its cluster when its highstate requests that.
-    In the master's configuration:
-
-        reactor:
-          - 'corosync/*/rebuild/*':
-            - /srv/pve-corosync/states/reactor/rebuild.sls
+    pve-corosync.conf in the manual's folder has its entry for the master.
 
     Any accepted minion can put any name into `data['id']`, so the runner first asks that minion to confirm the request.
     It rebuilds only that minion's own node, and only if the node is empty. Events that name no accepted minion are

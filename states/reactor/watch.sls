@@ -1,10 +1,6 @@
 #!py
 """Reactor of pve-corosync: an event from the beacon `corosync` starts a check of the watch.
-In the master's configuration:
-
-    reactor:
-      - 'salt/beacon/*/corosync/*':
-        - /srv/pve-corosync/states/reactor/watch.sls
+pve-corosync.conf in the manual's folder has its entry for the master.
 
 The event is only a trigger, and the check asks the nodes itself. See watch.md in the manual.
 

@@ -1,10 +1,5 @@
 {#- Example reactor of pve-corosync: send notifications to a webhook, as JSON.
-    In the master's configuration:
-
-        reactor:
-          - 'corosync/*/watch/*':
-            - /srv/pve-corosync/states/reactor/webhook.sls
-        pve_corosync_webhook: https://chat.example/hooks/…
+    pve-corosync.conf in the manual's folder has its entries for the master, and the setting pve_corosync_webhook.
 
     Only events with `notify` are forwarded: a run has started, quorum is back, a run has ended, or an operator is needed.
     Any accepted minion can send any event, so a message is forwarded only if this master has signed it.

@@ -1,6 +1,6 @@
 """The first hour: docs/install.md typed word for word on a master with pillar, states and top files.
 
-The code comes from a checkout, from a package, and by GitFS from an address outside the checkout.
+The code comes from a package, from a checkout, and by GitFS from an address outside the checkout.
 """
 
 import json
@@ -14,17 +14,14 @@ from _gitfs import PAGE, git, gitfs_lines
 from conftest import REPO, SIM, Site
 
 from lab.patience import SYNC_S, patient
-from lab.shell import wait_for
 
 TEXT = PAGE.read_text()
-#: what the simulated nodes cannot do: they have no nftables.
-NOT_HERE = "salt 'pve*' state.apply corosync.firewall"
 
 
 def commands(title):
     """The commands of a section of the page, in its order."""
-    section = TEXT.split(f"\n## {title}\n")[1].split("\n## ")[0]
-    return [line for line in re.findall(r"^    (salt.+)$", section, re.M) if line != NOT_HERE]
+    section = re.split(r"\n##+ ", TEXT.split(f"# {title}\n")[1])[0]
+    return re.findall(r"^ {4,}((?:salt|mkdir).+)$", section, re.M)
 
 
 def wanted(text):
@@ -46,7 +43,7 @@ class UnsyncedSite(Site):
 
 
 @pytest.fixture(
-    params=["checkout", *(pytest.param(way, marks=pytest.mark.nightly) for way in ("package", "gitfs"))]
+    params=["package", *(pytest.param(way, marks=pytest.mark.nightly) for way in ("checkout", "gitfs"))]
 )
 def master(request, tmp_path):
     """Someone's master, with a pillar and a state for the nodes; it gets the code in one way of the page."""
@@ -58,8 +55,8 @@ def master(request, tmp_path):
     forking = request.getfixturevalue("forking")
     site = UnsyncedSite(sys.executable, forking, pillar, [srv, SIM, REPO / "states"])
     if request.param == "package":
-        python, packages = request.getfixturevalue("installed")
-        site = UnsyncedSite(python, python, pillar, [srv, SIM, packages / "saltext/pve_corosync/sls"])
+        python, _packages = request.getfixturevalue("installed")  # the first three steps
+        site = UnsyncedSite(python, python, pillar, [srv])  # the states are not served yet
     elif request.param == "gitfs":
         clone = tmp_path / "clone"
         subprocess.run(["git", "clone", "-q", "--bare", str(REPO), str(clone)], check=True)
@@ -70,7 +67,10 @@ def master(request, tmp_path):
         if request.param == "gitfs":
             for line in re.findall(r"^    (salt-run fileserver.+)$", TEXT, re.M):
                 typed(site, pillar, line)
-        yield site, srv, pillar
+        if request.param != "package":
+            (sync,) = commands("Sync the modules")
+            typed(site, pillar, sync)
+        yield site, pillar
 
 
 def typed(site, pillar, line):
@@ -81,25 +81,18 @@ def typed(site, pillar, line):
 
 
 def test_the_page_leads_from_nothing_to_a_failover(master):
-    site, srv, pillar = master
-    for line in commands("3. Sync the modules"):
-        typed(site, pillar, line)
-    describe, *send = commands("4. Describe the cluster")
+    site, pillar = master
+    *_install, describe, status = steps = commands("Six steps to the first status")
+    assert len(steps) == 5, "and the edit of the top file"
     typed(site, pillar, describe)
     top = pillar / "top.sls"
     top.write_text(wanted(top.read_text()))
-    for line in send:
-        typed(site, pillar, line)
-    status, *others = commands("5. Check")
-    wait_for(lambda: "prod is healthy on nominal" in typed(site, pillar, status), 20)
-    said = [typed(site, pillar, line) for line in others]
-    assert "nothing to do" in said[0] and "add link 2 on public" in said[1], said
+    assert typed(site, pillar, status).startswith("prod is healthy on nominal")
+    _refreshed, preview, _probed = (typed(site, pillar, line) for line in commands("Prepare for an outage"))
+    assert "add link 2 on public" in preview
     assert site.salt("pve1", "pillar.ls").data == {"pve1": ["colour", "corosync"]}, "what was there stays"
     alone = site.exec("pve1", ["salt-call", "--local", "--out=json", "corosync.plan", "degraded"])
     assert json.loads(alone.stdout)["local"]["cluster"] == "prod", "the node has a pillar of its own"
-    top = srv / "top.sls"
-    top.write_text(wanted(top.read_text()))
-    assert site.salt("pve1", "state.show_top").data == {"pve1": {"base": ["web", "corosync"]}}
     site.cut("vrack")
     ret = site.text("corosync.failover")
     assert ret.returncode == 0 and "QUORUM IS BACK" in ret.stderr, ret

@@ -111,8 +111,10 @@ def test_installed_by_pip_everything_loads(installed, tmp_path, tools):
     complete(told)
     assert all(pathlib.Path(path).is_relative_to(site) for path in told["files"]), told["files"]
     assert told["about"]["states"] == str(site / "saltext/pve_corosync/sls")
-    assert pathlib.Path(told["about"]["manual"], "runbook.md").is_file()
-    for key in ("manual", "alerts", "example"):
+    assert all(
+        pathlib.Path(told["about"]["manual"], page).is_file() for page in ("runbook.md", "changelog.md")
+    )
+    for key in ("manual", "alerts", "example", "reactors"):
         path = pathlib.Path(told["about"][key])
         assert path.is_relative_to(site) and path.exists()
 

@@ -61,7 +61,7 @@ def pull(lab, folder):
 
 def sync(lab):
     """Bring the code that the master serves to itself and the nodes; print what they answer meanwhile."""
-    lab.salt_run("fileserver.clear_file_list_cache", check=True)  # as docs/install.md says
+    lab.salt_run("fileserver.clear_file_list_cache", check=True)  # as docs/upgrade.md says
     answers, begun = {node: [] for node in lab.nodes}, time.monotonic()
     wait = f"--timeout={patient(SYNC_S):.0f}"  # or Salt returns while a slow minion still syncs
     with ThreadPoolExecutor() as pool:
@@ -97,7 +97,7 @@ def test_up_the_way_back_and_up_again(earlier):
     synced(lab, SOURCE)
     assert set(asked(lab).values()) == {"quorate"}, "no minion was restarted"
     synced(lab, old)
-    restart_minions(lab)  # as docs/install.md says
+    restart_minions(lab)  # as docs/upgrade.md says
     assert set(asked(lab).values()) == {"quorate"}
     synced(lab, SOURCE)
     forgotten(lab)

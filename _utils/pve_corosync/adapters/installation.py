@@ -25,6 +25,7 @@ def describe(opts: Mapping[str, Any]) -> Report:
         "manual": manual,
         "alerts": manual and str(Path(manual, "alerts.yml")),
         "example": manual and str(Path(manual, "pillar.example")),
+        "reactors": manual and str(Path(manual, "pve-corosync.conf")),
     }
 
 

@@ -47,6 +47,7 @@ def _format_folders(report: Report) -> Block:
         "manual": report.get("manual") or "the folder docs of the Git repository",
         "alert rules": report.get("alerts"),
         "example pillar": report.get("example"),
+        "reactors": report.get("reactors"),
         "states": report.get("states"),
         "code": report.get("code"),
     }

@@ -32,7 +32,7 @@ TODAY = interface.today()
 
 def test_main_has_a_version_of_its_own():
     """`pip list` tells it from the last release."""
-    sections = re.findall(r"^## (\S+)", (interface.REPO / "CHANGELOG.md").read_text(), re.M)
+    sections = re.findall(r"^## (\S+)", (interface.REPO / "docs/changelog.md").read_text(), re.M)
     if sections[0] == "Unreleased":
         number, development = pve_corosync.__version__.split(".dev")
         assert [*map(int, number.split("."))] > [*map(int, sections[1].split("."))] and development == "0"

@@ -4,7 +4,7 @@ import ast
 import pathlib
 import re
 
-import pytest
+import yaml
 
 from tests.support.source_trees import nodes
 
@@ -46,9 +46,7 @@ def test_every_event_of_a_run_is_on_the_page():
     assert set(re.findall(r"^\| `([^`]+)` \|", table, re.MULTILINE)) - {"event"} == events
 
 
-@pytest.mark.parametrize("page", ["monitoring.md", "nodes.md", "watch.md"])
-def test_the_reactor_of_a_page_is_there(page):
-    names = re.findall(
-        r"(?:salt:/|/srv/pve-corosync/states)/(\S+\.sls)", (REPO / "docs" / page).read_text(encoding="utf-8")
-    )
-    assert names and all((REPO / "states" / name).is_file() for name in names)
+def test_the_file_for_the_master_has_every_reactor():
+    entries = yaml.safe_load((REPO / "docs/pve-corosync.conf").read_text(encoding="utf-8"))["reactor"]
+    named = {name for entry in entries for names in entry.values() for name in names}
+    assert named == {f"salt://reactor/{path.name}" for path in (REPO / "states/reactor").iterdir()}

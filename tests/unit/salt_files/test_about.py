@@ -32,7 +32,7 @@ def test_every_command_that_a_person_types_is_listed():
 def test_a_checkout_has_its_files_beside_its_states():
     found = installation.describe({"file_roots": {"base": ["/nowhere", str(REPO / "states")]}})
     assert (found["version"], found["manual"]) == (pve_corosync.__version__, str(REPO / "docs"))
-    assert pathlib.Path(found["alerts"]).is_file() and pathlib.Path(found["example"]).is_file()
+    assert all(pathlib.Path(found[key]).is_file() for key in ("alerts", "example", "reactors"))
 
 
 def test_each_node_has_a_version_or_a_reason_and_all_fits_one_screen(tmp_path):
