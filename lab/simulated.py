@@ -23,6 +23,7 @@ from pathlib import Path
 from lab import seed
 from lab.host import REPO
 from lab.marks import Keeper
+from lab.naming import SHORT, Naming
 from lab.network import NETWORKS, address, check_name
 from lab.patience import SYNC_S, patient
 from lab.shell import LabError, note, run, wait_for
@@ -49,6 +50,7 @@ class Lab:
     :param pillar: a folder that is the master's pillar; default the repository's own, for two nodes.
     :param states: the folders that are the master's ``file_roots``; default the repository's own.
     :param settings: more settings of the master.
+    :param naming: the minion ids and node ids; default those of the repository's pillar.
     """
 
     #: one sentence: what is real here, and what is not.
@@ -65,9 +67,12 @@ class Lab:
         pillar: Path = REPO / "pillar",
         states: Sequence[Path] = (REPO / "states",),
         settings: dict | None = None,
+        naming: Naming = SHORT,
     ) -> None:
         self.nodes, self.python, self.pillar, self.states = node_names(nodes), python, pillar, states
         self.runner, self.settings = runner, settings or {}
+        self.naming = naming
+        self.minions = [naming.minion(node) for node in self.nodes]
         self.daemons: dict[str, subprocess.Popen] = {}
         self._keeper: Keeper | None = None
 
@@ -107,7 +112,7 @@ class Lab:
 
     def begin(self) -> None:
         """Give the nodes fresh disks, and the cluster its first state: one link, on the vRack."""
-        conf, shared = seed.corosync_conf(self.nodes), self.folder / "pve"
+        conf, shared = seed.corosync_conf(self.nodes, naming=self.naming), self.folder / "pve"
         shutil.rmtree(shared, ignore_errors=True)
         for name in (*FOLDERS, *(f"nodes/{node}" for node in self.nodes)):
             (shared / name).mkdir(parents=True, exist_ok=True)
@@ -171,7 +176,7 @@ class Lab:
             self._program(MASTER, name, [python, script])
         for node in self.nodes:
             minion = {
-                "id": node,
+                "id": self.naming.minion(node),
                 "master": "127.0.0.1",
                 "master_port": self.ports[1],
                 "pve_corosync": {"root": self.world.root(node)},
@@ -281,13 +286,13 @@ class Lab:
 
     def _call_all(self, function: str, timeout: float, result_type: type) -> bool:
         """Call a function on all minions, and return whether each gave a result; errors come as text."""
-        words = ["salt", "--out=json", "--static", f"--timeout={timeout:.0f}", "-L", ",".join(self.nodes)]
+        words = ["salt", "--out=json", "--static", f"--timeout={timeout:.0f}", "-L", ",".join(self.minions)]
         done = self.exec(MASTER, [*words, function])
         try:
             results = json.loads(done.stdout)
         except ValueError:
             return False
-        return all(isinstance(results.get(node), result_type) for node in self.nodes)
+        return all(isinstance(results.get(minion), result_type) for minion in self.minions)
 
 
 def free_ports(count: int) -> list[int]:

@@ -18,6 +18,7 @@ import salt.utils.event
 import salt.version
 
 from lab.marks import Keeper
+from lab.naming import ORDINARY
 from lab.patience import patient
 from lab.shell import run
 from lab.simulated import Lab
@@ -29,8 +30,16 @@ SIM = REPO / "tests" / "support" / "sim"
 PILLAR = {
     "cluster_name": "prod",
     "nodes": {
-        "pve1": {"nodeid": 1, "addresses": {"vrack": "10.66.0.1", "public": "198.51.101.10"}},
-        "pve2": {"nodeid": 2, "addresses": {"vrack": "10.66.0.2", "public": "198.51.102.10"}},
+        "pve1": {
+            "nodeid": 7,
+            "minion": "pve1.lab.internal",
+            "addresses": {"vrack": "10.66.0.1", "public": "198.51.101.10"},
+        },
+        "pve2": {
+            "nodeid": 4,
+            "minion": "pve2.lab.internal",
+            "addresses": {"vrack": "10.66.0.2", "public": "198.51.102.10"},
+        },
     },
     "layouts": {
         "nominal": {"links": {0: {"network": "vrack"}}, "primary": "vrack"},
@@ -112,7 +121,9 @@ class Site(Lab):
     def __init__(self, python, runner, pillar, states):
         waits = {"gather_timeout": 3, "step_margin": 2, "outcome_patience": 12, "answer_grace": 2}
         settings = {"pve_corosync": {name: patient(seconds) for name, seconds in waits.items()}}
-        super().__init__(python=python, runner=runner, pillar=pillar, states=states, settings=settings)
+        super().__init__(
+            python=python, runner=runner, pillar=pillar, states=states, settings=settings, naming=ORDINARY
+        )
 
     def reset(self):
         """Bring master, pillar and cluster to where they begin."""
@@ -145,9 +156,14 @@ class Site(Lab):
         return self.command("master", [self.python, self.folder / "master/salt-run.program", *words])
 
     def salt(self, target, *words):
-        """``salt TARGET FUNCTION …`` with JSON output: what each node returned."""
+        """``salt TARGET FUNCTION …`` with JSON output; a node's name stands for its minion id, both ways."""
+        target = self.naming.minion(target) if target in self.nodes else target
         command = ["salt", "--out=json", "--static", f"--timeout={patient(10):.0f}", target, *words]
-        return Done(self.exec("master", command))
+        done = Done(self.exec("master", command))
+        with contextlib.suppress(ValueError):  # the test's assertion shows what was printed instead
+            nodes = dict(zip(self.minions, self.nodes))
+            done.stdout = json.dumps({nodes[minion]: value for minion, value in done.data.items()})
+        return done
 
     def is_in_step(self, node):
         """Return whether a node works on a step: it has a file that its daemon has not taken yet."""
@@ -268,8 +284,9 @@ def _pip(*words):
 
 
 def _wheel(folder):
-    """Build the wheel of the tree, as pip does, without touching the tree."""
-    _pip("wheel", "--no-deps", "-w", folder / "dist", _source(folder))
+    """Build the wheel as pip does from the archive of a Git server, without touching the tree."""
+    archive = shutil.make_archive(folder / "main", "gztar", folder, _source(folder).name)
+    _pip("wheel", "--no-deps", "-w", folder / "dist", archive)
     return next((folder / "dist").glob("*.whl"))
 
 

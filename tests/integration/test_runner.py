@@ -114,9 +114,9 @@ def test_a_job_that_was_killed_on_its_minion_is_not_waited_for(site):
         silent.append(minions)
 
     told = salt_master.of(runner).publish(
-        site.nodes, "cmd.run", words, patient(30), on_silence=silent_or_slow
+        site.minions, "cmd.run", words, patient(30), on_silence=silent_or_slow
     )
-    assert sorted(told) == sorted(site.nodes) == sorted(silent[0])
+    assert sorted(told) == sorted(site.minions) == sorted(silent[0])
     assert {row["return"].partition(":")[0] for row in told.values()} == {
         "the minion does not work on cmd.run any more"
     }

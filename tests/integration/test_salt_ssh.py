@@ -43,7 +43,7 @@ class Door:
             "thin_dir": str(folder / "thin"),
             "minion_opts": {"pve_corosync": {"root": site.world.root("pve1")}},
         }
-        (self.conf / "roster").write_text(json.dumps({"pve1": target}))
+        (self.conf / "roster").write_text(json.dumps({site.naming.minion("pve1"): target}))
         # Salt 3008 packs an installed extension by itself
         self.master(**({"thin_extra_mods": "pve_corosync"} if NEEDS_LINE else {}))
 

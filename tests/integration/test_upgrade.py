@@ -7,6 +7,7 @@ import time
 import pytest
 from conftest import PILLAR, REPO, SIM
 
+from lab.naming import ORDINARY
 from lab.patience import patient
 from lab.simulated import Lab
 
@@ -32,7 +33,14 @@ def upgraded(tmp_path, forking):
     watch = {"failover": "degraded", "hold": 1}
     (pillar / "corosync.sls").write_text(json.dumps({"corosync": PILLAR | {"watch": watch}}))
     served.symlink_to(releases.unpack("4a41133", tmp_path / "old") / "states")
-    lab = Lab(python=sys.executable, runner=forking, pillar=pillar, states=[SIM, served], settings=SETTINGS)
+    lab = Lab(
+        python=sys.executable,
+        runner=forking,
+        pillar=pillar,
+        states=[SIM, served],
+        settings=SETTINGS,
+        naming=ORDINARY,
+    )
     with lab:
         told = lab.exec("master", ["salt", "--out=json", "--static", "pve*", "state.apply", "corosync.watch"])
         assert told.stdout.count('"result": true') == 2, told

@@ -13,7 +13,7 @@ STATE = "beacon_|-watch of corosync_|-corosync_|-present"
 @contextlib.contextmanager
 def highstate(site):
     """The minion is at work on states for the block."""
-    command = site.command("master", ["salt", "pve1", "state.single", "cmd.run", "name=sleep 60"])
+    command = site.command("master", ["salt", "pve1.*", "state.single", "cmd.run", "name=sleep 60"])
     with subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL) as work:
         while not states_run(site):
             assert work.poll() is None
@@ -37,13 +37,13 @@ def test_the_state_starts_the_beacon_and_takes_it_out(site):
     site.write_pillar(watch={})
     with site.heard() as event:
         assert watched(site)[STATE]["result"] is True
-        begin = event("salt/beacon/pve1/corosync/begin")
+        begin = event("salt/beacon/pve1.lab.internal/corosync/begin")
         assert begin["look"]["members"] == ["pve1", "pve2"] and begin["wrong"] == []
         with highstate(site):
             site.cut("vrack")
-            change = event("salt/beacon/pve1/corosync/change")
+            change = event("salt/beacon/pve1.lab.internal/corosync/change")
             if change["look"]["quorate"]:  # the cut came between two questions of one look
-                change = event("salt/beacon/pve1/corosync/change")
+                change = event("salt/beacon/pve1.lab.internal/corosync/change")
             assert states_run(site), "the beacon looks beside it"
         assert "no quorum" in change["wrong"] and "quorum is lost" in change["changes"], change
     row = watched(site)[STATE]
@@ -76,7 +76,7 @@ def test_an_event_starts_a_process_that_asks_decides_and_acts(site):
     site.write_pillar(watch={"failover": "degraded", "hold": 1})
     site.cut("vrack")
     with site.heard() as event:
-        assert site.run("corosync_heard.event", "pve1", "change", "True").data == "started"
+        assert site.run("corosync_heard.event", "pve1.lab.internal", "change", "True").data == "started"
         first = event("corosync/prod/watch/watch-second-look")
         assert first["do"] == "wait" and "vrack" in first["text"], first
         end = event("corosync/prod/watch/ended")
