@@ -53,10 +53,10 @@ names-to/stopped | stopped at {node}; the next nodes were not touched
 data-network | datacenter.cfg: network of replication and migration
 data-network/replaced | ; datacenter.cfg: replication and migration leave {networks}
 data-network/restored | ; datacenter.cfg: replication and migration return to {networks}
-move-refused | {users} cannot move: {node} reaches {peers:and} at {old:and}, but not at {new:and}. Repair that network, or add force=primary-dead
-move-refused/silent | {users} cannot move: {node} gets no answer from {new:or}. Repair that network, or add force=primary-dead
+move-refused | {users} cannot move: {node} reaches {peers:and} at {old:and}, but not at {new:and}. Repair that network, or add {add:force=primary-dead}
+move-refused/silent | {users} cannot move: {node} gets no answer from {new:or}. Repair that network, or add {add:force=primary-dead}
 move-refused/names | the node names
-move-refused/unknown | {users} cannot move: {node} cannot test {subnet}, which the pillar does not list for it. Add that network to the pillar, or add force=primary-dead
+move-refused/unknown | {users} cannot move: {node} cannot test {subnet}, which the pillar does not list for it. Add that network to the pillar, or add {add:force=primary-dead}
 data-network/replaced/test | ; would move replication and migration off {networks} in datacenter.cfg
 data-network/restored/test | ; would move replication and migration back to {networks} in datacenter.cfg
 restart-pve-cluster | restart pve-cluster

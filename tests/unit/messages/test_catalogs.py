@@ -6,6 +6,8 @@ import pytest
 from pve_corosync import commands, findings, messages
 from pve_corosync.findings import found
 
+from tests.support.printed_commands import FIELD
+
 
 @pytest.mark.parametrize(
     "catalog", messages.CATALOGS, ids=lambda catalog: catalog.__name__.rpartition(".")[2]
@@ -56,8 +58,12 @@ def test_a_file_of_a_node_is_quoted_without_its_escape_sequences():
 def test_what_is_typed_on_the_master_is_a_field():
     """So it names the cluster; an orchestration's short name may be a file of the operator's own."""
     functions = "|".join(commands.CLUSTER_FUNCTIONS)
-    texts = [text for both in messages.MESSAGES.values() for text in both]
-    pattern = rf"salt-run corosync\.({functions})\\b|orchestrate|(?<!{{add:)\\b(skip|force)=(?!$|{{given}})"
+    texts = [FIELD.sub("", text) for both in messages.MESSAGES.values() for text in both]
+    pattern = (
+        rf"salt-run corosync\.({functions})\b|orchestrate|(?<!{{add:)\b(skip|force)=(?!$|True|{{given}})"
+    )
+    for wrong in ("salt-run corosync.status", "add skip=pve1", "salt-run state.orchestrate orch.failover"):
+        assert re.search(pattern, wrong)
     assert [text for text in texts if re.search(pattern, text)] == []
 
 
