@@ -7,6 +7,7 @@ machine lost as much (stalls.py), the first question is what held its processors
 import importlib.util
 import os
 import shutil
+import signal
 import sys
 from pathlib import Path
 
@@ -32,7 +33,9 @@ def _restart_event_listener():
 
 
 def pytest_configure():
-    """Give all messages other words if WORDS=other is set."""
+    """Let Ctrl-C work as on a terminal, and give all messages other words if WORDS=other is set."""
+    # a shell script starts its background jobs with SIGINT ignored, and their children inherit that
+    signal.signal(signal.SIGINT, signal.default_int_handler)
     if os.environ.get("WORDS") == "other":
         from tests.support import other_words
 
