@@ -117,6 +117,26 @@ def test_a_watchdog_that_corosync_facts_show_counts_too():
     )
 
 
+def test_ha_stays_disarmed_while_a_node_with_quorum_does_not_see_all_others():
+    """HA would recover the guests of the missing node, which still runs them."""
+    nodes = ("pve1", "pve2", "pve3")
+    backend = cluster("degraded", dead=(), nodes=nodes, strategy="restart")
+    backend.ha = dict.fromkeys(nodes, ARMED)
+    gather = backend.gather
+
+    def miss_a_member():
+        observed, findings = gather()
+        facts = observed.to_dict()
+        if step_calls(backend):
+            facts["nodes"]["pve1"]["quorum"]["members"].remove(backend.sim.daemons["pve3"].nodeid)
+        return as_cluster(facts), findings
+
+    backend.gather = miss_a_member
+    report = run(backend)
+    assert "ha-not-in-service" in [item["code"] for item in report["findings"]]
+    assert ("disarm", "pve1") in backend.ha_done and ("arm", "pve1") not in backend.ha_done
+
+
 def test_one_crm_that_does_not_start_leaves_no_lrm_stopped():
     backend = armed(disarm_supported=False)
     backend.returns["ha_manager.start_crm", "pve1"] = "pve-ha-crm is failed after its start"

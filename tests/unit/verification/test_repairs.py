@@ -67,6 +67,16 @@ def test_each_check_proves_the_run_or_is_left_to_a_person():
     assert {item for item, *_ in BY_HAND} == set(repairs.ADVISERS) == set(checklist.ITEMS) - PROOFS
 
 
+def test_ha_that_a_run_has_disarmed_fails_the_last_check_of_a_failover():
+    backend = cluster()
+    assert fail_over(backend)["retcode"] == 0
+    report_on_pve2(ha=ha(fencing="disarmed"))(backend)
+    assert checks.verify_layout(backend.request, backend, ends_run=True)["retcode"] == 0
+    arm = {"function": "ha_manager.arm", "nodes": ["pve1"], "kwargs": {}, "text": "arm HA"}
+    backend.undo["pve1"] = {"txn": "an earlier run", "undo": [arm]}
+    assert checks.verify_layout(backend.request, backend, ends_run=True)["retcode"] == 1
+
+
 @pytest.mark.parametrize(("item", "break_it", "remedy"), BY_HAND)
 def test_a_failover_succeeds_and_names_what_it_cannot_repair(item, break_it, remedy):
     backend = cluster()
