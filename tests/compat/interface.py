@@ -8,6 +8,7 @@ seconds, and leaves out what only simulated nodes show.
 import functools
 import importlib.util
 import inspect
+import itertools
 import json
 import os
 import pathlib
@@ -37,8 +38,8 @@ if __name__ == "__main__":
 from pve_corosync import findings
 from pve_corosync.api.settings import SETTINGS
 from pve_corosync.fleet import metrics
+from pve_corosync.pillar import derived_layouts, link_options  # noqa: E402
 from pve_corosync.pillar import keys as pillar_keys
-from pve_corosync.pillar import link_options  # noqa: E402
 from pve_corosync.pillar.config import load_config  # noqa: E402
 
 
@@ -46,10 +47,12 @@ def today():
     """What stands in the code: ``{part: {name: [text]}}``."""
     page = (REPO / "docs/monitoring.md").read_text()  # a test of its own holds it to the code
     of_a_run = re.split("\n#+ ", page.split("# Of a run", 1)[1])[0]
+    alerts = yaml.safe_load((REPO / "docs/alerts.yml").read_text())
     names = {
         "finding codes": [row[0] for rows in findings.TABLE.values() for row in rows],
         "settings of the master": SETTINGS,
         "metrics": [metrics.PREFIX + name for name in metrics.HELP],
+        "alerts": [rule["alert"] for group in alerts["groups"] for rule in group["rules"]],
         "events": re.findall(r"`((?:corosync|salt/beacon)/[\w/]+)`", page),
         "pillar of states": re.findall(r'__pillar__\.get\("(corosync_\w+)"', source("_states")),
         "events of a run": re.findall(r"^\| `([^`]+)` \|", of_a_run, re.M),
@@ -59,6 +62,7 @@ def today():
         "functions": functions(),
         "names": names,
         "defaults": defaults(),
+        "derived layouts": describe_derived_layouts(),
         "ranges": ranges(),
         "severities": severities(),
         "sls": sls(),
@@ -90,6 +94,25 @@ def defaults():
     parts = {"fast_ping": config.fast_ping, "firewall": vars(config.firewall), "watch": vars(config.watch)}
     for part, values in parts.items():
         found |= {f"corosync:{part}:{name}": [str(value)] for name, value in values.items()}
+    return found
+
+
+def describe_derived_layouts():
+    """``{name: [its primary network and its links]}`` of Proxmox's recommended design."""
+    networks = ("ring0", "ring1", "lan", "bulk")
+    addresses = {network: f"10.0.{number}.1" for number, network in enumerate(networks)}
+    nominal = {"links": {0: {"network": "ring0"}, 1: {"network": "ring1"}}, "primary": "lan"}
+    pillar = {"cluster_name": "prod", "nodes": {"pve1": {"nodeid": 1, "addresses": addresses}}}
+    base = load_config(pillar | {"layouts": {"nominal": nominal}, "layout": "nominal"}).get_layout()
+    priority = derived_layouts.PRIORITY
+    found = {}
+    for count in (1, 2, 3):
+        for avoided in itertools.combinations(networks, count):
+            for layout in derived_layouts.derive_layouts(base, avoided):
+                found[layout.name] = [f"primary {layout.primary}"] + [
+                    f"link {number} on {link.network}, priority {link.options.get(priority, 1)}"
+                    for number, link in layout.links.items()
+                ]
     return found
 
 

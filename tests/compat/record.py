@@ -8,7 +8,7 @@ import releases
 
 PATH = pathlib.Path(__file__).resolve().with_name("interface.json")
 #: parts whose rows are values: nothing may be added to a row.
-EXACT = ("defaults", "exit codes")
+EXACT = ("defaults", "derived layouts", "exit codes")
 #: ``{(part, name): reason}`` of recorded results that were wrong, and that a later release corrected.
 CORRECTED = {}
 

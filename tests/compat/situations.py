@@ -129,6 +129,9 @@ MODELLED = {
     "failover_skip": (HOME, CUT, "failover", {"skip": "pve2"}),
     "failover_until": (HOME, (), "failover", {"until": "3h", "why": "ticket 4711"}),
     "failover_bad_until": (HOME, (), "failover", {"until": "soon"}),
+    "failover_derived": (HOME, CUT, "failover", {"layout": "avoid-vrack-via-public"}),
+    "failover_check_by_hand": (HOME, CUT, "failover", {}),
+    "failover_check_fails": (HOME, CUT, "failover", {}),
     "failback": (AWAY, (), "failback", {}),
     "failback_cut": (AWAY, CUT, "failback", {}),
     "failback_nothing": (HOME, (), "failback", {}),
@@ -168,7 +171,10 @@ def modelled(folder, patch, runners, names):
             world.given["token"] = 5000
         world.sim = simulation.Sim(links, _watched.NODES, dead=dead)
         world.nodes = SimulatedCluster(world.nodes.request, world.sim)
-        if function == "verify":
+        if name == "failover_check_by_hand":  # a last check fails that no run can repair
+            units = {"corosync": "disabled", "pve-cluster": "enabled", "networking": "enabled"}
+            world.sim.daemons["pve2"].next_boot = {"units": units}
+        if function == "verify" or name == "failover_check_fails":
             world.nodes.corosync_exit_facts = lambda name, primary: ...  # no answer
         for runner in runners:
             runner.__context__, runner.__opts__ = {}, world.opts

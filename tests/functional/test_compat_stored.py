@@ -12,9 +12,14 @@ from _two_nodes import members
 from _watched import World
 from pve_corosync import conf
 from pve_corosync.adapters import lookup
+from pve_corosync.highstate.enforced_layout import select_enforced_layout
+from pve_corosync.masterless.node_request import build_node_request
 from pve_corosync.node import files, runs
+from pve_corosync.plan import planner
 
 from _runners import corosync, corosync_journal, corosync_watch
+from tests.support import rules_world
+from tests.support.clusters import as_cluster
 
 STORED = REPO / "tests/compat/stored"
 RUNS = {
@@ -67,6 +72,12 @@ RUNS = {
         "20261225221211051525": ("degraded", "reached"),
         "20261225221303193234": ("degraded", "already"),
     },
+    "666b6ccf": {
+        "20261226101610139801": ("degraded", "done"),
+        "20261226101630342200": ("degraded", "reached"),
+        "20261226101811315162": ("nominal", "reached"),
+        "20261226101937169302": ("avoid-vrack-via-public", "reached"),
+    },
 }
 #: what the watch of a release had done, a moment after its last look.
 WATCHED = {
@@ -74,6 +85,7 @@ WATCHED = {
     "196f9fa": (1797952653.0, 1, 0, None, "watch-healthy"),
     "00eaaa4f": (1798236756.5, 1, 60, "degraded", "watch-paused"),
     "05c8d87c": (1798236800.0, 1, 0, None, "watch-run-under-way"),
+    "666b6ccf": (1798280320.0, 2, 0, None, "watch-run-under-way"),
 }
 
 
@@ -294,3 +306,35 @@ def test_a_planned_failover_of_an_earlier_release_is_known(pair, release):
     for path in outcomes:
         run, number = path.stem.split("-")
         assert pair.call("corosync.outcome", run, int(number))["number"] == int(number)
+
+
+def test_highstate_leaves_the_derived_layout_of_666b6ccf_as_it_is(pair):
+    lay(pair.one, "666b6ccf")
+    pillar = json.loads((pair.one.root / "var/lib/pve-corosync/pillar.json").read_text())["pillar"]
+    observed = rules_world.observed(text=(pair.one.pve / "corosync.conf").read_text())
+    reached = pair.call("corosync.facts")["reached"]
+    for name, facts in observed["nodes"].items():
+        own = pillar["nodes"][name]["addresses"]
+        facts |= {"reached": reached, "addresses": {net: [f"{address}/24"] for net, address in own.items()}}
+    cluster = as_cluster(observed)
+    request, record = select_enforced_layout(build_node_request(pillar, "pve1", "pve1"), cluster)
+    assert (request.layout.name, record["why"]) == ("avoid-vrack-via-public", "ticket 4711")
+    plan = planner.plan(cluster.toward(request.layout))
+    assert plan.complete and not plan.steps
+
+
+def test_a_failback_restores_the_datacenter_cfg_that_666b6ccf_changed(pair):
+    lay(pair.one, "666b6ccf")
+    (backup,) = pair.one.root.glob("var/lib/pve-corosync/backups/datacenter.cfg.*")
+    answer = pair.call("pve_node.data_network", "nominal", "nominal", [], force=["primary-dead"])
+    assert (pair.one.pve / "datacenter.cfg").read_bytes() == backup.read_bytes()
+    assert "WORDproxy" not in json.dumps([answer, pair.call("corosync.facts"), pair.call("corosync.status")])
+
+
+def test_the_noout_that_666b6ccf_set_is_reported_and_removed(pair):
+    lay(pair.one, "666b6ccf")
+    pair.one.tool("ceph", "exit 0")
+    assert "ceph-noout" in [item["code"] for item in pair.call("corosync.status")["findings"]]
+    assert pair.call("corosync.ceph_noout") == {"noout": []}
+    (call,) = pair.one.calls("ceph ")
+    assert "osd unset-group noout osd.0 osd.1" in call

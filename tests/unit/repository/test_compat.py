@@ -40,8 +40,8 @@ def test_main_has_a_version_of_its_own():
         assert pve_corosync.__version__ == sections[0]
 
 
-@pytest.mark.parametrize("part", ["functions", "ranges"])
-def test_every_function_and_pillar_key_takes_what_it_took(part):
+@pytest.mark.parametrize("part", ["functions", "ranges", "derived layouts"])
+def test_every_function_pillar_key_and_layout_name_means_what_it_meant(part):
     assert record.find_lost({part: PROMISED[part]}, TODAY) == []
 
 
