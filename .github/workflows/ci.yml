@@ -4,31 +4,40 @@ on:
   push:
     branches: [main]
   pull_request:
+  schedule:
+    - cron: "17 1 * * *"
+  workflow_dispatch:
 
 permissions:
   contents: read
 
 concurrency:
-  group: ${{ github.workflow }}-${{ github.ref }}
+  group: ${{ github.workflow }}-${{ github.event_name }}-${{ github.ref }}
   cancel-in-progress: true
 
 jobs:
+  # Together, the parts of a push are what .ci/run runs on one machine.
   tests:
-    runs-on: ubuntu-24.04
-    timeout-minutes: 60
-    container:
-      image: debian:12
-      # The lab boots its nodes with systemd-nspawn: it needs mounts, cgroups and network namespaces.
-      # Its overlay mounts cannot lie on the container's own overlay, hence the volumes.
-      options: --privileged --init --cgroupns=host --volume /var/cache --volume /var/lib/pve-corosync-lab
-    steps:
-      - name: Install Git
-        run: apt-get update && apt-get install -y --no-install-recommends ca-certificates git
-      - uses: actions/checkout@v4
-        with:
-          fetch-depth: 0 # the compatibility tests run earlier releases from the history
-          persist-credentials: false
-      - name: Run the tests
-        run: |
-          git config --global --add safe.directory "$GITHUB_WORKSPACE"
-          .ci/run
+    if: github.event_name == 'push' || github.event_name == 'pull_request'
+    strategy:
+      fail-fast: false
+      matrix:
+        part: [unit contract, functional, integration, lab trixie, lab bookworm]
+    uses: ./.github/workflows/part.yml
+    with:
+      arguments: ${{ matrix.part }}
+      minutes: 45
+
+  nightly:
+    if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
+    strategy:
+      fail-fast: false
+      matrix:
+        part: [unit, functional, integration, contract, lab]
+        release: [trixie, bookworm]
+        exclude:
+          - {part: contract, release: bookworm} # it runs once, with the machine's own Corosync
+    uses: ./.github/workflows/part.yml
+    with:
+      arguments: nightly ${{ matrix.part }} ${{ matrix.release }}
+      minutes: 240

@@ -11,7 +11,6 @@ from lab.patience import patient
 from lab.shell import wait_for
 
 
-@pytest.mark.releases
 def test_there_and_back_by_two_commands(site):
     site.cut("vrack")
     before = site.files()
@@ -36,7 +35,6 @@ def test_what_is_typed_wrong_is_refused(site):
     assert ret.returncode == 2 and "degraded" in ret.data["findings"][0]["text"], ret
 
 
-@pytest.mark.releases
 @pytest.mark.parametrize("words", [("corosync.failover",), ("state.orchestrate", "orch.failover")], ids=len)
 def test_ctrl_c_says_in_one_line_what_was_under_way_and_how_to_go_on(site, words):
     site.cut("vrack")

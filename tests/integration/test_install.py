@@ -16,8 +16,6 @@ from conftest import REPO
 from lab.patience import patient
 from lab.simulated import COMPILED
 
-pytestmark = pytest.mark.releases
-
 MODULES = {
     "corosync": {"facts", "step", "observe", "plan", "apply", "status", "secure_authkey", "backups"},
     "pvecm": {"delnode", "add", "joinable", "status"},

@@ -56,7 +56,6 @@ def test_facts_of_both_nodes_and_the_status_with_its_exit_code(site):
     assert (ret.returncode, errors) == (0, []), ret
 
 
-@pytest.mark.releases
 def test_the_state_changes_the_layout_once_and_then_nothing(site):
     before = site.versions()
     row = states(site, "pve1")["pve1"]

@@ -36,7 +36,6 @@ def test_failover_and_return(site):
     assert site.run("corosync.verify", "degraded").returncode == 1
 
 
-@pytest.mark.releases
 def test_ports_are_tested_by_another_file_of_the_same_runner(site):
     """Salt joins the files of one virtual name."""
     ret = site.run("corosync.probe", "degraded")
@@ -103,7 +102,6 @@ def test_a_run_that_was_killed_is_gone_on_with(site):
     assert set(site.salt("*", "corosync.busy").data.values()) == {None}
 
 
-@pytest.mark.releases
 def test_a_job_that_was_killed_on_its_minion_is_not_waited_for(site):
     """Salt's own find_job tells it, of a real minion."""
     runner = {"__opts__": dict(site.config), "__file__": str(REPO / "_runners/corosync.py")}

@@ -19,8 +19,6 @@ from lab.patience import patient
 from lab.shell import wait_for
 from lab.simulated import free_ports
 
-pytestmark = pytest.mark.releases
-
 PAGE = (REPO / "docs" / "salt-ssh.md").read_text()
 #: salt-ssh, where a node told of something bad.
 AGGREGATE = 20

@@ -15,8 +15,6 @@ sys.path.insert(0, str(REPO / "tests/compat"))
 
 import releases  # noqa: E402
 
-pytestmark = pytest.mark.releases
-
 SETTINGS = {
     "reactor": [{"salt/beacon/*/corosync/*": ["salt://reactor/watch.sls"]}],
     "fileserver_list_cache_time": 0,

@@ -4,7 +4,6 @@ import contextlib
 import pathlib
 import subprocess
 
-import pytest
 from conftest import PUBLIC
 
 STATE = "beacon_|-watch of corosync_|-corosync_|-present"
@@ -32,7 +31,6 @@ def watched(site):
     return site.salt("pve1", "state.apply", "corosync.watch").data["pve1"]
 
 
-@pytest.mark.releases
 def test_the_state_starts_the_beacon_and_takes_it_out(site):
     site.write_pillar(watch={})
     with site.heard() as event:
@@ -70,7 +68,6 @@ def test_the_state_has_the_minion_write_its_metrics(site, tmp_path):
     assert not target.exists(), "the exporter would tell for ever what it said last"
 
 
-@pytest.mark.releases
 def test_an_event_starts_a_process_that_asks_decides_and_acts(site):
     """Heard, looked at twice, and acted upon by real processes: nobody types anything but the event."""
     site.write_pillar(watch={"failover": "degraded", "hold": 1})

@@ -3,7 +3,6 @@
 import json
 import re
 
-import pytest
 from highstates import ring_id, stays
 from links import DEGRADED, NOMINAL, addresses, healthy
 from phases import PUBLIC, VRACK, arm_ha, flat, ha_touched, logins, members, starts, watchdog_open
@@ -42,7 +41,6 @@ def adopted(lab):
     assert [item for item in report["findings"] if item["severity"] != "info"] == []
 
 
-@pytest.mark.releases
 def test_the_vrack_fails_and_the_cluster_comes_home(lab):
     story = Story(lab)
     print()
