@@ -84,8 +84,9 @@ def list_network_states(cluster: Cluster) -> dict[str, dict[str, str]]:
 
 
 def list_down_networks(cluster: Cluster) -> list[str]:
-    """Return the networks that are in use, and down between nodes that answer.
+    """Return the networks that are down between nodes that answer, and in use or left by a failover.
 
     :param cluster: seen from a layout.
     """
-    return sorted(reach.view_networks(cluster).failed)
+    view = reach.view_networks(cluster)
+    return sorted({*view.failed, *filter(view.is_down, view.left)})

@@ -3,9 +3,9 @@
 import pytest
 from pve_corosync import render
 from pve_corosync.diagnosis import verdict
-from pve_corosync.history import journal
 from pve_corosync.messages import format_finding, format_message
 from pve_corosync.render.progress_screen import ProgressScreen
+from pve_corosync.results import is_success
 from pve_corosync.run import checks, failover
 from pve_corosync.verification import checklist, repairs
 
@@ -89,7 +89,7 @@ def test_a_failover_succeeds_and_names_what_it_cannot_repair(item, break_it, rem
     screen = " ".join(" ".join(render.format_report(report)).split())
     assert remedy in screen and COMMAND not in screen and "checks passed" not in report["summary"]
     ends = [note["result"] for note in backend.notes if note["event"] == "ended"]
-    assert not set(ends) & set(journal.UNSUCCESSFUL)
+    assert all(map(is_success, ends))
     assert failover.preview_failover(backend.request, backend)["retcode"] == 0
     assert checks.verify_layout(backend.request, backend)["retcode"] == 1, "corosync.verify still fails"
 
