@@ -90,7 +90,9 @@ class GuestChecks(NodeChecks):
     def needs_evacuation(self) -> bool:
         """Whether HA is to move its guests away. A run has it do so before the reboot, not during it."""
         ha = self.ha
-        return self.maintenance or bool(ha and ha.services and (ha.maintenance or ha.policy == MIGRATE))
+        if self.maintenance or not ha or ha.disarmed:
+            return self.maintenance
+        return bool(ha.services or self._list_running_under_ha()) and (ha.maintenance or ha.policy == MIGRATE)
 
     def list_manual_steps(self, findings: list[Finding]) -> tuple[str, ...]:
         """Return the commands to run around the reboot if HA blocks it."""

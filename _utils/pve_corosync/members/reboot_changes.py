@@ -64,9 +64,12 @@ class RebootChanges:
             self._note_maintenance(node, is_own=False)
 
     def _note_maintenance(self, node: str, is_own: bool) -> None:
-        if is_own != (node in self.maintenance):
-            self.run.backend.write_journal(MAINTENANCE_BEGINS if is_own else MAINTENANCE_ENDED, node=node)
-            self.maintenance ^= {node}
+        if is_own and node not in self.maintenance:
+            self.run.backend.write_journal(MAINTENANCE_BEGINS, node=node)
+            self.maintenance.add(node)
+        elif not is_own and node in self.maintenance:
+            self.run.backend.write_journal(MAINTENANCE_ENDED, node=node)
+            self.maintenance.remove(node)
 
     def set_noout(self, node: str, osds: Sequence[str]) -> None:
         if osds:

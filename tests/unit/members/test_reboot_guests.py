@@ -4,7 +4,9 @@ import pytest
 from pve_corosync.members import reboot
 from pve_corosync.messages import format_message
 
+from tests.support.network_designs import DESIGNS, build_site
 from tests.support.rebooting_cluster import Guest, RebootingCluster
+from tests.support.simulated_master import SimulatedMaster
 
 BOTH_WAYS = pytest.mark.parametrize("policy, maintenance", [("conditional", True), ("migrate", False)])
 
@@ -49,8 +51,11 @@ def test_a_guest_that_stays_for_a_reason_that_nobody_reports_prevents_the_reboot
 
 @BOTH_WAYS
 @pytest.mark.parametrize("is_reported", [True, False], ids=["this release", "an earlier release"])
-def test_no_force_reboots_a_running_guest_in_the_state_error(policy, maintenance, is_reported):
+@pytest.mark.parametrize("is_alone", [True, False])
+def test_no_force_reboots_a_running_guest_in_the_state_error(policy, maintenance, is_reported, is_alone):
     site = RebootingCluster(policy=policy)
+    if is_alone:
+        del site.services["ct:101"]
     site.services["vm:100"].state = "error"
     if not is_reported:
         report_ha = site.ha_manager_at_reboot
@@ -65,6 +70,17 @@ def test_a_stopped_guest_in_the_state_error_is_no_obstacle():
     site = RebootingCluster()
     site.services["vm:102"] = Guest("pve1", state="error", runs=False)
     assert site.reboot("pve1")["result"] == "done"
+
+
+@pytest.mark.parametrize(
+    "nodes, result, first",
+    [("pve2,pve3", "ready", ["pve2", "pve3"]), (["pve1", "pve3"], "not yet", ["pve3"])],
+)
+def test_the_runner_checks_a_list_of_nodes(tmp_path, monkeypatch, nodes, result, first):
+    with build_site(DESIGNS["recommended"]) as site:
+        site.backend.tasks["pve1"] = ["UPID:pve1:1:vzdump:100:root@pam:"]
+        report = SimulatedMaster(site, tmp_path, monkeypatch).run("ready", nodes)
+    assert (report["result"], report["first"], len(report["nodes"])) == (result, first, 2)
 
 
 def test_the_check_says_that_containers_restart():
