@@ -71,7 +71,7 @@ class PriorState:
     wrong: dict[str, list[str]]  #: failed items of the exit checklist, and where each failed
     finished: bool = False  #: an interrupted run saw it return, and moved on to the next node
     ceph: Sequence[str] = ()  #: its Ceph daemons that were up
-    storages: Sequence[str] | None = ()  #: its storages that were active, None if that is not known
+    storages: Sequence[str] = ()  #: its storages that were active
     noout: Sequence[str] = ()  #: its OSDs on which the run has set that flag
 
     @classmethod
@@ -203,10 +203,10 @@ def reboot(
             if not prior:
                 if number:
                     ceph_reboot.wait_until_stoppable(run, node, patience)
-                readiness = _prepare_node(run, node, maintenance, changes)
+                readiness, storages = _prepare_node(run, node, maintenance, changes)
                 if readiness.find_blockers(request.force):
                     return _report_readiness(run, {node: readiness}, rebooted=nodes[:number])
-                prior, error = _start_reboot(run, node, patience, maintenance, changes)
+                prior, error = _start_reboot(run, node, storages, patience, maintenance, changes)
             try:
                 _wait_for_boot(run, node, prior, patience, outage, error)
             except NotRebooted:
@@ -216,14 +216,19 @@ def reboot(
     return run.ends("done", _summarize(run, nodes, [*earlier], still_failing))
 
 
-def _prepare_node(run: Procedure, node: str, maintenance: bool, changes: RebootChanges) -> RebootReadiness:
-    """Return whether a node may be rebooted now; if HA is to move its guests, after they have left it."""
+def _prepare_node(
+    run: Procedure, node: str, maintenance: bool, changes: RebootChanges
+) -> tuple[RebootReadiness, list[str]]:
+    """Have HA empty a node if it is to; return whether it may then be rebooted, and its active storages."""
     readiness = _check_node(run, node, maintenance, Stage.BEFORE_EVACUATION)
-    if not readiness.needs_evacuation or readiness.find_blockers(run.request.force):
-        return readiness
-    changes.begin_maintenance(node)
-    ha_reboot.wait_until_empty(run, node)
-    return _check_node(run, node, maintenance, Stage.AFTER_EVACUATION)
+    if readiness.find_blockers(run.request.force):
+        return readiness, []
+    storages = storage_reboot.list_active(run, node)
+    if readiness.needs_evacuation:
+        changes.begin_maintenance(node)
+        ha_reboot.wait_until_empty(run, node)
+        readiness = _check_node(run, node, maintenance, Stage.AFTER_EVACUATION)
+    return readiness, storages
 
 
 def _check_node(run: Procedure, node: str, maintenance: bool, stage: Stage) -> RebootReadiness:
@@ -359,7 +364,7 @@ def _report_readiness(
 
 
 def _start_reboot(
-    run: Procedure, node: str, patience: float, may_disarm: bool, changes: RebootChanges
+    run: Procedure, node: str, storages: list[str], patience: float, may_disarm: bool, changes: RebootChanges
 ) -> tuple[PriorState, str]:
     """Start a node's reboot; return its prior state, and the error of the call if there was one.
 
@@ -367,7 +372,6 @@ def _start_reboot(
     """
     items = run.run_exit_checklist()[1]
     failed_items = {row["item"]: row.get("where") or ANYWHERE for row in items if not row["ok"]}
-    storages = storage_reboot.list_active(run, node)
     daemons, osds = ceph_reboot.list_daemons(run, node)
     boot = run.query_node(node, *BOOT_ID_CALL)["boot"]
     changes.set_noout(node, osds)

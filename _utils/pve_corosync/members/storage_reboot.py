@@ -14,33 +14,31 @@ ASK_S = 45
 PAUSE_S = 3.0
 
 
-def list_active(run: Procedure, node: str) -> list[str] | None:
-    """Return the storages that are active on a node, None if Proxmox VE does not say.
+def list_active(run: Procedure, node: str) -> list[str]:
+    """Return the storages that are active on a node; none if it has an earlier release, which does not say.
 
-    A node with an earlier release cannot be asked after its reboot either, so it has none to wait for.
+    :raises Stopped: Proxmox VE does not answer, and that is not forced.
     """
     states, error = _fetch_states(run, node)
-    if not error:
-        return sorted(name for name, is_active in states.items() if is_active)
-    run.backend.report_progress(format_message("reboot/storage-unknown", node=node, error=error))
-    return [] if salt_errors.classify_error(error) == "unavailable" else None
+    if error:
+        text = format_message("reboot/storage-unknown", node=node, error=error)
+        if salt_errors.classify_error(error) != "unavailable" and "reboot-unread" not in run.request.force:
+            raise Stopped(format_message("reboot/storage-unknown/force", text=text))
+        run.backend.report_progress(text)
+    return sorted(name for name, is_active in states.items() if is_active)
 
 
-def wait_until_active(run: Procedure, node: str, storages: Sequence[str] | None, patience: float) -> None:
-    """Wait until storages are active on a node again. One that was removed or disabled is not waited for.
-
-    :param storages: from :func:`list_active`; None for all.
-    """
+def wait_until_active(run: Procedure, node: str, storages: Sequence[str], patience: float) -> None:
+    """Wait until storages are active on a node again. One that was removed or disabled is not waited for."""
 
     def describe_missing() -> str:
         states, error = _fetch_states(run, node)
-        wanted = [name for name in states if storages is None or name in storages]
-        missing = error or ", ".join(name for name in wanted if not states[name])
+        missing = error or ", ".join(name for name in storages if not states.get(name, True))
         if missing:
             run.backend.sleep(PAUSE_S)
         return missing
 
-    if storages is not None and not storages:
+    if not storages:
         return
     run.backend.report_progress(format_message("reboot/until-storage", node=node))
     if missing := run.wait_for(node, format_message("reboot/storage", node=node), patience, describe_missing):

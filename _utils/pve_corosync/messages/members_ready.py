@@ -89,6 +89,7 @@ ceph-noout/left | the run has set noout on {osds:and} of {node}, so Ceph does no
 reboot/until-replicated | waiting for replication on {node}: {jobs:and} {jobs:is|are} due
 reboot/until-storage | waiting for the storages of {node}
 reboot/storage-unknown | not known which storages are active on {node}: {error}
+reboot/storage-unknown/force | {text}. To reboot without waiting for them, add {add:force=reboot-unread}
 reboot/storage | the storages of {node} are active again
 reboot/storage-down | {node} is up, but its storages are not back: {missing}
 reboot/undo | undoing what the run has changed

@@ -129,7 +129,8 @@ def test_storages_that_are_not_known_are_no_yes_unless_the_node_has_an_earlier_r
     site = RebootingCluster()
     site.returns["corosync.storage_states", "pve1"] = error
     assert site.reboot("pve1")["result"] == result
-    assert is_as_before(site) == (result == "done")
+    assert is_as_before(site) and len(site.reboots) == (result == "done")
+    assert site.reboot("pve1", force=["reboot-unread"])["result"] == "done"
 
 
 def test_guests_stay_away_from_a_node_whose_storage_is_not_back_until_the_run_is_resumed():
