@@ -336,6 +336,8 @@ class SimulatedCluster(FollowupFunctions, MemberFunctions):
         return self.report_facts(name)["quorum"]
 
     def corosync_ping(self, name, networks):
+        if name in self.sim.planned:  # it is on none of the simulated networks
+            return {}
         node = Node(name, {"addresses": self.sim.addresses(name)})
         return self.run_on_node(name, ping.ping_all, node, networks)
 
