@@ -27,6 +27,11 @@ KNOWN = {
         lan fails; Ctrl-C after change 1; operator; lan returns; bulk fails""",
     "the network fails again between /etc/hosts and the restart": """home lab, cable as link 0/2/generated:
         lan fails; operator; lan returns; lan fails after change 2; operator""",
+    "a failover without a node keeps the links": """home lab, cable as link 0/3/generated:
+        pve3 goes off; cable fails; operator""",
+    "the watch moves migration while a node is off": """recommended/3/generated:
+        pve3 goes off; bulk fails; the watch checks; expect working; pve3 boots; highstate; bulk returns;
+        the watch checks; expect restored""",
     "a routed network for migration fails": """minimum, migration network/3/generated/routed=bulk:
         bulk fails; hasty operator; failback; expect refused""",
     "a failback before the repair": """home lab/3/generated:

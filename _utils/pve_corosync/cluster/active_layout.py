@@ -23,13 +23,14 @@ def find_active_layouts(cluster: Cluster, layouts: dict[str, Layout]) -> list[st
     they have as far as nodes that do not answer allow.
 
     A derived layout can have the links of the pillar's. It is active only if the nodes have noted it, and
-    is then the only one.
+    is then the only one. The pillar's layout is not active while a failover has left it with its links.
     """
     if isinstance(layouts, derived_layouts.Layouts):
         record = find_record(cluster, layouts)
         is_derived = record and record.layout not in layouts and layouts.has(record.layout)
         if record and is_derived and runs_links_of(cluster, layouts[record.layout]):
             return [record.layout]
+        layouts = {name: row for name, row in layouts.items() if not _has_left(cluster, record, row)}
     exact = [name for name, layout in layouts.items() if _runs_exactly(cluster, layout)]
     return exact or [name for name, layout in layouts.items() if runs_links_of(cluster, layout)]
 
@@ -39,7 +40,18 @@ def is_active(cluster: Cluster, layout: Layout) -> bool:
     record = cluster.find_newest_note(layout.cluster_name)
     if not record:
         return not layout.avoids and runs_links_of(cluster, layout)
-    return record.can_describe(layout) and runs_links_of(cluster, layout)
+    is_recorded = record.can_describe(layout) and not _has_left(cluster, record, layout)
+    return is_recorded and runs_links_of(cluster, layout)
+
+
+def _has_left(cluster: Cluster, record: LayoutRecord | None, layout: Layout) -> bool:
+    """Return whether the last change of the links was a failover away from this layout.
+
+    Without some node, a failover keeps the links that it can, and may move only the names or migration.
+    """
+    if not record or record.derived is not False or not record.layout != record.wanted == layout.name:
+        return False
+    return all(node.version == record.version for node in cluster.answered.values() if node.runs)
 
 
 def list_regained_networks(cluster: Cluster) -> list[str]:

@@ -15,6 +15,7 @@ from pve_corosync.cluster.node import Presence
 from pve_corosync.commands import Console
 from pve_corosync.diagnosis import (
     ha_notes,
+    missed_failover,
     network_failure,
     network_users,
     next_outage,
@@ -457,6 +458,7 @@ LOOKS = (
     broken_pillar,
     qdevice,
     unfinished_run.diagnose_unfinished_run,
+    missed_failover.diagnose_missed_failover,
     unapplied_edit,
     network_failure.diagnose_failed_network,
     silence,

@@ -5,12 +5,14 @@ from __future__ import annotations
 from collections.abc import Collection
 
 from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.cluster.node import Presence
 from pve_corosync.diagnosis.advice import advise_failover
 from pve_corosync.diagnosis.diagnosis import diagnose_request
 from pve_corosync.diagnosis.failover_search import Failover
 from pve_corosync.pillar.config import WatchPolicy
 from pve_corosync.pillar.keys import ANY_LAYOUT
-from pve_corosync.plan.request import Request
+from pve_corosync.plan.request import Request, build_request
+from pve_corosync.run.planning import plan_request
 
 
 def can_choose_layout(policy: WatchPolicy, layouts: Collection[str]) -> bool:
@@ -30,3 +32,12 @@ def format_advised_command(request: Request, observed: Cluster) -> str:
     if not failover.layout:
         return ""
     return diagnose_request(request, observed).layout_command(failover.layout, failover.skip)
+
+
+def list_dispensable_nodes(failover: Failover, request: Request, observed: Cluster) -> list[str]:
+    """Return the offline nodes that a failover skips, if it changes no link: they can then rejoin unaided."""
+    skipped = [name for name in failover.skip if name not in request.skip]
+    if not skipped or any(observed.presence(name) is not Presence.OFF for name in skipped):
+        return []
+    plan = plan_request(build_request(request.config, failover.layout, skip=failover.skip), observed)
+    return [] if plan.steps else skipped

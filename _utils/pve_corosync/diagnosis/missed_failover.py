@@ -1,0 +1,30 @@
+"""Diagnosis of a node that missed a failover, and returns after the repair. Pure."""
+
+from __future__ import annotations
+
+from pve_corosync.cluster.active_layout import find_record
+from pve_corosync.diagnosis import outage
+from pve_corosync.diagnosis.diagnosis import Diagnosis, RuleResult
+
+
+def diagnose_missed_failover(diagnosis: Diagnosis) -> RuleResult:
+    """Name the failback at once. To complete the failover first would move the node's names twice."""
+    record = find_record(diagnosis.observed, diagnosis.layouts)
+    if not record or record.wanted != diagnosis.wanted or record.layout == diagnosis.wanted:
+        return None
+    if diagnosis.wanted in diagnosis.active_layouts or diagnosis.planned_text or diagnosis.unreachable:
+        return None
+    home = diagnosis.layouts[diagnosis.wanted]
+    missed = [
+        name
+        for name, node in diagnosis.nodes.items()
+        if not node.reached or node.reached.name_layout(home) != record.layout
+    ]
+    linked = [link.network for link in home.links.values() if not link.optional]
+    networks = list(dict.fromkeys([*record.list_left(home.networks), *linked, home.primary]))
+    if not missed or diagnosis.failed_networks or not all(map(diagnosis.networks.is_up, networks)):
+        return None
+    if outage.list_obstacles(diagnosis, diagnosis.search_to(diagnosis.wanted)):
+        return None
+    text = diagnosis.format_message("away/missed", networks=networks, nodes=missed, layout=diagnosis.wanted)
+    return "away", text, diagnosis.layout_command(diagnosis.wanted)
