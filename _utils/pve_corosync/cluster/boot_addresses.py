@@ -7,13 +7,13 @@ a script, a VPN. Only a loss is an alarm.
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, field
 from typing import TypedDict
 
 from pve_corosync.addresses import canonical, unusable
 from pve_corosync.tools.corosync import GUESTS
-from pve_corosync.tools.interfaces import Interface
+from pve_corosync.tools.interfaces import Interface, make_interface
 
 BACK = "back"
 LOST = "lost"
@@ -24,13 +24,16 @@ DYNAMIC = "dynamic"
 CARD_KINDS = ("", "veth")
 #: The kinds of links that are gone after a reboot unless the file creates them.
 CONFIGURED_KINDS = ("bridge", "bond", "vlan")
+#: The VLAN tags of a frame, the inner one first.
+Tags = tuple[int, ...]
 
 
 class Fate(TypedDict):
     """What a reboot does to one address."""
 
     fate: str
-    #: Why it is lost: ``absent``, ``card``, ``no-port``, ``down``, ``prefix`` or ``refused``.
+    #: Why it is lost: ``absent``, ``card``, ``no-port``, ``no-slave``, ``down``, ``vids``, ``tag``,
+    #: ``prefix`` or ``refused``.
     cause: str
     #: The interfaces that the cause is about, or ifupdown2's error.
     names: list[str]
@@ -70,22 +73,29 @@ class NetDevice:
     mac: str
     altnames: list[str]
     master: str
+    parent: str  #: the interface that a VLAN is on
+    tag: int  #: of a VLAN
     addresses: list[Address]
 
 
 def read_links(rows: Iterable[dict]) -> list[NetDevice]:
     """Return the interfaces in the rows of ``ip -d -j addr``."""
-    return [
-        NetDevice(
-            name=row["ifname"],
-            kind=(row.get("linkinfo") or {}).get("info_kind") or "",
-            mac=_read_mac(row),
-            altnames=row.get("altnames") or [],
-            master=row.get("master") or "",
-            addresses=[_read_address(entry) for entry in row.get("addr_info", ()) if entry.get("local")],
-        )
-        for row in rows
-    ]
+    return [_read_link(row) for row in rows]
+
+
+def _read_link(row: dict) -> NetDevice:
+    details = row.get("linkinfo") or {}
+    is_vlan = details.get("info_kind") == "vlan"
+    return NetDevice(
+        name=row["ifname"],
+        kind=details.get("info_kind") or "",
+        mac=_read_mac(row),
+        altnames=row.get("altnames") or [],
+        master=row.get("master") or "",
+        parent=row.get("link", "") if is_vlan else "",
+        tag=(details.get("info_data") or {}).get("id", 0) if is_vlan else 0,
+        addresses=[_read_address(entry) for entry in row.get("addr_info", ()) if entry.get("local")],
+    )
 
 
 def _read_mac(row: dict) -> str:
@@ -100,13 +110,13 @@ def _read_address(entry: dict) -> Address:
     return Address(canonical(entry["local"]), version, has_subnet, bool(entry.get("dynamic")))
 
 
-def predict_cards(links: Iterable[NetDevice], link_files: Iterable[str]) -> set[str]:
-    """Return the names that the cards have after a reboot.
+def predict_cards(links: Iterable[NetDevice], link_files: Iterable[str]) -> dict[str, str]:
+    """Return ``{name of a card after a reboot: its name now}``; the latter is empty if it is not known.
 
     :param link_files: the texts of the systemd.link(5) files. ``pve-network-interface-pinning`` writes one
         for each card, with its MAC address, and the new names into ``interfaces.new``.
     """
-    names = set()
+    names = {}
     pinned: dict[str, str] = {}
     for text in link_files:
         name = re.search(r"^\s*Name\s*=\s*(\S+)", text, re.MULTILINE)
@@ -114,14 +124,14 @@ def predict_cards(links: Iterable[NetDevice], link_files: Iterable[str]) -> set[
         if name and mac:
             pinned.setdefault(mac[1].lower(), name[1])
         elif name:
-            names.add(name[1])  # it matches a card by something else
+            names[name[1]] = ""  # it matches a card by something else
     for link in links:
         if link.kind in CARD_KINDS:
-            names |= {pinned.get(link.mac, link.name), *link.altnames}
+            names |= dict.fromkeys([pinned.get(link.mac, link.name), *link.altnames], link.name)
     return names
 
 
-def predict_fates(config: Config, links: list[NetDevice], cards: set[str]) -> dict[str, Fate]:
+def predict_fates(config: Config, links: list[NetDevice], cards: dict[str, str]) -> dict[str, Fate]:
     """Return the fate of every address that a node has now.
 
     :param cards: the result of :func:`predict_cards`.
@@ -156,12 +166,12 @@ def make_fate(fate: str, cause: str = "", names: Iterable[str] = ()) -> Fate:
 class _Boot:
     """The next boot of a node."""
 
-    def __init__(self, config: Config, links: list[NetDevice], cards: set[str]) -> None:
+    def __init__(self, config: Config, links: list[NetDevice], cards: dict[str, str]) -> None:
         self.config = config
         self.links = {link.name: link for link in links}
         self.cards = cards
         roots = [*config.auto, *(name for name in config.hotplug if name in cards)]
-        started = {name for top in roots for name in self._walk_down(top, with_ovs=False)}
+        started = {name for top in roots for name in _walk(top, lambda name: config.graph.get(name, []))}
         self.started = {name: row for name, row in config.interfaces.items() if name in started}
 
     def predict_fate(self, address: Address, link: NetDevice) -> Fate:
@@ -170,15 +180,21 @@ class _Boot:
         if holders:
             losses = [self._find_loss(name, address, link) for name in holders]
             return losses[0] if losses[0] and all(losses) else make_fate(BACK)
-        if not self._is_set_elsewhere(address, link):
+        name = self._find_next_name(link)
+        if not self._is_set_elsewhere(address, link, self.started.get(name)):
             refusal = self.config.refusal
             return make_fate(LOST, "refused", [refusal]) if refusal else make_fate(LOST, "absent")
-        loss = self._find_loss(link.name, address, link) if link.name in self.started else None
+        loss = self._find_loss(name, address, link) if name in self.started else None
         return loss or make_fate(ELSEWHERE)
 
-    def _is_set_elsewhere(self, address: Address, link: NetDevice) -> bool:
+    def _find_next_name(self, link: NetDevice) -> str:
+        """Return the name of an interface in the file. A card can get another one, and its VLANs with it."""
+        card, dot, tag = link.name.partition(".")
+        names = [name + dot + tag for name, present in self.cards.items() if present == card]
+        return next((name for name in names if name in self.started), link.name)
+
+    def _is_set_elsewhere(self, address: Address, link: NetDevice, planned: Interface | None) -> bool:
         """Return whether something else sets an address that no starting interface has in the file."""
-        planned = self.started.get(link.name)
         static = [host for host in planned.addresses if _is_version(host, address.version)] if planned else []
         if planned and address.version in planned.dynamic and (address.is_leased or not static):
             return True
@@ -196,27 +212,69 @@ class _Boot:
 
     def _find_loss(self, name: str, address: Address, link: NetDevice) -> Fate | None:
         """Return why an address is of no use on a starting interface, or None."""
-        stack = list(self._walk_down(name, with_ovs=True))
+        stack = list(_walk(name, self._list_lower))
         missing = [lower for lower in stack if not self._will_exist(lower)]
-        down = [lower for lower in stack if self.config.interfaces.get(lower, Interface()).is_kept_down]
+        down = [lower for lower in stack if self._get_interface(lower).is_kept_down]
         has_card = any(lower in self.cards and lower not in down for lower in stack)
         if missing and not has_card:
             return make_fate(LOST, "card", missing)
         if name in down or (down and not has_card):
             return make_fate(LOST, "down", down)
-        if self.started[name].is_bridge and stack == [name] and self._has_card_now(link):
-            return make_fate(LOST, "no-port", [name])
         if address.has_subnet and address.host in self.started[name].bare:
             return make_fate(LOST, "prefix", [name])
-        return None
+        present_tags = self._find_present_tags(link)
+        if not present_tags:
+            return None  # it does not leave the node now, or how it does is not known
+        ends = {lower: self._get_interface(lower) for lower in stack if not self._list_lower(lower)}
+        if ends and all(end.is_bridge or end.is_bond for end in ends.values()):
+            return make_fate(
+                LOST, "no-slave" if any(end.is_bond for end in ends.values()) else "no-port", ends
+            )
+        next_tags = self._find_next_tags(name)
+        filters = [lower for lower in stack if self._get_interface(lower).is_vlan_aware]
+        if filters and not next_tags:
+            return make_fate(LOST, "vids", filters)
+        return make_fate(LOST, "tag", [name]) if next_tags and next_tags.isdisjoint(present_tags) else None
 
-    def _walk_down(self, top: str, with_ovs: bool) -> Iterator[str]:
-        """Yield an interface and everything that it is built on, each once."""
-        names = [top]
-        for name in names:
-            yield name
-            ports = self.config.interfaces.get(name, Interface()).ovs_ports if with_ovs else []
-            names += [lower for lower in (*self.config.graph.get(name, ()), *ports) if lower not in names]
+    def _get_interface(self, name: str) -> Interface:
+        return self.config.interfaces.get(name) or make_interface(name)
+
+    def _list_lower(self, name: str) -> list[str]:
+        """Return the interfaces directly below one. At boot, a bond gets no card behind a missing one."""
+        interface = self._get_interface(name)
+        lower = [*self.config.graph.get(name, ()), *interface.ovs_ports]
+        for count, card in enumerate(lower if interface.is_bond else (), 1):
+            if not self._will_exist(card):
+                return lower[:count]
+        return lower
+
+    def _find_next_tags(self, name: str, tags: Tags = (), above: tuple[str, ...] = ()) -> set[Tags]:
+        """Return the VLAN tags with which the frames of an interface will leave the node, for each exit."""
+        interface = self._get_interface(name)
+        tags += (interface.tag,) if interface.tag else ()
+        if interface.is_ovs or not (interface.tag or interface.is_bridge or interface.is_bond):
+            return {tags}
+        found: set[Tags] = set()
+        for lower in set(self._list_lower(name)).difference(above):
+            for passed in _filter_tags(interface, self._get_interface(lower), tags):
+                found |= self._find_next_tags(lower, passed, (*above, name))
+        return found
+
+    def _find_present_tags(self, link: NetDevice, tags: Tags = ()) -> set[Tags]:
+        """Return the same for now. Only ifupdown2's record has the tag of a port of Open vSwitch."""
+        if link.kind == "openvswitch":
+            applied = self.config.applied.get(link.name)
+            return {(*tags, applied.tag) if applied.tag else tags} if applied else set()
+        if link.kind == "vlan":
+            parent = self.links.get(link.parent)
+            return self._find_present_tags(parent, (*tags, link.tag)) if parent and link.tag else set()
+        if link.kind not in CONFIGURED_KINDS:
+            return {tags}
+        found: set[Tags] = set()
+        for port in self.links.values():
+            if port.master == link.name and not GUESTS.match(port.name):
+                found |= self._find_present_tags(port, tags)
+        return found
 
     def _will_exist(self, name: str) -> bool:
         interface = self.config.interfaces.get(name)
@@ -227,10 +285,22 @@ class _Boot:
             return False
         return link.kind not in CONFIGURED_KINDS  # a script or a service creates it
 
-    def _has_card_now(self, link: NetDevice) -> bool:
-        """Return whether an interface is a card, or a bridge with a port that is no guest's."""
-        ports = [other.name for other in self.links.values() if other.master == link.name]
-        return link.kind in CARD_KINDS or any(not GUESTS.match(port) for port in ports)
+
+def _walk(top: str, list_lower: Callable[[str], list[str]]) -> Iterator[str]:
+    """Yield an interface and everything that it is built on, each once."""
+    names = [top]
+    for name in names:
+        yield name
+        names += [lower for lower in dict.fromkeys(list_lower(name)) if lower not in names]
+
+
+def _filter_tags(bridge: Interface, port: Interface, tags: Tags) -> list[Tags]:
+    """Return the tags with which a frame leaves a bridge by a port; nothing if the bridge drops it."""
+    if not (bridge.is_vlan_aware and tags) or bridge.has_vlan_script or port.has_vlan_script:
+        return [tags]
+    if tags[-1] == (port.pvid or bridge.pvid or 1):
+        return [tags, tags[:-1]]  # it leaves untagged; the kernel's list of addresses does not show that
+    return [tags] if any(first <= tags[-1] <= last for first, last in port.vids or bridge.vids) else []
 
 
 def _is_version(host: str, version: int) -> bool:

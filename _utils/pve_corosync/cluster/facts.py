@@ -20,7 +20,7 @@ from typing import Any, NamedTuple
 from pve_corosync import conf
 from pve_corosync.cluster import conf_copies, ha, ha_services, layout_record, response_schemas
 from pve_corosync.texts import split_lines
-from pve_corosync.tools import corosync, datacenter, hosts, pve, system
+from pve_corosync.tools import bonds, corosync, datacenter, hosts, pve, system
 
 #: a file that another process of that node renames is missing once, for a moment (pmxcfs, measured).
 _TWICE = """sh -c 'cat "$0" || { sleep 0.1; cat "$0"; }' """
@@ -185,6 +185,7 @@ class _Builder:
             "pmxcfs": pmxcfs,
             "addresses": addresses,
             "cards": corosync.ip_cards(self.text("addresses")) if addresses else {},
+            "bonds": bonds.parse_bonds(self.text("addresses")) if addresses else {},
             "portless": corosync.find_portless(self.text("addresses")) if addresses else [],
             "no_carrier": corosync.find_no_carrier(self.text("addresses")) if addresses else [],
             "names": self.names(sorted({node, *known, *(running["nodes"] if running else ())})),

@@ -125,7 +125,8 @@ def _take_fingerprint(path: str, sources: list[str], links: list[NetDevice]) -> 
     contents = [(name, files.sha256(_read_regular_file(name))) for name in _expand_sources(path, sources)]
     changes = [files.changed(files.path(name)) for name in IFUPDOWN2_FILES]
     cards = sorted(link.name for link in links if not link.kind)
-    return files.sha256(repr([path, contents, changes, cards]).encode())
+    form = [field.name for field in dataclasses.fields(interfaces.Interface)]  # another release caches less
+    return files.sha256(repr([path, contents, changes, cards, form]).encode())
 
 
 def _list_inputs(path: str, sources: list[str]) -> list[str]:

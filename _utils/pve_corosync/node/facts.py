@@ -26,7 +26,7 @@ from pve_corosync.node import (
     subprocesses,
     systemd_timer,
 )
-from pve_corosync.tools import system
+from pve_corosync.tools import bonds, corosync, system
 
 AUTHKEY = "/etc/corosync/authkey"
 #: exists as long as a client holds the HA watchdog open (pve-ha-manager, watchdog-mux.c).
@@ -47,6 +47,8 @@ def gather_facts(minion: str | None, timeout: float = daemon.TIMEOUT, quick: boo
     if report["addresses"]:
         may_query = not quick and bool(report["quorum"] and report["quorum"]["quorate"])
         report["next_boot"] |= boot_network.report_addresses(rows["addresses"].text, may_query, timeout)
+    if corosync.OVS in report["cards"]:
+        _add_open_vswitch(report, rows["addresses"].text)
     report["alive_for"] = runs.alive_for(time.clock_gettime(time.CLOCK_BOOTTIME))
     report["routes"] = _query_routes(report["runtime"], report["links"])
     report["database"] = _index_database(report["quorum"], report["runtime"], report["problems"])
@@ -74,6 +76,14 @@ def is_watchdog_open() -> bool:
 def read_local_conf() -> str:
     """Return the text of the local file, "" if there is none."""
     return _read_file_row(files.LOCAL_CONF).text
+
+
+def _add_open_vswitch(report: dict[str, Any], ip_text: str) -> None:
+    """Add the cards and bonds of Open vSwitch to the facts. If it does not answer, the facts stay."""
+    with contextlib.suppress(files.Failed, corosync.OutputError):
+        switches = bonds.parse_switches(subprocesses.output(bonds.OVS_COMMAND, timeout=1.0))
+        report["cards"] = corosync.ip_cards(ip_text, switches.uplinks)
+        report["bonds"] |= switches.bonds
 
 
 def _find_damaged() -> list[stored_records.DamagedFile]:

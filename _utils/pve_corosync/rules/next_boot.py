@@ -32,7 +32,7 @@ UNREAD = "unread"
 #: the reason for an address that a reboot would lose.
 ADDRESS = "address"
 #: the causes of a lost address that have their own message.
-CAUSES = ("card", "no-port", "down", "prefix", "refused")
+CAUSES = ("card", "no-port", "no-slave", "down", "vids", "tag", "prefix", "refused")
 #: finding codes for an authkey that isolates a node, whatever its corosync.conf.
 AUTHKEY_CODES = ("authkey-missing", "authkey-differs")
 #: finding codes for names that do not resolve to a usable address.

@@ -391,7 +391,7 @@ def ip_addresses(text: str) -> dict:
         raise OutputError("ip -j addr", text[:80], f"not understood ({err})") from None
 
 
-def ip_cards(text: str) -> dict:
+def ip_cards(text: str, uplinks: dict[str, list[str]] | None = None) -> dict:
     """Return on which cards each interface ends: ``{"vmbr0.66": ["eno1"]}``, from ``ip -d -j addr``.
 
     A port of a bridge or a bond names that as ``master``; a VLAN names what it is on as ``link``, as a veth
@@ -400,6 +400,7 @@ def ip_cards(text: str) -> dict:
     internal ports end on the card that is there, and on themselves where there are several. Measured for a
     bridge, a veth pair, a tap and a VLAN (iproute2 6.1); Open vSwitch from its kernel module's source.
 
+    :param uplinks: ``{internal port: interfaces}``, if Open vSwitch itself has been asked.
     :raises OutputError: not the JSON that iproute2 prints.
     """
     try:
@@ -409,7 +410,8 @@ def ip_cards(text: str) -> dict:
         switched = [row["ifname"] for row in rows if row.get("master") == OVS and row["ifname"] not in guests]
         for row in rows:
             if row["ifname"] != OVS and (row.get("linkinfo") or {}).get("info_kind") == "openvswitch":
-                below[row["ifname"]] |= set(switched) if len(switched) == 1 else set()
+                guess = switched if len(switched) == 1 else []
+                below[row["ifname"]] |= set((uplinks or {}).get(row["ifname"], guess))
             elif row.get("master") in below and row["ifname"] not in guests:
                 below[row["master"]].add(row["ifname"])
     except (ValueError, KeyError, TypeError, AttributeError) as err:

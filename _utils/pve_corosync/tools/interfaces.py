@@ -1,6 +1,7 @@
 """Commands and parsers for ifupdown2's ``ifquery``, which reads ``/etc/network/interfaces``.
 
 Measured with ifupdown2 3.0.0; ``tests/contract/test_ifupdown2.py`` compares the result with ``ifup -a``.
+``tests/contract/test_bonds.py`` does so for bonds and VLANs, with Debian 13.
 """
 
 from __future__ import annotations
@@ -12,7 +13,7 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from pve_corosync.addresses import canonical
-from pve_corosync.texts import split_lines
+from pve_corosync.texts import parse_integer, split_lines
 
 #: A boot resolves a relative ``source`` from ``/``. The memory limit ends ``source /dev/zero``.
 _IFQUERY = ("prlimit", "--data=268435456", "env", "--chdir=/", "ifquery")
@@ -33,6 +34,7 @@ _CREATING_KEYS = (
 )
 #: Open vSwitch types that are created; an ``OVSPort`` is a card.
 _CREATED_OVS_TYPES = ("OVSBridge", "OVSBond", "OVSIntPort", "OVSTunnel", "OVSPatchPort")
+_YES = (["yes"], ["on"], ["1"])
 
 
 @dataclass
@@ -49,7 +51,24 @@ class Interface:
     ovs_ports: list[str] = field(default_factory=list)
     is_created: bool = False
     is_bridge: bool = False
+    is_bond: bool = False
+    is_ovs: bool = False
+    #: The tag of a VLAN, or of a port of Open vSwitch; 0 for none.
+    tag: int = 0
+    is_vlan_aware: bool = False
+    #: The ranges of tags that a VLAN-aware bridge, or one of its ports, lets pass.
+    vids: list[list[int]] = field(default_factory=list)
+    #: The tag that such a bridge or port sends untagged; 0 if it is not set.
+    pvid: int = 0
+    #: A command in the stanza lets further tags pass.
+    has_vlan_script: bool = False
     is_kept_down: bool = False
+
+
+def make_interface(name: str) -> Interface:
+    """Return an interface without settings. A name such as ``bond0.10`` makes it a VLAN."""
+    suffix = re.search(r"\.([0-9]+)(?::.*)?$", name)
+    return Interface(tag=int(suffix[1]) if suffix else 0)
 
 
 def build_commands(path: str) -> tuple[dict[str, list[str]], dict[str, bytes]]:
@@ -104,12 +123,13 @@ def parse_stanzas(text: str) -> dict[str, Interface]:
     interfaces: dict[str, Interface] = {}
     try:
         for stanza in json.loads(text.strip() or "[]"):
-            interface = interfaces.setdefault(stanza["name"], Interface())
+            interface = interfaces.setdefault(stanza["name"], make_interface(stanza["name"]))
             config = {key: _as_list(value) for key, value in stanza["config"].items()}
             _add_method(interface, _as_list(stanza.get("addr_family")), stanza.get("addr_method"))
             if stanza.get("addr_method") not in _IGNORING_METHODS:
                 _add_addresses(interface, config)
             _add_link_settings(interface, config)
+            _add_vlan_settings(interface, stanza["name"], config)
     except (KeyError, TypeError, AttributeError) as error:
         raise ValueError(f"unexpected JSON ({error!r})") from None
     return interfaces
@@ -125,6 +145,8 @@ def parse_applied(text: str) -> dict[str, Interface]:
             _add_method(interface, words[2:], words[-1])
         elif len(words) > 1 and words[0] == "address":
             _add_addresses(interface, {"address": words[1:2]})
+        elif words and words[0] in ("ovs-options", "ovs_options"):
+            interface.tag = _parse_ovs_tag(words[1:])
     return interfaces
 
 
@@ -155,4 +177,31 @@ def _add_link_settings(interface: Interface, config: dict[str, list[str]]) -> No
     interface.is_created |= any(key.startswith(_CREATING_KEYS) for key in config)
     interface.is_created |= any(kind in _CREATED_OVS_TYPES for kind in config.get("ovs-type", ()))
     interface.is_bridge |= "bridge-ports" in config
-    interface.is_kept_down |= config.get("link-down") in (["yes"], ["on"], ["1"])
+    interface.is_bond |= "bond-slaves" in config or "bond-mode" in config
+    interface.is_ovs |= "ovs-type" in config
+    interface.is_kept_down |= config.get("link-down") in _YES
+
+
+def _add_vlan_settings(interface: Interface, name: str, config: dict[str, list[str]]) -> None:
+    def read_number(key: str) -> int:
+        return parse_integer(config.get(key, [""])[0].strip()) or 0
+
+    if "ovs-options" in config:
+        interface.tag = _parse_ovs_tag(config["ovs-options"])
+    elif "vlan-raw-device" in config or interface.tag:
+        interface.tag = (
+            read_number("vlan-id") or interface.tag or parse_integer(name.removeprefix("vlan")) or 0
+        )
+    interface.is_vlan_aware |= config.get("bridge-vlan-aware") in _YES
+    interface.pvid = read_number("bridge-access") or read_number("bridge-pvid") or interface.pvid
+    # ifupdown2 reads only the first of several such lines
+    vids = config.get("bridge-access") or config.get("bridge-vids") or config.get("bridge-trunk") or [""]
+    for first, last in re.findall(r"([0-9]+)(?:-([0-9]+))?", vids[0]):
+        interface.vids.append([int(first), int(last or first)])
+    commands = " ".join(config.get("up", []) + config.get("post-up", []))
+    interface.has_vlan_script |= bool(re.search(r"\bbridge\s+vlan\s+add\b", commands))
+
+
+def _parse_ovs_tag(options: list[str]) -> int:
+    match = re.search(r"\btag=([0-9]+)", " ".join(options))
+    return int(match[1]) if match else 0

@@ -1,0 +1,84 @@
+"""A virtual machine with the kernel and the network tools of Debian 13, under software emulation.
+
+Not every machine that runs the tests has bonds, VLANs and Open vSwitch in its kernel. The virtual machine has
+no network, and its disk is thrown away.
+"""
+
+import hashlib
+import json
+import re
+import shutil
+import tempfile
+from pathlib import Path
+
+from lab import host, root
+from lab.patience import patient
+from lab.shell import run
+
+SUITE = "trixie"
+PACKAGES = "linux-image-amd64,ifupdown2,openvswitch-switch,python3,iproute2,kmod,ethtool,procps"
+INIT = """#!/bin/sh
+export PATH=/usr/sbin:/usr/bin
+mount -o remount,rw /
+mount -t tmpfs none /run
+mkdir /run/lock
+modprobe -a bonding 8021q bridge veth openvswitch
+/usr/share/openvswitch/scripts/ovs-ctl start --system-id=random
+python3 /project/program.py </project/input.json
+echo o >/proc/sysrq-trigger
+sleep 60
+"""
+
+
+def provide_root():
+    """Return the machine's files, which are built once."""
+    digest = hashlib.sha256(f"{SUITE} {PACKAGES} {root.MIRROR}".encode()).hexdigest()[:12]
+    target = host.CACHE / f"vm-{SUITE}-{digest}"
+    if not target.is_dir():
+        host.CACHE.mkdir(parents=True, exist_ok=True)
+        with tempfile.TemporaryDirectory(dir=host.CACHE, prefix=".vm-") as scratch:
+            Path(scratch).chmod(0o755)  # apt downloads as a user of its own
+            options = ["--variant=minbase", f"--keyring={host.KEYRING}", f"--include={PACKAGES}"]
+            options += [f"--aptopt={line}" for line in root._apt_settings()]
+            run(["mmdebstrap", *options, SUITE, f"{scratch}/root", root.MIRROR], timeout=patient(900))
+            Path(scratch, "root").rename(target)
+    return target
+
+
+def run_program(program, data, scratch, timeout):
+    """Run a Python program as root in the machine; return what it printed after ``RESULT``, as JSON.
+
+    It reads ``data`` as JSON on its standard input, and can import the project's package.
+    """
+    base = provide_root()
+    files = scratch / "root"
+    run(["cp", "-a", "--reflink=auto", base, files], timeout=patient(300))
+    shutil.copytree(host.REPO / "_utils/pve_corosync", files / "project/pve_corosync")
+    shutil.copy(program, files / "project/program.py")
+    (files / "project/input.json").write_text(json.dumps(data))
+    (files / "project/init").write_text(INIT)
+    (files / "project/init").chmod(0o755)
+    disk = scratch / "disk"
+    run(["mke2fs", "-q", "-t", "ext4", "-d", files, disk, "2G"], timeout=patient(300))
+    shutil.rmtree(files)
+    command = [
+        "qemu-system-x86_64",
+        "-accel",
+        "tcg",
+        "-m",
+        "1024",
+        "-nic",
+        "none",
+        "-nographic",
+        "-no-reboot",
+    ]
+    command += ["-kernel", next(base.glob("boot/vmlinuz-*")), "-initrd", next(base.glob("boot/initrd.img-*"))]
+    command += ["-drive", f"file={disk},if=virtio,format=raw"]
+    command += ["-append", "root=/dev/vda console=ttyS0 loglevel=1 panic=-1 init=/project/init"]
+    try:
+        console = run(command, timeout=timeout).stdout
+    finally:
+        disk.unlink()
+    results = [json.loads(text) for text in re.findall(r"RESULT (.*)", console)]
+    assert results, console[-3000:]
+    return results
