@@ -14,6 +14,7 @@ from pve_corosync.api import exit_codes
 from pve_corosync.api.errors import RunError
 from pve_corosync.cluster import substitutes
 from pve_corosync.cluster.cluster import Cluster, components
+from pve_corosync.cluster.network_usage import find_usage, list_used_addresses
 from pve_corosync.cluster.node import Node
 from pve_corosync.cluster.response_schemas import FACTS, checked
 from pve_corosync.cluster.responses import shorten_error
@@ -30,6 +31,7 @@ from pve_corosync.plan import planner
 from pve_corosync.render import wrapping
 from pve_corosync.rules import links
 from pve_corosync.texts import parse_integer
+from pve_corosync.tools import datacenter
 
 _PLACE = re.compile(r"corosync(?::[\w.-]+)+")
 #: the layout that adoption finds in force.
@@ -37,9 +39,7 @@ LAYOUT = "nominal"
 _OF_THE_PILLAR = ("corosync", "nodes", "layouts", LAYOUT, "links")
 #: of a link in the pillar: what does not go along to another number.
 OF_A_NUMBER = ("network", "priority", "port")
-#: findings on two links that are one, and on two that fail together.
-NO_SECOND = {"address-duplicate", "address-shared"}
-TOGETHER = {"same-card", "subnet-overlap"}
+HOST_PREFIX = {"ipv4": 32, "ipv6": 128}
 
 
 def adopt(answers: dict, target: str) -> tuple[dict, list[str]]:
@@ -125,7 +125,7 @@ def _first_plan(nominal: Cluster) -> list[str]:
 
 
 def _add_failover(exported: dict, nominal: Cluster) -> str:
-    """Add the layout to fail over to, if there is a second network; return what is to be known of it.
+    """Add the layout to fail over to, if one is needed and would help; return what is to be known of it.
 
     The first network stays in it as a backup link: it shows when that network is repaired. With equal
     priorities the lowest link number has the traffic, so the backup has none until the failback.
@@ -133,17 +133,28 @@ def _add_failover(exported: dict, nominal: Cluster) -> str:
     active = exported["layouts"][LAYOUT]
     of_links = {link["network"]: link for _number, link in sorted(active["links"].items())}
     first = next(iter(of_links))
-    others, cards = _second_networks(nominal, first)
-    if not others:
+    down = Topology(nominal).dead()
+    usable = [
+        name for name in substitutes.list_substitutes(nominal, first) if _can_link(nominal, name, first)
+    ]
+    spares = sorted(usable, key=lambda name: name in down)
+    if not spares:
         return format_message("adopted-failover/none", first=first)
-    second, *more = others
-    order: list[dict] = [{"network": second}, {"network": first}]
-    order += [{"network": name} for name in of_links if name not in (first, second)]
+    apart = [name for name in spares if not substitutes.find_shared_cards(nominal, name, first)]
+    carrier = next((name for name in of_links if name in apart and name not in down), spares[0])
+    has_names = active["primary"] == first
+    if carrier in of_links and not has_names and not find_usage(nominal)[first].has_movable_users:
+        return format_message("adopted-failover/needless", first=first, second=carrier)
+    order: list[dict] = [{"network": carrier}, {"network": first}]
+    order += [{"network": name} for name in of_links if name not in (first, carrier)]
     for link in order:
         options = of_links.get(link["network"], {})
         link |= {key: value for key, value in options.items() if key not in OF_A_NUMBER}
-    primary = second if active["primary"] == first else active["primary"]  # names stay on a healthy network
+    second = spares[0] if has_names else carrier
+    primary = second if has_names else active["primary"]  # names stay on a healthy network
     exported["layouts"][FAILOVER] = {"links": dict(enumerate(order)), "primary": primary}
+    more = [name for name in apart if name != second]
+    cards = substitutes.find_shared_cards(nominal, second, first)
     words = {"layout": FAILOVER, "first": first, "second": second, "more": more, "cards": cards}
     if cards:
         return format_message("adopted-failover/together", **words)
@@ -158,41 +169,12 @@ def _down(nominal: Cluster) -> Iterator[str]:
             yield format_message("note-down", link=number, network=link.network)
 
 
-def _second_networks(nominal: Cluster, first: str) -> tuple[list[str], list[str]]:
-    """Return the other networks with an address on every node, the best one first, and the cards that it
-    shares with the first network.
-
-    One that fails together with the first network comes last, after one that is down. What the cluster uses
-    already is known to connect the nodes; and over a public network the master is likely to reach them.
-    """
+def _can_link(nominal: Cluster, spare: str, first: str) -> bool:
+    """Return whether Corosync can run a separate link on a network, beside one on the first network."""
     layout = nominal.layout
-    used = {link.network for link in layout.links.values()}
-    down = Topology(nominal).dead()
-    cards: dict[str, set[str]] = {}
-    ranks = {}
-    for name, addresses in layout.networks.items():
-        if name == first or addresses.keys() != layout.nodes.keys():
-            continue
-        if not substitutes.can_replace(nominal, name, first):
-            continue
-        both = {number: Link(net, layout.networks[net]) for number, net in enumerate((name, first))}
-        goal = nominal.toward(replace(layout, links=both))
-        codes = set()
-        cards[name] = set()
-        for rule in links.RULES:
-            for item in rule(goal):
-                if item["severity"] != "info":
-                    codes.add(item["code"])
-                    cards[name].update(item["data"].get("cards", ()))
-        if codes & NO_SECOND:
-            continue
-        inside = all(map(ip.private, addresses.values()))
-        worse = (bool(codes & TOGETHER), name in down, name not in used)
-        ranks[name] = (*worse, name != layout.primary, inside, name)
-    if not ranks:
-        return [], []
-    order = sorted(ranks, key=lambda name: ranks[name])
-    return order, sorted(cards[order[0]])
+    both = {number: Link(name, layout.networks[name]) for number, name in enumerate((spare, first))}
+    goal = nominal.toward(replace(layout, links=both))
+    return not [*links.shared(goal), *links.one_family(goal)]
 
 
 def _clusters(nodes: dict[str, Node]) -> list[Finding]:
@@ -233,9 +215,9 @@ def export(cluster: Cluster, notes: list[str] | None = None) -> dict:
     """Return the value of the pillar key ``corosync`` that describes the cluster as it is.
 
     A network is named after the interface that carries it, if that is the same on all nodes that answer, else
-    ``netN`` after its link. Networks beside the links, on which every node has an address, are those that no
-    layout uses; of several addresses there the first counts that is no host address (/32), and a note tells
-    it.
+    ``netN`` after its link. Networks beside the links, on which several nodes have an address, are those
+    that no layout uses; of several addresses there the first counts that is no host address (/32), and a note
+    tells it.
 
     :param notes: takes a text for each thing that the pillar does not express: options in force, addresses.
     :returns: the pillar, plain types, valid: nominal has the links and options now in force, and the primary
@@ -370,13 +352,15 @@ class _Export:
         return next(filter(None, known), "")
 
     def further(self) -> None:
-        """Add the networks beside the links that have an address on every node."""
+        """Add the networks beside the links."""
         for by_node in self.candidates():
             addresses = {node: usable[0] for node, usable in by_node.items()}
             distinct = set(addresses.values())
-            if len(distinct) < len(self.rows):
+            if len(distinct) < max(len(addresses), min(2, len(self.rows))):
                 continue
             if any(distinct.intersection(rows.values()) for rows in self.networks.values()):
+                continue
+            if self.is_idle_twin(addresses):
                 continue
             network = self.named(addresses, self.free_name(addresses))
             self.notes += [
@@ -387,24 +371,55 @@ class _Export:
                 if usable[1:]
             ]
 
+    def is_idle_twin(self, addresses: dict[str, str]) -> bool:
+        """Return whether these are unused IPv6 addresses on the interfaces of a network that was found."""
+        for name, address in addresses.items():
+            node = self.world.node(name)
+            known = [rows[name] for rows in self.networks.values() if name in rows]
+            taken = set[str]().union(*map(node.list_interfaces, known)) - {"lo"}
+            is_twin = ip.family(address) == "ipv6" and node.list_interfaces(address) <= taken
+            if not is_twin or address in list_used_addresses(node):
+                return False
+        return True
+
     def candidates(self) -> list[dict[str, list[str]]]:
-        """Return ``{node: addresses}`` of all that may be one network: a subnet, then cards of one name, then
-        the cards by which the nodes' default routes leave."""
+        """Return ``{node: addresses}`` of all that may be one network, IPv4 first.
+
+        Those of all nodes are a subnet, then cards of one name, then the cards by which the nodes' default
+        routes leave. Last come the subnets that only some nodes have.
+        """
+        complete = []
+        partial = []
+        for family in ("ipv4", "ipv6"):
+            subnets, others = self.group_addresses(family)
+            complete += [group for group in (*subnets, *others) if len(group) == len(self.rows)]
+            partial += [group for group in subnets if len(group) < len(self.rows)]
+        return complete + partial
+
+    def group_addresses(self, family: str) -> tuple[list[dict[str, list[str]]], list[dict[str, list[str]]]]:
+        """Return the nodes' addresses of one family by subnet, and by card and default route.
+
+        A routed network has a subnet only in datacenter.cfg or ceph.conf.
+        """
         subnets: dict[str, dict[str, list[str]]] = {}
+        routed: dict[str, dict[str, list[str]]] = {}
         cards: dict[str, dict[str, list[str]]] = {}
         gateways: dict[str, list[str]] = {}
         for name in self.rows:
             node = self.world.node(name)
+            configured = {*datacenter.data_networks(node.datacenter), *(node.servers.get("ceph") or ())}
             # a failover address has a prefix of its own: it comes last
-            own = sorted(self.world.interfaces(name).items(), key=lambda item: item[1][1].endswith("/32"))
+            own = sorted(node.own.items(), key=lambda item: item[1][1].endswith(f"/{HOST_PREFIX[family]}"))
             for address, (card, row) in own:
-                if ip.family(address) != "ipv4" or ip.unusable(address) or card in node.portless:
+                if ip.family(address) != family or ip.unusable(address) or card in node.portless:
                     continue
                 subnets.setdefault(ip.network(row), {}).setdefault(name, []).append(address)
+                for subnet in sorted(subnet for subnet in configured if ip.is_in(address, subnet)):
+                    routed.setdefault(subnet, {}).setdefault(name, []).append(address)
                 cards.setdefault(card, {}).setdefault(name, []).append(address)
                 if card == node.gateway:
                     gateways.setdefault(name, []).append(address)
-        return [*subnets.values(), *(cards[card] for card in sorted(cards)), gateways]
+        return [*subnets.values(), *routed.values()], [*(cards[card] for card in sorted(cards)), gateways]
 
     def free_name(self, addresses: dict[str, str]) -> str:
         """Return a name for a network whose cards are called differently."""

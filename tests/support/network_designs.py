@@ -104,7 +104,7 @@ class Site:
         self.backend = SimulatedCluster(build_request(load_config(self.pillar)), self.sim)
         self.backend.datacenter_cfg = design.datacenter_cfg
         if pillar != "generated":
-            self.pillar["layouts"].pop("degraded")
+            self.pillar["layouts"].pop("degraded", None)
         if pillar == "old":
             self.pillar["layouts"]["degraded"] = self._old_degraded()
 

@@ -42,6 +42,11 @@ class Usage:
         return self.ceph or bool(self.storages) or self.arbiter
 
     @property
+    def connects_nodes(self) -> bool:
+        """Whether a user needs the nodes to reach each other on it; a server may have a cable to each."""
+        return bool(self.links) or self.has_movable_users or self.ceph
+
+    @property
     def is_used(self) -> bool:
         return bool(self.links) or self.has_movable_users or self.has_fixed_users
 

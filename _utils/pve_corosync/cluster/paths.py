@@ -18,7 +18,7 @@ def check_path(cluster: Cluster, ends: Mapping[str, str]) -> bool | None:
     answers = _collect_answers(cluster, ends)
     if True in answers:
         return True
-    if False in answers or any(_is_unplugged(cluster.node(name), at) for name, at in ends.items()):
+    if False in answers or any(is_unplugged(cluster.node(name), at) for name, at in ends.items()):
         return False
     return None
 
@@ -34,7 +34,7 @@ def _collect_answers(cluster: Cluster, ends: Mapping[str, str]) -> set[bool | No
     return {pings[address] for pings, address in directions if address in pings}
 
 
-def _is_unplugged(node: Node, address: str) -> bool:
+def is_unplugged(node: Node, address: str) -> bool:
     """Return whether a node has an address only on interfaces that no packet can leave."""
     interfaces = node.list_interfaces(address)
     return bool(interfaces) and interfaces <= {*node.portless, *node.no_carrier}

@@ -86,9 +86,23 @@ class NetworkView:
         """The part of :attr:`down` that is missed: by a link that is not optional, or by another user."""
         failed = self.topology.dead()
         for name, pairs in self.down.items():
-            if self.usage[name].has_movable_users or self.usage[name].has_fixed_users:
+            usage = self.usage[name]
+            if usage.has_movable_users or usage.ceph or self._are_servers_cut_off(usage):
                 failed[name] = pairs
         return failed
+
+    def _are_servers_cut_off(self, usage: Usage) -> bool:
+        """Return whether a network that is down between the nodes is down toward its servers, too.
+
+        Each node may have a cable of its own to a server, so Proxmox VE or a lost carrier must confirm it.
+        """
+        for name, node in self.cluster.members.items():
+            states = node.exit.get("storages") or {}
+            is_hanging = bool(usage.storages) and "storages" in node.exit.get("problems", {})
+            is_unplugged = usage.has_fixed_users and paths.is_unplugged(node, usage.addresses.get(name, ""))
+            if is_hanging or is_unplugged or any(states.get(storage) is False for storage in usage.storages):
+                return True
+        return False
 
     def list_failed(self) -> list[str]:
         """Return the networks that are down and in use."""

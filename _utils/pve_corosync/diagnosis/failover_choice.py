@@ -197,19 +197,11 @@ class _Choice:
         return is_apart and network not in self.down
 
     def _rank_layout(self, layout: Layout, base: Layout) -> tuple[bool, ...]:
-        """Return the drawbacks of the substitute network, the worst first.
-
-        Bulk traffic delays Corosync's token, so a network that is Corosync's alone is the last for the names.
-        One that is in use is known to connect the nodes.
-        """
+        """Return the drawbacks of the substitute network, the worst first."""
         usage = self.usage.get(layout.via) or Usage("")
-        is_dedicated = bool(usage.links) and not (usage.has_movable_users or usage.has_fixed_users)
-        return (
-            not usage.is_used and not (layout.via and self._is_up(layout.via)),
-            is_dedicated and layout.primary != base.primary,
-            not usage.names,
-            not _has_data_traffic(usage),
-            usage.ceph,
+        takes_names = layout.primary != base.primary
+        return substitutes.rank_substitute(
+            self.cluster, usage, self.down, takes_names, self._is_up(layout.via)
         )
 
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection
 from dataclasses import replace
 
+from pve_corosync.cluster import reach
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.network_usage import Usage, find_unlocated_storages, find_usage
 from pve_corosync.messages import format_message
@@ -18,7 +19,7 @@ def describe_outage(cluster: Cluster, down: Collection[str]) -> list[str]:
     for name, usage in find_usage(cluster).items():
         if name in down and usage.has_fixed_users:
             lines.append(format_message("users-down", network=name, users=list_fixed_users(usage)))
-    return lines + _describe_unlocated(cluster)
+    return lines + _describe_doubts(cluster)
 
 
 def describe_risks(cluster: Cluster) -> list[str]:
@@ -32,12 +33,26 @@ def describe_risks(cluster: Cluster) -> list[str]:
             )
         elif usage.has_movable_users and not usage.links:
             lines.append(format_message("users-risk", network=name, users=_list_services(usage)))
-    return lines + _describe_unlocated(cluster)
+    return lines + _describe_doubts(cluster)
 
 
-def _describe_unlocated(cluster: Cluster) -> list[str]:
-    storages = find_unlocated_storages(cluster)
-    return [format_message("users-unknown", storages=storages)] if storages else []
+def _describe_doubts(cluster: Cluster) -> list[str]:
+    """Name the storages that may be down: their network is not known, or does not connect the nodes."""
+    lines = []
+    if any(node.servers.get("storages") for node in cluster.members.values()):
+        view = reach.view_networks(cluster)
+        for name in sorted(view.down.keys() - view.failed.keys()):
+            if storages := sorted(view.usage[name].storages - _list_active_storages(cluster)):
+                lines.append(format_message("users-doubt", network=name, storages=storages))
+    if storages := find_unlocated_storages(cluster):
+        lines.append(format_message("users-unknown", storages=storages))
+    return lines
+
+
+def _list_active_storages(cluster: Cluster) -> set[str]:
+    """Return the storages that Proxmox VE has reported as active on some node."""
+    states = [node.exit.get("storages") or {} for node in cluster.members.values()]
+    return {name for row in states for name, is_active in row.items() if is_active}
 
 
 def _list_services(usage: Usage) -> list[str]:

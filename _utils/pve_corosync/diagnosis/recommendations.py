@@ -13,6 +13,7 @@ from pve_corosync.cluster import substitutes
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.conf.links import PRECISION
 from pve_corosync.conf.startup_settings import list_enabled_options
+from pve_corosync.diagnosis.link_bonds import check_bonds
 from pve_corosync.findings import Finding, found
 from pve_corosync.pillar.layout import Layout, Link
 from pve_corosync.pillar.link_options import MAX_LINK
@@ -48,6 +49,7 @@ def list_recommendations(
         *_check_packages(cluster),
         *_check_arbiter(cluster),
         *_check_second_link(cluster),
+        *check_bonds(cluster),
         *_check_link_quality(cluster),
     ]
     findings += _check_rehearsal(coming)

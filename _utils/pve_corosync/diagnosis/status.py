@@ -13,6 +13,7 @@ from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.traffic import find_traffic_links
 from pve_corosync.diagnosis import verdict
 from pve_corosync.diagnosis.pillar_edit import find_pillar_edit
+from pve_corosync.diagnosis.pillar_fit import check_pillar_fit
 from pve_corosync.diagnosis.recommendations import list_recommendations
 from pve_corosync.findings import Finding, alarms, errors, ordered
 from pve_corosync.pillar.config import ParsedPillar
@@ -71,6 +72,7 @@ def build_status(
             findings = [all_rules.patient(item, run["txn"]) for item in findings]
         if diagnosed["kind"] == "healthy":
             cluster = observed.toward(layouts[wanted], skip)
+            findings += check_pillar_fit(layouts, cluster)
             findings = ordered(findings + list_recommendations(layouts, cluster, diagnosed["next"]))
         findings = config.add_warnings(findings)
     else:

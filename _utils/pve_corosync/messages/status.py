@@ -10,6 +10,19 @@ link-bad | {network} is slow between {nodes:and}: {latency_ms:.1f} ms on average
     -> check {network} between {nodes:and}: {latency_ms:.1f} ms, Proxmox asks for less than 5
 link-bad/unstable | {network} went down {downs} times between {nodes:and} since Corosync started
     -> check the cable, card and switch of {network}: down {downs} times between {nodes:and}
+link-bond | link {link} ({network}) is on {bond} in mode {mode} on {nodes:and}; if one of its cards fails silently, HA may reset all nodes
+    -> use active-backup or fast LACP for {bond} ({mode}) on {nodes:and}, or put link {link} on a card of its own
+link-bond/lacp | link {link} ({network}) is on {bond} with slow LACP on {nodes:and}; dropping a failed card takes 90 s, and HA resets nodes after 60
+    -> link {link} needs fast LACP: set `bond-lacp-rate fast` for {bond} on {nodes:and}, and on the switch
+link-bond/ovs | link {link} ({network}) is on {bond} with slow LACP on {nodes:and}; dropping a failed card takes 90 s, and HA resets nodes after 60
+    -> link {link} needs fast LACP: add `other_config:lacp-time=fast` to ovs_options of {bond} on {nodes:and}, and set it on the switch
+network-unlisted | no failover can move {users} off {subnet}, because the pillar lacks that network
+    -> add it to each node's `addresses`: {which}
+layout-stale | layout {layout} does not help if {network} fails: it has no link on a network that can take over
+    -> correct or remove corosync:layouts:{layout}; without it, a failover derives a layout
+layout-stale/names | layout {layout} does not help if {network} fails: it puts the node names on {network}
+layout-stale/cards | layout {layout} may not help if {network} fails: {spares:and} {spares:is|are} on the same cards
+    -> use {better} in corosync:layouts:{layout}, or remove that layout
 latency-hidden | if {network} becomes slow, its average latency of 2048 pings hardly shows it
     -> to see a slow link: `ping_precision: 64` in corosync:layouts:{layout}:links:{link}
 package-fault | corosync before {mended} on {nodes:and}: {fault}

@@ -1,0 +1,59 @@
+"""Warnings on a pillar that is valid, and would not help in an outage. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+
+from pve_corosync import addresses as ip
+from pve_corosync.cluster import substitutes
+from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.commands import FAILOVER
+from pve_corosync.findings import Finding, found
+from pve_corosync.pillar.layout import Layout
+from pve_corosync.tools import datacenter
+
+
+def check_pillar_fit(layouts: Mapping[str, Layout], cluster: Cluster) -> list[Finding]:
+    """Return the warnings.
+
+    :param cluster: seen from the pillar's layout, which is active.
+    """
+    findings = [*_check_unlisted_networks(cluster)]
+    if FAILOVER in layouts and cluster.layout.name != FAILOVER:
+        findings += _check_failover_layout(layouts[FAILOVER], cluster)
+    return findings
+
+
+def _check_unlisted_networks(cluster: Cluster) -> Iterator[Finding]:
+    """A failover moves migration and replication only off a network of the pillar."""
+    unlisted: dict[str, dict[str, str]] = {}
+    users = {}
+    for name, node in cluster.members.items():
+        listed = [row.get(name, "") for row in cluster.layout.networks.values()]
+        for subnet, its_users in datacenter.data_networks(node.datacenter).items():
+            own = [address for address in node.own if ip.is_in(address, subnet)]
+            if own and not any(ip.is_in(address, subnet) for address in listed):
+                unlisted.setdefault(subnet, {})[name] = own[0]
+                users[subnet] = its_users
+    for subnet, addresses in unlisted.items():
+        words = {"users": users[subnet], "which": [f"{name} {at}" for name, at in addresses.items()]}
+        yield found("network-unlisted", words=words, subnet=ip.network(subnet), addresses=addresses)
+
+
+def _check_failover_layout(layout: Layout, cluster: Cluster) -> Iterator[Finding]:
+    """If all links are on one network, the default failover must do without that network and its cards."""
+    linked = {link.network for link in cluster.layout.links.values()}
+    if len(linked) != 1:
+        return
+    (failed,) = linked
+    data = {"layout": layout.name, "network": failed}
+    spares = [link.network for link in layout.links.values() if link.network != failed]
+    usable = [name for name in spares if substitutes.can_replace(cluster, name, failed)]
+    if not usable:
+        yield found("layout-stale", **data)
+    elif layout.primary == failed:
+        yield found("layout-stale", "names", **data)
+    elif all(substitutes.find_shared_cards(cluster, name, failed) for name in usable):
+        best = substitutes.list_substitutes(cluster, failed)
+        if best and not substitutes.find_shared_cards(cluster, best[0], failed):
+            yield found("layout-stale", "cards", words={"spares": usable, "better": best[0]}, **data)
