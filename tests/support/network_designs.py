@@ -103,6 +103,7 @@ class Site:
         self.pillar = pillar_generator.adopt(self.sim.observed()["nodes"], "pve*")[0]
         self.backend = SimulatedCluster(build_request(load_config(self.pillar)), self.sim)
         self.backend.datacenter_cfg = design.datacenter_cfg
+        self.adopt()
         if pillar != "generated":
             self.pillar["layouts"].pop("degraded", None)
         if pillar == "old":
@@ -125,6 +126,12 @@ class Site:
         return node_request.build_node_request(self.pillar, simulation.minion(name), name, layout, **lists)
 
     # ---- what an operator types
+
+    def adopt(self):
+        """Replace the pillar by that of ``corosync.pillar``; return the comment above it, as one line."""
+        answers = {simulation.minion(name): self.backend.report_facts(name) for name in self.nodes}
+        self.pillar, head = pillar_generator.adopt(answers, "pve*")
+        return " ".join(line.removeprefix("# ") for line in head)
 
     def status(self):
         """Return the report of ``corosync.status``."""
