@@ -131,6 +131,7 @@ class Site:
         """Replace the pillar by that of ``corosync.pillar``; return the comment above it, as one line."""
         answers = {simulation.minion(name): self.backend.report_facts(name) for name in self.nodes}
         self.pillar, head = pillar_generator.adopt(answers, "pve*")
+        self.backend.request = build_request(load_config(self.pillar))
         return " ".join(line.removeprefix("# ") for line in head)
 
     def status(self):

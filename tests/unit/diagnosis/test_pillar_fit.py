@@ -16,7 +16,7 @@ from pve_corosync.tools import bonds, corosync
 
 from tests.support import simulation
 from tests.support.network_designs import DESIGNS, Design, Site, build_site
-from tests.unit.diagnosis.test_network_users import render
+from tests.support.storage_site import render
 
 LAN = {"vmbr0": "192.168.7.{}/24"}
 RING = {"ring": "10.10.0.{}/24"}
