@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
+from typing import Any
 
 from pve_corosync import addresses as ip
 from pve_corosync.cluster import substitutes
@@ -46,7 +47,7 @@ def _check_failover_layout(layout: Layout, cluster: Cluster) -> Iterator[Finding
     if len(linked) != 1:
         return
     (failed,) = linked
-    data = {"layout": layout.name, "network": failed}
+    data: dict[str, Any] = {"layout": layout.name, "network": failed}
     spares = [link.network for link in layout.links.values() if link.network != failed]
     usable = [name for name in spares if substitutes.can_replace(cluster, name, failed)]
     if not usable:

@@ -97,9 +97,8 @@ def test_the_watch_names_what_is_down_with_a_link(subnet, down, key, users):
         dict.fromkeys(NODES, snapshot.DaemonStatus("running", 600, links=dict.fromkeys(NODES, links)))
     )
     decision, _state = decisions.decide(seen, config.watch, layouts, "nominal", State(), 1000.0)
-    paths = [f"{network} {pair}" for pair in ("pve1-pve2", "pve1-pve3", "pve2-pve3") for network in down]
     assert (
-        format_message(key, cause=format_message("cause", links=paths), users=users) in decision.why["text"]
+        format_message(key, cause=format_message("cause", networks=down), users=users) in decision.why["text"]
     )
 
 
