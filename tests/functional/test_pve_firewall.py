@@ -86,6 +86,35 @@ def test_nftables_is_loaded_kept_and_read_back(node):
     assert apply(node)["changed"] is False
 
 
+NEW_LINK = {"vrack": {"pve1": "10.77.0.1", "pve2": "10.77.0.2"}}
+
+
+def test_a_new_link_is_added_to_the_table_and_nothing_is_closed(node):
+    apply(node)
+    assert node.salt["pve_firewall.admit"](NEW_LINK, [5406, 5500]) == {"changed": True}
+    wanted = firewall.nft_wanted([*PEERS, *NEW_LINK["vrack"].values()], MANAGEMENT, ports=[5500])
+    assert node.salt["pve_firewall.state"]()["nft"] == wanted
+    assert node.salt["pve_firewall.admit"](NEW_LINK, [5500]) == {"changed": False}
+
+
+def test_a_new_link_is_added_to_cluster_fw_and_nothing_is_closed(node):
+    turn_on(node)
+    apply(node)
+    assert node.salt["pve_firewall.admit"](NEW_LINK, [5406, 5500]) == {"changed": True}
+    assert node.salt["pve_firewall.admit"](NEW_LINK, [5500]) == {"changed": False}
+    both = NETWORKS | {"vrack+": NEW_LINK["vrack"]}
+    assert not node.salt["pve_firewall.apply"](both, MANAGEMENT, ports=[5500], test=True)["changed"]
+
+
+@pytest.mark.parametrize("is_pve", [False, True])
+def test_a_new_link_is_not_added_to_a_firewall_of_the_operators_own(node, is_pve):
+    if is_pve:
+        turn_on(node)
+    before = node.salt["pve_firewall.state"]()
+    assert node.salt["pve_firewall.admit"](NEW_LINK, [5500]) == {"changed": False}
+    assert node.salt["pve_firewall.state"]() == before
+
+
 def test_test_changes_nothing(node):
     done = apply(node, test=True)
     assert done["changed"] and "+table inet pve_corosync {" in done["diff"] and done["seen"] is None

@@ -165,6 +165,7 @@ class SimulatedCluster(FollowupFunctions, MemberFunctions):
         self.cuts = {}  # number of a step -> the network, or pairs in it, that die in it
         self.dies_in_step = None  # the network that is dead from the first step on, which fails
         self.shut = set()  # (link, from, to) where a firewall drops packets
+        self.manages_firewall = False  # whether the rules behind ``shut`` are this project's
         self.no_ssh = set()  # nodes whose sshd does not answer on the new network
         self.stale = set()  # nodes whose .members lags behind
 
@@ -469,6 +470,13 @@ class SimulatedCluster(FollowupFunctions, MemberFunctions):
 
     def pve_probe_answer(self, name, call):
         return self.pve_probe_links(name, **json.loads(bytes.fromhex(call)))
+
+    def pve_firewall_admit(self, name, networks, ports):
+        opened = {way for way in self.shut if way[2] == name and way[0].split()[1] in networks}
+        if not self.manages_firewall or not opened:
+            return {"changed": False}
+        self.shut -= opened
+        return {"changed": True}
 
     def pve_probe_links(self, name, txn, links, seconds=None):
         found = {}

@@ -26,6 +26,7 @@ from pve_corosync.run import ping, probe
 from pve_corosync.run.backend import Observation, RunBackend
 from pve_corosync.run.ha_guard import HaGuard
 from pve_corosync.run.layout_run import LayoutRun
+from pve_corosync.run.link_ports import open_link_ports
 from pve_corosync.run.pillar_refresh import refresh_pillars
 from pve_corosync.run.request_commands import format_command
 from pve_corosync.run.rollback import Rollback, build_rollback_request, describe_target
@@ -88,6 +89,7 @@ def attempt(run: LayoutRun, rollback: Rollback, findings: list[Finding]) -> Resu
         run.add_findings(*unarmed, first=True)
         return run.ends("refused", format_message("no-way-back"))
     run.announce(plan)
+    open_link_ports(run, plan)
     if result := run.test_ports(plan):
         return result
 

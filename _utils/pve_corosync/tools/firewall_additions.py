@@ -1,0 +1,77 @@
+"""This project's firewall rules as they are now, and the same rules with further peers and ports.
+
+Rules are the keyword arguments of :func:`.firewall.cluster_fw`.
+"""
+
+from __future__ import annotations
+
+import ipaddress
+import re
+from collections.abc import Iterable
+from typing import Any
+
+from pve_corosync.tools import firewall
+
+Rules = dict[str, Any]
+
+_PEER = re.compile(rf"^\s*(\S+)\s*{firewall.MARK}: (\S+) on (\S+)\s*$", re.MULTILINE)
+_ADMIN = re.compile(rf"^\s*(\S+)\s*{firewall.MARK}: management\s*$", re.MULTILINE)
+_RULE = re.compile(rf"^\s*IN (ACCEPT|DROP)\b(.*){firewall.MARK}\s*$", re.MULTILINE)
+
+
+def read_cluster_fw(data: bytes) -> Rules | None:
+    """Return the rules that this project has in cluster.fw; None if it has none."""
+    text = data.decode("latin-1")
+    networks: dict[str, dict[str, str]] = {}
+    for address, node, name in _PEER.findall(text):
+        networks.setdefault(name, {})[node] = address
+    ports = {}
+    for action, options in _RULE.findall(text):
+        words = options.split()
+        values = dict(zip(words[::2], words[1::2]))
+        numbers = [int(port) for port in values.get("-dport", "").split(",") if port.isdigit()]
+        ports[action, values.get("-p")] = numbers
+    if not networks or ("ACCEPT", "tcp") not in ports:
+        return None
+    return {
+        "networks": networks,
+        "management": list(dict.fromkeys(_ADMIN.findall(text))),
+        "ports": ports.get(("ACCEPT", "udp"), []),
+        "close_ssh": ("DROP", "tcp") in ports,
+        "ssh_ports": ports["ACCEPT", "tcp"],
+    }
+
+
+def read_table(table: dict[str, Any] | None) -> Rules | None:
+    """Return the rules of the nftables table, as :func:`.firewall.listed` describes it; None without one."""
+    if not table:
+        return None
+    return {
+        "networks": {"peers": {peer: peer for peer in table["peers"]}},
+        "management": table["management"],
+        "ports": [port for low, high in table["ports"] for port in range(low, high + 1)],
+        "close_ssh": table["ssh"] == "peers",
+        "ssh_ports": table["ssh_ports"],
+    }
+
+
+def extend_rules(rules: Rules, networks: dict[str, dict[str, str]], ports: Iterable[int]) -> Rules:
+    """Return rules that also accept these peers and UDP ports; equal rules if they do already.
+
+    :raises firewall.FirewallError: an address is not valid.
+    """
+    extended = dict(rules["networks"])
+    known = [ipaddress.ip_network(peer) for peers in extended.values() for peer in peers.values()]
+    for name, peers in networks.items():
+        missing = {node: peer for node, peer in peers.items() if not _is_known(peer, known)}
+        label = name
+        while label in extended:  # the running link may still use the old addresses of that network
+            label += "+"
+        extended |= {label: missing} if missing else {}
+    more_ports = [port for port in firewall.more_ports(ports) if port not in rules["ports"]]
+    return rules | {"networks": extended, "ports": [*rules["ports"], *more_ports]}
+
+
+def _is_known(peer: str, known: list[ipaddress.IPv4Network | ipaddress.IPv6Network]) -> bool:
+    address = ipaddress.ip_network(firewall.network(peer)).network_address
+    return any(address in network for network in known)
