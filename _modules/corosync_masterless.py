@@ -13,7 +13,7 @@ The layout comes from the pillar key ``corosync``. Without a master, that is rea
 
     salt-call --local corosync.status
     salt-call --local corosync.plan degraded
-    salt-call --local corosync.apply degraded degraded=True
+    salt-call --local corosync.apply degraded=True
 
 :depends: corosync, ssh, pmxcfs (pve-cluster), systemd-run
 
@@ -158,8 +158,9 @@ def apply(
     Change the Corosync links to a layout from this node, and return the report. It needs no master.
 
     layout
-        The name of a layout. Default: ``corosync:layout`` in the pillar. Without this argument, a node
-        that has no quorum acts as with ``rejoin=True``.
+        The name of a layout. Default: ``corosync:layout`` in the pillar. With ``degraded``, the default
+        is the layout that ``corosync.status`` names. Without either, a node that has no quorum acts as with
+        ``rejoin=True``.
 
     test
         Show the plan and the changes to each file, and change nothing.
@@ -219,7 +220,8 @@ def apply(
     .. code-block:: bash
 
         salt-call --local corosync.apply
-        salt-call --local corosync.apply degraded degraded=True progress=True
+        salt-call --local corosync.apply degraded=True
+        salt-call --local corosync.apply nominal names=True
     """
     scope = NameScope.NONE
     if (degraded and not hold) if names is None else names:

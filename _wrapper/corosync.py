@@ -73,11 +73,12 @@ def apply(layout: Any = None, **more: Any) -> dict:
     """
     Change the Corosync links to a layout from a node, over SSH and with the master's pillar.
 
-    Without quorum, target all nodes at once and add ``degraded=True``. Each node then changes its own
-    file.
+    To fail over, target all nodes at once and add ``degraded=True``. Each node then changes its own
+    file and its own names.
 
     layout
-        The name of a layout. Default: ``corosync:layout`` in the pillar.
+        The name of a layout. Default: ``corosync:layout`` in the pillar; with ``degraded``, the layout
+        that ``corosync.status`` names.
 
     The other arguments, such as ``test``, ``degraded``, ``skip`` and ``force``, are those of the
     execution module: ``salt-call --local sys.doc corosync.apply``.
@@ -86,7 +87,7 @@ def apply(layout: Any = None, **more: Any) -> dict:
 
     .. code-block:: bash
 
-        salt-ssh -L pve1,pve2 corosync.apply degraded degraded=True
+        salt-ssh -L pve1,pve2 corosync.apply degraded=True
     """
     given = {key: value for key, value in more.items() if not key.startswith("__")}
     return _asked("apply", layout=layout, **given)

@@ -225,6 +225,7 @@ class Report(TypedDict, total=False):
 
     # the end of a run
     verdict: Verdict
+    choice: str  #: why a failover without a layout took this one, if it is not the usual one
     phases: list[PhaseRow]
     failed: str  #: the phase that failed
     open: list[str]  #: the remaining phases

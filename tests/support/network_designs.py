@@ -12,7 +12,7 @@ from pve_corosync.diagnosis import status, verdict
 from pve_corosync.masterless import local_step, node_request
 from pve_corosync.masterless.node_run import NameScope
 from pve_corosync.pillar.config import load_config, parse_pillar
-from pve_corosync.plan.request import build_request
+from pve_corosync.plan.request import BEST_FAILOVER, build_request
 from pve_corosync.render.progress_screen import ProgressScreen
 from pve_corosync.run import failover, ping
 
@@ -94,6 +94,7 @@ class Site:
 
     def __init__(self, design, count, pillar):
         self.design = design
+        self.progress = []  # what the last command of the master wrote while it ran
         self.nodes = [f"pve{number}" for number in range(1, count + 1)]
         self.sim = simulation.Sim(dict(enumerate(design.links)), self.nodes)
         self.sim.interfaces = {name: name for name in design.networks}
@@ -159,13 +160,14 @@ class Site:
             command
         )
         lists = {key: value.split(",") for key, value in (word.split("=") for word in words if "=" in word)}
-        default = "degraded" if function == "corosync.failover" else None
+        default = BEST_FAILOVER if function == "corosync.failover" else None
         request = build_request(
             load_config(self.pillar), next((word for word in words if "=" not in word), default), **lists
         )
         backend = self._backend_for(request)
+        self.progress = []
         return failover.run_failover(
-            request, backend, ProgressScreen(lambda text: None, backend.elapsed), command, by="root"
+            request, backend, ProgressScreen(self.progress.append, backend.elapsed), command, by="root"
         )
 
     def type_on(self, name, command):

@@ -240,10 +240,13 @@ class Diagnosis:
     def list_networks(self, layout: str) -> list[str]:
         return [link.network for link in self.layouts[layout].links.values()]
 
-    def masterless_command(self, layout: str) -> str:
-        """Return the command for a masterless failover, which each node runs for itself."""
-        call = f"{commands.call('apply', layout)} degraded=True"
-        return (self.on_node or Console()).command(call, self.members)
+    def masterless_command(self, layout: str, skip: Iterable[str] = ()) -> str:
+        """Return the command for a masterless failover; without quorum, each node runs it for itself."""
+        skipped = list(skip)
+        is_failback = layout == self.wanted and not self.list_inquorate()
+        flag = "names=True" if is_failback else "degraded=True"
+        nodes = [name for name in self.members if name not in skipped]
+        return (self.on_node or Console()).command(f"{commands.call('apply', layout, skipped)} {flag}", nodes)
 
     def expand_parse_errors(self, findings: list[Finding]) -> list[Finding]:
         """Return the findings, with the specific parse errors in place of "no file can be read"."""
@@ -258,9 +261,9 @@ class Diagnosis:
         return findings[0].get("command", "")
 
     def layout_command(self, layout: str, skip: Iterable[str] | None = None, start: bool = False) -> str:
-        if self.on_node and self.quorate:
-            return self.on_node.command(commands.call("apply", layout))
         skipped = self.skip if skip is None else list(skip)
+        if self.on_node and self.quorate:
+            return self.masterless_command(layout, skipped)
         command = commands.to_layout(layout, self.wanted, start, skip=skipped)
         if not start and (layout == commands.FAILOVER or layout != self.wanted):
             pillar = {"layout": layout} if layout not in (self.wanted, commands.FAILOVER) else {}

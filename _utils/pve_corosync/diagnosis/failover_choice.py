@@ -58,9 +58,9 @@ def try_layout(diagnosis: Diagnosis, layout: str, force: Iterable[str] = ()) -> 
     return diagnosis.search({layout: diagnosis.layouts[layout]}, layout, force, needs_steps)
 
 
-def ends_outage(diagnosis: Diagnosis, layout: str) -> bool:
+def ends_outage(diagnosis: Diagnosis, layout: str, force: Iterable[str] = ()) -> bool:
     """Return whether reloads to a layout restore quorum and traffic, with no more nodes skipped."""
-    failover = try_layout(diagnosis, layout)
+    failover = try_layout(diagnosis, layout, force)
     return (
         bool(failover.layout) and failover.strategy == "live" and not (failover.skip_reasons or failover.gaps)
     )

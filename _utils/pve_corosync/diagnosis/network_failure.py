@@ -30,8 +30,6 @@ def diagnose_stranded_traffic(diagnosis: Diagnosis) -> RuleResult:
     else:
         sentence = diagnosis.format_message("unreachable-network", **fields)
         text = format_message("dead-link/until-then", sentence=sentence)
-    if diagnosis.on_node and failover.layout == diagnosis.active_layout:
-        return KIND, text, diagnosis.node_command(diagnosis.members, "state.apply corosync.names")
     return KIND, text, diagnosis.layout_command(failover.layout, skip=failover.skip)
 
 

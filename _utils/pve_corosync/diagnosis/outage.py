@@ -116,11 +116,12 @@ def _advise_failover(diagnosis: Diagnosis, kind: str, headline: str) -> RuleResu
     if not is_live and not _can_start_stopped(diagnosis):  # the nodes would refuse their local step
         return kind, f"{headline} {format_message('failover/on-master', way=text)}:", command
     if not diagnosis.on_node.over_ssh:  # a salt-ssh user has no minions to orchestrate
-        diagnosis.notes += [format_message("failover/master"), f"  {command}"]
+        on_master = commands.to_layout(failover.layout, diagnosis.wanted, not is_live, skip=failover.skip)
+        diagnosis.notes += [format_message("failover/master"), f"  {on_master}"]
     return (
         kind,
         f"{headline} {format_message('failover/every', way=text)}:",
-        diagnosis.masterless_command(failover.layout),
+        diagnosis.masterless_command(failover.layout, failover.skip),
     )
 
 

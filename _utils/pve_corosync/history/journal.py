@@ -54,7 +54,7 @@ def summarize_run(lines: list[dict], has_ended: bool) -> PastRun:
         "node": node,
         "jid": str(first["jid"]),
         "cluster": first["cluster"],
-        "layout": first.get("layout", "?"),
+        "layout": _find_layout(rows) or first.get("layout", "?"),
         "by": str(first.get("user") or first.get("by") or ""),
         "command": str(first.get("command") or ""),
         "result": result,
@@ -66,6 +66,11 @@ def summarize_run(lines: list[dict], has_ended: bool) -> PastRun:
         "summary": last["summary"],
         "phases": rows,
     }
+
+
+def _find_layout(rows: list[dict]) -> str:
+    """Return the layout of the last link change: a failover may go on to a second one."""
+    return next((row["layout"] for row in reversed(rows) if row["phase"] == LINKS_PHASE), "")
 
 
 def read_result(lines: list[dict]) -> Result:

@@ -15,6 +15,7 @@ from pve_corosync.findings import Finding, errors, found
 from pve_corosync.masterless.local_step import LocalStep, plan_local_step, plan_quorate_step
 from pve_corosync.masterless.node_checklist import report_checklist
 from pve_corosync.masterless.node_planning import (
+    add_advised_skips,
     build_waiting_verdict,
     format_failover_command,
     list_pending_nodes,
@@ -132,6 +133,10 @@ def _end_incomplete(run: NodeRun) -> Result:
         nodes = run.request.layout.nodes
         outside = [name for name in unreachable if nodes[name].nodeid not in run.local_node.members]
         run.report_older_files(outside)
+        advised = add_advised_skips(run.request, run.observed)
+        if advised.skip != run.request.skip:
+            command = format_failover_command(advised, advised.nodes)
+            run.report["next"] = [format_message("next-go-on", command=command)]
     summary = format_message("own-part/quorum" if run.local_node.quorate else "own-part/alone")
     return run.ends("failed", summary)
 
@@ -233,9 +238,11 @@ def _wait_for_others(run: NodeRun, local_step: LocalStep) -> tuple[list[str], fl
     :returns: what is missing for a writable /etc/pve, and the seconds of patience that are left.
     """
     step = local_step.step
+    advised = add_advised_skips(run.request, run.observed)
     pending = list_pending_nodes(run.request, run.observed, local_step.cut_off, step)
+    pending = [name for name in pending if name not in advised.skip]
     if pending:
-        _announce_next_nodes(run, pending)
+        _announce_next_nodes(run, pending, format_failover_command(advised, pending))
     if missing := run.wait_for(quorate=True, deadline=run.patience):
         return missing, 0
     end = run.backend.elapsed() + run.patience
@@ -247,10 +254,10 @@ def _wait_for_others(run: NodeRun, local_step: LocalStep) -> tuple[list[str], fl
     return missing, max(0.0, end - run.backend.elapsed())
 
 
-def _announce_next_nodes(run: NodeRun, pending: list[str]) -> None:
+def _announce_next_nodes(run: NodeRun, pending: list[str], command: str) -> None:
     key = "go-to" if run.observed.answered.keys() >= set(pending) else "go-to/unseen"
     run.backend.announce(format_message(key, node=run.node_name, nodes=pending))
-    run.backend.announce(f"  {format_failover_command(run.request, pending)}")
+    run.backend.announce(f"  {command}")
     run.backend.announce(format_message("go-to/waiting", seconds=run.patience))
 
 

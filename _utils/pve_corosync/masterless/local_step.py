@@ -9,7 +9,7 @@ from dataclasses import dataclass, replace
 
 from pve_corosync import commands, conf
 from pve_corosync.addresses import canonical
-from pve_corosync.cluster import conf_copies
+from pve_corosync.cluster import conf_copies, reach
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.node import Node
 from pve_corosync.cluster.topology import Topology
@@ -59,6 +59,7 @@ def plan_local_step(request: NodeRequest, observed: Cluster) -> LocalStep:
         fast=request.config.fast_ping,
     )
     findings = [item for item in plan.findings if item["code"] not in (*EXPECTED_CODES, "nothing-to-add")]
+    findings += _check_substitutes(request, observed, plan)
     local_view = Cluster({name: local_node.with_facts(cluster_file=None)})
     if errors(findings, request.force):
         return _build_local_step("own-part", None, findings, list(request.peers), local_view)
@@ -82,6 +83,19 @@ def plan_local_step(request: NodeRequest, observed: Cluster) -> LocalStep:
     if step:
         step = replace(step, number=1, act="local", nodes=[name], writers=[name], wait=Wait())
     return _build_local_step("own-part", step, findings, list(request.peers), local_view)
+
+
+def _check_substitutes(request: NodeRequest, observed: Cluster, plan: Plan) -> list[Finding]:
+    """Return an error if this node reaches no other on the networks of its new links.
+
+    The plan of a local step cannot see that, as it knows only this node.
+    """
+    networks = sorted({step.links[number] for step in plan.steps[:1] for number in step.add})
+    view = reach.view_networks(request.view(observed))
+    if not networks or not all(view.is_cut_off(network, request.node_name) for network in networks):
+        return []
+    words = {"layout": request.layout.name}
+    return [found("substitute-down", node=request.node_name, networks=networks, words=words)]
 
 
 def _build_local_step(
@@ -172,7 +186,15 @@ def _build_adoption_step(
 
 
 def diagnose_pending_nodes(request: NodeRequest, observed: Cluster) -> Verdict | None:
-    """Return the verdict for a cluster without quorum if this node has done its step and others have not.
+    """Return the verdict for a cluster without quorum if this node has done its step and others have not."""
+    begun = find_begun_failover(request, observed)
+    if not begun:
+        return None
+    return build_waiting_verdict(begun, list_pending_nodes(begun, observed, list(begun.peers)), observed)
+
+
+def find_begun_failover(request: NodeRequest, observed: Cluster) -> NodeRequest | None:
+    """Return the request of the failover whose local step this node has done, if it has no quorum yet.
 
     The step is done if the local file has a link of a layout that the cluster file, now read-only, lacks.
     """
@@ -192,8 +214,7 @@ def diagnose_pending_nodes(request: NodeRequest, observed: Cluster) -> Verdict |
             candidate = request.with_layout(layout.name).with_effective_layout(observed)
             local_step = plan_local_step(candidate, observed)
             if not local_step.step and not errors(local_step.findings, request.force):
-                pending = list_pending_nodes(candidate, observed, local_step.cut_off)
-                return build_waiting_verdict(candidate, pending, observed)
+                return candidate
     return None
 
 

@@ -6,6 +6,8 @@ from collections.abc import Iterable
 from dataclasses import replace
 
 from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.diagnosis.advice import advise_failover
+from pve_corosync.diagnosis.diagnosis import diagnose_request
 from pve_corosync.findings import Finding, found, ordered
 from pve_corosync.masterless.node_request import NodeRequest
 from pve_corosync.messages import format_message
@@ -52,6 +54,12 @@ def list_pending_nodes(
     return [name for name in cut_off if get_file_and_version(name) != own]
 
 
+def add_advised_skips(request: NodeRequest, observed: Cluster) -> NodeRequest:
+    """Return the request without the unreachable nodes that status skips on every console."""
+    failover = advise_failover(diagnose_request(request, observed)).failover
+    return request.with_skipped([name for name in failover.skip_reasons if name not in observed.answered])
+
+
 def format_failover_command(request: NodeRequest, nodes: list[str]) -> str:
     """Return the command line with which nodes do their part of the request's failover."""
     return request.console.command(f"{format_call(request, 'apply')} degraded=True", nodes)
@@ -59,6 +67,8 @@ def format_failover_command(request: NodeRequest, nodes: list[str]) -> str:
 
 def build_waiting_verdict(request: NodeRequest, pending: list[str], observed: Cluster) -> Verdict | None:
     """Return the verdict that this node has done its step and the nodes in ``pending`` must do theirs."""
+    request = add_advised_skips(request, observed)
+    pending = [name for name in pending if name not in request.skip]
     if not pending:
         return None
     finished = [name for name in request.nodes if name not in pending]

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import enum
 from collections.abc import Iterable
+from dataclasses import replace
 from typing import Any
 
 from pve_corosync.api.errors import RunError
@@ -15,6 +16,7 @@ from pve_corosync.cluster.node import Node
 from pve_corosync.cluster.topology import Topology
 from pve_corosync.diagnosis import rejoin
 from pve_corosync.findings import Finding
+from pve_corosync.masterless.local_step import find_begun_failover
 from pve_corosync.masterless.node_planning import (
     plan_on_node,
 )
@@ -22,6 +24,7 @@ from pve_corosync.masterless.node_request import NodeRequest
 from pve_corosync.plan.plan import Plan, Step
 from pve_corosync.report import Verdict
 from pve_corosync.run.backend import NodeBackend
+from pve_corosync.run.layout_choice import LayoutChoice, choose_layout
 from pve_corosync.run.layout_run import LayoutRun
 
 
@@ -102,7 +105,20 @@ class NodeRun(LayoutRun):
         return findings
 
     def select_layout(self) -> None:
-        """Select the layout from the latest facts. Only highstate does; other runs keep the requested one."""
+        """Select the layout from the latest facts: that of a failover whose command names none, once."""
+        if not self.degraded or self.request.named_layout or self.names is NameScope.NONE:
+            return
+        begun = find_begun_failover(self.request, self.observed)
+        if begun:
+            choice = LayoutChoice(begun.layout.name)
+        else:
+            choice = choose_layout(self.request, self.observed, usual=self.request.layout.name)
+        request = replace(self.request.with_chosen_layout(choice.layout), named_layout=choice.layout)
+        self.request = request.with_effective_layout(self.observed)
+        self.report["layout"] = choice.layout
+        if choice.reason:
+            self.report["choice"] = choice.reason
+            self.backend.announce(choice.reason)
 
     def wait_for(self, **conditions: Any) -> list[str]:
         """Wait for conditions on this node, and return those that are still not met."""

@@ -167,6 +167,9 @@ sees-some | {node} sees {count} of {all} nodes
 not-writable | /etc/pve of {node} is not writable
 
 # progress of a run to a layout
+choice | Layout {layout}: {why}, and {usual} does not end the outage.
+choice/only | Layout {layout}: {why}.
+choice/begun | Layout {layout}: {why}, and the cluster has failed over to it.
 quorum-back | QUORUM IS BACK after {seconds:.0f} s
 writes-back | /etc/pve takes writes again after {seconds:.0f} s
 asking | {cluster} -> {layout}: asking {nodes} nodes, at most {seconds:g} s

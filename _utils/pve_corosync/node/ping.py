@@ -13,7 +13,7 @@ import socket
 import struct
 import time
 from collections.abc import Iterable
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import ThreadPoolExecutor, wait
 
 from pve_corosync import addresses as ip
 from pve_corosync.cluster.node import Node
@@ -23,6 +23,8 @@ from pve_corosync.node import ssh_ports
 NEIGHBOUR_TIMEOUT_S = 0.3
 RETRY_INTERVAL_S = 0.1
 SSH_TIMEOUT_S = 0.3
+#: seconds that the facts of a node wait for pings.
+BRIEF_S = 0.1
 
 ETH_P_ARP = 0x0806
 ARPHRD_ETHER = 1
@@ -50,6 +52,22 @@ def ping_all(node: Node, networks: list[dict[str, str]]) -> dict[str, bool | Non
     for peer, future in futures.items():
         with contextlib.suppress(OSError):  # it could not be tried
             results[peer] = future.result()
+    return results
+
+
+def ping_briefly(node: Node, networks: list[dict[str, str]]) -> dict[str, bool | None]:
+    """Return the results of :func:`ping_all` for the networks whose pings all end within :data:`BRIEF_S`.
+
+    A network that is up answers within milliseconds. One that is down is left out, and delays nothing.
+    """
+    if not networks:
+        return {}
+    pool = ThreadPoolExecutor(len(networks))
+    futures = [pool.submit(ping_all, node, [addresses]) for addresses in networks]
+    pool.shutdown(wait=False)
+    results: dict[str, bool | None] = {}
+    for future in wait(futures, BRIEF_S).done:
+        results |= future.result()
     return results
 
 

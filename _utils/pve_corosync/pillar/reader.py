@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
+from pve_corosync import addresses
 from pve_corosync.findings import Finding, ordered
 from pve_corosync.messages import format_message
 from pve_corosync.pillar.validation import Reading
@@ -65,6 +66,18 @@ def plain(obj: Any, depth: int = 0) -> Any:
         if isinstance(obj, kind) and type(obj) not in (kind, bool):
             return str.__str__(obj) if kind is str else kind(obj)  # type: ignore[arg-type]
     return obj
+
+
+def list_networks(pillar: Any) -> list[dict[str, str]]:
+    """Return ``{node: address}`` of each network, from a pillar ``corosync`` that may be invalid."""
+    nodes = pillar.get("nodes") if isinstance(pillar, dict) else None
+    networks: dict[str, dict[str, str]] = {}
+    for name, row in nodes.items() if isinstance(nodes, dict) else ():
+        own = row.get("addresses") if isinstance(row, dict) else None
+        for network, address in own.items() if isinstance(own, dict) else ():
+            if isinstance(address, str) and addresses.parse(address):
+                networks.setdefault(network, {})[str(name)] = addresses.canonical(address)
+    return list(networks.values())
 
 
 def map_minions(pillar: Any) -> dict[str, str]:

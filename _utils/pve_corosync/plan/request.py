@@ -10,11 +10,13 @@ from pve_corosync import timespec
 from pve_corosync.api.errors import RunError, bad_argument
 from pve_corosync.cluster import effective_layout
 from pve_corosync.cluster.cluster import Cluster
-from pve_corosync.commands import Console
+from pve_corosync.commands import FAILOVER, Console
 from pve_corosync.pillar.config import ClusterConfig
 from pve_corosync.pillar.layout import Layout
 
 RequestT = TypeVar("RequestT", bound="Request")
+#: in place of a layout's name, which it cannot be: the run chooses the layout (``run.layout_choice``).
+BEST_FAILOVER = "*"
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -42,6 +44,8 @@ class Request:
     why: str | None = None
     #: where the operator types the commands of a masterless run; None on a master.
     console: Console | None = None
+    #: the operator named no layout for a failover, so the run may replace :attr:`layout`.
+    chooses_layout: bool = False
 
     @property
     def options(self) -> dict[str, Any]:
@@ -62,6 +66,14 @@ class Request:
         """Return a request for a live, unplanned change to another layout."""
         layout = self.config.get_layout(name)
         return replace(self, layout=layout, strategy="live", restart_all=False, until=None, why=None)
+
+    def with_chosen_layout(self: RequestT, name: str) -> RequestT:
+        """Return the request for the layout that its run has chosen; the pillar's layout needs no end.
+
+        :raises reader.LayoutError: unknown layout.
+        """
+        until = None if name == self.config.default_layout else self.until
+        return replace(self, layout=self.config.get_layout(name), until=until)
 
     def with_effective_layout(self: RequestT, observed: Cluster) -> RequestT:
         """Return the request with its layout adapted to the cluster; see ``cluster.effective_layout``.
@@ -98,12 +110,16 @@ def build_request(
 ) -> Request:
     """Validate the arguments of a run, and return its request.
 
-    :param layout: by default the pillar's. :param skip: nodes to skip besides those that the pillar skips.
+    :param layout: a name or :data:`BEST_FAILOVER`; by default the pillar's.
+    :param skip: nodes to skip besides those that the pillar skips.
     :raises reader.LayoutError: unknown layout.
     :raises RunError: ``until`` is given for the pillar's layout.
     """
+    chooses_layout = layout == BEST_FAILOVER
+    if chooses_layout:
+        layout = FAILOVER if FAILOVER in config.layouts else None
     target = config.get_layout(layout)
-    if until is not None and target.name == config.default_layout:
+    if until is not None and target.name == config.default_layout and not (chooses_layout and not layout):
         text = f": {target.name} is the pillar's layout, and needs no end"
         remedy = "name another layout, or leave until= out; nothing was done"
         raise RunError(bad_argument("until", timespec.format_argument(until), text, remedy))
@@ -119,6 +135,7 @@ def build_request(
         minions={name: member.minion for name, member in target.nodes.items()},
         until=until,
         why=why,
+        chooses_layout=chooses_layout,
     )
 
 

@@ -11,7 +11,7 @@ from collections.abc import Callable
 
 from pve_corosync.render import about_screen, cluster_screens, fleet_screens, history_screens, member_screens
 from pve_corosync.render.progress import format_interruption
-from pve_corosync.render.screen_blocks import Block
+from pve_corosync.render.screen_blocks import Block, format_choice
 from pve_corosync.render.wrapping import WIDTH, limit_width
 from pve_corosync.report import Report, normalize_report
 from pve_corosync.texts import clean
@@ -52,7 +52,7 @@ def format_report(report: Report, width: int = WIDTH) -> list[str]:
         if report.get("result") == "interrupted" and report.get("again") is not None:
             blocks = [format_interruption(report.get("summary", ""), report["again"])]
         else:
-            blocks = [block for block in render_screen(report) if block]
+            blocks = [block for block in [format_choice(report), *render_screen(report)] if block]
     lines = []
     for block in blocks:
         lines += ["", *block]

@@ -52,6 +52,10 @@ class ProgressScreen:
     def show_plan(self, steps: Sequence[dict], quorum_lost: bool) -> None:
         self._show_result(progress.summarize_plan(steps, quorum_lost))
 
+    def show_choice(self, text: str) -> None:
+        """Show which layout the run has chosen, and why."""
+        self._show_line(text)
+
     def show_warning(self, text: str) -> None:
         """Show an urgent line, once."""
         if text not in self._warnings:

@@ -48,6 +48,11 @@ def format_report_verdict(report: Report, again: str = "") -> Block:
     return lines
 
 
+def format_choice(report: Report) -> Block:
+    """Render why a preview is of its layout; a run has said that in its progress."""
+    return wrap_text(report["choice"]) if report.get("choice") and not report.get("seconds") else []
+
+
 def format_headline(report: Report) -> Block:
     """Render the headline: the report's subject and summary."""
     subject = report.get("cluster") or f"corosync.{report.get('do', '')}"

@@ -33,9 +33,10 @@ from pve_corosync.run.rollback import Rollback, build_rollback_request, describe
 from pve_corosync.run.run import texts_by_node
 from pve_corosync.run.split_brain import Merge
 
-#: what the names of a run's second attempt and of its rollback end in.
+#: what the names of a run's second attempt, of its rollback and of its change to a second layout end in.
 AGAIN = "-again"
 BACK = "-back"
+NEXT = "-next"
 
 
 def apply(
@@ -73,6 +74,7 @@ def attempt(run: LayoutRun, rollback: Rollback, findings: list[Finding]) -> Resu
     if list_regained_networks(run.observed.toward(run.request.layout)):
         run.observed = ping.add_pings(run.request, run.backend, run.observed)
     run.observed = ping.add_pings_for_pillar(run.request, run.backend, run.observed, findings)
+    run.observed = ping.check_substitutes(run.request, run.backend, run.observed)
     plan = run.record_plan(findings)
     if not plan:
         run.report_disarmed_ha(run.observed)

@@ -2,19 +2,22 @@
 
 ``corosync.failover``, ``failback``, ``corosync.many`` and the watch run all phases in one call.
 ``orch.failover`` and ``orch.nominal`` run one phase per state. The operator sees a line for each phase, and
-the moment when quorum returns.
+the moment when quorum returns. If the command names no layout, the run chooses one (:mod:`.layout_choice`).
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from functools import partial
+from itertools import chain
 from typing import Any, cast
 
 from pve_corosync import results
 from pve_corosync.api import exit_codes
 from pve_corosync.cluster import state_rows
 from pve_corosync.diagnosis import verdict
+from pve_corosync.diagnosis.advice import advise_failover
+from pve_corosync.diagnosis.diagnosis import Diagnosis, diagnose_request
 from pve_corosync.findings import Finding, ordered
 from pve_corosync.plan import phases
 from pve_corosync.plan.request import Request
@@ -23,10 +26,12 @@ from pve_corosync.render.progress_screen import ProgressScreen
 from pve_corosync.report import PhaseRow, Report
 from pve_corosync.rules import all_rules
 from pve_corosync.run import checks, followup_phases, ping
-from pve_corosync.run.apply import apply
+from pve_corosync.run.apply import NEXT, apply
 from pve_corosync.run.backend import MasterBackend, Observation
 from pve_corosync.run.forecast import forecast_phases
+from pve_corosync.run.layout_choice import LayoutChoice, choose_next_layout, choose_tested_layout
 from pve_corosync.run.layout_run import select_lasting_warnings
+from pve_corosync.run.planning import plan_request
 from pve_corosync.run.progress_backend import ProgressBackend
 
 #: report keys taken from the failed phase, or else from the last phase.
@@ -62,7 +67,12 @@ def preview_failover(request: Request, backend: MasterBackend) -> Report:
 
     The first phase with work is shown in detail; ``changes["later"]`` has a line for each later phase.
     """
-    report = _preview_first_phase(request, backend)
+    reason: Report = {}
+    if request.chooses_layout:
+        choice = choose_tested_layout(request, backend, backend.gather()[0])[0]
+        request = request.with_chosen_layout(choice.layout)
+        reason = {"choice": choice.reason} if choice.reason else {}
+    report = _preview_first_phase(request, backend) | reason
     if report["result"] != "test":
         return report
     shown = {row["phase"] for row in report["phases"]}
@@ -101,8 +111,10 @@ class Phases:
         self.screen = screen
         self.command = command
         self.backend = ProgressBackend(backend, screen)
+        if seen:
+            self.backend.reuse(seen)
         self.functions: dict[str, Callable[..., Report]] = {
-            "apply": partial(apply, seen=seen, command=command, has_later_phases=True, **journal_fields),
+            "apply": partial(apply, command=command, has_later_phases=True, **journal_fields),
             "move_primary": partial(followup_phases.move_primary, services=False),
             "update_certs": followup_phases.update_certs,
             "reload_services": followup_phases.reload_services,
@@ -111,6 +123,8 @@ class Phases:
         }
         #: ``{runner function: its report}``.
         self.reports: dict[str, Report] = {}
+        #: why the run has chosen its layout, if that is not the usual one.
+        self.choice = ""
 
     def run_all(self) -> Report:
         """Run the phases in order, and return the report.
@@ -133,18 +147,69 @@ class Phases:
 
     def _run_phase(self, function: str) -> bool:
         """Run one phase; return whether it succeeded."""
+        if self.request.chooses_layout and not self.reports:
+            self._choose_layout()
+        self.reports[function] = self._call(function, names_layout=not self.reports)
+        if self.request.chooses_layout and function == "apply" and not self.reports[function]["retcode"]:
+            self._check_networks_again()
+        return not self.reports[function]["retcode"]
+
+    def _call(self, function: str, names_layout: bool, **options: Any) -> Report:
+        """Call the function of a phase, with its line of progress."""
         title = phases.PHASES[function]
         request = self.request
-        if not self.reports:  # the first line names the target layout
+        if names_layout:
             title = progress.format_first_title(title, request.layout.name, request.skip, request.force)
         self.backend.begin_phase(title)
         try:
-            report = self.reports[function] = self.functions[function](request, self.backend)
+            report = self.functions[function](request, self.backend, **options)
         except BaseException:
             self.screen.end_line()
             raise
         self.screen.end_phase(report)
-        return not report["retcode"]
+        return report
+
+    def _choose_layout(self) -> None:
+        observed, findings = self.backend.gather()
+        request = self.request.with_effective_layout(observed)
+        choice, observed = choose_tested_layout(request, self.backend, observed)
+        self._take(choice, (observed, findings))
+
+    def _check_networks_again(self) -> None:
+        """Go on to a second layout if a network has turned out to be down since the first was chosen.
+
+        This comes before the names move, so that they move once.
+        """
+        observed, findings = self.backend.last_observation or self.backend.gather()
+        request = self.request.with_effective_layout(observed)
+        observed = ping.add_pings(request, self.backend, observed)
+        if not (choice := choose_next_layout(request, observed)):
+            return
+        self._take(choice, (observed, findings))
+        first = self.reports["apply"]
+        second = self._call("apply", names_layout=True, jid=f"{self.backend.jid}{NEXT}")
+        self.reports["apply"] = second | {
+            "result": results.combine_phases([("", first["result"]), ("", second["result"])]),
+            "done": [*first["done"], *second["done"]],
+        }
+
+    def _take(self, choice: LayoutChoice, observation: Observation) -> None:
+        """Make a layout the run's; the next phase starts from the facts that it was chosen by."""
+        self.request = self.request.with_chosen_layout(choice.layout)
+        self.backend.reuse(observation)
+        self.choice = choice.reason
+        if choice.reason:
+            self.screen.show_choice(choice.reason)
+
+    def _collect_findings(self) -> list[Finding]:
+        """Return the findings of all phases, without those on a state that later phases have changed."""
+        by_phase = {function: report["findings"] for function, report in self.reports.items()}
+        if len(by_phase) > 1 and self.reports.get("apply", {}).get("result") == "already":
+            # these are the findings of its plan; a link change that has steps drops them itself
+            observed = self.backend.observed
+            by_phase["apply"] = plan_request(self.request.with_effective_layout(observed), observed).findings
+        # of duplicate findings, keep the later phase's, which has newer data
+        return ordered({(item["code"], item["text"]): item for item in chain(*by_phase.values())}.values())
 
     def report(self, remaining: Sequence[str] = ()) -> Report:
         """Return the report: the current state of the cluster and the result of each phase.
@@ -155,11 +220,7 @@ class Phases:
             self.screen.finish()
         backend = self.backend
         rows = list(self.reports.values())
-        findings: list[Finding] = []
-        for row in rows:
-            findings += row["findings"]
-        # of duplicate findings, keep the later phase's, which has newer data
-        findings = ordered({(item["code"], item["text"]): item for item in findings}.values())
+        findings = self._collect_findings()
         failed = next((function for function, row in self.reports.items() if row["retcode"]), "")
         decisive = self.reports[failed] if failed else rows[-1]
         report = cast(Report, {key: value for key, value in decisive.items() if key in INHERITED_KEYS})
@@ -168,10 +229,15 @@ class Phases:
             report["open"] = list(remaining)
         if failed:
             report |= {"failed": phases.PHASES[failed], "again": self.command}
-        elif not remaining:
-            request = self.request.with_effective_layout(backend.observed)
+        if self.choice:
+            report["choice"] = self.choice
+        if not remaining:
+            request = self.request.with_effective_layout(observed)
             observed = ping.add_pings(request, backend, observed)
-            report["verdict"] = verdict.of_request(request, observed, findings)
+            diagnosis = diagnose_request(request, observed, findings)
+            if not failed or _needs_other_command(diagnosis, request):
+                report["verdict"] = verdict.judge(diagnosis)
+        if not remaining and not failed:
             current = all_rules.check(request.view(observed))
             findings = ordered([*findings, *select_lasting_warnings(rows[0], current)])
             if down := state_rows.list_down_networks(request.view(observed)):
@@ -192,6 +258,12 @@ class Phases:
             "networks": state_rows.list_network_states(observed.toward(self.request.layout)),
             "seconds": seconds,
         }
+
+
+def _needs_other_command(diagnosis: Diagnosis, request: Request) -> bool:
+    """Return whether an outage remains that a repeat of the run would not end."""
+    advice = advise_failover(diagnosis)
+    return bool(advice.need) and advice.failover.layout != request.layout.name
 
 
 def _summarize_phase(function: str, report: Report) -> PhaseRow:

@@ -43,6 +43,34 @@ def add_pings_for_pillar(
     return observed
 
 
+def list_untested(request: Request, observed: Cluster, with_used: bool = False) -> list[str]:
+    """Return the networks of the request's layout that neither links nor pings have tested.
+
+    :param with_used: also those that names, migration or replication use now.
+    """
+    view = reach.view_networks(observed.toward(request.layout, request.skip))
+    needed = {request.layout.primary, *(link.network for link in request.layout.links.values())}
+    pinged = set[str]().union(*(node.pings for node in view.cluster.members.values()))
+    return [
+        name
+        for name, usage in view.usage.items()
+        if (name in needed or (with_used and usage.has_movable_users))
+        and view.state(name) is reach.State.UNKNOWN
+        and pinged.isdisjoint(usage.addresses.values())
+    ]
+
+
+def check_substitutes(request: Request, backend: RunBackend, observed: Cluster) -> Cluster:
+    """Return the cluster with pings on the layout's untested networks, if a node lacks quorum.
+
+    With quorum, the test of the ports (``run.probe``) covers them.
+    """
+    if not any(node.lost_quorum for node in request.view(observed).members.values()):
+        return observed
+    untested = list_untested(request, observed)
+    return add_pings(request, backend, observed, untested) if untested else observed
+
+
 def _collect_answers(backend: RunBackend, cluster: Cluster, networks: Collection[str] | None) -> dict:
     targets = reach.choose_ping_targets(cluster, networks)
     if not targets:

@@ -55,6 +55,12 @@ class ProgressBackend:
         self.observed, findings = self.last_observation
         return self.observed, list(findings)
 
+    def reuse(self, observation: Observation) -> None:
+        """Have the next :meth:`gather` return facts that are still fresh."""
+        self.last_observation = observation
+        self.observed = observation[0]
+        self.reuses_facts = True
+
     def gather_unlocked(self) -> Observation:
         self.observed, findings = self.backend.gather_unlocked()
         return self.observed, findings

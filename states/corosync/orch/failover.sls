@@ -1,4 +1,4 @@
-{#- Fail over, by default to the layout `degraded`:  salt-run state.orchestrate orch.failover
+{#- Fail over, by default to the layout that ends the outage:  salt-run state.orchestrate orch.failover
 
     Run it again to resume. test=True shows what would be done, and changes nothing.
     Optional in the pillar: layout, skip, force, strategy, cluster, replication_timeout, until, why. Other keys are
@@ -12,5 +12,5 @@
 {{ many('failover') }}
 {%- else %}
 {%- from 'corosync/orch/phases.jinja' import phases with context %}
-{{ phases(salt['pillar.get']('layout', 'degraded'), 'failover') }}
+{{ phases(salt['pillar.get']('layout', none), 'failover') }}
 {%- endif %}

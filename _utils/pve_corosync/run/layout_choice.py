@@ -1,0 +1,99 @@
+"""The layout of a failover whose command names none.
+
+It is ``degraded`` if nothing is down, or if that ends the outage. Otherwise it is the one that status names
+(``diagnosis.advice``). Only the layout is chosen: to skip a node or to force an error is the operator's call.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+from pve_corosync.cluster import pinned_layout
+from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.commands import FAILOVER
+from pve_corosync.diagnosis import failover_choice
+from pve_corosync.diagnosis.advice import advise_failover
+from pve_corosync.diagnosis.diagnosis import Diagnosis, diagnose_request
+from pve_corosync.messages import format_message
+from pve_corosync.plan.request import Request
+from pve_corosync.run import ping
+from pve_corosync.run.backend import RunBackend
+
+
+@dataclass(frozen=True)
+class LayoutChoice:
+    """The chosen layout, and the sentence that says why if it is not the usual one."""
+
+    layout: str
+    reason: str = ""
+
+
+def choose_layout(request: Request, observed: Cluster, usual: str = FAILOVER) -> LayoutChoice:
+    """Return the layout for a failover, from what is known of the networks. Pure.
+
+    :param usual: the layout to take if it works, or if no other does. The pillar may lack it.
+    """
+    diagnosis = diagnose_request(request, observed)
+    networks = diagnosis.networks
+    down = [*dict.fromkeys([*diagnosis.failed_networks, *filter(networks.is_down, networks.left)])]
+    has_quorum = not diagnosis.list_inquorate()
+    if has_quorum and not down:
+        return LayoutChoice(usual)
+    is_served = has_quorum and not failover_choice.has_traffic_on(diagnosis, down)
+    layout = _find_begun_failover(request, diagnosis) if is_served else ""
+    if not layout and not failover_choice.ends_outage(diagnosis, usual, request.force):
+        layout = advise_failover(diagnosis).failover.layout
+    if not layout or layout == usual:
+        return LayoutChoice(usual)
+    key = "choice" if usual == FAILOVER and usual in request.config.layouts else "choice/only"
+    why = format_message("advice/down", networks=down) if down else format_message("advice/quorum")
+    return LayoutChoice(
+        layout, format_message("choice/begun" if is_served else key, layout=layout, usual=usual, why=why)
+    )
+
+
+def _find_begun_failover(request: Request, diagnosis: Diagnosis) -> str:
+    """Return the layout of a failover that has restored quorum, so that the same command resumes it."""
+    if diagnosis.active_layouts:
+        return diagnosis.active_layout
+    if pin := pinned_layout.find_pin(request.config, diagnosis.observed):
+        return pin.layout
+    if diagnosis.edit:
+        return ""
+    return failover_choice.choose_failover(diagnosis, diagnosis.wanted).layout  # it left no record
+
+
+def choose_tested_layout(
+    request: Request, backend: RunBackend, observed: Cluster
+) -> tuple[LayoutChoice, Cluster]:
+    """Return the layout for a failover, and the cluster with the pings that the choice needed.
+
+    A node without quorum reports with its facts which networks answer, so the usual failover costs no call.
+    """
+    if all(node.quorate for node in request.view(observed).members.values()):
+        observed = ping.add_pings(request, backend, observed)
+        return choose_layout(request, observed), observed
+    choice = choose_layout(request, observed)
+    chosen = (
+        request.with_chosen_layout(choice.layout) if request.config.layouts.has(choice.layout) else request
+    )
+    if not ping.list_untested(chosen, observed, with_used=True):
+        return choice, observed
+    observed = ping.add_pings(request, backend, observed)
+    return choose_layout(request, observed), observed
+
+
+def choose_next_layout(request: Request, observed: Cluster) -> LayoutChoice | None:
+    """Return another layout if the request's leaves names or data traffic on a network that is down.
+
+    :param observed: with fresh pings, after the links have moved.
+    """
+    diagnosis = diagnose_request(request, observed)
+    if failover_choice.is_sufficient(diagnosis, request.layout.name):
+        return None
+    advice = advise_failover(diagnosis)
+    failover = advice.failover
+    if failover.layout in ("", request.layout.name) or failover.skip_reasons or failover.strategy != "live":
+        return None
+    words = {"layout": failover.layout, "usual": request.layout.name, "why": advice.describe()}
+    return LayoutChoice(failover.layout, format_message("choice", **words))

@@ -1,0 +1,92 @@
+"""The runbook's "Master cut off", with the real execution modules on simulated nodes."""
+
+import shlex
+
+import pytest
+
+from tests.support.network_designs import DESIGNS, build_site
+from tests.support.simulated_minion import Minion
+
+PLAIN = "salt-call --local corosync.apply degraded=True"
+
+
+def type_on(site, name, command):
+    """Return the report of a command line on a node's console."""
+    program, local, function, *words = shlex.split(command)
+    assert (program, local) == ("salt-call", "--local"), command
+    options = dict(word.split("=") for word in words if "=" in word)
+    options = {key: True if value == "True" else value for key, value in options.items()}
+    if function == "corosync.apply":
+        options["patience"] = 0  # nobody types on the next console meanwhile
+    site.backend.sleep(1)  # a run on a node is named by its second
+    minion = Minion(site.backend, name, site.pillar, is_local=True)
+    return minion.call(function, *(word for word in words if "=" not in word), **options)
+
+
+def ask_status(site, name):
+    return type_on(site, name, "salt-call --local corosync.status")["verdict"]
+
+
+def is_working(site):
+    return site.has_quorum() and site.sim.dead.isdisjoint(site.traffic().values())
+
+
+@pytest.mark.parametrize("down", ["lan", "bulk"])
+def test_a_console_sees_a_network_without_a_link_and_moves_its_traffic(down):
+    with build_site(DESIGNS["recommended"]) as site:
+        before = site.state()
+        assert ask_status(site, "pve2")["kind"] == "healthy"
+        site.sim.dead = {down}
+        (command,) = {ask_status(site, name)["command"] for name in site.nodes}
+        report = type_on(site, "pve2", PLAIN)
+        assert report["result"] == "reached" and f" {report['layout']} " in command
+        assert is_working(site) and site.links() == ["ring0", "ring1"]
+        site.sim.dead = set()
+        assert type_on(site, "pve3", ask_status(site, "pve3")["command"])["result"] == "reached"
+        assert site.state() == before
+
+
+@pytest.mark.parametrize("is_plain", [True, False], ids=["plain", "as status names it"])
+@pytest.mark.parametrize(
+    ("design", "down"),
+    [
+        ("guide", {"private"}),
+        ("recommended", {"ring0", "ring1"}),
+        ("recommended", {"ring0", "ring1", "lan"}),
+        ("minimum, migration network", {"ring0", "lan"}),
+    ],
+    ids=str,
+)
+def test_three_consoles_name_one_command_that_does_the_whole_job(design, down, is_plain, capsys):
+    with build_site(DESIGNS[design]) as site:
+        site.sim.dead = set(down)
+        command = ask_status(site, "pve1")["command"]
+        for name in site.nodes:
+            assert {ask_status(site, other)["command"] for other in site.nodes} == {command}, name
+            report = type_on(site, name, PLAIN if is_plain else command)
+        assert report["result"] == "reached" and is_working(site), report
+        assert capsys.readouterr().err.splitlines().count(f"  {command}") == 2
+
+
+def test_every_console_skips_a_node_that_is_off():
+    with build_site(DESIGNS["guide"]) as site:
+        site.sim.dead = {"private"}
+        site.sim.harm("pve3", "it is off")
+        command = ask_status(site, "pve1")["command"]
+        assert "skip=pve3" in command
+        first = type_on(site, "pve1", PLAIN)["verdict"]
+        assert (first["command"], first["on"]) == (command, ["pve2"])
+        assert {ask_status(site, name)["command"] for name in ("pve1", "pve2")} == {command}
+        assert type_on(site, "pve2", PLAIN)["next"][0].endswith(command)
+        assert type_on(site, "pve2", command)["result"] == "reached"
+        public = {name: site.pillar["nodes"][name]["addresses"]["public"] for name in ("pve1", "pve2")}
+        assert public.items() <= site.backend.published().items()
+
+
+def test_a_console_does_not_add_a_link_on_a_network_that_is_down():
+    with build_site(DESIGNS["recommended"]) as site:
+        site.sim.dead = {"ring0", "ring1", "lan"}
+        command = PLAIN.replace("apply", "apply avoid-ring0+ring1-via-lan")
+        report = type_on(site, "pve1", command)
+        assert (report["result"], report["findings"][0]["code"]) == ("refused", "substitute-down")
+        assert type_on(site, "pve1", f"{command} force=substitute-down")["result"] == "waiting"

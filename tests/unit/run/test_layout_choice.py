@@ -1,0 +1,155 @@
+"""``corosync.failover`` without a layout ends the outage in one run; a layout that is named is kept."""
+
+import itertools
+
+import pytest
+from pve_corosync import render
+from pve_corosync.history import journal
+from pve_corosync.pillar.config import load_config
+from pve_corosync.pillar.reader import LayoutError
+from pve_corosync.plan.request import BEST_FAILOVER, build_request
+from pve_corosync.run import failover
+
+from tests.support.network_designs import DESIGNS, Design, build_site
+from tests.support.simulated_cluster import step_calls
+
+PLAIN = "salt-run corosync.failover"
+#: the guide's cluster, with migration on a third network.
+THIRD = Design(("private",), "private", "bulk", unused=("public",))
+#: a link on a VLAN of the LAN's bridge, and two networks that Ceph uses.
+VLAN = Design(("ring0",), "lan", unused=("bulk", "cable"))
+
+
+def is_working(site):
+    return site.has_quorum() and site.sim.dead.isdisjoint(site.traffic().values())
+
+
+def list_codes(report):
+    return [item["code"] for item in report["findings"]]
+
+
+def list_outages(design):
+    """One or two networks, or those of all links, as long as another network is left."""
+    pairs = itertools.combinations(design.networks, 2)
+    return sorted({down for down in (*design.failures, *pairs) if len(down) < len(design.networks)})
+
+
+@pytest.mark.parametrize(
+    ("design", "down"),
+    [
+        pytest.param(design, down, id=f"{name}: {'+'.join(down)}")
+        for name, design in {"third": THIRD, "vlan": VLAN, "recommended": DESIGNS["recommended"]}.items()
+        for down in list_outages(design)
+    ],
+)
+def test_one_run_ends_the_outage_and_a_second_changes_nothing(design, down):
+    with build_site(design, count=2) as site:
+        site.sim.dead = set(down)
+        was_working = is_working(site)
+        report = site.type(PLAIN)
+        assert is_working(site) and (was_working or report["retcode"] == 0), report
+        assert site.count_restarts() <= len(site.nodes), "the names move once at most"
+        state = site.state()
+        again = site.type(PLAIN)
+        assert site.state() == state and (was_working or again["result"] == "already"), again
+
+
+def test_both_rings_lost_says_first_which_layout_and_why():
+    with build_site(DESIGNS["recommended"]) as site:
+        site.sim.dead = {"ring0", "ring1"}
+        named = site.status()["verdict"]["command"].split()[-1]
+        request = build_request(load_config(site.pillar), BEST_FAILOVER)
+        preview = failover.preview_failover(request, site.backend)
+        assert (preview["result"], preview["layout"], step_calls(site.backend)) == ("test", named, [])
+        assert named in render.format_report({"do": "failover"} | preview)[0]
+        report = site.type(PLAIN)
+        assert report["layout"] == named == "avoid-ring0+ring1-via-lan"
+        assert report["choice"] == preview["choice"] and "ring0 and ring1" in report["choice"]
+        assert named in site.progress[0]
+
+
+@pytest.mark.parametrize("down", [(), ("private",)])
+def test_degraded_is_taken_where_it_works(down):
+    with build_site(DESIGNS["guide"]) as site:
+        site.sim.dead = set(down)
+        report = site.type(PLAIN)
+        assert (report["result"], report["layout"]) == ("reached", "degraded") and "choice" not in report
+
+
+def test_a_pillar_without_degraded_fails_over_only_in_an_outage():
+    with build_site(DESIGNS["guide"], pillar="bare") as site:
+        with pytest.raises(LayoutError):
+            site.type(PLAIN)
+        site.sim.dead = {"private"}
+        assert site.type(PLAIN)["layout"] == "avoid-private-via-public" and is_working(site)
+
+
+def test_pings_that_came_with_the_facts_spare_the_call_before_quorum():
+    with build_site(DESIGNS["guide"]) as site:
+        site.sim.dead = {"private"}
+        public = {name: row["addresses"]["public"] for name, row in site.pillar["nodes"].items()}
+        observed, findings = site.backend.gather()
+        pinged = [
+            node.with_facts(pings={at: True for peer, at in public.items() if peer != name})
+            for name, node in observed.answered.items()
+        ]
+        gather, first = site.backend.gather, [(observed.with_nodes(*pinged), findings)]
+        site.backend.gather = lambda: first.pop() if first else gather()
+        site.type(PLAIN)
+        assert [call[0] for call in site.backend.calls[:2]] == ["corosync.stage", "corosync.step"]
+
+
+def test_a_dead_substitute_is_passed_over_or_refused_before_any_step():
+    with build_site(Design(("private",), "private", unused=("lan", "public"))) as site:
+        substitute = site.pillar["layouts"]["degraded"]["primary"]
+        site.sim.dead = {"private", substitute}
+        refused = site.type(f"{PLAIN} degraded")
+        assert (refused["result"], refused["layout"], step_calls(site.backend)) == ("refused", "degraded", [])
+        report = site.type(PLAIN)
+        assert is_working(site) and refused["verdict"]["command"] == f"{PLAIN} {report['layout']}"
+        assert all(substitute not in call[2]["step"]["links"].values() for call in step_calls(site.backend))
+
+
+def test_a_named_layout_is_kept_and_its_verdict_names_the_next_command():
+    with build_site(THIRD) as site:
+        site.sim.dead = {"private", "bulk"}
+        site.backend.ran["pve1"] = {"failed": {"100-0": "no route to host"}}
+        report = site.type(f"{PLAIN} degraded")
+        assert (report["layout"], report["failed"]) == ("degraded", "replication")
+        assert site.traffic()["migration"] == "bulk"
+        assert f"  {report['again']}" not in render.format_report({"do": "failover"} | report)
+        site.backend.ran.clear()
+        assert site.type(report["verdict"]["command"])["retcode"] == 0 and is_working(site)
+
+
+def test_a_network_that_fails_during_the_run_is_left_by_the_same_run():
+    with build_site(THIRD) as site:
+        site.sim.dead = {"private"}
+        site.backend.cuts[2] = "bulk"
+        report = site.type(PLAIN)
+        assert (report["result"], report["layout"]) == ("reached", "avoid-bulk+private-via-public")
+        assert is_working(site) and site.count_restarts() == len(site.nodes)
+        lines = [row | {"jid": "1", "cluster": "prod"} for row in site.backend.notes]
+        past = journal.summarize_run(lines, has_ended=True)
+        assert (past["result"], past["layout"]) == ("reached", report["layout"])
+
+
+@pytest.mark.parametrize("step", [2, 3])
+def test_the_same_command_resumes_a_run_that_stopped(step):
+    with build_site(Design(("ring0", "ring1"), "lan")) as site:
+        site.sim.dead = {"ring0", "ring1"}
+        site.backend.fails["pve1", step] = "disk full"
+        site.type(PLAIN)
+        site.backend.fails.clear()
+        report = site.type(PLAIN)
+        assert (report["retcode"], report["layout"]) == (0, "avoid-ring0+ring1-via-lan")
+
+
+def test_the_verdict_is_of_the_last_look():
+    """The links have moved, and the names have not."""
+    with build_site(DESIGNS["guide"]) as site:
+        site.type_on("pve1", "corosync.apply degraded")
+        assert "name-not-primary" in list_codes(site.status())
+        report = site.type(PLAIN)
+        assert (report["retcode"], report["verdict"]["kind"]) == (0, "away")
+        assert "name-not-primary" not in list_codes(report)
