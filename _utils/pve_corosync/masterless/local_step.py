@@ -10,11 +10,13 @@ from dataclasses import dataclass, replace
 from pve_corosync import commands, conf
 from pve_corosync.addresses import canonical
 from pve_corosync.cluster import conf_copies, reach
+from pve_corosync.cluster.active_layout import find_active_layouts
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.node import Node
 from pve_corosync.cluster.topology import Topology
 from pve_corosync.conf.links import signatures
-from pve_corosync.diagnosis.diagnosis import Diagnosis
+from pve_corosync.diagnosis.advice import advise_failover
+from pve_corosync.diagnosis.diagnosis import Diagnosis, diagnose_request
 from pve_corosync.diagnosis.failover_choice import list_candidates
 from pve_corosync.diagnosis.rejoin import list_local_files
 from pve_corosync.findings import Finding, errors, found
@@ -186,11 +188,25 @@ def _build_adoption_step(
 
 
 def diagnose_pending_nodes(request: NodeRequest, observed: Cluster) -> Verdict | None:
-    """Return the verdict for a cluster without quorum if this node has done its step and others have not."""
-    begun = find_begun_failover(request, observed)
-    if not begun:
+    """Return the verdict on a masterless failover in which some nodes have yet to do their step."""
+    if begun := find_begun_failover(request, observed):
+        return build_waiting_verdict(begun, list_pending_nodes(begun, observed, list(begun.peers)), observed)
+    diagnosis = diagnose_request(request, observed)
+    pending = diagnosis.list_inquorate()
+    if not diagnosis.quorate or not pending or diagnosis.stopped_on or _has_reached_layout(diagnosis):
         return None
-    return build_waiting_verdict(begun, list_pending_nodes(begun, observed, list(begun.peers)), observed)
+    failover = advise_failover(diagnosis).failover
+    if not failover.layout or failover.strategy != "live" or failover.skip_reasons.keys() & set(pending):
+        return None
+    return build_waiting_verdict(request.with_layout(failover.layout), pending, observed)
+
+
+def _has_reached_layout(diagnosis: Diagnosis) -> bool:
+    """Return whether the nodes with quorum run a layout, or what a run has recorded, and not a first step."""
+    quorate = diagnosis.observed.as_seen_by(*diagnosis.with_quorum)
+    record = quorate.find_newest_note(diagnosis.name)
+    is_recorded = record and all(node.version == record.version for node in quorate.answered.values())
+    return bool(is_recorded or find_active_layouts(quorate, diagnosis.layouts))
 
 
 def find_begun_failover(request: NodeRequest, observed: Cluster) -> NodeRequest | None:
@@ -220,8 +236,4 @@ def find_begun_failover(request: NodeRequest, observed: Cluster) -> NodeRequest 
 
 def _list_failovers(request: NodeRequest, observed: Cluster) -> list[Layout]:
     """Return the layouts that this node may have begun a failover to, in the order used by status."""
-    wanted = request.config.default_layout
-    diagnosis = Diagnosis(
-        observed, request.config.layouts, wanted, skip=request.skip, on_node=request.console
-    )
-    return list_candidates(diagnosis, commands.FAILOVER)
+    return list_candidates(diagnose_request(request, observed), commands.FAILOVER)
