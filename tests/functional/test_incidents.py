@@ -44,6 +44,11 @@ KNOWN = {
         pve3 goes off; private fails; operator; public fails on pve2; pve3 boots""",
     "an unused network has no cables": """home lab, spare card/3/generated/uncabled=bulk:
         cable fails; operator; cable returns; operator; expect restored""",
+    "two networks fail together": """guide, migration network/3/generated:
+        private fails; bulk fails; failover; expect working""",
+    "degraded would not end the outage": """home lab/3/generated: cable fails; failover; expect working""",
+    "a console skips the node that is off": """recommended/3/old:
+        pve3 goes off; the master is cut off; lan fails""",
     "the links have moved and the names have not": """guide/2/generated:
         private fails; apply degraded; failover; expect settled; expect working""",
     "the watch sees the repair of both links": """recommended/3/generated:

@@ -10,7 +10,6 @@ from dataclasses import dataclass, replace
 from pve_corosync import commands, conf
 from pve_corosync.addresses import canonical
 from pve_corosync.cluster import conf_copies, reach
-from pve_corosync.cluster.active_layout import find_active_layouts
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.node import Node
 from pve_corosync.cluster.topology import Topology
@@ -193,7 +192,9 @@ def diagnose_pending_nodes(request: NodeRequest, observed: Cluster) -> Verdict |
         return build_waiting_verdict(begun, list_pending_nodes(begun, observed, list(begun.peers)), observed)
     diagnosis = diagnose_request(request, observed)
     pending = diagnosis.list_inquorate()
-    if not diagnosis.quorate or not pending or diagnosis.stopped_on or _has_reached_layout(diagnosis):
+    if not diagnosis.quorate or not pending or diagnosis.stopped_on:
+        return None
+    if not all(_is_one_step_behind(diagnosis, name) for name in pending):
         return None
     failover = advise_failover(diagnosis).failover
     if not failover.layout or failover.strategy != "live" or failover.skip_reasons.keys() & set(pending):
@@ -201,12 +202,14 @@ def diagnose_pending_nodes(request: NodeRequest, observed: Cluster) -> Verdict |
     return build_waiting_verdict(request.with_layout(failover.layout), pending, observed)
 
 
-def _has_reached_layout(diagnosis: Diagnosis) -> bool:
-    """Return whether the nodes with quorum run a layout, or what a run has recorded, and not a first step."""
-    quorate = diagnosis.observed.as_seen_by(*diagnosis.with_quorum)
-    record = quorate.find_newest_note(diagnosis.name)
-    is_recorded = record and all(node.version == record.version for node in quorate.answered.values())
-    return bool(is_recorded or find_active_layouts(quorate, diagnosis.layouts))
+def _is_one_step_behind(diagnosis: Diagnosis, name: str) -> bool:
+    """Return whether the nodes with quorum have added links to this node's, and no run has ended there."""
+    leader = diagnosis.nodes[diagnosis.with_quorum[0]]
+    record = diagnosis.observed.find_newest_note(diagnosis.name)
+    if record and record.version >= leader.version:
+        return False
+    links = diagnosis.nodes[name].running
+    return links.keys() < leader.running.keys() and all(leader.running[n] == row for n, row in links.items())
 
 
 def find_begun_failover(request: NodeRequest, observed: Cluster) -> NodeRequest | None:

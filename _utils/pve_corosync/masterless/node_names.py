@@ -93,8 +93,8 @@ def _run_own_phases(run: NodeRun) -> tuple[bool, list[Finding]]:
 
 
 def _describe_failure(run: NodeRun, report: Report) -> Finding:
-    data = {"node": run.node_name, "error": report["summary"]}
-    return found("phase-failed", "act", words={"text": report["phase"]}, **data)
+    words = {"text": report["phase"]}
+    return found("phase-failed", "act", words=words, node=run.node_name, error=report["summary"])
 
 
 def _can_check_certificate(run: NodeRun) -> bool:

@@ -52,7 +52,6 @@ def _roll_back(functions: Mapping[str, Callable], record: dict, retry_on: type[E
         "degraded": True,
         "names": False,  # the run moved only the links
         "patience": QUORUM_TIMEOUT_S,
-        "names": False,
         "progress": True,
         "takes_over": [record["txn"]],
     }

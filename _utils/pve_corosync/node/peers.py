@@ -67,8 +67,9 @@ def _candidates(name: str, own: Node, networks: dict) -> list[str]:
     :param networks: ``{network: {node: address}}``.
     """
     texts = [own.published.get(name), *(row.get(name) for row in networks.values())]
-    links = {own.running.get(number, {}).get(name): up for number, up in own.links.get(name, {}).items()}
-    is_up = {**own.pings, **links}
+    is_up = dict(own.pings)
+    for number, up in own.links.get(name, {}).items():
+        is_up[own.running.get(number, {}).get(name, "")] = up
     unique = dict.fromkeys(addresses.canonical(address) for address in texts if address)
     return sorted(unique, key=lambda address: (True, None, False).index(is_up.get(address)))
 

@@ -31,7 +31,6 @@ from pve_corosync.run.backend import MasterBackend, Observation
 from pve_corosync.run.forecast import forecast_phases
 from pve_corosync.run.layout_choice import LayoutChoice, choose_next_layout, choose_tested_layout
 from pve_corosync.run.layout_run import select_lasting_warnings
-from pve_corosync.run.planning import plan_request
 from pve_corosync.run.progress_backend import ProgressBackend
 
 #: report keys taken from the failed phase, or else from the last phase.
@@ -167,6 +166,9 @@ class Phases:
             self.screen.end_line()
             raise
         self.screen.end_phase(report)
+        if function == "apply" and report["result"] == "already":
+            # the later phases change what its findings describe; a link change with steps does this itself
+            return report | {"before": report["findings"], "findings": []}
         return report
 
     def _choose_layout(self) -> None:
@@ -202,14 +204,9 @@ class Phases:
             self.screen.show_choice(choice.reason)
 
     def _collect_findings(self) -> list[Finding]:
-        """Return the findings of all phases, without those on a state that later phases have changed."""
-        by_phase = {function: report["findings"] for function, report in self.reports.items()}
-        if len(by_phase) > 1 and self.reports.get("apply", {}).get("result") == "already":
-            # these are the findings of its plan; a link change that has steps drops them itself
-            observed = self.backend.observed
-            by_phase["apply"] = plan_request(self.request.with_effective_layout(observed), observed).findings
+        findings = chain.from_iterable(report["findings"] for report in self.reports.values())
         # of duplicate findings, keep the later phase's, which has newer data
-        return ordered({(item["code"], item["text"]): item for item in chain(*by_phase.values())}.values())
+        return ordered({(item["code"], item["text"]): item for item in findings}.values())
 
     def report(self, remaining: Sequence[str] = ()) -> Report:
         """Return the report: the current state of the cluster and the result of each phase.
