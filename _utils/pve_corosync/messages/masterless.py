@@ -29,7 +29,7 @@ step-failed/start | {text}: {missing:;}
 lock-lost | another node took the lock of the cluster before step {number}
     -> repeat the command
 substitute-down | layout {layout} would add a link on {networks:and}, where {node} reaches no other node
-    -> leave the layout out, and the command chooses one; to add the link anyway: force=substitute-down
+    -> leave the layout out, and the command chooses one; to add the link anyway: {add:force=substitute-down}
 part-adopted | {node} has version {version} already; this node takes the same file
 part-done | {summary}; {cut} did not join within {seconds:g} s
     -> the other nodes are done, too: repair the network of the new link

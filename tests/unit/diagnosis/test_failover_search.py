@@ -175,7 +175,7 @@ def test_each_node_does_its_part_of_the_same_failover():
     site = cut(key=None)
     request = node_request.build_node_request(pillar(THREE), "pve1.site.example", "pve1", "nominal")
     report = apply_on_node(node_run.NodeRun(request, SimulatedCluster(request, site.sim)))
-    assert report["verdict"]["command"] == "salt-call --local corosync.apply degraded degraded=True"
+    assert report["verdict"]["command"] == "salt-call --local corosync.apply degraded skip=pve3 degraded=True"
     play(site, report["verdict"]["command"])
     assert quorate(site.sim) == [["pve1", "pve2"]]
     assert version_of(site.sim.daemons["pve3"].local) == 5

@@ -56,7 +56,7 @@ def test_a_command_works_where_it_is_read():
         "  salt-run corosync.failover",
     ]
     told = judge(sim({0: "public", 1: "vrack"}), on_node=Console())
-    assert told["command"] == "salt-call --local corosync.apply nominal"
+    assert told["command"] == "salt-call --local corosync.apply nominal names=True"
 
 
 def planned(request, seen):

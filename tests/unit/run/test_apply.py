@@ -99,7 +99,7 @@ def test_a_refused_file_writes_nothing_and_gives_the_locks_back():
     report = run(backend)
     assert report["result"] == "failed" and report["findings"][0]["code"] == "stage-failed"
     assert step_calls(backend) == []
-    assert [call[0] for call in backend.calls] == ["corosync.stage", "corosync.finish"]
+    assert [call[0] for call in backend.calls] == ["corosync.ping", "corosync.stage", "corosync.finish"]
     assert not backend.locks
     assert find_active_layouts(as_cluster(backend.sim.observed()), backend.request.config.layouts) == [
         "nominal"
@@ -272,7 +272,8 @@ def test_the_lock_of_a_run_that_is_not_known_here_is_respected():
     backend.busy, backend.finished_runs = {"pve2": "salt-call-7"}, frozenset(["20261122"])
     report = run(backend)
     assert report["result"] == "refused"
-    assert "run-busy" in [item["code"] for item in report["findings"]] and backend.calls == []
+    assert "run-busy" in [item["code"] for item in report["findings"]]
+    assert [call[0] for call in backend.calls] == ["corosync.ping"]
 
 
 def test_a_restart_again_restarts_also_where_all_is_as_wanted():
