@@ -454,6 +454,7 @@ class Sim:
                 "votes": {self.daemons[n].nodeid: me.votes.get(n, 0) for n in group},
             },
             "addresses": self.addresses(name),
+            "guards_moves": True,
             "portless": sorted(map(self.interface, self.portless)),
             "names": {n: [ip] for n, ip in (self.names() if me.hosts is None else me.hosts).items()},
             "next_boot": next_boot(name, {"vmbr0": [address(net, me.number) for net in NETS]}) | me.next_boot,

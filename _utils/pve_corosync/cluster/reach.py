@@ -19,7 +19,7 @@ from pve_corosync.cluster.network_usage import Usage, find_usage
 from pve_corosync.cluster.topology import Topology
 
 
-class State(enum.Enum):
+class NetworkState(enum.Enum):
     """Whether a network connects some nodes."""
 
     UP = "up"
@@ -36,6 +36,7 @@ class NetworkView:
         self.usage = find_usage(self.cluster)
         abandoned = set(self.cluster.layout.abandoned_addresses)
         regained = list_regained_networks(self.cluster)
+        self._avoided = {*self.cluster.layout.avoids, *regained}
         #: the networks that a failover has left, and to which the failback returns.
         self.left = [
             name
@@ -50,33 +51,33 @@ class NetworkView:
             for name, usage in self.usage.items()
         }
 
-    def state(self, network: str, nodes: Collection[str] | None = None) -> State:
+    def state(self, network: str, nodes: Collection[str] | None = None) -> NetworkState:
         """Return UP if a network connects every two of the nodes, DOWN if it fails between any two.
 
         :param nodes: by default, all that have an address on it.
         """
         pairs = self.pairs.get(network, {})
         wanted = pairs if nodes is None else itertools.combinations(sorted(nodes), 2)
-        states = {pairs.get(pair, State.UNKNOWN) for pair in wanted}
-        if State.DOWN in states:
-            return State.DOWN
-        return State.UP if states == {State.UP} else State.UNKNOWN
+        states = {pairs.get(pair, NetworkState.UNKNOWN) for pair in wanted}
+        if NetworkState.DOWN in states:
+            return NetworkState.DOWN
+        return NetworkState.UP if states == {NetworkState.UP} else NetworkState.UNKNOWN
 
     def is_up(self, network: str, nodes: Collection[str] | None = None) -> bool:
-        return self.state(network, nodes) is State.UP
+        return self.state(network, nodes) is NetworkState.UP
 
     def is_down(self, network: str, nodes: Collection[str] | None = None) -> bool:
-        return self.state(network, nodes) is State.DOWN
+        return self.state(network, nodes) is NetworkState.DOWN
 
     def is_cut_off(self, network: str, node: str) -> bool:
         """Return whether a node is known to reach no other node on a network."""
-        return {state for pair, state in self.pairs[network].items() if node in pair} == {State.DOWN}
+        return {state for pair, state in self.pairs[network].items() if node in pair} == {NetworkState.DOWN}
 
     @cached_property
     def down(self) -> dict[str, list[Pair]]:
         """``{network: pairs that it does not connect}``, whether it is in use or not."""
         down = {
-            name: [pair for pair, state in pairs.items() if state is State.DOWN]
+            name: [pair for pair, state in pairs.items() if state is NetworkState.DOWN]
             for name, pairs in self.pairs.items()
         }
         return {name: pairs for name, pairs in down.items() if pairs}
@@ -104,6 +105,17 @@ class NetworkView:
                 return True
         return False
 
+    @cached_property
+    def unanswered(self) -> set[str]:
+        """The routed networks on which ssh did not respond. They may still carry a link, but no names."""
+        return {
+            name
+            for name, pairs in self.pairs.items()
+            for pair, state in pairs.items()
+            if state is not NetworkState.UP
+            and paths.is_unanswered(self.cluster, _get_ends(self.usage[name], pair))
+        }
+
     def list_failed(self) -> list[str]:
         """Return the networks that are down and in use."""
         return [*self.failed]
@@ -120,16 +132,24 @@ class NetworkView:
                     linked[name][pair] = linked[name].get(pair) or number in self.topology.connected[pair]
         return linked
 
-    def _judge_pair(self, usage: Usage, pair: Pair) -> State:
-        ends = {node: usage.addresses[node] for node in pair}
+    def _judge_pair(self, usage: Usage, pair: Pair) -> NetworkState:
+        ends = _get_ends(usage, pair)
         is_up = self.linked[usage.network].get(pair)
         if is_up is None:
             is_up = paths.check_path(self.cluster, ends)
         if is_up is not None:
-            return State.UP if is_up else State.DOWN
+            return NetworkState.UP if is_up else NetworkState.DOWN
         # names, migration and replication need ssh, so for them a firewalled port is as bad as a cut cable
-        needs_ssh = usage.has_movable_users or usage.network in self.left
-        return State.DOWN if needs_ssh and paths.is_unanswered(self.cluster, ends) else State.UNKNOWN
+        needs_ssh = usage.has_movable_users or usage.network in self._avoided
+        return (
+            NetworkState.DOWN
+            if needs_ssh and paths.is_unanswered(self.cluster, ends)
+            else NetworkState.UNKNOWN
+        )
+
+
+def _get_ends(usage: Usage, pair: Pair) -> dict[str, str]:
+    return {node: usage.addresses[node] for node in pair}
 
 
 def view_networks(cluster: Cluster) -> NetworkView:

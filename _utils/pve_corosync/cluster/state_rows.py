@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-import itertools
 from collections.abc import Collection
 
 from pve_corosync.addresses import canonical
 from pve_corosync.cluster import reach, substitutes
 from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.cluster.node import Node
 
 
 def has_unhealthy_node(state: list[dict], skip: Collection[str] = ()) -> bool:
@@ -66,9 +66,7 @@ def list_network_states(cluster: Cluster) -> dict[str, dict[str, str]]:
             address = canonical(addresses.get(name, ""))
             numbers = {number for number, rows in node.running.items() if rows.get(name) == address}
             if numbers:
-                peers = filter(cluster.may_run, node.links)
-                down = any(node.seen(*link) is False for link in itertools.product(peers, numbers))
-                state = "DOWN" if down else "up"
+                state = "DOWN" if _is_link_down(cluster, node, numbers) else "up"
             elif not address:
                 state = "-"
             elif name in substitutes.find_portless(cluster, network):
@@ -81,6 +79,16 @@ def list_network_states(cluster: Cluster) -> dict[str, dict[str, str]]:
                 state = "?"
             states[name][network] = state
     return states
+
+
+def _is_link_down(cluster: Cluster, node: Node, numbers: set[int]) -> bool:
+    """Return whether links are down on a node, and not merely on a peer that no node reaches over them."""
+    peers = [peer for peer in node.links if cluster.may_run(peer)]
+    lost = [peer for peer in peers if any(node.seen(peer, number) is False for number in numbers)]
+    if lost == peers:
+        return bool(lost)
+    others = cluster.answered.values()
+    return any(other.seen(peer, number) for peer in lost for other in others for number in numbers)
 
 
 def list_down_networks(cluster: Cluster) -> list[str]:

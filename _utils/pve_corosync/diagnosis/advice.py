@@ -49,7 +49,7 @@ def advise_failover(diagnosis: Diagnosis) -> Advice:
         is_better = _count_joined(diagnosis, failover) > joined
         if failover.layout and failover.strategy == "live" and (is_better or is_as_good):
             known = {node: why for node, why in advice.failover.skip_reasons.items() if node in lost}
-            reasons = dict.fromkeys(lost, Reason(CUT_OFF)) | known | failover.skip_reasons
+            reasons = {node: _explain_loss(diagnosis, node) for node in lost} | known | failover.skip_reasons
             return replace(rest, failover=replace(failover, skip_reasons=reasons))
     return advice
 
@@ -63,6 +63,10 @@ def _advise_all(diagnosis: Diagnosis) -> Advice:
     if failover_choice.has_traffic_on(diagnosis, down):
         return Advice("traffic", down, failover_choice.choose_move(diagnosis, down))
     return Advice("", down)
+
+
+def _explain_loss(diagnosis: Diagnosis, node: str) -> Reason:
+    return Reason("corosync-stopped" if node in diagnosis.stopped_on else CUT_OFF)
 
 
 def _count_joined(diagnosis: Diagnosis, failover: Failover) -> int:

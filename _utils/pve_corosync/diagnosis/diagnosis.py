@@ -85,6 +85,8 @@ class Diagnosis:
         self.next_outage: Any = None  #: the result of ``next_outage.predict_outage``, once computed
         self.failovers: dict[str, dict] = {}  # command of orch.failover -> its pillar
         self.active_layouts = find_active_layouts(observed, self.layouts)
+        if self.skip and not self.active_layouts:
+            self.active_layouts = find_active_layouts(observed.without(self.skip), self.layouts)
         #: the active layout, if it is not the pillar's.
         self.active_layout = (
             self.active_layouts[0] if self.active_layouts and wanted not in self.active_layouts else ""
@@ -198,7 +200,7 @@ class Diagnosis:
         known = [time for time in uptimes if time is not None]
         return (
             format_message("away/time", time=lasting(min(known)))
-            if known and len(known) == len(uptimes)
+            if known and len(known) == len(uptimes) and set(networks) <= set(self.topology.alive())
             else ""
         )
 

@@ -61,9 +61,9 @@ def try_layout(diagnosis: Diagnosis, layout: str, force: Iterable[str] = ()) -> 
 def ends_outage(diagnosis: Diagnosis, layout: str, force: Iterable[str] = ()) -> bool:
     """Return whether reloads to a layout restore quorum and traffic, with no more nodes skipped."""
     failover = try_layout(diagnosis, layout, force)
-    return (
-        bool(failover.layout) and failover.strategy == "live" and not (failover.skip_reasons or failover.gaps)
-    )
+    if not failover.layout or failover.strategy != "live" or failover.skip_reasons or failover.gaps:
+        return False
+    return _Choice(diagnosis, diagnosis.failed_networks).has_sound_link(diagnosis.layouts[layout])
 
 
 def has_traffic_on(diagnosis: Diagnosis, networks: Collection[str]) -> bool:
@@ -90,6 +90,7 @@ class _Choice:
         self.networks = diagnosis.networks
         self.usage = self.networks.usage
         self.down = {*down, *self.networks.down}
+        self.suspect = self.down | self.networks.unanswered
         #: the networks that are down, and to which datacenter.cfg sends migration or replication.
         self.pinned = [
             usage for name, usage in self.usage.items() if name in self.down and self._is_pinned(usage)
@@ -133,16 +134,26 @@ class _Choice:
         yield {name: layout for name, layout in defined.items() if name not in fitting}
 
     def is_suitable(self, layout: Layout) -> bool:
-        return self.is_sufficient(layout) and not self._is_excessive(layout)
+        return self.is_sufficient(layout) and self.has_sound_link(layout) and not self._is_excessive(layout)
+
+    def has_sound_link(self, layout: Layout) -> bool:
+        """Return whether, between any two nodes, a layout has a link on a network that has failed no test."""
+        networks = {link.network for link in layout.links.values()} - self.networks.unanswered
+        return all(
+            any(pair not in self.networks.down.get(name, ()) for name in networks)
+            for pair in self.diagnosis.topology.pairs
+        )
 
     def is_sufficient(self, layout: Layout) -> bool:
         """Return whether names, migration and replication are on no network that is down with a layout."""
         if layout.name == self.diagnosis.wanted and self.down.intersection(self.networks.left):
             return False
-        return layout.primary not in self.down and all(_is_abandoned(layout, row) for row in self.pinned)
+        return layout.primary not in self.suspect and all(_is_abandoned(layout, row) for row in self.pinned)
 
     def is_helpful(self, layout: Layout) -> bool:
         """Return whether a layout moves at least one of them off a network that is down."""
+        if layout.primary in self.suspect:
+            return False
         has_names = any(usage.names for name, usage in self.usage.items() if name in self.down)
         return has_names or any(_is_abandoned(layout, row) for row in self.pinned)
 
@@ -188,7 +199,7 @@ class _Choice:
     def _is_up(self, network: str) -> bool:
         """Return whether a network is up wherever it was tested; a console tests only its own paths."""
         states = self.networks.pairs.get(network, {}).values()
-        return network not in self.down and reach.State.UP in states
+        return network not in self.down and reach.NetworkState.UP in states
 
     def _can_substitute(self, network: str) -> bool:
         if not network or self._is_up(network):
@@ -200,9 +211,9 @@ class _Choice:
         """Return the drawbacks of the substitute network, the worst first."""
         usage = self.usage.get(layout.via) or Usage("")
         takes_names = layout.primary != base.primary
-        return substitutes.rank_substitute(
-            self.cluster, usage, self.down, takes_names, self._is_up(layout.via)
-        )
+        is_up = self._is_up(layout.via)
+        drawbacks = substitutes.rank_substitute(self.cluster, usage, self.down, takes_names, is_up)
+        return layout.via in self.suspect, *drawbacks
 
 
 def _rank_failover(failover: Failover) -> tuple:

@@ -84,7 +84,7 @@ def _simulate_failure(diagnosis: Diagnosis, network: str, *others: str) -> NextO
     failed = sorted({network, *others, *on_same_interface})
     layouts = _select_layouts(diagnosis, network)
     after_failure = Diagnosis(
-        _fail_networks(failed, diagnosis.topology),
+        _forget_pings(_fail_networks(failed, diagnosis.topology)),
         layouts,
         diagnosis.wanted,
         may_derive=diagnosis.may_derive,
@@ -134,6 +134,15 @@ def _select_layouts(diagnosis: Diagnosis, failed: str) -> dict[str, Layout]:
         if not is_useless or name in (diagnosis.wanted, *diagnosis.active_layouts):
             selected[name] = layout
     return selected
+
+
+def _forget_pings(cluster: Cluster) -> Cluster:
+    """Return the cluster without the pings that were answered: they predate the failure."""
+    nodes = [
+        node.with_facts(pings={address: answer for address, answer in node.pings.items() if not answer})
+        for node in cluster.answered.values()
+    ]
+    return cluster.with_nodes(*nodes)
 
 
 def _fail_networks(failed: list[str], view: Topology) -> Cluster:

@@ -76,7 +76,7 @@ def _advise_failover(diagnosis: Diagnosis, kind: str, headline: str) -> RuleResu
     advice = advise_failover(diagnosis)
     failover = advice.failover
     is_live = failover.strategy == "live"
-    if not failover.layout or (not is_live and diagnosis.hung):
+    if not failover.layout or (diagnosis.hung and (not is_live or advice.need == "traffic")):
         return _advise_without_failover(diagnosis, kind, headline, failover)
     # A restart of all would miss unreachable nodes, and is not needed while some daemons run. But a
     # node can start alone only if it reaches all running ones, which a network that is down may prevent.

@@ -402,8 +402,8 @@ def away(case: Diagnosis) -> RuleResult:
     """Not on the wanted layout, and the way back."""
     if case.wanted in case.active_layouts:
         return None
-    networks = case.list_networks(case.wanted)
-    unseen = [network for network in networks if network not in case.list_up_networks()]
+    networks = list(dict.fromkeys([*case.list_networks(case.wanted), *case.networks.left]))
+    unseen = [network for network in networks if not case.networks.is_up(network)]
     if case.planned_text and case.active_layout:
         key = "on-purpose/unseen" if unseen else "on-purpose"
         text = case.format_message(

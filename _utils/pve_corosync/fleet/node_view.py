@@ -32,8 +32,8 @@ def list_paths(facts: dict, layout: Layout) -> list[tuple[str, str, bool]]:
     for name, usage in view.usage.items():
         for peer in sorted(view.cluster.members.keys() - {facts["node"]}):
             state = view.state(name, (facts["node"], peer))
-            if usage.is_used and not usage.links and state is not reach.State.UNKNOWN:
-                paths.append((name, peer, state is reach.State.UP))
+            if usage.is_used and not usage.links and state is not reach.NetworkState.UNKNOWN:
+                paths.append((name, peer, state is reach.NetworkState.UP))
     return paths
 
 

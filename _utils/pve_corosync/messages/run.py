@@ -72,7 +72,7 @@ taking-over | taking over from {runs}
 locks-kept | the locks of the nodes could not be released: {error!r}
 released-unknown | cannot tell whether HA was left disarmed: {error!r}
 no-answer-yet | still waiting for {nodes} to answer {function}
-no-answer-yet/slow | {nodes:and} {nodes:is|are} slow: still at work on the question
+no-answer-yet/slow | {nodes:and} {nodes:has|have} not answered yet
 still-at-work | still working: {nodes}
 
 # the exit checklist, and what to type next

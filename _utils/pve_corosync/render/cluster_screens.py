@@ -174,10 +174,12 @@ def format_failover(report: Report) -> list[Block]:
     """Render the cluster's verified state after all phases, or the failure and how to resume."""
     failed = report.get("failed", "")
     again = report.get("again", "")
-    text = f"{report.get('cluster', '')}, {failed}: {report.get('summary', '')}"
+    summary = screen_blocks.format_summary(report)
+    text = f"{report.get('cluster', '')}, {failed}: {summary}"
+    is_explained_below = summary != report.get("summary", "")
+    ending = wrap_text(text) if is_explained_below else screen_blocks.format_failure(text, report, again)
     blocks = [
-        screen_blocks.format_report_verdict(report, again)
-        or screen_blocks.format_failure(text, report, again),
+        screen_blocks.format_report_verdict(report, again) or ending,
         _format_next_outage(report.get("verdict", {})),
     ]
     if failed:

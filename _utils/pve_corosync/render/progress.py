@@ -5,6 +5,7 @@ from __future__ import annotations
 import time
 from collections.abc import Sequence
 
+from pve_corosync.findings import refusal
 from pve_corosync.render.wrapping import wrap_text
 from pve_corosync.report import Report
 from pve_corosync.texts import clean
@@ -67,6 +68,8 @@ def format_phase_result(report: Report) -> str:
 
     A checklist reports its own failures, and steps that remain once there is quorum are not a failure.
     """
+    if report["summary"] == refusal(report.get("findings", []), report.get("force", [])):
+        return refusal([])  # the report that follows gives the reason
     is_excused = report["result"] in ("refused", "not true") or report.get("left") is not None
     failed = report["retcode"] and not is_excused
     return ("FAILED: " if failed else "") + report["summary"]

@@ -13,6 +13,7 @@ from pve_corosync.render import progress
 from pve_corosync.render.progress_screen import ProgressScreen
 from pve_corosync.report import Report
 from pve_corosync.rules import all_rules
+from pve_corosync.run import ping
 from pve_corosync.run.apply import apply
 from pve_corosync.run.backend import MasterBackend
 from pve_corosync.run.layout_run import select_lasting_warnings
@@ -40,8 +41,8 @@ def change_links(
     screen.finish()
     if report["retcode"]:
         return report
-    observed = progress_backend.observed
-    request = request.with_effective_layout(observed)
+    request = request.with_effective_layout(progress_backend.observed)
+    observed = ping.add_pings(request, progress_backend, progress_backend.observed)
     lasting = select_lasting_warnings(report, all_rules.check(request.view(observed)))
     return report | {
         "verdict": verdict.of_request(request, observed, report["findings"]),

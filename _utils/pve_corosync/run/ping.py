@@ -55,7 +55,7 @@ def list_untested(request: Request, observed: Cluster, with_used: bool = False) 
         name
         for name, usage in view.usage.items()
         if (name in needed or (with_used and usage.has_movable_users))
-        and view.state(name) is reach.State.UNKNOWN
+        and view.state(name) is reach.NetworkState.UNKNOWN
         and pinged.isdisjoint(usage.addresses.values())
     ]
 
@@ -69,6 +69,12 @@ def check_substitutes(request: Request, backend: RunBackend, observed: Cluster) 
         return observed
     untested = list_untested(request, observed)
     return add_pings(request, backend, observed, untested) if untested else observed
+
+
+def add_outage_pings(request: Request, backend: RunBackend, observed: Cluster) -> Cluster:
+    """Return :func:`add_pings` if a node lacks quorum: a run that fails then names a failover."""
+    is_outage = any(node.lost_quorum for node in observed.answered.values())
+    return add_pings(request, backend, observed) if is_outage else observed
 
 
 def _collect_answers(backend: RunBackend, cluster: Cluster, networks: Collection[str] | None) -> dict:

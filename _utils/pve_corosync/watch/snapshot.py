@@ -255,9 +255,9 @@ def build_snapshot(
         usage=view.usage,
         failed_pings=tuple(failed_pings),
         pinged={
-            name: state is reach.State.UP
+            name: state is reach.NetworkState.UP
             for name, state in states.items()
-            if state is not reach.State.UNKNOWN
+            if state is not reach.NetworkState.UNKNOWN
         },
         left=tuple(left),
     )

@@ -99,7 +99,8 @@ def test_a_refused_file_writes_nothing_and_gives_the_locks_back():
     report = run(backend)
     assert report["result"] == "failed" and report["findings"][0]["code"] == "stage-failed"
     assert step_calls(backend) == []
-    assert [call[0] for call in backend.calls] == ["corosync.ping", "corosync.stage", "corosync.finish"]
+    functions = [call[0] for call in backend.calls if call[0] != "corosync.ping"]
+    assert functions == ["corosync.stage", "corosync.finish"]
     assert not backend.locks
     assert find_active_layouts(as_cluster(backend.sim.observed()), backend.request.config.layouts) == [
         "nominal"
