@@ -22,7 +22,7 @@ def read_commands(page):
         if line.strip().startswith("```"):
             is_fenced = not is_fenced
         elif is_fenced:
-            commands += re.findall(r"^\w*[#$] (\S.*?)(?:\s+# .*)?$", line) if re.match(r"\w+#|\$", line) else []
+            commands += re.findall(r"^(?:\w+#|\$) (\S.*?)(?:\s+# .*)?$", line)
         elif heading := re.match(r"#+ (.+)", line):
             commands = sections.setdefault(heading[1], [])
         elif indented := re.match(r" {4,}([a-z].*?)(?:\s+# .*)?$", line):

@@ -12,10 +12,10 @@ TIMEOUT_S = 60.0
 
 
 def open_link_ports(run: LayoutRun, plan: Plan) -> None:
-    """Have the nodes accept the links that a plan adds. It closes nothing, so a rollback finds its ports open.
+    """Have the nodes accept the links that a plan adds. Nothing is closed, so a rollback still works.
 
-    It is skipped without quorum, when each second counts. A node that fails, has no firewall or has an earlier
-    release is no error here: the port test that follows shows whether the packets arrive.
+    This is skipped without quorum, when each second counts. A node that fails or has an earlier release is no
+    error here: the port test that follows shows whether the packets arrive.
     """
     if plan.path != "planned":
         return
