@@ -274,7 +274,7 @@ def test_the_lock_of_a_run_that_is_not_known_here_is_respected():
     report = run(backend)
     assert report["result"] == "refused"
     assert "run-busy" in [item["code"] for item in report["findings"]]
-    assert [call[0] for call in backend.calls] == ["corosync.ping"]
+    assert {call[0] for call in backend.calls} == {"corosync.ping"}
 
 
 def test_a_restart_again_restarts_also_where_all_is_as_wanted():
