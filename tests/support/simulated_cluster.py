@@ -103,7 +103,7 @@ class SimulatedCluster(FollowupFunctions, MemberFunctions):
 
     jid, settings, boot = "20261123", SETTINGS, "boot of the master"
     #: functions that return a text without having failed.
-    RETURN_TEXT = ("corosync.node_name", "pve_node.services_due")
+    RETURN_TEXT = ("corosync.disarm_back", "corosync.node_name", "pve_node.services_due")
 
     def __init__(self, request, sim):
         self.request, self.sim, self.clock = request, sim, 0.0
@@ -459,6 +459,11 @@ class SimulatedCluster(FollowupFunctions, MemberFunctions):
         else:
             self.ready[name] = None
         return True
+
+    def corosync_disarm_back(self, name):
+        record = self.ready.get(name)
+        self.ready[name] = None
+        return record and record["layout"]
 
     def corosync_keep_undo(self, name, txn, entries):
         self.clock += 0.01

@@ -5,7 +5,6 @@ import json
 from pve_corosync.cluster import certificates
 from pve_corosync.node import data_network, files, primary_network
 
-from tests.support import simulation
 from tests.support.checklist_facts import exit_facts
 from tests.support.simulated_machine import on_node
 
@@ -118,7 +117,7 @@ class FollowupFunctions:
         daemon, ssh = self.sim.daemons[name], {}
         for peer, address in self.published().items():
             network = self.sim.nets[address]
-            way = {"from": simulation.address(network, daemon.number), "to": address}
+            way = {"from": self.sim.address(network, name), "to": address}
             alive = self.sim.alive(network, name, peer) and not self.sim.daemons[peer].off
             row = {"ok": True, "connection": way, "error": ""}
             ssh[peer] = row if alive else {"ok": False, "connection": None, "error": "timed out"}

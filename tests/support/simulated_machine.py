@@ -260,8 +260,8 @@ class Machine:
     def find_owner(self, address):
         """Return ``(network, node)`` of an address; None for what is not known."""
         network = self.sim.nets.get(address)
-        daemons = self.sim.daemons.items() if network else ()
-        owners = [name for name, row in daemons if simulation.address(network, row.number) == address]
+        names = self.sim.daemons if network in simulation.NETS else ()
+        owners = [name for name in names if self.sim.address(network, name) == address]
         return network, next(iter(owners), None)
 
     def reaches(self, address):

@@ -139,6 +139,7 @@ class Sim:
         self.daemons = {n: Daemon(n, i, text) for n, i in numbered(nodes).items()}
         self.dead, self.silent, self.skipped, self.gone = set(dead), set(silent), set(), set()
         self.blocked = set()
+        self.renumbered = {}
         self.nets = {address(net, d.number): net for net in NETS for d in self.daemons.values()}
         self.lost = []
 
@@ -172,6 +173,15 @@ class Sim:
             return False
         return not {net, (net, one, two), (net, two, one)} & self.dead
 
+    def address(self, net, name):
+        return self.renumbered.get((net, name)) or address(net, self.daemons[name].number)
+
+    def renumber(self, net, name, new):
+        """Replace the address of a node on a network; the old one leads nowhere then."""
+        self.nets = self.nets | {self.address(net, name): f"old {net}", new: net}
+        self.dead = self.dead | {f"old {net}"}
+        self.renumbered = self.renumbered | {(net, name): new}
+
     def interface(self, net):
         return self.interfaces.get(net) or f"eth{[*NETS].index(net)}"
 
@@ -180,9 +190,7 @@ class Sim:
         found = {}
         for net in NETS:
             if (net, name) not in self.gone:
-                found.setdefault(self.interface(net), []).append(
-                    f"{address(net, self.daemons[name].number)}/24"
-                )
+                found.setdefault(self.interface(net), []).append(f"{self.address(net, name)}/24")
         return found
 
     def up(self, one, two):
@@ -197,7 +205,11 @@ class Sim:
             if not same or ours.ports[n] in self.blocked:
                 continue
             ends = [(links[n].get(one), links[n].get(two)) for links in (left, right)]
-            if ends[0] == ends[1] and None not in ends[0] and self.alive(self.nets[ends[0][0]], one, two):
+            if (
+                ends[0] == ends[1]
+                and None not in ends[0]
+                and all(self.alive(self.nets[end], one, two) for end in ends[0])
+            ):
                 found.add(n)
         return found
 
@@ -457,7 +469,7 @@ class Sim:
             "guards_moves": True,
             "portless": sorted(map(self.interface, self.portless)),
             "names": {n: [ip] for n, ip in (self.names() if me.hosts is None else me.hosts).items()},
-            "next_boot": next_boot(name, {"vmbr0": [address(net, me.number) for net in NETS]}) | me.next_boot,
+            "next_boot": next_boot(name, {"vmbr0": [self.address(net, name) for net in NETS]}) | me.next_boot,
             "authkey": {"sha256": me.key, "mode": "0400", "owner": "root:root"} if me.key else None,
             "ha": {"armed": False, "configured": False} | me.ha,
             "busy": None,

@@ -206,6 +206,7 @@ class World:
         if function in ("corosync.stage", "corosync.finish"):  # the others carry out no step
             self.sim.skipped = {*self.sim.daemons} - {*names.values()} if "stage" in function else set()
         self.nodes.sleep(0.3)
+        self.nodes.wake()
         events = {}
         for minion, name in names.items():
             if self.has_master and name in self.running:
@@ -288,7 +289,7 @@ def build_world(sequence):
 
         changes = [
             *replace_everywhere(time=clock),
-            *set_dunders(load_folder("_runners")[0], clock, context={}, opts={}),
+            *set_dunders(load_folder("_runners")[0], clock, context={}, opts={"cachedir": cache}),
             (base.BaseBackend, "sleep", staticmethod(clock.sleep)),
             (salt_master, "of", build_master),
             (files, "append_line", lambda path, line: world.is_killed or append_line(path, line)),

@@ -1,0 +1,371 @@
+"""Every command of the operators' pages is run as the page gives it, in the situation that it describes.
+
+If you add a command to one of :data:`PAGES`, type it in the situation of its section. A new section needs a
+new function with ``@situation``. A command that the simulator cannot run goes into :data:`RUN_ELSEWHERE` or
+:data:`NOT_RUN`.
+"""
+
+import contextlib
+import json
+import re
+
+import pytest
+from pve_corosync import render
+from pve_corosync.adapters import salt_master
+
+from tests.support import simulation
+from tests.support.incidents.sequence import Sequence
+from tests.support.incidents.world import Interrupted, build_world
+from tests.support.manual_commands import read_commands
+from tests.support.package_layout import REPO
+
+README, RUNBOOK, LINKS, PLANNED = PAGES = (
+    "README.md",
+    "docs/runbook.md",
+    "docs/links.md",
+    "docs/planned-work.md",
+)
+SECTIONS = {(page, name): lines for page in PAGES for name, lines in read_commands(page).items()}
+
+#: commands that need Salt's own daemons or real programs: ``{command: (test that runs it, words in it)}``
+RUN_ELSEWHERE = {
+    "salt-run state.orchestrate orch.failover": (
+        "tests/integration/test_orchestrations.py",
+        '"orch.failover"',
+    ),
+    "salt-run corosync.rebuild pve2": ("tests/lab/test_rebuild.py", '"One node unreachable"'),
+    "salt pve2 saltutil.sync_all": ("tests/lab/test_failover.py", '"Code differs", 0'),
+    "salt-run saltutil.sync_all": ("tests/lab/test_failover.py", '"Code differs", 1'),
+    "salt 'pve*' saltutil.refresh_pillar wait=True": (
+        "tests/lab/test_networks.py",
+        "saltutil.refresh_pillar",
+    ),
+    "salt 'pve*' state.apply corosync.firewall": ("tests/lab/test_link_edits.py", '"corosync.firewall"'),
+    "sudo lab/demo": ("tests/lab/test_story.py", "Story"),
+}
+#: ``{command: why no test runs it}``
+NOT_RUN = {
+    "sudo tests/run": "it runs these tests",
+    "salt-run -d corosync.failover": "Salt prints the docstring; none of this project's code runs",
+    "pvecm expected 1": "the page forbids it",
+    "ifreload -a": "the operator's own work on a node; the situation changes the simulated addresses instead",
+    "ip -br link": "the operator's own work on a node",
+    "nano /etc/network/interfaces": "it is interactive",
+    "pve-network-interface-pinning generate": "only Proxmox VE has this program",
+}
+SITUATIONS = {}
+
+
+def situation(page, section):
+    """Register the function that plays a section of a page."""
+    return lambda function: SITUATIONS.setdefault((page, section), function)
+
+
+class Operator:
+    """Someone who types the commands of one section on simulated clusters."""
+
+    def __init__(self, lines, stack):
+        self.lines = lines
+        self.typed = set()
+        self.stack = stack
+        self.world = None
+
+    def start(self, setup="guide/3/generated"):
+        """Begin with a new healthy cluster, in the notation of ``incidents.sequence``; return its world."""
+        self.stack.close()
+        self.world = self.stack.enter_context(build_world(Sequence.parse(setup)))
+        return self.world
+
+    def cut(self, *networks):
+        """Let exactly these networks be down."""
+        self.world.sim.dead = set(networks)
+        self.world.settle()
+
+    def type(self, line, expect, on=(), instead=None):
+        """Type a command of the section, check the result of its last report, and return that report.
+
+        :param on: the consoles, for ``salt-call``.
+        :param instead: ``(example of the page, actual value)``.
+        """
+        assert line in self.lines, f"the section has no command {line!r}"
+        self.typed.add(line)
+        report = self.run(line.replace(*instead) if instead else line, on)
+        assert report.get("result") == expect, "\n".join(render.format_report(report))
+        return report
+
+    def run(self, line, on=()):
+        """Run any command line up to its first pipe. The pages call a node's minion by the node's name."""
+        minions = {name: minion for minion, name in self.world.node_of.items()}
+        line = re.sub(r"^salt (pve\d)\b", lambda match: f"salt {minions[match[1]]}", line.partition(" | ")[0])
+        return self.world.type(line, on)[-1]
+
+    def read_links(self):
+        """Return the networks of the links that all nodes run, by link number."""
+        sim = self.world.sim
+        running = {
+            tuple(sim.nets[daemon.links[number][name]] for number in sorted(daemon.links))
+            for name, daemon in sim.daemons.items()
+        }
+        assert len(running) == 1 and len(sim.partitions()) == 1
+        return list(running.pop())
+
+    def edit_links(self, layout, *networks):
+        links = {number: {"network": network} for number, network in enumerate(networks)}
+        self.world.pillar["layouts"][layout]["links"] = links
+
+
+# ---- README ------------------------------------------------------------------------------------------------
+
+
+@situation(README, "pve-corosync")
+def play_overview(operator):
+    operator.start()
+    assert operator.type("salt-run corosync.about", None)["version"]
+    operator.type("salt-run corosync.status", "ok")
+    operator.cut("private")
+    operator.type("salt-run corosync.failover", "reached")
+    operator.cut()
+    operator.type("salt-run corosync.failback", "reached")
+    operator.edit_links("nominal", "private", "public")
+    operator.type("salt-run corosync.apply", "reached")
+    assert operator.read_links() == ["private", "public"]
+
+
+# ---- the runbook -------------------------------------------------------------------------------------------
+
+
+@situation(RUNBOOK, "In an outage")
+def play_first_check(operator):
+    operator.start()
+    operator.cut("private")
+    verdict = operator.type("salt-run corosync.status", "errors")["verdict"]
+    assert (verdict["kind"], verdict["command"]) == ("no-quorum", "salt-run corosync.failover")
+
+
+@situation(RUNBOOK, "Quorum lost")
+def play_lost_quorum(operator):
+    operator.start()
+    operator.cut("private")
+    assert operator.type("salt-run corosync.failover", "reached")["layout"] == "degraded"
+    assert operator.read_links() == ["public", "private"]
+
+
+@situation(RUNBOOK, "One link of two down")
+def play_link_down(operator):
+    operator.start("minimum/3/generated")
+    operator.cut("lan")
+    command = operator.type("salt-run corosync.status", "errors")["verdict"]["command"]
+    assert operator.run(command)["result"] == "reached"
+    operator.type("salt-run corosync.failback", "refused")
+    operator.cut()
+    operator.type("salt-run corosync.failback", "reached")
+
+
+@situation(RUNBOOK, "Master cut off")
+def play_master_cut_off(operator):
+    world = operator.start()
+    world.has_master = False
+    operator.cut("private")
+    operator.type("salt-call --local corosync.status", "errors", on=["pve1"])
+    failover = "salt-call --local corosync.apply degraded degraded=True"
+    operator.type(failover, "waiting", on=["pve1"])
+    assert operator.run(failover, on=["pve2", "pve3"])["retcode"] == 0
+    assert operator.read_links() == ["public", "private"]
+
+    world = operator.start()
+    world.has_master = False
+    world.power_off("pve3")
+    operator.cut("private")
+    operator.run(f"{failover} skip=pve3", on=["pve1", "pve2"])
+    world.boot("pve3")
+    operator.type("salt-call --local corosync.apply rejoin=True", "reached", on=["pve3"])
+    assert world.sim.has_quorum("pve3")
+
+
+@situation(RUNBOOK, "One node unreachable")
+def play_node_unreachable(operator):
+    world = operator.start()
+    world.power_off("pve3")
+    operator.cut("private")
+    assert "skip=pve3" in operator.type("salt-run corosync.status", "errors")["verdict"]["command"]
+    operator.type("salt-run corosync.failover skip=pve3", "reached")
+    world.boot("pve3")
+    operator.type("salt pve3 corosync.apply rejoin=True", "reached")
+    assert world.sim.has_quorum("pve3")
+
+
+@situation(RUNBOOK, "Network card failed")
+def play_failed_card(operator):
+    world = operator.start("guide/2/generated")
+    world.sim.gone.add(("private", "pve2"))
+    world.settle()
+    operator.type("salt-run corosync.failover", "reached")
+    assert world.sim.has_quorum("pve2")
+    world.sim.gone.clear()
+    world.settle()
+    operator.type("salt-run corosync.failback", "reached")
+    assert operator.read_links() == ["private"]
+
+
+@situation(RUNBOOK, "Run interrupted")
+def play_interrupted_run(operator):
+    def press_ctrl_c():
+        world.on_change = lambda: None
+        raise Interrupted
+
+    world = operator.start()
+    operator.cut("private")
+    world.on_change = press_ctrl_c
+    assert operator.run("salt-run corosync.failover")["result"] == "interrupted"
+    command = operator.type("salt-run corosync.status", "errors")["verdict"]["command"]
+    (run,) = operator.type("salt-run corosync.journal", "ok")["runs"]
+    example = "20261126031200000000"
+    shown = operator.type(f"salt-run corosync.journal {example}", "ok", instead=(example, run["jid"]))
+    assert shown["runs"][0]["result"] == "interrupted" and shown["runs"][0]["notes"]
+    assert operator.run(command)["result"] == "reached"
+
+
+@situation(RUNBOOK, "Code differs")
+def play_other_code(operator):
+    def build_upgraded_master(runner):
+        master = build_master(runner)
+        master.code = {"utils": "0123456789ab"}
+        return master
+
+    operator.start("guide, migration network/3/generated")
+    build_master = salt_master.of
+    salt_master.of = build_upgraded_master  # the world restores it
+    operator.cut("bulk")
+    refused = operator.run("salt-run corosync.failover")
+    assert (refused["result"], refused["findings"][0]["code"]) == ("refused", "code-differs")
+    operator.type("salt-run corosync.failover force=code-differs", "reached")
+
+
+# ---- links -------------------------------------------------------------------------------------------------
+
+
+@situation(LINKS, "Edit, preview, apply")
+def play_link_edits(operator):
+    operator.start("guide, migration network/3/generated")
+    for networks in (["private", "public"], ["private", "bulk"], ["private"]):
+        before = operator.read_links()
+        operator.edit_links("nominal", *networks)
+        assert operator.type("salt-run corosync.status", "errors")["verdict"]["kind"] == "pillar-changed"
+        assert operator.type("salt-run corosync.apply test=True", "test")["diffs"]
+        assert operator.read_links() == before
+        operator.type("salt-run corosync.apply", "reached")
+        assert operator.read_links() == networks
+        operator.type("salt-run corosync.status", "ok")
+
+
+@situation(LINKS, "Apply with a time limit")
+def play_confirmation(operator):
+    world = operator.start()
+    operator.edit_links("nominal", "private", "public")
+    operator.type("salt-run corosync.apply confirm=120", "reached")
+    assert [record["due"] for record in world.nodes.ready.values()] == [120] * 3
+    assert set(operator.type("salt-run corosync.confirm", "done")["nodes"].values()) == {"nominal"}
+    assert not any(world.nodes.ready.values()) and operator.read_links() == ["private", "public"]
+
+
+@situation(LINKS, "Other cases")
+def play_other_edits(operator):
+    world = operator.start()
+    operator.edit_links("nominal", "private", "public")
+    world.pillar["layouts"]["nominal"]["primary"] = "public"
+    operator.type("salt-run corosync.failback", "reached")
+    assert {world.sim.nets[daemon.published] for daemon in world.sim.daemons.values()} == {"public"}
+
+    operator.start()
+    operator.cut("private")
+    operator.run("salt-run corosync.failover")
+    operator.edit_links("degraded", "public")
+    operator.type("salt-run corosync.apply degraded", "reached")
+    assert operator.read_links() == ["public"]
+
+
+# ---- planned work ------------------------------------------------------------------------------------------
+
+
+@situation(PLANNED, "Reboots")
+def play_reboots(operator):
+    def read_boots():
+        return {name: daemon.boot for name, daemon in world.sim.daemons.items()}
+
+    world = operator.start()
+    before = read_boots()
+    operator.type("salt-run corosync.ready pve2", "ready")
+    script = (
+        """salt-run corosync.ready pve2 --out=json | grep '"result": "ready"' && salt pve2 system.reboot"""
+    )
+    assert '"result": "ready"' in json.dumps(operator.type(script, "ready"), indent=4)
+    operator.type("salt-run corosync.reboot pve1,pve2 test=True", "test")
+    assert read_boots() == before
+    operator.type("salt-run corosync.reboot pve1,pve2", "done")
+    assert [name for name, boot in read_boots().items() if boot != before[name]] == ["pve1", "pve2"]
+
+
+@situation(PLANNED, "Announced network work")
+def play_announced_work(operator):
+    operator.start()
+    operator.type("salt-run corosync.probe degraded", "done")
+    operator.type("salt-run corosync.failover until=01:30 why='ticket 4711'", "reached")
+    assert operator.run("salt-run corosync.status")["planned"]["why"] == "ticket 4711"
+    operator.type("salt-run corosync.failback", "reached")
+    assert operator.read_links() == ["private"]
+
+
+@situation(PLANNED, "New addresses")
+def play_new_subnet(operator):
+    world = operator.start()
+    simulation.NETS["new"] = "10.77.0.{}"  # the world restores it
+    for name, node in world.pillar["nodes"].items():
+        node["addresses"]["new"] = simulation.address("new", world.sim.daemons[name].number)
+        world.sim.nets[node["addresses"]["new"]] = "new"
+    world.pillar["layouts"]["moved"] = {"links": {0: {"network": "new"}}, "primary": "new"}
+    operator.type("salt-run corosync.probe moved", "done")
+    operator.type("salt-run corosync.failover moved", "reached")
+    world.pillar["layout"] = "moved"
+    operator.edit_links("degraded", "public", "new")
+    operator.type("salt-run corosync.verify", "true")
+    assert operator.read_links() == ["new"]
+
+
+@situation(PLANNED, "One node gets a new address")
+def play_new_address(operator):
+    world = operator.start()
+    operator.type("salt-run corosync.failover", "reached")
+    address = world.pillar["nodes"]["pve2"]["addresses"]["private"] = "10.66.0.22"
+    world.sim.renumber("private", "pve2", address)
+    world.settle()
+    operator.type("salt-run corosync.failback", "reached")
+    assert world.sim.daemons["pve1"].links[0]["pve2"] == world.sim.daemons["pve2"].published == address
+
+
+# ---- the tests ---------------------------------------------------------------------------------------------
+
+
+def list_simulated(section):
+    return [line for line in SECTIONS.get(section, ()) if line not in RUN_ELSEWHERE | NOT_RUN]
+
+
+@pytest.mark.parametrize("section", dict.fromkeys([*SECTIONS, *SITUATIONS]), ids=": ".join)
+def test_every_command_works_in_its_situation(section):
+    with contextlib.ExitStack() as stack:
+        operator = Operator(SECTIONS.get(section, ()), stack)
+        if section in SITUATIONS:
+            SITUATIONS[section](operator)
+    assert [line for line in list_simulated(section) if line not in operator.typed] == [], (
+        "no situation has it"
+    )
+
+
+def test_every_exception_is_a_command_of_the_manual():
+    known = {line for lines in SECTIONS.values() for line in lines}
+    assert sorted({*RUN_ELSEWHERE, *NOT_RUN} - known) == []
+
+
+@pytest.mark.parametrize("command", RUN_ELSEWHERE)
+def test_the_other_test_of_a_command_exists(command):
+    path, words = RUN_ELSEWHERE[command]
+    assert words in (REPO / path).read_text()
