@@ -8,6 +8,7 @@ from dataclasses import replace
 from pve_corosync.cluster import reach
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.network_usage import Usage, find_unlocated_storages, find_usage
+from pve_corosync.cluster.shared_link import find_shared_link
 from pve_corosync.messages import format_message
 
 
@@ -72,6 +73,15 @@ def describe_left_behind(cluster: Cluster) -> list[str]:
         for name, usage in find_usage(cluster).items()
         if usage.has_fixed_users and abandoned.intersection(usage.addresses.values())
     ]
+
+
+def describe_shared_link(cluster: Cluster) -> list[str]:
+    """Warn of migration or replication on Corosync's last link.
+
+    :param cluster: seen from the active layout, or from that of a preview.
+    """
+    shared = find_shared_link(cluster)
+    return [format_message("users-share", network=shared.network, users=shared.users)] if shared else []
 
 
 def list_users(usage: Usage) -> list[str]:

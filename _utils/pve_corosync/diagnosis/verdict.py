@@ -79,6 +79,8 @@ def judge(case: Diagnosis) -> Verdict:
     if case.quorate and kind not in DIRE:
         answer["next"] = next_outage.build_report(case)
         case.notes += ha_notes.describe_maintenance(case)
+    if case.quorate and kind not in (*DIRE, READ_ONLY):
+        case.notes += network_users.describe_shared_link(case.topology.cluster)
     if kind in WELL:
         case.notes += network_users.describe_risks(case.topology.cluster)
     else:

@@ -36,6 +36,8 @@ replication-failed/space |
     -> make room on {target} or {node}: zfs list -o space; then: salt {minion} pvesr.run {job}
 replication-running | job {job} on {node}: {error}
     -> salt {minion} pvesr.status; when it has ended: {verify}
+replication-held | the replication jobs are left to their schedule: HA is armed, and they share Corosync's last link
+    -> to run them now: {command}
 replication-astray | job {job} on {node}: {error}
     -> first: {first}
 
@@ -104,6 +106,7 @@ forecast/nothing | nothing to do
 # replication, and the test of ports
 replication | replication jobs
 replication/failed | not finished
+replication/held | no job is started, because HA is armed and they share Corosync's last link
 replication/none | there are no jobs
 replication/done | {job} {source} -> {target} over {data}
 replication/running | {job} {source} -> {target} over {data}, still running

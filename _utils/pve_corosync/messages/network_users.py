@@ -13,6 +13,7 @@ user/iscsi-storage | the storage {storage} (unless it has a second path)
 user/arbiter | the arbiter
 users-down | WARNING: {users:and} {users:uses|use} {network}, which is down. No failover can move {users:it|them}: repair {network}.
 users-stay | WARNING: {users:and} {users:stays|stay} on {network}, and will be unreachable while it is down.
+users-share | WARNING: {users:and} {users:shares|share} {network} with Corosync's last link.
 users-unknown | The network of the shared {storages:storage|storages} {storages:and} is not known. `pvesm status` on a node shows whether {storages:it works|they work}.
 users-doubt | The nodes do not reach each other on {network}, so the {storages:storage|storages} {storages:and} may be down. `pvesm status` on a node shows it.
 users-risk | If {network} fails, {users:and} {users:stops|stop}.

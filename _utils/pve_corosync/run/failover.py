@@ -117,7 +117,7 @@ class Phases:
             "move_primary": partial(followup_phases.move_primary, services=False),
             "update_certs": followup_phases.update_certs,
             "reload_services": followup_phases.reload_services,
-            "replicate": partial(followup_phases.replicate, timeout=replication_timeout),
+            "replicate": partial(followup_phases.replicate, timeout=replication_timeout, is_asked=False),
             "verify": checks.run_verify_phase,
         }
         #: ``{runner function: its report}``.

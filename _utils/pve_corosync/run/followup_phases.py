@@ -13,6 +13,7 @@ from typing import Any
 from pve_corosync import commands
 from pve_corosync.cluster import certificates, compat, move_guard
 from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.cluster.shared_link import is_replication_held
 from pve_corosync.findings import Finding, errors, found
 from pve_corosync.messages import format_message
 from pve_corosync.plan import phases
@@ -392,10 +393,12 @@ def _not_writable(request: Request, cluster: Cluster) -> list[Finding]:
 
 
 @phase
-def replicate(run: Phase, timeout: float | None = None) -> Result:
+def replicate(run: Phase, timeout: float | None = None, is_asked: bool = True) -> Result:
     """Run every replication job of the cluster, with the proof of where its data went.
 
     :param timeout: seconds to wait for one job; default the setting ``replication_timeout``.
+    :param is_asked: the operator asked for this phase by name. Otherwise no job is started on Corosync's last
+        link while HA is armed.
     """
     settings = run.settings
     timeout = settings["replication_timeout"] if timeout is None else timeout
@@ -404,6 +407,12 @@ def replicate(run: Phase, timeout: float | None = None) -> Result:
     request = run.request
     if run.refused(findings):
         return "refused"
+    if not is_asked and is_replication_held(request.view(observed)) and list_jobs(run) != ([], {}):
+        held = found(
+            "replication-held",
+            words={"command": commands.command("replicate", request.layout.name, request.skip)},
+        )
+        return run.ends("already", format_message("replication/held"), held)
     budget = max(settings["replication_budget"], timeout)
     call = {"targets": request.nodes, "timeout": timeout, "budget": budget}
     good, bad = run.do(format_message("replication"), request.nodes, "pvesr.run_all", call, budget + 15)
@@ -419,6 +428,16 @@ def replicate(run: Phase, timeout: float | None = None) -> Result:
     if not jobs:
         return run.ends("already", format_message("replication/none"))
     return run.ends("done", "; ".join(map(_job_in_words, jobs)))
+
+
+def list_jobs(run: Run) -> tuple[list[str], dict[str, str]]:
+    """Return the enabled replication jobs to the run's nodes, and ``{node: error}`` if they are not known."""
+    nodes = run.request.nodes
+    answers, unknown = run.ask(nodes[:1], "pvesr.list")  # every node lists the jobs of the whole cluster
+    jobs = []
+    for listed in answers.values():
+        jobs += [job for job, row in sorted(listed.items()) if row["enabled"] and row["target"] in nodes]
+    return jobs, unknown
 
 
 def _job_in_words(job: dict) -> str:

@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 from pve_corosync.cluster import certificates
+from pve_corosync.cluster.shared_link import is_replication_held
 from pve_corosync.messages import format_message
 from pve_corosync.plan import phases
 from pve_corosync.plan.request import Request
 from pve_corosync.run.backend import MasterBackend
-from pve_corosync.run.followup_phases import describe_data_move, describe_name_move
+from pve_corosync.run.followup_phases import describe_data_move, describe_name_move, list_jobs
 from pve_corosync.run.run import Run
 
 
@@ -30,7 +31,7 @@ def forecast_phases(request: Request, backend: MasterBackend) -> dict[str, str]:
         "move_primary": _forecast_primary(run, restarted),
         "update_certs": renewal_text,
         "reload_services": services,
-        "replicate": _forecast_jobs(run),
+        "replicate": _forecast_jobs(run, is_replication_held(cluster)),
         "verify": format_message("forecast/verify"),
     }
     return {phases.PHASES[do]: text for do, text in texts.items()}
@@ -73,13 +74,10 @@ def _forecast_certificates(run: Run) -> tuple[list[str], str]:
     return renewed, _join(parts, unknown)
 
 
-def _forecast_jobs(run: Run) -> str:
-    nodes = run.request.nodes
-    answers, unknown = run.ask(nodes[:1], "pvesr.list")  # every node lists the jobs of the whole cluster
-    jobs = []
-    for listed in answers.values():
-        jobs += [job for job, row in sorted(listed.items()) if row["enabled"] and row["target"] in nodes]
-    return _join([format_message("forecast/jobs", jobs=jobs)] if jobs else [], unknown)
+def _forecast_jobs(run: Run, is_held: bool) -> str:
+    jobs, unknown = list_jobs(run)
+    text = format_message("replication/held" if is_held else "forecast/jobs", jobs=jobs)
+    return _join([text] if jobs else [], unknown)
 
 
 def _join(parts: list[str], unknown: dict[str, str]) -> str:

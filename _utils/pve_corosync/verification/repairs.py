@@ -2,15 +2,18 @@
 
 Such a check stays failed, and fails ``corosync.verify``. To a run it is a warning: the run has done all that
 it can, and repeating it would change nothing. All other checks prove the run's own work. So do ssh and
-replication, whatever stops them: they alone show that the node names lead onto a network that works.
+replication, whatever stops them: they alone show that the node names lead onto a network that works. Only
+jobs that the run does not start are left to the operator.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable
 
+from pve_corosync import commands
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.node import Node
+from pve_corosync.cluster.shared_link import is_replication_held
 from pve_corosync.findings import Finding, found
 from pve_corosync.messages import format_message
 from pve_corosync.report import ChecklistItem
@@ -49,9 +52,18 @@ def _advise_on_migration(_world: World, node: Node) -> list[str]:
     return [format_message("by-hand/migration")] if node.exit.get("migration") else []
 
 
+def _advise_on_replication(world: World, _node: Node) -> list[str]:
+    """A job that failed in the outage stays failed until its next attempt."""
+    if not is_replication_held(world.cluster):
+        return []
+    command = commands.command("replicate", world.layout.name, world.cluster.skip)
+    return [format_message("by-hand/replication", command=command)]
+
+
 #: check -> the remedies for a node on which it fails; none, or an empty one, where a run may repair it.
 ADVISERS: dict[str, Callable[[World, Node], list[str]]] = {
     "next start": _advise_on_next_start,
+    "replication": _advise_on_replication,
     "HA": _advise_on_ha,
     "migration network": _advise_on_migration,
 }

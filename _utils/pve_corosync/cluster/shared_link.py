@@ -1,0 +1,59 @@
+"""Bulk traffic on the last link that Corosync has left. Pure.
+
+It delays the token, and can cost quorum; the manual of Proxmox VE (pvecm, network requirements) advises
+against sharing the network with storage for that reason.
+With HA armed, a node without quorum resets itself.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+from pve_corosync.cluster import reach
+from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.tools import datacenter
+
+
+@dataclass(frozen=True)
+class SharedLink:
+    """The network of the last link that works, and what else uses it."""
+
+    network: str
+    users: list[str]  #: ``migration``, ``replication`` or both
+    #: a failover starts no replication job there, because HA is armed.
+    holds_replication: bool
+
+
+def find_shared_link(cluster: Cluster) -> SharedLink | None:
+    """Return the last link of a layout if migration or replication use its network, or will with that layout.
+
+    A layout that has only ever had one link is a design, and not the result of an outage.
+
+    :param cluster: seen from that layout.
+    """
+    layout = cluster.layout
+    networks = {link.network for link in layout.links.values()}
+    reporter = next((node for node in cluster.members.values() if node.reports_datacenter), None)
+    if not reporter or (len(networks) == 1 and not layout.abandoned_addresses):
+        return None
+    working = networks.difference(reach.view_networks(cluster).down)
+    if len(working) != 1:
+        return None
+    network = working.pop()
+
+    def is_shared(subnet: str) -> bool:
+        if not subnet or datacenter.leads_to(subnet, layout.abandoned_addresses):
+            return network == layout.primary
+        return datacenter.leads_to(subnet, layout.networks[network].values())
+
+    users = sorted(
+        user for user, row in datacenter.find_subnets(reporter.datacenter).items() if is_shared(row)
+    )
+    is_armed = any(node.armed for node in cluster.members.values())
+    return SharedLink(network, users, is_armed and "replication" in users) if users else None
+
+
+def is_replication_held(cluster: Cluster) -> bool:
+    """Return whether a failover leaves the replication jobs to their schedule."""
+    shared = find_shared_link(cluster)
+    return bool(shared and shared.holds_replication)
