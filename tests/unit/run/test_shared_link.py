@@ -7,11 +7,11 @@ from pve_corosync.pillar.config import load_config
 from pve_corosync.plan.request import BEST_FAILOVER, build_request
 from pve_corosync.run import failover, followup_phases
 
+from tests.support.checklist_facts import JOB
 from tests.support.network_designs import DESIGNS, build_site
 
 PLAIN = "salt-run corosync.failover"
 BOTH = ["migration", "replication"]
-JOB = {"enabled": True, "target": "pve2", "state": "OK", "fail_count": 0, "last_sync": 1}
 
 
 def preview(site):
