@@ -11,7 +11,6 @@ from links import DEGRADED, NOMINAL, PUBLIC, VRACK, addresses, files, version
 from phases import heal, members, run, typed
 
 from lab.cluster import wait_for
-from lab.runbook import commands
 
 
 def local(lab, node, *words, timeout=400):
@@ -199,7 +198,7 @@ def test_a_node_alone_does_its_part_and_the_last_one_finishes(lab):
         assert "salt-call --local corosync.apply degraded degraded=True" in row["comment"], row
         assert files(lab) == before
         _, said = typed(lab, "Master cut off", 0, on="pve1")
-        assert "NO QUORUM" in said and said.count(commands("Master cut off")[1]) == 1, said
+        assert "NO QUORUM" in said and said.count("corosync.apply degraded degraded=True") == 1, said
         code, report = local(lab, "pve1", "corosync.apply", "degraded")
         assert (code, report["result"]) == (1, "refused") and "alone-no-quorum" in [
             f["code"] for f in report["findings"]

@@ -64,7 +64,9 @@ def fail_over(backend):
 
 
 def test_each_check_proves_the_run_or_is_left_to_a_person():
-    assert {item for item, *_ in BY_HAND} == set(repairs.ADVISERS) == set(checklist.ITEMS) - PROOFS
+    """Replication is a proof unless the run starts no job; ``run/test_shared_link.py`` has that case."""
+    always = set(repairs.ADVISERS) - {"replication"}
+    assert {item for item, *_ in BY_HAND} == always == set(checklist.ITEMS) - PROOFS
 
 
 def test_ha_that_a_run_has_disarmed_fails_the_last_check_of_a_failover():

@@ -1,0 +1,139 @@
+"""The worst outages of three nodes on four networks, by the runbook: from the master and the consoles."""
+
+import json
+import shlex
+
+import pytest
+from phases import codes, flat, heal, members, run, typed
+
+from lab import network
+from lab.cluster import MASTER, Lab, wait_for
+from lab.consoles import type_in_turn
+from lab.runbook import commands
+from lab.seed import MORE_PILLAR
+
+pytestmark = pytest.mark.nightly
+
+DATACENTER = "/etc/pve/datacenter.cfg"
+MIGRATION = "migration: secure,network=10.67.0.0/24\n"
+RINGS = ("vrack", "fourth")
+
+
+@pytest.fixture(scope="module")
+def booted_site(lab_prefix):
+    with Lab(f"{lab_prefix}-site", nodes=3, networks=4) as lab:
+        yield lab
+
+
+def set_pillar(lab, pillar):
+    lab.write(MASTER, MORE_PILLAR, json.dumps(pillar))
+    lab.salt("pve*", "saltutil.refresh_pillar", "wait=True", check=True)
+
+
+@pytest.fixture
+def guide(booted_site):
+    """Link and names on the vRack, and migration on the third network."""
+    lab = booted_site
+    lab.write(MASTER, MORE_PILLAR, "{}")
+    lab.reset()
+    lab.wait_minions()
+    set_pillar(lab, {})
+    lab.write("pve1", DATACENTER, MIGRATION)
+    return lab
+
+
+@pytest.fixture
+def recommended(guide):
+    """Two rings of their own, the names and the master on public, and migration on the third network."""
+    nominal = {"links": {1: {"network": "fourth"}}, "primary": "public"}
+    degraded = {"links": {0: {"network": "fourth"}, 1: {"network": "vrack"}}, "primary": "public"}
+    set_pillar(guide, {"corosync": {"layouts": {"nominal": nominal, "degraded": degraded}}})
+    assert run(guide, "corosync.failback")[0] == 0
+    return guide
+
+
+def lose_quorum(lab, *networks):
+    for name in networks:
+        lab.cut(name)
+    wait_for(lambda: not any(map(lab.quorate, lab.nodes)), 40, what="the nodes to lose quorum")
+
+
+def has_names_on(lab, name):
+    wanted = {node: network.address(node, name) for node in lab.nodes}
+    return all(members(lab, node) == wanted for node in lab.nodes)
+
+
+def ask_console(lab, node):
+    done = lab.exec(node, ["salt-call", "--local", "--out=json", "corosync.status"], timeout=120)
+    return json.loads(done.stdout)["local"]["verdict"]
+
+
+def test_the_plain_command_ends_the_loss_of_both_rings(recommended):
+    lab = recommended
+    lose_quorum(lab, *RINGS)
+    code, said = typed(lab, "Quorum lost", 0)
+    assert code == 0 and "Layout avoid-fourth+vrack-via-public" in said
+    assert all(map(lab.healthy, lab.nodes)) and has_names_on(lab, "public")
+    assert lab.read("pve1", DATACENTER) == MIGRATION
+    assert run(lab, "corosync.failover")[1]["result"] == "already"
+
+
+def test_one_run_ends_the_loss_of_the_link_and_the_migration_network(guide):
+    lose_quorum(guide, "third", "vrack")
+    code, report = run(guide, "corosync.failover")
+    assert code == 0 and report["layout"].startswith("avoid-third+vrack-via-")
+    assert all(map(guide.healthy, guide.nodes)) and "10.67.0.0" not in guide.read("pve1", DATACENTER)
+    assert report["verdict"]["command"] == "salt-run corosync.failback"
+    heal(guide)
+    assert run(guide, "corosync.failback")[0] == 0
+    assert guide.read("pve1", DATACENTER) == MIGRATION and has_names_on(guide, "vrack")
+
+
+def test_no_failback_leads_migration_onto_a_routed_network_that_is_down(guide):
+    """The router drops what the nodes send each other on public; the master still reaches them."""
+    migration = "migration: secure,network=198.51.0.0/16\n"
+    peers = ", ".join(network.address(node, "public") for node in guide.nodes)
+    rule = f'iifname "public0" ip saddr {{ {peers} }} drop'
+    table = f"table inet mesh {{ chain in {{ type filter hook input priority 0; {rule}; }}; }}"
+    guide.write("pve1", DATACENTER, migration)
+    try:
+        for node in guide.nodes:
+            guide.exec(node, ["nft", "-f", "-"], stdin=table, check=True)
+        code, report = run(guide, "corosync.failover")
+        assert (code, report["layout"], report["verdict"]["kind"]) == (0, "avoid-public", "dead-link")
+        code, report = run(guide, "corosync.failback")
+        assert (code, report["result"]) == (1, "refused") and "primary-dead" in codes(report)
+        assert guide.read("pve1", DATACENTER) != migration
+    finally:
+        for node in guide.nodes:
+            guide.exec(node, ["nft", "delete", "table", "inet", "mesh"])
+    assert run(guide, "corosync.failback")[0] == 0 and guide.read("pve1", DATACENTER) == migration
+
+
+def test_a_console_moves_the_names_when_the_lan_is_lost_with_the_master(recommended):
+    lab = recommended
+    lab.cut("public")
+    code, said = typed(lab, "Master cut off", 0, on="pve2")
+    assert code == 1 and "public is down" in said
+    assert len({ask_console(lab, node)["command"] for node in lab.nodes}) == 1
+    assert typed(lab, "Master cut off", 1, on="pve2")[0] == 0
+    assert all(map(lab.healthy, lab.nodes)) and has_names_on(lab, "third")
+    heal(lab)
+    failback = ask_console(lab, "pve3")["command"]
+    assert lab.exec("pve3", shlex.split(failback), timeout=400).returncode == 0
+    assert has_names_on(lab, "public")
+
+
+def test_three_consoles_end_the_loss_of_both_rings_and_the_lan(recommended):
+    lab = recommended
+    lose_quorum(lab, "public", *RINGS)
+    (command,) = {ask_console(lab, node)["command"] for node in lab.nodes}
+    screens = type_in_turn(lab, shlex.split(commands("Master cut off")[1]))
+    for node, (code, screen) in screens.items():
+        print(f"--- {node}: exit code {code}", screen, sep="\n")
+    first, second, third = (flat(screens[node][1]) for node in lab.nodes)
+    assert "Now go to pve2 and pve3" in first and command in first
+    assert "Now go to pve3" in second and command in second
+    assert "QUORUM IS BACK" in second and "QUORUM IS BACK" in third
+    assert [code for code, _screen in screens.values()] == [0, 0, 0]
+    assert all(map(lab.healthy, lab.nodes)) and has_names_on(lab, "third")
