@@ -97,9 +97,10 @@ def test_the_watch_names_what_is_down_with_a_link(subnet, down, key, users):
         dict.fromkeys(NODES, snapshot.DaemonStatus("running", 600, links=dict.fromkeys(NODES, links)))
     )
     decision, _state = decisions.decide(seen, config.watch, layouts, "nominal", State(), 1000.0)
-    assert (
-        format_message(key, cause=format_message("cause", networks=down), users=users) in decision.why["text"]
-    )
+    cause = format_message("cause", networks=down)
+    if "vrack" in down:
+        cause = format_message("cause/quorum", cause=cause)
+    assert format_message(key, cause=cause, users=users) in decision.why["text"]
 
 
 @pytest.mark.parametrize(
