@@ -49,6 +49,7 @@ def run_program(program, data, scratch, timeout):
     """Run a Python program as root in the machine; return what it printed after ``RESULT``, as JSON.
 
     It reads ``data`` as JSON on its standard input, and can import the project's package.
+    ``console.log`` in the scratch folder shows its progress.
     """
     base = provide_root()
     files = scratch / "root"
@@ -61,24 +62,17 @@ def run_program(program, data, scratch, timeout):
     disk = scratch / "disk"
     run(["mke2fs", "-q", "-t", "ext4", "-d", files, disk, "2G"], timeout=patient(300))
     shutil.rmtree(files)
-    command = [
-        "qemu-system-x86_64",
-        "-accel",
-        "tcg",
-        "-m",
-        "1024",
-        "-nic",
-        "none",
-        "-nographic",
-        "-no-reboot",
-    ]
+    console = scratch / "console.log"
+    command = ["qemu-system-x86_64", "-accel", "tcg", "-m", "1024", "-nic", "none", "-no-reboot"]
+    command += ["-display", "none", "-serial", f"file:{console}"]
     command += ["-kernel", next(base.glob("boot/vmlinuz-*")), "-initrd", next(base.glob("boot/initrd.img-*"))]
     command += ["-drive", f"file={disk},if=virtio,format=raw"]
     command += ["-append", "root=/dev/vda console=ttyS0 loglevel=1 panic=-1 init=/project/init"]
     try:
-        console = run(command, timeout=timeout).stdout
+        run(command, timeout=timeout)
     finally:
         disk.unlink()
-    results = [json.loads(text) for text in re.findall(r"RESULT (.*)", console)]
-    assert results, console[-3000:]
+    printed = console.read_text(errors="replace")
+    results = [json.loads(text) for text in re.findall(r"RESULT (.*)", printed)]
+    assert results, printed[-3000:]
     return results

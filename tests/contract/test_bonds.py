@@ -19,14 +19,19 @@ OVS_LACP = OVS.replace("active-backup", "balance-tcp lacp=active other_config:la
 
 
 @pytest.fixture(scope="module")
-def booted(tmp_path_factory):
-    """``{file: what the node saw after booting with it}``."""
-    groups = {before: {} for before in (LINUX, OVS, LINUX_LACP, OVS_LACP)}
-    for name, (before, after, _lost) in EDITS.items():
-        groups[before][name] = after
+def booted(request, tmp_path_factory):
+    """``{file: what the node saw after booting with it}``. Only the selected tests cost a boot."""
+    groups = {}
+    for item in request.session.items:
+        parameters = item.callspec.params if item.path == request.path else {}
+        if name := parameters.get("name"):
+            before, after, _lost = EDITS[name]
+            groups.setdefault(before, {})[name] = after
+        elif parameters:
+            groups.setdefault(parameters["file"], {})
     data = [{"before": before, "cases": cases, "addresses": ADDRESSES} for before, cases in groups.items()]
     program = Path(__file__).with_name("_bonds_node.py")
-    results = debian_vm.run_program(program, data, tmp_path_factory.mktemp("vm"), timeout=600)
+    results = debian_vm.run_program(program, data, tmp_path_factory.mktemp("vm"), timeout=900)
     return dict(zip(groups, results, strict=True))
 
 

@@ -173,6 +173,7 @@ class _Boot:
         roots = [*config.auto, *(name for name in config.hotplug if name in cards)]
         started = {name for top in roots for name in _walk(top, lambda name: config.graph.get(name, []))}
         self.started = {name: row for name, row in config.interfaces.items() if name in started}
+        self.has_vlan_script = any(row.has_vlan_script for row in self.started.values())
 
     def predict_fate(self, address: Address, link: NetDevice) -> Fate:
         """Return the fate of an address that is on an interface now."""
@@ -227,9 +228,8 @@ class _Boot:
             return None  # it does not leave the node now, or how it does is not known
         ends = {lower: self._get_interface(lower) for lower in stack if not self._list_lower(lower)}
         if ends and all(end.is_bridge or end.is_bond for end in ends.values()):
-            return make_fate(
-                LOST, "no-slave" if any(end.is_bond for end in ends.values()) else "no-port", ends
-            )
+            has_bond = any(end.is_bond for end in ends.values())
+            return make_fate(LOST, "no-slave" if has_bond else "no-port", ends)
         next_tags = self._find_next_tags(name)
         filters = [lower for lower in stack if self._get_interface(lower).is_vlan_aware]
         if filters and not next_tags:
@@ -243,9 +243,10 @@ class _Boot:
         """Return the interfaces directly below one. At boot, a bond gets no card behind a missing one."""
         interface = self._get_interface(name)
         lower = [*self.config.graph.get(name, ()), *interface.ovs_ports]
-        for count, card in enumerate(lower if interface.is_bond else (), 1):
+        slaves = [card for card in interface.slaves if card in lower]
+        for count, card in enumerate(slaves, 1):
             if not self._will_exist(card):
-                return lower[:count]
+                return [other for other in lower if other not in slaves[count:]]
         return lower
 
     def _find_next_tags(self, name: str, tags: Tags = (), above: tuple[str, ...] = ()) -> set[Tags]:
@@ -256,7 +257,8 @@ class _Boot:
             return {tags}
         found: set[Tags] = set()
         for lower in set(self._list_lower(name)).difference(above):
-            for passed in _filter_tags(interface, self._get_interface(lower), tags):
+            port = self._get_interface(lower)
+            for passed in [tags] if self.has_vlan_script else _filter_tags(interface, port, tags):
                 found |= self._find_next_tags(lower, passed, (*above, name))
         return found
 
@@ -296,10 +298,10 @@ def _walk(top: str, list_lower: Callable[[str], list[str]]) -> Iterator[str]:
 
 def _filter_tags(bridge: Interface, port: Interface, tags: Tags) -> list[Tags]:
     """Return the tags with which a frame leaves a bridge by a port; nothing if the bridge drops it."""
-    if not (bridge.is_vlan_aware and tags) or bridge.has_vlan_script or port.has_vlan_script:
+    if not (bridge.is_vlan_aware and tags):
         return [tags]
     if tags[-1] == (port.pvid or bridge.pvid or 1):
-        return [tags, tags[:-1]]  # it leaves untagged; the kernel's list of addresses does not show that
+        return [tags, tags[:-1]]  # it leaves untagged, which ``ip`` does not show for the present
     return [tags] if any(first <= tags[-1] <= last for first, last in port.vids or bridge.vids) else []
 
 

@@ -49,6 +49,8 @@ class Interface:
     dynamic: list[int] = field(default_factory=list)
     #: Its Open vSwitch ports, which ifupdown2's dependency graph lacks.
     ovs_ports: list[str] = field(default_factory=list)
+    #: The words of ``bond-slaves``, in the file's order, which ifupdown2's dependency graph lacks too.
+    slaves: list[str] = field(default_factory=list)
     is_created: bool = False
     is_bridge: bool = False
     is_bond: bool = False
@@ -174,6 +176,7 @@ def _add_addresses(interface: Interface, config: dict[str, list[str]]) -> None:
 
 def _add_link_settings(interface: Interface, config: dict[str, list[str]]) -> None:
     interface.ovs_ports += " ".join(config.get("ovs-ports", []) + config.get("ovs-bonds", [])).split()
+    interface.slaves += " ".join(config.get("bond-slaves", [])).split()
     interface.is_created |= any(key.startswith(_CREATING_KEYS) for key in config)
     interface.is_created |= any(kind in _CREATED_OVS_TYPES for kind in config.get("ovs-type", ()))
     interface.is_bridge |= "bridge-ports" in config

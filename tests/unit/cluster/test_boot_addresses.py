@@ -58,7 +58,7 @@ def read_config(text, booted):
         elif key != "auto":
             stanzas[-1]["config"].setdefault(key.replace("_", "-"), []).append(" ".join(words))
         if key in ("bond-slaves", "bridge-ports", "vlan-raw-device", "ovs_bridge") and words != ["none"]:
-            graph[stanzas[-1]["name"]] = words
+            graph[stanzas[-1]["name"]] = words[::-1]  # ifquery prints them in any order
     auto = re.findall(r"(?m)^auto (\S+)", text)
     applied = interfaces.parse_applied(booted)
     return boot_addresses.Config(interfaces.parse_stanzas(json.dumps(stanzas)), graph, auto, [], applied)
