@@ -129,7 +129,8 @@ def test_no_refresh_comes_before_the_last_step_of_a_failover(master):
     assert "corosync.step" not in calls[calls.index("saltutil.refresh_pillar") :]
 
 
-def test_a_preview_refreshes_nothing(master):
+def test_a_preview_neither_refreshes_nor_asks_for_it(master):
     master.site.pillar["layouts"]["nominal"]["links"][1] = {"network": "public"}
-    assert master.run("apply", test=True)["result"] == "test"
+    report = master.run("apply", test=True)
+    assert report["result"] == "test" and "pillar-differs" not in list_codes(report, "warning")
     assert master.site.pillar not in master.node_pillars.values()
