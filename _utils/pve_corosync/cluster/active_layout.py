@@ -23,7 +23,7 @@ def find_active_layouts(cluster: Cluster, layouts: dict[str, Layout]) -> list[st
     they have as far as nodes that do not answer allow.
 
     A derived layout can have the links of the pillar's. It is active only if the nodes have noted it, and
-    is then the only one. The pillar's layout is not active while a failover has left it with its links.
+    is then the only one. After a failover that kept its links, the pillar's layout is not active.
     """
     if isinstance(layouts, derived_layouts.Layouts):
         record = find_record(cluster, layouts)
@@ -49,7 +49,9 @@ def _has_left(cluster: Cluster, record: LayoutRecord | None, layout: Layout) -> 
 
     Without some node, a failover keeps the links that it can, and may move only the names or migration.
     """
-    if not record or record.derived is not False or not record.layout != record.wanted == layout.name:
+    if not record or record.derived is not False:
+        return False
+    if record.wanted != layout.name or record.layout == layout.name:
         return False
     return all(node.version == record.version for node in cluster.answered.values() if node.runs)
 

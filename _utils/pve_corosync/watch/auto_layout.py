@@ -37,7 +37,8 @@ def format_advised_command(request: Request, observed: Cluster) -> str:
 def list_dispensable_nodes(failover: Failover, request: Request, observed: Cluster) -> list[str]:
     """Return the offline nodes that a failover skips, if it changes no link: they can then rejoin unaided."""
     skipped = [name for name in failover.skip if name not in request.skip]
-    if not skipped or any(observed.presence(name) is not Presence.OFF for name in skipped):
+    are_offline = all(observed.presence(name) is Presence.OFF for name in skipped)
+    if not (failover.layout and skipped and are_offline):
         return []
     plan = plan_request(build_request(request.config, failover.layout, skip=failover.skip), observed)
     return [] if plan.steps else skipped
