@@ -19,7 +19,7 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from pathlib import Path
 
-from lab import base, cgroups, host, keeper, layer, pve, seed
+from lab import base, cgroups, host, keeper, layer, package, pve, seed
 from lab.naming import ORDINARY, SHORT
 from lab.network import ALL_NETWORKS, MASTER_ADDRESS, PUBLIC, Network, check_name
 from lab.node import Machine
@@ -47,12 +47,23 @@ class Lab:
         how many networks, 2 to 4: vrack, public, third, fourth
     short_names
         minion ids are the node names, and node ids are 1, 2 …, as in the docs; see lab.naming
+    wheel
+        a wheel of this project (see lab.package), for a first installation: no machine sees the checkout,
+        there is no pillar yet, and the minions have Salt's default settings
 
     All methods take and return node names.
     """
 
     def __init__(
-        self, name="lab", suite=base.SUITES[0], nodes=2, root=None, packages=(), networks=2, short_names=False
+        self,
+        name="lab",
+        suite=base.SUITES[0],
+        nodes=2,
+        root=None,
+        packages=(),
+        networks=2,
+        short_names=False,
+        wheel=None,
     ):
         if networks not in range(2, len(ALL_NETWORKS) + 1):
             raise LabError(f"networks={networks!r}: a lab has 2 to {len(ALL_NETWORKS)}")
@@ -63,6 +74,7 @@ class Lab:
         self.nodes = known.get("nodes") or node_names(nodes)
         self.root = known.get("pve", root)
         self.packages = packages
+        self.wheel = known.get("wheel", wheel and str(wheel))
         self.networks = known.get("networks") or list(ALL_NETWORKS[:networks])
         self.naming = SHORT if known.get("short_names", short_names) else ORDINARY
         self.network = Network(self.record)
@@ -96,6 +108,7 @@ class Lab:
         with self.record.change() as record:
             record.update(suite=self.suite, base=str(root), nodes=self.nodes, procs={}, cut=[], lost=[])
             record.update(layer=added, networks=self.networks, short_names=self.naming == SHORT)
+            record.update(wheel=self.wheel)
         try:
             if self.root:
                 self.root = str(pve.provide(self.record, self.root))
@@ -111,7 +124,10 @@ class Lab:
             self._all(lambda machine: self._wait_healthy(machine.name), self.nodes)
             self._join()
             note("the Salt master and its minions get the code of this repository")
-            self.sync()
+            if self.wheel:
+                package.install(self)
+            else:
+                self.sync()
             self.check_units()
         except BaseException:
             if stay:
@@ -426,7 +442,7 @@ class Lab:
 
     def _start(self, name):
         self.network.renew(name)
-        if name != MASTER:
+        if name != MASTER or self.wheel:
             self.machine(name).start()
             return
         self.machine(name).start(

@@ -24,6 +24,8 @@ CARD = {network: f"{network}0" for network in ALL_NETWORKS}
 #: the networks that are one L2 segment each.
 SEGMENTS = {VRACK: "10.66.0", THIRD: "10.67.0", FOURTH: "10.68.0"}
 MASTER_ADDRESS = "198.51.100.10"
+#: an administrator's machine on the vRack: only a network namespace, made on demand.
+WORKSTATION = "desk"
 
 
 def number(machine):
@@ -121,12 +123,39 @@ class Network:
         _ip("-n", self.namespace(machine), "link", "set", "lo", "up")
         self.apply([machine])
 
+    def add_workstation(self):
+        """Plug a workstation into the vRack, and return the command that runs a program there."""
+        namespace, port = self.namespace(WORKSTATION), self._port(WORKSTATION, VRACK)
+        if port not in self._ports():
+            _ip("netns", "add", namespace)
+            _ip(
+                "-n",
+                namespace,
+                "link",
+                "add",
+                "eth0",
+                "type",
+                "veth",
+                "peer",
+                "name",
+                port,
+                "netns",
+                self.hub,
+            )
+            _ip("-n", self.hub, "link", "set", port, "master", VRACK, "up")
+            card = [f"address add {SEGMENTS[VRACK]}.200/24 dev eth0", "link set eth0 up"]
+            _ip("-n", namespace, "-batch", "-", stdin=card)
+        return ["ip", "netns", "exec", namespace]
+
     def delete(self):
         """Delete every namespace of this lab, also those that no record has."""
         folder = Path("/run/netns")
         names = {
             self.hub,
-            *(self.namespace(machine) for machine in [MASTER, *(f"pve{n}" for n in range(1, 10))]),
+            *(
+                self.namespace(machine)
+                for machine in [MASTER, WORKSTATION, *(f"pve{n}" for n in range(1, 10))]
+            ),
         }
         for path in folder.iterdir() if folder.is_dir() else ():
             if path.name in names and run(["ip", "netns", "del", path.name], check=False).returncode:

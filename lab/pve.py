@@ -116,6 +116,10 @@ def seed(disk, root):
     for source in sorted(STANDINS.glob("*_lib/**/*.py")):
         disk.copy(source, f"/usr/lib/pve-standins/{source.relative_to(STANDINS)}", 0o644)
     disk.copy(STANDINS / "ifquery", "/usr/sbin/ifquery", 0o755)
+    for daemon in ("pve-firewall", "pveproxy"):
+        disk.copy(STANDINS / daemon, f"/usr/lib/pve-standins/{daemon}", 0o755)
+    if not (root and find(root, "usr/sbin/pve-firewall")):
+        disk.link("/usr/sbin/pve-firewall", "/usr/lib/pve-standins/pve-firewall")
     # What the units of the HA stand-ins run, whoever has the name ha-manager.
     disk.copy(STANDINS / "ha-manager", "/usr/lib/pve-standins/ha-daemon", 0o755)
     # A real watchdog bears 60 s without quorum; on a busy machine everything takes longer than on a node.

@@ -5,7 +5,7 @@ import shutil
 import uuid
 from pathlib import Path
 
-from lab import host, pve
+from lab import host, package, pve
 from lab.naming import DOMAIN, SHORT
 from lab.network import CARD, MASTER_ADDRESS, NETWORKS, VRACK, address, list_networks
 from lab.shell import run
@@ -32,6 +32,20 @@ d /var/cache/salt/master 0755 {user} {user}
 d /var/log/salt 0755
 f /var/log/salt/key 0640 {user} {user}
 f /var/log/salt/master 0640 {user} {user}
+"""
+# The optional settings of docs/install.md, and some that shorten a boot.
+TUNED_MINION = """mine_enabled: False
+enable_gpu_grains: False
+enable_fqdns_grains: False
+auth_timeout: 3
+acceptance_wait_time: 1
+random_reauth_delay: 1
+master_tries: -1
+return_retry_tries: 30
+cache_jobs: True
+recon_default: 500
+recon_max: 1000
+scheduler_before_connect: True
 """
 
 
@@ -159,16 +173,20 @@ def seed(record, nodes, naming, root=None):
     """
     keys = _ssh_keys(record, nodes)
     authkey = os.urandom(256)
+    wheel = record.read().get("wheel")
     for machine in [*nodes, MASTER]:
         disk = Disk(record.disk(machine))
         disk.write("/etc/hostname", f"{machine}\n")
         disk.write("/etc/machine-id", f"{uuid.uuid4().hex}\n")
         disk.write("/etc/hosts", hosts(nodes))
+        if wheel:
+            disk.copy(wheel, f"{package.FOLDER}/{Path(wheel).name}", 0o644)
         if machine == MASTER:
             _seed_master(disk, master_user(record.read()["suite"]))
         else:
             disk.write("/etc/network/interfaces", interfaces(machine, list_networks(record)))
             _seed_node(disk, machine, nodes, naming, authkey, keys, root)
+            disk.write("/etc/salt/minion", f"master: {MASTER}\n" + ("" if wheel else TUNED_MINION))
 
 
 def master_user(suite):
@@ -238,23 +256,6 @@ def _seed_node(disk, node, nodes, naming, authkey, keys, root):
     disk.unit("salt-minion")
     pve.seed(disk, root)
     disk.write("/etc/salt/minion_id", naming.minion(node))
-    disk.write(
-        "/etc/salt/minion",
-        f"""master: {MASTER_ADDRESS}
-mine_enabled: False
-enable_gpu_grains: False
-enable_fqdns_grains: False
-auth_timeout: 3
-acceptance_wait_time: 1
-random_reauth_delay: 1
-master_tries: -1
-return_retry_tries: 30
-cache_jobs: True
-recon_default: 500
-recon_max: 1000
-scheduler_before_connect: True
-""",
-    )
     disk.write("/root/.ssh/authorized_keys", "".join(keys[name]["root.pub"] for name in nodes), 0o600)
     disk.write("/root/.ssh/id_rsa", keys[node]["root"], 0o600)
     disk.write("/root/.ssh/id_rsa.pub", keys[node]["root.pub"])
