@@ -26,6 +26,7 @@ from salt.exceptions import CommandExecutionError
 try:
     from cryptography import x509
     from cryptography.hazmat.primitives import hashes
+    from pve_corosync.node import certificate_backups
 
     HAS_CRYPTOGRAPHY = True
 except ImportError:
@@ -34,6 +35,7 @@ except ImportError:
 from pve_corosync import addresses
 from pve_corosync.cluster import certificates
 from pve_corosync.node import files as node_files
+from pve_corosync.node import pveproxy
 from pve_corosync.tools import ssh
 
 if TYPE_CHECKING:
@@ -68,13 +70,15 @@ def facts(address: Line | None = None) -> dict:
     "2027-11-18T10:00:00Z", "days_left": int, "fingerprint": "AA:BB:…", "covers_name": bool,
     "covers_address": bool} | None, "damaged": text, "foreign": bool, "kept": {"reason", "faults"} | None,
     "host_key": {"type", "fingerprint"} | None, "known_hosts": {node: {"present", "ok", "fingerprints",
-    "why"}}, "faults": [text], "to_update": [text], "problems": [text], "host_key_problems": [text]}``.
+    "why"}}, "faults": [text], "to_update": [text], "problems": [text], "host_key_problems": [text],
+    "served": {"fingerprint", "file", "expected"} | None, "not_served": text, "restorable": [address]}``.
 
     ``damaged`` is the reason why the file is not a certificate. ``faults`` lists the problems of the
     certificate, ``host_key_problems`` the others, ``problems`` all of them, and ``to_update`` those that
     ``pve_certs.update`` can repair. A certificate is ``foreign`` if the cluster's CA did not issue it. It
     is never replaced by default, so its faults are listed under ``kept``. The fingerprint is the SHA-256
-    one that Proxmox VE shows.
+    one that Proxmox VE shows. ``served`` compares port 8006 with the file that it should serve, and
+    ``not_served`` is set if they differ. ``restorable`` has the addresses that an earlier certificate covers.
 
     CLI Example:
 
@@ -104,6 +108,7 @@ def facts(address: Line | None = None) -> dict:
     host_key_problems = list(wrong.values())
     if own is None:
         host_key_problems.insert(0, f"host key: {HOST_KEY} does not exist or is no key")
+    served = pveproxy.read_served()
     answer = {
         "node": node,
         "address": address,
@@ -117,6 +122,9 @@ def facts(address: Line | None = None) -> dict:
         "to_update": to_update,
         "problems": problems + host_key_problems,
         "host_key_problems": host_key_problems,
+        "served": served,
+        "not_served": pveproxy.describe_mismatch(served),
+        "restorable": certificate_backups.list_restorable_addresses(files[pem]) if certificate else [],
     }
     return certificates.accept_kept(answer, keep=False)
 
@@ -126,18 +134,20 @@ def update(force: Flag | None = None) -> dict:
     """
     Update this node's host key file, renew its certificate if necessary, and verify both.
 
-    The nodes take turns. The old certificate is backed up, and restored if the renewal fails. pveproxy
-    uses a new certificate after its next reload, and API clients that pin it need the new fingerprint.
+    The nodes take turns. The old certificate is backed up, and restored if the renewal fails. pveproxy is
+    reloaded unless it already serves its file. API clients that pin a new certificate need its fingerprint.
+    If only the address is missing, an earlier certificate that covers it is put back instead, provided that
+    it is valid and fits the key.
     Without quorum the call is refused at once, because ``pvecm updatecerts`` would block for 80 s.
 
     force
-        True always renews the certificate, and False never replaces it. By default, it is renewed if it
+        True always replaces the certificate, and False never replaces it. By default, it is renewed if it
         is damaged or expired, or lacks the node's name or its address in ``/etc/pve/.members``. The
         default keeps a certificate that the cluster's CA did not issue, and obeys ``certificates: keep``
         in the pillar.
 
     Returns ``{"changed", "forced", "before": fingerprint|None, "after": fingerprint, "backup": path|None,
-    "facts": …}``. Raises CommandExecutionError if the files still have a problem afterwards.
+    "restored": bool, "facts": …}``. Raises CommandExecutionError if there is still a problem afterwards.
 
     CLI Example:
 
@@ -151,15 +161,32 @@ def update(force: Flag | None = None) -> dict:
     if force is None:  # a certificate that does not exist is made anyway
         exists = bool(certificate or before["damaged"])
         force = exists and certificates.needs_renewal(before, before["address"], keep)
-    done = __salt__["pvecm.updatecerts"](force=force)
+    replaced = _restore_earlier(before) if force else None
+    done = __salt__["pvecm.updatecerts"](force=force and not replaced)
     after = certificates.accept_kept(facts(), keep)
     if after["to_update"]:
         raise CommandExecutionError("after pvecm updatecerts: " + "; ".join(after["to_update"]))
     old = certificate["fingerprint"] if certificate else None
     new = after["certificate"]["fingerprint"]
     log.info("updatecerts done%s: certificate %s", " with --force" if force else "", new)
-    fingerprints = {"before": old, "after": new}
-    return {"changed": old != new, "forced": force, **fingerprints, "backup": done["backup"], "facts": after}
+    return {
+        "changed": old != new,
+        "forced": force,
+        "before": old,
+        "after": new,
+        "backup": replaced or done["backup"],
+        "restored": bool(replaced),
+        "facts": after,
+    }
+
+
+def _restore_earlier(before: dict) -> str | None:
+    """Put an earlier certificate back if the address calls for it; return the backup of the replaced one."""
+    address = before["address"]
+    if not certificates.can_restore(before, address) or __salt__["pmxcfs.why_not"]():
+        return None
+    name = f"nodes/{before['node']}/pve-ssl.pem"
+    return certificate_backups.restore(__salt__["pmxcfs.files"](name)[name], address)
 
 
 def _is_foreign(text: str, authorities: str | None) -> bool:

@@ -62,9 +62,10 @@ def primary(
     if held["changes"]:
         parts = {
             "hosts": "/etc/hosts",
+            "firewall": "the IP set management in cluster.fw",
             "members": "the address in /etc/pve/.members (pve-cluster restarts)",
             "datacenter": "the network of replication and migration in datacenter.cfg",
-            "services": "the addresses that services hold on to",
+            "services": "the addresses or the certificate that services hold on to",
         }
         what = " and ".join(text for key, text in parts.items() if key in held["changes"])
         comment = f"{what} would be changed" if __opts__["test"] else f"{what} changed"
@@ -77,9 +78,9 @@ def trusted(name: Name, layout: Name | None = None) -> dict:
     Ensure that this node's certificate covers its name and address, and that its host key is known.
 
     The state runs ``pvecm updatecerts`` only if something is missing, and on one node at a time. A new
-    certificate has a new fingerprint, and the services are reloaded to use it. A certificate that the
-    cluster's CA did not issue is kept, with a warning. ``certificates: keep`` in the pillar keeps any
-    valid certificate.
+    certificate has a new fingerprint, so an earlier one is put back if it fits. The services are reloaded if
+    port 8006 serves another certificate than its file. A certificate that the cluster's CA did not issue is
+    kept, with a warning. ``certificates: keep`` in the pillar keeps any valid certificate.
 
     name
         The ID of the state. It has no effect.

@@ -104,6 +104,7 @@ class Changes(TypedDict, total=False):
     restart: list[str]  #: the nodes on which pve-cluster restarts
     diffs: dict[str, str]  #: ``{node: diff of /etc/hosts}``
     datacenter: str  #: the diff of datacenter.cfg
+    firewall: dict[str, str]  #: ``{node: diff of cluster.fw}``
     later: dict[str, str]  #: ``{phase: forecast}``, in a dry run
 
 

@@ -11,9 +11,18 @@ from cryptography.hazmat.primitives.asymmetric import ec
 KEY = "ssh-rsa " + base64.b64encode(b"\0\0\0\x07ssh-rsa one").decode()
 
 
-def certificate(*names, days=100, issuer="pve1.example"):
+def make_key():
+    return ec.generate_private_key(ec.SECP256R1())
+
+
+def encode_key(key):
+    form = serialization.PrivateFormat.PKCS8
+    return key.private_bytes(serialization.Encoding.PEM, form, serialization.NoEncryption()).decode()
+
+
+def certificate(*names, days=100, issuer="pve1.example", key=None):
     """Return the PEM text of a new certificate with these names and addresses in its SAN."""
-    key = ec.generate_private_key(ec.SECP256R1())
+    key = key or make_key()
     subject = x509.Name([x509.NameAttribute(x509.NameOID.COMMON_NAME, issuer)])
     end = datetime.datetime.now(datetime.timezone.utc) + datetime.timedelta(days=days, minutes=5)
     sans = []

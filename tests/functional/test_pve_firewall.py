@@ -411,6 +411,44 @@ def mastered(node, monkeypatch):
     return node
 
 
+def connect_to(node, **opts):
+    """Give the minion of the fixture ``mastered`` other settings."""
+    node.salt._dict["pve_firewall.apply"].__globals__["__opts__"].update(opts)
+
+
+def test_host_fw_accepts_the_replies_of_the_master_and_of_nobody_else(mastered):
+    turn_on(mastered)
+    theirs = "[RULES]\nIN DROP -p tcp # mine\n"
+    host_fw = mastered.file("etc/pve/nodes/pve1/host.fw", theirs)
+    mastered.tool("getent", "echo 192.0.2.10 STREAM salt")
+    assert "-source 192.0.2.10" in apply(mastered, test=True)["diff"] and host_fw.read_text() == theirs
+    assert apply(mastered)["changed"] and not apply(mastered)["changed"]
+    assert [line.partition(" -log")[0] for line in host_fw.read_text().splitlines()[1:]] == [
+        "IN ACCEPT -source 192.0.2.10 -p tcp -dport 32768:65535 -sport 4505",
+        "IN ACCEPT -source 192.0.2.10 -p tcp -dport 32768:65535 -sport 4506",
+        "IN DROP -p tcp # mine",
+    ]
+    mastered.tool("getent", "exit 2")
+    done = apply(mastered)
+    assert not done["changed"] and "salt resolves to no address" in " ".join(done["notes"])
+    assert "nodes/pve1/host.fw" in mastered.salt["pve_firewall.remove"]()["removed"]
+    assert host_fw.read_text() == theirs
+
+
+def test_every_master_of_a_minion_gets_its_rules_whichever_sends_the_job(mastered):
+    turn_on(mastered)
+    config = mastered.file("etc/salt/minion", "master: ['192.0.2.10', '192.0.2.11:4606']\n")
+    connect_to(mastered, master="192.0.2.10", multimaster=True, conf_file=str(config))
+    apply(mastered)
+    host_fw = mastered.pve / "nodes/pve1/host.fw"
+    assert set(re.findall(r"-source (\S+)", host_fw.read_text())) == {"192.0.2.10", "192.0.2.11"}
+    assert "-sport 4606" in host_fw.read_text()
+    connect_to(mastered, master="192.0.2.11:4606")
+    assert not apply(mastered)["changed"]
+    mastered.salt["pve_firewall.remove"]()
+    assert not host_fw.exists()
+
+
 def kept_text(node):
     path = node.root / "etc/pve-corosync/firewall.nft"
     return path.read_text() if path.exists() else None

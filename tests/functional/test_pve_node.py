@@ -397,3 +397,20 @@ def test_replication_does_not_return_to_a_network_that_is_down_unless_forced(nod
 def test_no_file_is_left_behind(node):
     node.salt["pve_node.names"](ADDRESSES)
     assert [name for name in os.listdir(node.root / "etc") if name.startswith(".hosts")] == []
+
+
+def test_the_firewall_keeps_the_subnet_that_it_reports_until_it_is_reloaded_at_home(node):
+    cluster_fw = node.file("etc/pve/firewall/cluster.fw", "[OPTIONS]\nenable: 1\n")
+    node.tool("pve-firewall", "echo 'network auto detect: 10.66.0.0/16'")
+    assert node.salt["pve_node.names"](ADDRESSES)["firewall"]["kept"] == ["10.66.0.0/16", "203.0.113.20"]
+    node.salt["corosync.refresh_services"](always=True)
+    assert "10.66.0.0/16" in cluster_fw.read_text(), "pmxcfs has the old address until its restart"
+
+    node.file("etc/pve/.members", members(*ADDRESSES.values()))
+    node.tool("pve-firewall", "echo 'network auto detect: 198.51.100.0/24'")
+    assert node.salt["pve_node.names"]({"pve1": "10.66.0.1", "pve2": "10.66.0.2"})["firewall"]["released"]
+    node.file("etc/pve/.members", members())
+    node.hook("on-start", f'[ "$1" != pve-firewall ] || cp "{cluster_fw}" "$WORLD/at-reload"')
+    assert node.salt["corosync.refresh_services"]()["due"]
+    assert "10.66.0.0/16" in (node.path / "at-reload").read_text()
+    assert cluster_fw.read_text() == "[OPTIONS]\nenable: 1\n"

@@ -29,6 +29,7 @@ ADDRESSES = {
     "ring1": "10.11.0.{}",
     "bulk": "10.20.0.{}",
 }
+CLUSTER_FW = "[OPTIONS]\nenable: 1\n"
 
 
 @dataclasses.dataclass(frozen=True)
@@ -104,6 +105,7 @@ class Site:
         self.pillar = pillar_generator.adopt(self.sim.observed()["nodes"], "pve*")[0]
         self.backend = SimulatedCluster(build_request(load_config(self.pillar)), self.sim)
         self.backend.datacenter_cfg = design.datacenter_cfg
+        self.backend.cluster_fw = CLUSTER_FW
         self.adopt()
         if pillar != "generated":
             self.pillar["layouts"].pop("degraded", None)
@@ -219,7 +221,7 @@ class Site:
     def state(self):
         """Return all that a failover can move."""
         links = {name: dict(daemon.links) for name, daemon in self.sim.daemons.items()}
-        return links, self.links(), self.traffic(), self.backend.datacenter_cfg
+        return links, self.links(), self.traffic(), self.backend.datacenter_cfg, self.backend.cluster_fw
 
     def count_restarts(self):
         return sum(call[0] == "pve_node.restart_pve_cluster" for call in self.backend.calls)

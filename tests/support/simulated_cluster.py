@@ -126,6 +126,7 @@ class SimulatedCluster(FollowupFunctions, MemberFunctions):
         self.rehearsed = {}  # the last rehearsal
         self.ha = {}  # what ha_manager.facts returns
         self.certified = self.published()  # node -> the address in its certificate
+        self.certified_earlier = {}  # node -> the addresses in the backups of its certificate
         self.foreign = set()  # nodes whose certificate the cluster's CA did not issue
         self.due = set()  # nodes whose services hold on to addresses that are gone
         self.jobs = {}  # node -> its replication jobs

@@ -3,7 +3,7 @@
 import json
 
 from pve_corosync.cluster import certificates
-from pve_corosync.node import data_network, files, primary_network
+from pve_corosync.node import data_network, files, firewall_access, primary_network
 
 from tests.support.checklist_facts import exit_facts
 from tests.support.simulated_machine import on_node
@@ -36,6 +36,15 @@ class FollowupFunctions:
     def replaced(self, record):
         self._write_everywhere(data_network.RECORD, json.dumps(record) if record else None)
 
+    @property
+    def cluster_fw(self):
+        """The newest copy of the firewall's file; to set it gives it to all nodes."""
+        return self._read_newest(firewall_access.CLUSTER_FW)
+
+    @cluster_fw.setter
+    def cluster_fw(self, text):
+        self._write_everywhere(firewall_access.CLUSTER_FW, text)
+
     def _read_newest(self, file):
         return max(self.sim.daemons.values(), key=lambda daemon: daemon.etc_pve_version).etc_pve.get(file)
 
@@ -52,14 +61,21 @@ class FollowupFunctions:
             return str(error)
 
     def pve_node_names(self, name, addresses, test=False, force=()):
-        return self.run_on_node(name, primary_network.update_hosts, addresses, test, force)
+        pillar = self.request.config.raw_pillar
+        return self.run_on_node(name, primary_network.update_hosts, addresses, test, force, pillar)
 
     def pve_node_data_network(self, name, layout, home, left, test=False, primary=None, **more):
         function = data_network.switch_networks
         return self.run_on_node(name, function, layout, home, left, test, names=primary, **more)
 
     def pve_node_services_due(self, name):
-        return "pve-cluster was restarted" if name in self.due else ""
+        if name in self.due:
+            return "pve-cluster was restarted"
+        return (
+            "cluster.fw has old entries"
+            if self.run_on_node(name, firewall_access.has_expired_entries)
+            else ""
+        )
 
     def pve_node_migration_network(self, name):
         return self.datacenter.get(name, {"set": {}, "networks": {}, "problems": []})
@@ -78,14 +94,20 @@ class FollowupFunctions:
         return {"ok": not missing, "seen": published, "missing": missing, "seconds": 0.1}
 
     def corosync_refresh_services(self, name, always):
-        due = name in self.due or always
+        due = always or self.pve_node_services_due(name)
         self.due.discard(name)
+        if due:
+            self.run_on_node(name, firewall_access.release_expired_entries)
         return {"due": "yes" if due else "", "done": {"tasks": {"gone": []}, "services": {}} if due else None}
 
     def pve_certs_update(self, name, force=None):
         address = self.sim.daemons[name].published
         before, self.certified[name] = self.certified.get(name, address), address
-        return {"changed": bool(force) or before != address, "before": before, "after": address}
+        earlier = self.certified_earlier.setdefault(name, set())
+        restored = before != address and address in earlier
+        earlier.add(before)
+        changed = bool(force) or before != address
+        return {"changed": changed, "restored": restored, "before": before, "after": address}
 
     def pve_certs_facts(self, name, address=None):
         keys = {peer: [f"key of {peer}"] for peer in self.sim.daemons}
@@ -102,6 +124,7 @@ class FollowupFunctions:
             "to_update": [f"certificate: {text}" for text in faults],
             "host_key_problems": [],
             "kept": None,
+            "restorable": sorted(self.certified_earlier.get(name, ())),
         }
         found = certificates.accept_kept(found, keep=False)
         return found | {"host_key": {"fingerprint": f"key of {name}"}, "known_hosts": known}

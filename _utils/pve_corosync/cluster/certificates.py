@@ -48,6 +48,11 @@ def needs_renewal(answer: Answer, address: str | None, keep: bool) -> bool:
     return is_outdated(answer, address) and not find_keep_reason(answer, keep)
 
 
+def can_restore(answer: Answer, address: str | None) -> bool:
+    """Return whether the certificate lacks an address that an earlier one of the node covers."""
+    return address in answer.get("restorable", ()) and address not in answer["certificate"]["sans"]
+
+
 def needs_host_key(answer: Answer, node: str) -> bool:
     """Return whether the file with this node's host key, which the other nodes read, must be written."""
     return not answer["known_hosts"][node]["ok"]

@@ -61,6 +61,9 @@ move-refused/names | the node names
 move-refused/unknown | {users} cannot move: {node} cannot test {subnet}, which the pillar does not list for it. Add that network to the pillar, or add {add:force=primary-dead}
 data-network/replaced/test | ; would move replication and migration off {networks} in datacenter.cfg
 data-network/restored/test | ; would move replication and migration back to {networks} in datacenter.cfg
+access/kept | cluster.fw: SSH and the web interface stay open to {sources}
+access/released | cluster.fw: the failover's {sources:entry|entries} for {sources} {sources:is|are} removed
+access/closed | the firewall closes SSH and the web interface to {sources}, unless you add {sources:it|them} to the IP set management
 restart-pve-cluster | restart pve-cluster
 restarted | pve-cluster restarted on {nodes}
 restarted/test | would restart pve-cluster on {nodes}
@@ -87,6 +90,7 @@ certificates/failed | certificates or host keys still need attention
 certificates/already | valid, nothing was changed
 certificates/kept | kept on {nodes}, nothing was changed
 certificates/host-keys | host key file written on {nodes}; no new certificate
+certificates/restored | the earlier one is back on {nodes}, with its fingerprint
 certificates/done | new on {nodes}; API clients that pin the certificate need the new fingerprint
 
 # the preview of the phases after the links
@@ -94,6 +98,7 @@ forecast/hosts | point the names in /etc/hosts to {network} on {nodes}
 forecast/restart | restart pve-cluster on {nodes}, one at a time
 forecast/datacenter | change the network of replication and migration in datacenter.cfg
 forecast/renew | renew on {nodes}, which changes the fingerprint
+forecast/restore | put the earlier certificate back on {nodes}, with its fingerprint
 forecast/keep | keep on {nodes}
 forecast/host-key | write the host key file of {nodes}
 forecast/reload | reload pve-firewall, pvestatd, pvedaemon and pveproxy on {nodes}

@@ -87,6 +87,13 @@ def update(force: bool) -> CertificateUpdate:
     return CertificateUpdate(before, after, seconds, backup)
 
 
+def replace(current: str | None, text: str) -> None:
+    """Write this node's certificate file, unless it has changed since it was read."""
+    expected = None if current is None else current.encode("latin-1")
+    lock = f"pve-corosync-certificate-{files.host()}"
+    etc_pve_client.replace(RESTORE_TIMEOUT_S, get_name(), expected, text.encode("latin-1"), lock)
+
+
 def _check_files(texts: dict[str, str | None]) -> None:
     if missing := [name for name, text in texts.items() if text is None]:
         raise files.Failed(f"pvecm updatecerts ended well, but these do not exist: {', '.join(missing)}")
@@ -102,9 +109,7 @@ def _restore_certificate(old: str, backup: str | None) -> str:
         current = etc_pve_client.read([name], cluster_file.READ_TIMEOUT)[name]
         if current == old:
             return "the certificate is unchanged"
-        expected = None if current is None else current.encode("latin-1")
-        lock = f"pve-corosync-certificate-{files.host()}"
-        etc_pve_client.replace(RESTORE_TIMEOUT_S, name, expected, old.encode("latin-1"), lock)
+        replace(current, old)
     except files.Failed as exc:
         return f"the old certificate could not be restored ({exc}): cp {backup} /etc/pve/{name}"
     return "the old certificate was restored"

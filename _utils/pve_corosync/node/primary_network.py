@@ -12,7 +12,15 @@ from pve_corosync import addresses as ip
 from pve_corosync import conf
 from pve_corosync.cluster.move_guard import MoveGuard
 from pve_corosync.cluster.node import Node
-from pve_corosync.node import cluster_file, etc_pve_client, files, ping, services, subprocesses
+from pve_corosync.node import (
+    cluster_file,
+    etc_pve_client,
+    files,
+    firewall_access,
+    ping,
+    services,
+    subprocesses,
+)
 from pve_corosync.node.wait import poll_until
 from pve_corosync.texts import split_lines
 from pve_corosync.tools import corosync, hosts, pve
@@ -26,7 +34,7 @@ MAX_WAIT = 600.0
 PAUSE = 0.2
 
 
-def update_hosts(addresses: dict, test: bool, force: Collection[str] = ()) -> dict:
+def update_hosts(addresses: dict, test: bool, force: Collection[str] = (), pillar: Any = None) -> dict:
     """Point the node names to these addresses in /etc/hosts. See ``pve_node.names`` for the result."""
     wanted = _validate_addresses(addresses)
     name = files.host()
@@ -40,8 +48,10 @@ def update_hosts(addresses: dict, test: bool, force: Collection[str] = ()) -> di
     new = hosts.move(old, wanted, _find_preferred_version(name) if hosts.is_dual_stack(old, name) else None)
     if refusal := build_guard(wanted, force).check_names(wanted):
         raise files.Failed(refusal)
+    access = firewall_access.plan_access(wanted, _list_own_addresses, pillar)
     result: dict[str, Any] = {
-        "changed": new != old,
+        "changed": new != old or bool(access.kept),
+        "firewall": access.describe(),
         "diff": conf.diff_changed_lines(old, new, HOSTS),
         "backup": None,
         "own": {"name": name, "address": wanted[name], "interface": interface, "resolved": None},
@@ -54,14 +64,15 @@ def update_hosts(addresses: dict, test: bool, force: Collection[str] = ()) -> di
         )
     if test:
         return result
-    if result["changed"]:
+    access.apply()
+    if new != old:
         result["backup"] = files.back_up("hosts", old)
         _write_hosts(path, new)
         log.info("%s replaced, the old one is %s", path, result["backup"])
     try:
         result["own"]["resolved"] = _check_own_name(name, wanted[name])
     except files.Failed as exc:
-        if not result["changed"]:
+        if new == old:
             raise
         try:
             _write_hosts(path, old)
@@ -205,6 +216,10 @@ def _validate_addresses(addresses: dict) -> dict[str, str]:
         return hosts.checked(addresses)
     except hosts.HostsError as exc:
         raise files.BadArgument(f"addresses: {exc}") from None
+
+
+def _list_own_addresses() -> list[str]:
+    return [text for texts in read_interfaces().values() for text in texts]
 
 
 def _find_interface(address: str) -> str:

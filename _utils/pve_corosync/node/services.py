@@ -7,7 +7,16 @@ import os
 from collections.abc import Iterable
 
 from pve_corosync.cluster import response_schemas
-from pve_corosync.node import certificate, cluster_file, files, stored_records, subprocesses
+from pve_corosync.messages import format_message
+from pve_corosync.node import (
+    certificate,
+    cluster_file,
+    files,
+    firewall_access,
+    pveproxy,
+    stored_records,
+    subprocesses,
+)
 from pve_corosync.tools import system
 
 #: memoises the local network in its process (PVE/Firewall.pm local_network). A reload re-executes it and
@@ -39,7 +48,12 @@ def reload() -> dict:
     units_before = read_units(("pve-cluster", *names))
     unwritable_reason = cluster_file.find_write_obstacle()
     tasks_before = list_tasks()
+    serves_old = bool(pveproxy.describe_mismatch(pveproxy.read_served()))
     report = {name: _reload_service(name, units_before[name], unwritable_reason) for name in names}
+    if not unwritable_reason and (report[FIREWALL]["done"] == "left alone" or not report[FIREWALL]["why"]):
+        firewall_access.release_expired_entries()
+    if serves_old and not report["pveproxy"]["why"]:
+        pveproxy.wait_for_certificate()
     units_after = read_units(names)
     for name, entry in report.items():
         entry["active"] = units_after[name]["active"]
@@ -63,6 +77,13 @@ def reload() -> dict:
         },
         "failed": failed,
     }
+
+
+def find_leftover() -> str:
+    """Return what a reload would put right though no address has changed, or "" if there is nothing."""
+    if mismatch := pveproxy.describe_mismatch(pveproxy.read_served()):
+        return mismatch
+    return format_message("services-due/access") if firewall_access.has_expired_entries() else ""
 
 
 def read_reload_stamp() -> int | None:

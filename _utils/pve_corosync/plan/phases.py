@@ -76,6 +76,21 @@ def movers(cluster: Cluster) -> list[str]:
     return [name for name, node in nodes.items() if node.published.get(name) != wanted[name]]
 
 
+def describe_access(names: dict[str, dict]) -> list[str]:
+    """Return what a move of the names changes in Proxmox VE's firewall, as parts of a summary.
+
+    :param names: ``{node: what pve_node.names returned}``.
+    """
+    rows = [row["firewall"] for row in names.values() if row.get("firewall")]
+    kept, released, closed = (
+        sorted({source for row in rows for source in row[key]}) for key in ("kept", "released", "closed")
+    )
+    if released:
+        return [format_message("access/released", sources=released)]
+    changes = {"access/kept": kept, "access/closed": closed}
+    return [format_message(key, sources=sources) for key, sources in changes.items() if sources]
+
+
 def datacenter_findings(networks: dict[str, dict]) -> list[Finding]:
     """Return the problems of ``{node: what pve_node.migration_network returned}`` as findings."""
     findings = []

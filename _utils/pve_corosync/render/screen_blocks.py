@@ -159,6 +159,7 @@ def collect_diffs(report: Report) -> dict[str, str]:
     changes = report.get("changes", {})
     hosts = changes.get("diffs") or {}
     file_diffs = {f"/etc/hosts of {node}": diff for node, diff in hosts.items()}
+    file_diffs |= {f"cluster.fw for {node}": diff for node, diff in changes.get("firewall", {}).items()}
     if datacenter := changes.get("datacenter"):
         file_diffs["datacenter.cfg of the cluster"] = datacenter
     return _group_by_body(sorted(file_diffs.items()))

@@ -128,9 +128,13 @@ def move_primary(run: Phase, test: bool = False, services: bool = True) -> Resul
     hosts = [name for name in every if names[name]["changed"]]
     diffs = {name: names[name]["diff"] for name in hosts}
     changes: Changes = {"hosts": hosts, "restart": movers, "diffs": diffs}
+    access = {name: row["firewall"]["diff"] for name, row in names.items() if row.get("firewall")}
+    if any(access.values()):
+        changes["firewall"] = {name: diff for name, diff in access.items() if diff}
     run.report["changes"] = changes
     nobody = format_message("nobody")
     restarted = format_message("restarted/test" if test else "restarted", nodes=movers or nobody)
+    restarted = "; ".join([restarted, *phases.describe_access(names)])
     if test:
         data, _ = _data_network(run, observed, changes, test)
         words = {"network": network, "nodes": hosts or nobody, "restarted": restarted, "data": data}
@@ -293,7 +297,8 @@ def update_certs(run: Phase, force: bool | None = None) -> Result:
     if run.refused([*findings, *_not_writable(request, observed)]):
         return "refused"
     facts, bad = _read_certificates(run)
-    renewed = []
+    renewed: list[str] = []
+    restored: list[str] = []
     host_keys = []
     updates = _plan_updates(request, facts, force)
     for node, renews in updates.items():  # one at a time: nodes with an earlier release take no lock
@@ -301,7 +306,7 @@ def update_certs(run: Phase, force: bool | None = None) -> Result:
         if outcome is None:
             bad[node] = ""
         elif renews:
-            renewed.append(node)
+            (restored if outcome.get("restored") else renewed).append(node)
         elif outcome["changed"]:
             host_keys.append(node)
     if updates:
@@ -309,12 +314,14 @@ def update_certs(run: Phase, force: bool | None = None) -> Result:
         bad |= unread
     wrong = run.add_problems(_judge_certificates(request, facts))
     run.report["certificates"] = {node: row["certificate"] for node, row in facts.items()}
-    if renewed:
-        bad |= _refresh_services(run, renewed, always=True)[1]
+    if renewed or restored:  # nodes with an earlier release have not reloaded pveproxy
+        bad |= _refresh_services(run, [*renewed, *restored], always=True)[1]
     if bad or wrong:
         return run.ends("failed", format_message("certificates/failed"))
-    if renewed:
-        return run.ends("done", format_message("certificates/done", nodes=sorted(renewed)))
+    if renewed or restored:
+        changed = {"certificates/done": renewed, "certificates/restored": restored}
+        texts = [format_message(key, nodes=sorted(nodes)) for key, nodes in changed.items() if nodes]
+        return run.ends("done", "; ".join(texts))
     if host_keys:
         return run.ends("done", format_message("certificates/host-keys", nodes=host_keys))
     if kept := [

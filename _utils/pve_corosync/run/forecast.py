@@ -45,6 +45,7 @@ def _forecast_primary(run: Run, restarted: list[str]) -> str:
     parts = []
     if hosts := [name for name, row in names.items() if row["changed"]]:
         parts.append(format_message("forecast/hosts", network=layout.primary, nodes=hosts))
+    parts += phases.describe_access(names)
     if restarted:
         parts.append(format_message("forecast/restart", nodes=restarted))
     call = describe_data_move(request) | {"test": True}
@@ -65,8 +66,11 @@ def _forecast_certificates(run: Run) -> tuple[list[str], str]:
     renewed = [name for name in outdated if name not in retained]
     host_keys = [name for name, row in answers.items() if certificates.needs_host_key(row, name)]
     parts = []
-    if renewed:
-        parts.append(format_message("forecast/renew", nodes=renewed))
+    restored = [name for name in renewed if certificates.can_restore(answers[name], wanted[name])]
+    if new := [name for name in renewed if name not in restored]:
+        parts.append(format_message("forecast/renew", nodes=new))
+    if restored:
+        parts.append(format_message("forecast/restore", nodes=restored))
     if retained:
         parts.append(format_message("forecast/keep", nodes=retained))
     if host_keys:

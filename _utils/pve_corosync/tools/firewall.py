@@ -33,6 +33,10 @@ SET = "pve-corosync"
 #: the node's name lies into it (PVE/Firewall.pm local_network).
 SSH_SET = "pve-corosync-ssh"
 MARK = "# pve-corosync"
+#: marks the entries of :mod:`.firewall_access`, which the rest of this module leaves alone.
+FAILOVER_MARK = f"{MARK}-failover"
+#: the ports from which Linux opens connections (net.ipv4.ip_local_port_range), and those above them.
+CLIENT_PORTS = "32768:65535"
 
 _MARKED = re.compile(r"#\s*pve-corosync(:.*)?\s*$")
 _HEADER = re.compile(r"^\s*\[(\w+)(?:\s+(\S+))?\]\s*(?:#.*)?$")
@@ -55,21 +59,22 @@ class FirewallError(ValueError):
 
 
 @dataclass
-class _Section:
+class FirewallSection:
     """A section: its kind and name in lower case, its lines with the header first, and whether we made it."""
 
     kind: str
     name: str
     lines: list[str]
     made: bool = False
+    note: str = ""  #: the line before its header that says so
 
 
-def _sections(data: bytes) -> list[_Section]:
+def parse_sections(data: bytes) -> list[FirewallSection]:
     """Return what precedes the first header, as a section without kind and header, and all sections."""
     text = data.decode("latin-1")
     if text and not text.endswith("\n"):
         text += "\n"
-    sections = [_Section("", "", [])]
+    sections = [FirewallSection("", "", [])]
     for line in text.split("\n")[:-1]:  # not splitlines: it cuts at bytes that are a part of UTF-8 letters
         header = _HEADER.match(line)
         before = sections[-1].lines
@@ -78,22 +83,27 @@ def _sections(data: bytes) -> list[_Section]:
             if noted:
                 before.pop()
             ours = noted or bool(_MARKED.search(line))
-            sections.append(_Section(header[1].lower(), (header[2] or "").lower(), [f"{line}\n"], ours))
+            sections.append(
+                FirewallSection(
+                    header[1].lower(), (header[2] or "").lower(), [f"{line}\n"], ours, _SECTION_NOTE * noted
+                )
+            )
         else:
             before.append(f"{line}\n")
     return sections
 
 
-def _theirs(data: bytes) -> list[_Section]:
+def _theirs(data: bytes) -> list[FirewallSection]:
     """Return the sections without anything of ours; one that we made stays if others use it, too."""
-    kept: list[_Section] = []
-    for section in _sections(data):
+    kept: list[FirewallSection] = []
+    for section in parse_sections(data):
         header = bool(section.kind)
         body = section.lines[header:]
         marked = [bool(_MARKED.search(line)) for line in section.lines[header:]]
         rest = [line for line, ours in zip(body, marked) if not ours]
         if not section.made or any(line.strip() and not line.startswith("#") for line in rest):
             section.lines[header:] = rest
+            section.note = ""
             kept.append(section)
             continue
         end = len(body) - marked[::-1].index(True) if True in marked else 0
@@ -103,11 +113,12 @@ def _theirs(data: bytes) -> list[_Section]:
     return kept
 
 
-def _bytes(sections: list[_Section]) -> bytes:
-    return "".join("".join(section.lines) for section in sections).encode("latin-1")
+def join_sections(sections: list[FirewallSection]) -> bytes:
+    """Return the file that consists of these sections."""
+    return "".join(section.note + "".join(section.lines) for section in sections).encode("latin-1")
 
 
-def _lines(sections: list[_Section], kind: str, name: str | None = None) -> list[str]:
+def _lines(sections: list[FirewallSection], kind: str, name: str | None = None) -> list[str]:
     """Return the lines of all sections of a kind, or of those with this name."""
     lines = []
     for section in sections:
@@ -116,7 +127,7 @@ def _lines(sections: list[_Section], kind: str, name: str | None = None) -> list
     return lines
 
 
-def _put(sections: list[_Section], header: str, ours: Iterable[str]) -> None:
+def put_first(sections: list[FirewallSection], header: str, ours: Iterable[str]) -> None:
     """Put lines of ours first into a section; one that is missing is made, before all others."""
     kind, _, name = header.lower().partition(" ")
     lines = [f"{line}\n" for line in ours]
@@ -125,7 +136,7 @@ def _put(sections: list[_Section], header: str, ours: Iterable[str]) -> None:
             section.lines[1:1] = lines
             return
     head = [f"[{header}] {MARK}\n"] if name else [_SECTION_NOTE, f"[{header}]\n"]
-    sections.insert(1, _Section(kind, name, [*head, *lines, "\n"]))
+    sections.insert(1, FirewallSection(kind, name, [*head, *lines, "\n"]))
 
 
 def cluster_fw(
@@ -162,13 +173,37 @@ def cluster_fw(
             "no address of any node: every network in use is needed, or the nodes lock each other out"
         )
     admins = {network(item): "management" for item in management}
-    have = [entry for line in _lines(sections, "ipset", "management") if (entry := _listed(line))]
-    _put(sections, "RULES", (f"{rule} {MARK}" for rule in rules(ports, close_ssh, bool(admins), ssh_ports)))
-    missing = {item: why for item, why in {**nodes, **admins}.items() if not _covered(item, have)}
+    own = [ipaddress.ip_network(item) for item in (*nodes, *admins)]
+    entries = {
+        line: entry for line in _lines(sections, "ipset", "management") if (entry := parse_entry(line))
+    }
+    # the entries of a failover cover nothing for good, but no address may be listed twice
+    have = [entry for line, entry in entries.items() if FAILOVER_MARK not in line or entry in own]
+    put_first(
+        sections, "RULES", (f"{rule} {MARK}" for rule in rules(ports, close_ssh, bool(admins), ssh_ports))
+    )
+    missing = {item: why for item, why in {**nodes, **admins}.items() if not is_covered(item, have)}
     for name, rows in (("management", missing), (SET, nodes), (SSH_SET, admins if close_ssh else {})):
         if rows:
-            _put(sections, f"IPSET {name}", (f"{item} {MARK}: {why}" for item, why in rows.items()))
-    return _bytes(sections)
+            put_first(sections, f"IPSET {name}", (f"{item} {MARK}: {why}" for item, why in rows.items()))
+    return join_sections(sections)
+
+
+def host_fw(data: bytes, masters: Iterable[str], ports: Iterable[int]) -> bytes:
+    """Return a node's ``host.fw`` with rules that accept the replies of its Salt masters.
+
+    At a boot the minion may connect before the rules are loaded. Connection tracking does not know that
+    connection, so the policy would drop every job until the minion's TCP keepalive, five minutes later.
+    """
+    sections = _theirs(data)
+    lines = [
+        f"IN ACCEPT -source {network(master)} -p tcp -dport {CLIENT_PORTS} -sport {port} -log nolog"
+        for master in sorted(set(masters))
+        for port in sorted(set(ports))
+    ]
+    if lines:
+        put_first(sections, "RULES", (f"{line} {MARK}: Salt master" for line in lines))
+    return join_sections(sections)
 
 
 def remove(data: bytes) -> bytes:
@@ -177,7 +212,7 @@ def remove(data: bytes) -> bytes:
 
     (A newline that was missing at the end of the file stays added.)
     """
-    return _bytes(_theirs(data))
+    return join_sections(_theirs(data))
 
 
 def same(one: bytes, other: bytes) -> bool:
@@ -190,7 +225,7 @@ def same(one: bytes, other: bytes) -> bool:
 def _meaning(data: bytes) -> dict[tuple[str, str], tuple[bool, list]]:
     """Return ``{section: (marked, its lines)}``: in order where order counts, which is in rules."""
     sections: dict[tuple[str, str], tuple[bool, list]] = {}
-    for section in _sections(data)[1:]:
+    for section in parse_sections(data)[1:]:
         header, *lines = section.lines
         rows = sections.setdefault((section.kind, section.name), (bool(_MARKED.search(header)), []))[1]
         words = [line.split() for line in lines if line.strip() and not line.lstrip().startswith("#")]
@@ -219,7 +254,7 @@ def options(data: bytes) -> dict[str, Any]:
     above 1 is the time at which it was enabled for a minute (PVE/Firewall.pm parse_clusterfw_option).
     """
     values = _options(data)
-    sections = _sections(data)
+    sections = parse_sections(data)
     aliases = [alias[1] for line in _lines(sections, "aliases") if (alias := _ALIAS.match(line))]
     theirs = [line for line in _lines(sections, "rules") if not _MARKED.search(line)]
     return {
@@ -233,7 +268,7 @@ def options(data: bytes) -> dict[str, Any]:
 
 def _options(data: bytes) -> dict[str, str]:
     """Return what the lines of ``[OPTIONS]`` set."""
-    lines = _lines(_sections(data), "options")
+    lines = _lines(parse_sections(data), "options")
     return {option[1].lower(): option[2] for line in lines if (option := _OPTION.match(line))}
 
 
@@ -302,7 +337,7 @@ def network(text: Any) -> str:
     return ip.written(parsed)
 
 
-def _listed(line: str) -> ip.Network | None:
+def parse_entry(line: str) -> ip.Network | None:
     """Return the network of an entry of a set; aliases and exclusions do not count."""
     try:
         return ipaddress.ip_network(line.split("#")[0].strip(), strict=False)
@@ -310,7 +345,8 @@ def _listed(line: str) -> ip.Network | None:
         return None
 
 
-def _covered(item: str, have: list[ip.Network]) -> bool:
+def is_covered(item: str, have: list[ip.Network]) -> bool:
+    """Return whether an address or a CIDR lies within one of the networks."""
     own = ipaddress.ip_network(item)
     return any(own.version == other.version and own.subnet_of(other) for other in have)  # type: ignore[arg-type]
 

@@ -14,6 +14,7 @@ from pve_corosync.tools.corosync import ip_rows
 
 #: the state of a connection in ``/proc/net/tcp`` (include/net/tcp_states.h).
 ESTABLISHED = "01"
+LISTEN = "0A"
 #: links are dead by the dozen only in large clusters; a few routes show what is wrong.
 MOST = 16
 
@@ -85,10 +86,25 @@ def acknowledging(text: str, port: int) -> set[str]:
             continue
         if int(queues.partition(":")[0], 16) or int(retries, 16):
             continue
-        words = bytes.fromhex(remote.partition(":")[0])  # each of four bytes, in the order of the processor
-        address = b"".join(words[at : at + 4][::-1] for at in range(0, len(words), 4))
-        peers.add(canonical(str(ipaddress.ip_address(address))))
+        peers.add(_parse_socket_address(remote))
     return peers
+
+
+def find_listener(text: str, port: int) -> str | None:
+    """Return an address at which this machine listens on a port, from ``/proc/net/tcp`` or ``tcp6``."""
+    for line in split_lines(text)[1:]:
+        _number, local, _remote, state = line.split()[:4]
+        if int(local.rpartition(":")[2], 16) == port and state == LISTEN:
+            address = _parse_socket_address(local)
+            # pveproxy's socket for all addresses takes IPv4 too, also where IPv6 is disabled
+            return "127.0.0.1" if address in ("0.0.0.0", "::") else address
+    return None
+
+
+def _parse_socket_address(field: str) -> str:
+    words = bytes.fromhex(field.partition(":")[0])  # each of four bytes, in the order of the processor
+    address = b"".join(words[at : at + 4][::-1] for at in range(0, len(words), 4))
+    return canonical(str(ipaddress.ip_address(address)))
 
 
 def elsewhere(routes: list[dict], interfaces: dict) -> list[dict]:

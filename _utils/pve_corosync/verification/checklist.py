@@ -485,7 +485,7 @@ def _migration_network(_world: World, _node: Node, networks: Any) -> Iterable[st
     return (row["text"] for row in networks["problems"])
 
 
-@each("services", "services looked since pve-cluster's last start", "services")
+@each("services", "services use the current addresses and certificate", "services")
 def _services(_world: World, _node: Node, due: Any) -> Iterable[str]:
     if due:
         yield due

@@ -1,0 +1,36 @@
+"""The Salt masters that this minion connects to."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import salt.config
+import salt.utils.network
+from pve_corosync import addresses as ip
+from pve_corosync.node import primary_network
+
+#: the master names its port at each sign-in, so a minion's options rarely have it.
+DEFAULT_PUBLISH_PORT = 4505
+
+
+def resolve_masters(opts: dict[str, Any]) -> tuple[list[str], list[int]]:
+    """Return the addresses and the TCP ports of all masters of a minion.
+
+    :raises files.Failed: a master's name does not resolve.
+    """
+    addresses = []
+    ports = {int(opts.get("publish_port") or DEFAULT_PUBLISH_PORT)}
+    for master in _list_masters(opts):
+        host, port = salt.utils.network.parse_host_port(master)
+        ports.add(int(port or opts["master_port"]))
+        addresses += [str(host)] if ip.parse(str(host)) else primary_network.resolve(host)
+    return [ip.canonical(address) for address in addresses if not ip.unusable(address)], sorted(ports)
+
+
+def _list_masters(opts: dict[str, Any]) -> list[str]:
+    """With several masters, the options of a job name only one of them (salt/minion.py)."""
+    masters = opts.get("master_list") or opts["master"]
+    if opts.get("multimaster") and not opts.get("master_list"):
+        configured = salt.config.minion_config(opts["conf_file"], minion_id=opts["id"])["master"]
+        masters = configured if isinstance(configured, list) else masters
+    return [masters] if isinstance(masters, str) else list(masters)

@@ -1,0 +1,83 @@
+"""This node's earlier certificates. A failback restores one, so that clients that pin it work again.
+
+``pvecm updatecerts --force`` keeps the node's key (PVE/Cluster/Setup.pm), so they still fit it.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import datetime
+from collections.abc import Iterator
+from typing import TYPE_CHECKING
+
+from cryptography import x509
+from cryptography.exceptions import UnsupportedAlgorithm
+from cryptography.hazmat.primitives import serialization
+from pve_corosync.node import certificate, cluster_file, etc_pve_client, files
+
+if TYPE_CHECKING:
+    from cryptography.hazmat.primitives.asymmetric.types import PrivateKeyTypes
+
+
+def list_restorable_addresses(current: str) -> list[str]:
+    """Return the addresses that an earlier certificate covers, if it can replace the current one."""
+    return sorted({address for _text, addresses in _list_candidates(current) for address in addresses})
+
+
+def restore(current: str, address: str) -> str | None:
+    """Put the newest earlier certificate for an address back; return the backup of the current one.
+
+    Without such a certificate, or if it does not fit the key, nothing changes and None is returned.
+    """
+    text = next((text for text, addresses in _list_candidates(current) if address in addresses), None)
+    if text is None or not _fits_key(_load(text)):
+        return None
+    backup = files.back_up(certificate.BACKUP, current.encode("latin-1"))
+    certificate.replace(current, text)
+    return backup
+
+
+def _list_candidates(current: str) -> Iterator[tuple[str, list[str]]]:
+    """Yield text and addresses of the valid backups with the current key and issuer, the newest first."""
+    reference = _load(current)
+    key = _encode_public_key(reference)
+    for path in reversed(files.backups(certificate.BACKUP)):
+        text = files.read_text(path)
+        try:
+            earlier = _load(text)
+            names = earlier.extensions.get_extension_for_class(x509.SubjectAlternativeName).value
+        except (ValueError, x509.ExtensionNotFound):
+            continue
+        # the name of each cluster CA contains a UUID (PVE/Cluster/Setup.pm, gen_pveca_cert)
+        if earlier.issuer != reference.issuer or _encode_public_key(earlier) != key:
+            continue
+        if _is_valid_now(earlier) and files.host() in names.get_values_for_type(x509.DNSName):
+            yield text, [str(address) for address in names.get_values_for_type(x509.IPAddress)]
+
+
+def _is_valid_now(earlier: x509.Certificate) -> bool:
+    utc = datetime.timezone.utc
+    # cryptography before 42 has no attributes with a time zone
+    start, end = (
+        getattr(earlier, f"{name}_utc", None) or getattr(earlier, name).replace(tzinfo=utc)
+        for name in ("not_valid_before", "not_valid_after")
+    )
+    return start <= datetime.datetime.now(utc) < end
+
+
+def _fits_key(earlier: x509.Certificate) -> bool:
+    name = f"nodes/{files.host()}/pve-ssl.key"
+    text = etc_pve_client.read([name], cluster_file.READ_TIMEOUT)[name] or ""
+    with contextlib.suppress(ValueError, TypeError, UnsupportedAlgorithm):
+        key = serialization.load_pem_private_key(text.encode("latin-1"), password=None)
+        return _encode_public_key(key) == _encode_public_key(earlier)
+    return False
+
+
+def _encode_public_key(owner: x509.Certificate | PrivateKeyTypes) -> bytes:
+    form = serialization.PublicFormat.SubjectPublicKeyInfo
+    return owner.public_key().public_bytes(serialization.Encoding.DER, form)
+
+
+def _load(text: str) -> x509.Certificate:
+    return x509.load_pem_x509_certificate(text.encode("latin-1"))

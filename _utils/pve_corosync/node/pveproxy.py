@@ -1,0 +1,111 @@
+"""The certificate that pveproxy serves on this node. It reads the file only at a start or a reload."""
+
+from __future__ import annotations
+
+import hashlib
+import re
+import socket
+import ssl
+from typing import TypedDict
+
+from pve_corosync.node import certificate, cluster_file, etc_pve_client, files, subprocesses
+from pve_corosync.node.wait import poll_until
+from pve_corosync.tools import system
+
+PORT = 8006
+HANDSHAKE_TIMEOUT_S = 3.0
+#: a reload returns at once, and the old workers answer until the new ones have started.
+RELOAD_TIMEOUT_S = 30.0
+
+_PEM = re.compile(f"{ssl.PEM_HEADER}.*?{ssl.PEM_FOOTER}", re.DOTALL)
+
+
+class ServedCertificate(TypedDict):
+    """What the port serves, and what it should serve."""
+
+    fingerprint: str | None  #: None if the handshake failed
+    file: str
+    expected: str  #: the fingerprint of that file
+
+
+def read_served() -> ServedCertificate | None:
+    """Return the served certificate, or None if nothing listens or there is no file to compare it with."""
+    tables = (files.read_text(files.path(f"/proc/net/{name}")) for name in ("tcp", "tcp6"))
+    address = next(filter(None, (system.find_listener(table, PORT) for table in tables)), None)
+    if not address:
+        return None
+    name, text = _read_file()
+    pem = _PEM.search(text)
+    if not pem or not certificate.is_loadable(pem[0]):
+        return None
+    expected = _compute_fingerprint(ssl.PEM_cert_to_DER_cert(pem[0]))
+    return {"fingerprint": _fetch_fingerprint(address), "file": f"/etc/pve/{name}", "expected": expected}
+
+
+def describe_mismatch(served: ServedCertificate | None) -> str:
+    """Return the problem if the port is known to serve another certificate than its file, else ""."""
+    if not served or served["fingerprint"] in (None, served["expected"]):
+        return ""
+    return f"pveproxy serves another certificate than {served['file']}"
+
+
+def load_certificate() -> bool:
+    """Reload pveproxy unless it serves its file or does not listen; return whether it was reloaded.
+
+    :raises files.Failed: the reload failed or had no effect.
+    """
+    served = read_served()
+    if not served or served["fingerprint"] == served["expected"]:
+        return False
+    subprocesses.output(["systemctl", "reload-or-restart", "pveproxy.service"], 60.0)
+    if served["fingerprint"]:
+        wait_for_certificate()
+    return True
+
+
+def wait_for_certificate() -> None:
+    """Wait until the port serves its file.
+
+    :raises files.Failed: it does not, or not in time.
+    """
+
+    def find_obstacle() -> str:
+        served = read_served()
+        if served and served["fingerprint"]:
+            return describe_mismatch(served)
+        return f"pveproxy does not answer on port {PORT}"
+
+    try:
+        poll_until(find_obstacle, RELOAD_TIMEOUT_S, 0.3)
+    except files.Failed as exc:
+        raise files.Failed(f"{exc}. See: journalctl -u pveproxy") from exc
+
+
+def _read_file() -> tuple[str, str]:
+    """Return name and text of the file to serve: the administrator's if it has a key (pveproxy.pm)."""
+    own = certificate.get_name()
+    custom, key = (f"nodes/{files.host()}/pveproxy-ssl.{suffix}" for suffix in ("pem", "key"))
+    try:
+        texts = etc_pve_client.read([own, custom, key], cluster_file.READ_TIMEOUT)
+    except etc_pve_client.NoAnswer:
+        return own, ""
+    name = own if None in (texts[custom], texts[key]) else custom
+    return name, texts[name] or ""
+
+
+def _fetch_fingerprint(address: str) -> str | None:
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    # nothing is sent, and the caller compares the certificate
+    context.check_hostname = False
+    context.verify_mode = ssl.CERT_NONE
+    try:
+        with socket.create_connection((address, PORT), HANDSHAKE_TIMEOUT_S) as connection:
+            with context.wrap_socket(connection) as session:
+                der = session.getpeercert(binary_form=True)
+    except OSError:
+        return None
+    return _compute_fingerprint(der) if der else None
+
+
+def _compute_fingerprint(der: bytes) -> str:
+    return hashlib.sha256(der).digest().hex(":").upper()
