@@ -33,6 +33,7 @@ class Verdict(BaseVerdict, total=False):
 
     next: dict[str, Any]  #: the forecast of the next outage, while there is quorum
     failover: dict[str, Any]  #: the pillar of ``orch.failover``, if the command is a failover
+    after_repair: list[str]  #: the networks to repair first, if the command is not for now
 
 
 class DoneRow(TypedDict, total=False):

@@ -43,6 +43,7 @@ class NetworkView:
             for name, usage in self.usage.items()
             if name in regained or abandoned.intersection(usage.addresses.values())
         ]
+        self._subnets: dict[str, str] = {}
         #: ``{network: {pair: connected}}`` of the pairs that run a link on it.
         self.linked = self._read_links()
         #: ``{network: {pair: state}}`` of the pairs that have addresses on it.
@@ -85,7 +86,7 @@ class NetworkView:
     @cached_property
     def failed(self) -> dict[str, list[Pair]]:
         """The part of :attr:`down` that is missed: by a link that is not optional, or by another user."""
-        failed = self.topology.dead()
+        failed = self.rename(self.topology.dead())
         for name, pairs in self.down.items():
             usage = self.usage[name]
             if usage.has_movable_users or usage.ceph or self._are_servers_cut_off(usage):
@@ -116,6 +117,10 @@ class NetworkView:
             and paths.is_unanswered(self.cluster, _get_ends(self.usage[name], pair))
         }
 
+    def rename(self, by_link: dict[str, list[Pair]]) -> dict[str, list[Pair]]:
+        """Return a result of ``Topology.dead``, with a network that the pillar lacks named by its subnet."""
+        return {self._subnets.get(name, name): pairs for name, pairs in by_link.items()}
+
     def list_failed(self) -> list[str]:
         """Return the networks that are down and in use."""
         return [*self.failed]
@@ -125,11 +130,13 @@ class NetworkView:
 
     def _read_links(self) -> dict[str, dict[Pair, bool]]:
         linked: dict[str, dict[Pair, bool]] = {name: {} for name in self.usage}
-        for _name, pair, number in self.topology.networks():
+        for link_name, pair, number in self.topology.networks():
             addresses = self.topology.current[pair[0]][number].addresses.of
             for name, usage in self.usage.items():
                 if all(node in addresses and usage.addresses.get(node) == addresses[node] for node in pair):
                     linked[name][pair] = linked[name].get(pair) or number in self.topology.connected[pair]
+                    if link_name not in self.usage:
+                        self._subnets[link_name] = name
         return linked
 
     def _judge_pair(self, usage: Usage, pair: Pair) -> NetworkState:

@@ -82,6 +82,8 @@ class Diagnosis:
         #: the other nodes on whose consoles the command is typed.
         self.consoles: list[str] = []
         self.notes: list[str] = []
+        #: the networks whose repair the verdict's command must wait for.
+        self.after_repair: list[str] = []
         self.next_outage: Any = None  #: the result of ``next_outage.predict_outage``, once computed
         self.failovers: dict[str, dict] = {}  # command of orch.failover -> its pillar
         self.active_layouts = find_active_layouts(observed, self.layouts)
@@ -121,7 +123,7 @@ class Diagnosis:
     @cached_property
     def failed_networks(self) -> dict[str, list[Pair]]:
         """``{network: pairs}`` of the networks that are down and in use, by a link or by anything else."""
-        failed = dict(self.down_networks)
+        failed = self.networks.rename(self.down_networks)
         for network, pairs in self.networks.failed.items():
             failed[network] = list(dict.fromkeys([*failed.get(network, ()), *pairs]))
         return failed
@@ -165,18 +167,24 @@ class Diagnosis:
         }
         return "; ".join(format_message(key, nodes=nodes) for key, nodes in nodes_by_reason.items() if nodes)
 
-    def describe_down_networks(self) -> list[str]:
-        """Describe each network that is down, and between which nodes."""
-        return [self.describe_down_network(network, pairs) for network, pairs in self.failed_networks.items()]
+    def describe_down_networks(self, down: dict[str, list[Pair]] | None = None) -> list[str]:
+        """Describe networks that are down, in one clause for those that are down between the same nodes.
 
-    def describe_down_network(self, network: str, pairs: list[tuple[str, str]]) -> str:
+        :param down: ``{network: pairs}``; by default those that are in use.
+        """
+        by_pairs: dict[tuple[Pair, ...], list[str]] = {}
+        for network, pairs in (self.failed_networks if down is None else down).items():
+            by_pairs.setdefault(tuple(sorted(pairs)), []).append(network)
+        return [self._describe_down_pairs(networks, pairs) for pairs, networks in by_pairs.items()]
+
+    def _describe_down_pairs(self, networks: list[str], pairs: tuple[Pair, ...]) -> str:
         nodes = sorted(set[str]().union(*pairs))
         common_nodes = set(pairs[0]).intersection(*pairs)
         if len(pairs) == len(nodes) * (len(nodes) - 1) // 2:
-            return format_message("down", network=network, nodes=nodes)
+            return format_message("down", networks=networks, nodes=nodes)
         if len(common_nodes) == 1 and len(nodes) == len(self.topology.running):
-            return format_message("down/node", network=network, node=common_nodes.pop())
-        return format_message("down/pairs", network=network, pairs=["-".join(pair) for pair in pairs])
+            return format_message("down/node", networks=networks, node=common_nodes.pop())
+        return format_message("down/pairs", networks=networks, pairs=["-".join(pair) for pair in pairs])
 
     def list_side_notes(self) -> list[str]:
         """Describe the networks that are down, as side notes to another verdict."""

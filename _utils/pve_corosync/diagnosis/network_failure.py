@@ -2,13 +2,15 @@
 
 from __future__ import annotations
 
+import itertools
+from collections.abc import Iterable
 from typing import Any
 
 from pve_corosync.cluster.cluster import Pair
 from pve_corosync.diagnosis import failover_choice, network_users, outage
 from pve_corosync.diagnosis.advice import advise_failover
 from pve_corosync.diagnosis.diagnosis import Diagnosis, RuleResult
-from pve_corosync.messages import format_message, join_names
+from pve_corosync.messages import format_message
 
 KIND = "dead-link"
 
@@ -24,12 +26,13 @@ def diagnose_stranded_traffic(diagnosis: Diagnosis) -> RuleResult:
         return diagnose_failed_network(diagnosis)
     diagnosis.notes += _describe_unanswered(diagnosis)
     fields = _describe_failure(diagnosis, diagnosis.failed_networks)
-    if diagnosis.down_networks:
-        diagnosis.notes.append(format_message("dead-link/repair", networks=[*diagnosis.failed_networks]))
-        text = diagnosis.format_message("dead-link/move", **fields, network=join_names(busy))
+    if links := [*diagnosis.down_networks]:
+        diagnosis.notes.append(format_message("dead-link/repair", networks=fields["networks"], links=links))
+        text = diagnosis.format_message("dead-link/move", **fields, users=_list_services(diagnosis, busy))
     else:
-        sentence = diagnosis.format_message("unreachable-network", **fields)
-        text = format_message("dead-link/until-then", sentence=sentence)
+        text = format_message(
+            "dead-link/until-then", sentence=_describe_repair(diagnosis, diagnosis.failed_networks)
+        )
     return KIND, text, diagnosis.layout_command(failover.layout, skip=failover.skip)
 
 
@@ -41,10 +44,10 @@ def diagnose_failed_network(diagnosis: Diagnosis) -> RuleResult:
     if not down or (not diagnosis.failed_networks and _has_other_obstacle(diagnosis)):
         return None
     diagnosis.notes += _describe_unanswered(diagnosis)
-    key = "dead-link" if diagnosis.down_networks else "unreachable-network"
-    text = diagnosis.format_message(key, **_describe_failure(diagnosis, down))
+    text = _describe_repair(diagnosis, down)
     if not diagnosis.active_layout:
         return KIND, text, ""
+    diagnosis.after_repair = [*down]
     return KIND, format_message("dead-link/home", sentence=text), diagnosis.layout_command(diagnosis.wanted)
 
 
@@ -58,20 +61,28 @@ def _describe_unanswered(diagnosis: Diagnosis) -> list[str]:
     return [format_message("besides", what=diagnosis.describe_unreachable())] if diagnosis.unanswered else []
 
 
+def _describe_repair(diagnosis: Diagnosis, down: dict[str, list[Pair]]) -> str:
+    """Return the sentences that say what is down, and what to repair."""
+    fields = _describe_failure(diagnosis, down)
+    if users := _list_services(diagnosis, down):
+        fields["cause"] = format_message("unreachable-network/cause", down=fields["cause"], users=users)
+    if links := [*diagnosis.down_networks]:
+        return diagnosis.format_message("dead-link", **fields, links=links)
+    return diagnosis.format_message("unreachable-network", **fields)
+
+
 def _describe_failure(diagnosis: Diagnosis, down: dict[str, list[Pair]]) -> dict[str, Any]:
     """Return the fields of the messages about networks that are down."""
-    causes = []
-    for name, pairs in down.items():
-        cause = diagnosis.describe_down_network(name, pairs)
-        has_link = name in diagnosis.down_networks
-        if not has_link and (users := network_users.list_users(diagnosis.networks.usage[name])):
-            cause = format_message("unreachable-network/cause", down=cause, users=users)
-        causes.append(cause)
     has_single_link = any(len(links) < 2 for links in diagnosis.topology.connected.values())
     return {
         "place": diagnosis.describe_active_layout(),
-        "causes": causes,
-        "cause": "; ".join(causes),
+        "cause": "; ".join(diagnosis.describe_down_networks(down)),
         "risk": format_message("dead-link/risk") if has_single_link else "",
         "networks": [*down],
     }
+
+
+def _list_services(diagnosis: Diagnosis, networks: Iterable[str]) -> list[str]:
+    usage = diagnosis.networks.usage
+    services = [network_users.list_services(usage[name]) for name in networks if name in usage]
+    return list(dict.fromkeys(itertools.chain(*services)))

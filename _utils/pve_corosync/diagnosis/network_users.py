@@ -28,12 +28,12 @@ def describe_risks(cluster: Cluster) -> list[str]:
     lines = []
     for name, usage in find_usage(cluster).items():
         if usage.ceph or usage.storages:
-            fields = {"network": name, "users": _list_services(usage), "fixed": list_fixed_users(usage)}
+            fields = {"network": name, "users": list_services(usage), "fixed": list_fixed_users(usage)}
             lines.append(
                 format_message("users-risk/both" if usage.has_movable_users else "users-risk/fixed", **fields)
             )
         elif usage.has_movable_users and not usage.links:
-            lines.append(format_message("users-risk", network=name, users=_list_services(usage)))
+            lines.append(format_message("users-risk", network=name, users=list_services(usage)))
     return lines + _describe_doubts(cluster)
 
 
@@ -56,7 +56,7 @@ def _list_active_storages(cluster: Cluster) -> set[str]:
     return {name for row in states for name, is_active in row.items() if is_active}
 
 
-def _list_services(usage: Usage) -> list[str]:
+def list_services(usage: Usage) -> list[str]:
     """Return the users of a network, with the services that need the node names in place of the names."""
     by_name = [format_message("user/web"), format_message("user/ssh")] if usage.names else []
     return by_name + list_users(replace(usage, names=False))

@@ -92,6 +92,8 @@ def judge(case: Diagnosis) -> Verdict:
         case.notes.append(format_message("on-purpose/besides", planned=case.planned_text))
     if command in case.failovers:
         answer["failover"] = case.failovers[command]
+    if case.after_repair:
+        answer["after_repair"] = case.after_repair
     if case.consoles:
         answer["on"] = case.consoles
     return answer

@@ -23,6 +23,6 @@ storage-inactive | the storage {storage} is not active on {nodes:and}
     -> on {nodes[0]}: pvesm status --storage {storage}
 storage-unknown | not known whether the storages of {nodes:and} are active: {why}
     -> on {nodes[0]}: pvesm status; a mount that hangs blocks it
-unreachable-network | {cluster} has quorum{place}, but {causes:;}. Repair {networks:and}.
-unreachable-network/cause | {down}; it is used by {users:and}
+unreachable-network | {cluster} has quorum{place}, but {cause}. Repair {networks:and}.
+unreachable-network/cause | {down}, which stops {users:and}
 """  # noqa: E501

@@ -6,9 +6,9 @@ quorum | has quorum
 quorum/none | has NO QUORUM
 quorum/unknown | does not answer
 since |  since {time}
-down | {network} is down between {nodes:and}
-down/node | {network} is down on {node}
-down/pairs | {network} is down between {pairs}
+down | {networks:and} {networks:is|are} down between {nodes:and}
+down/node | {networks:and} {networks:is|are} down on {node}
+down/pairs | {networks:and} {networks:is|are} down between {pairs}
 stopped | Corosync does not run on {nodes:and}
 hangs | Corosync hangs on {nodes:and}
 other-version | {nodes:and} {nodes:runs|run} version {version} of corosync.conf, the others version {theirs}
@@ -105,12 +105,12 @@ read-only/hangs | {cluster} has quorum, but /etc/pve hangs on {nodes:and}. Check
 read-only/off | {cluster} has quorum, but /etc/pve is not mounted on {nodes:and}. Start its service:
 
 read-only | {cluster} has quorum, but /etc/pve is not writable on {nodes:and}. That can take some seconds after a loss of quorum; if it lasts, check its service:
-dead-link | {cluster} has quorum{place}, but {cause}{risk}. Repair {networks:and}; the link comes back by itself.
+dead-link | {cluster} has quorum{place}, but {cause}{risk}. Repair {networks:and}; {links:the link comes|the links come} back by {links:itself|themselves}.
 dead-link/risk | ; some nodes have only one link left
 dead-link/home | {sentence} Then fail back:
 dead-link/until-then | {sentence} Until then, fail over:
-dead-link/move | {cluster} has quorum{place}, but {cause}{risk}. Replication and migration use {network}. Move them:
-dead-link/repair | Repair {networks:and}; the link comes back by itself.
+dead-link/move | {cluster} has quorum{place}, but {cause}, which stops {users:and}{risk}. Fail over:
+dead-link/repair | Repair {networks:and}; {links:the link comes|the links come} back by {links:itself|themselves}.
 besides | Besides, {what}.
 arbiter | {cluster} has quorum ({votes}), but the arbiter{host} gives no vote. Check it:
 arbiter/idle | {cluster} has quorum ({votes}), but corosync-qdevice does not run on {nodes:and}. Start it:

@@ -230,7 +230,7 @@ class Player:
     def _is_for_later(self, verdict):
         """Return whether a verdict says "repair the network, then fail back", and the repair is to come."""
         is_down = bool(self.world.sim.dead - {self.sequence.uncabled})
-        return is_down and verdict["kind"] == "dead-link" and bool(FAILBACK.search(verdict["command"]))
+        return is_down and bool(verdict.get("after_repair"))
 
     def _type(self, line, consoles=()):
         self.reports = self.world.type(line, consoles)

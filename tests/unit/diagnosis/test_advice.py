@@ -246,3 +246,20 @@ def test_the_preview_of_a_failback_is_refused_like_the_run(operate):
     operator.sim.dead = {"bulk"}
     operator.follow()
     assert operator.master.run("failback", test=True)["result"] == "refused"
+
+
+def test_networks_that_are_down_between_the_same_nodes_are_named_in_one_clause(operate):
+    operator = operate("recommended")
+    operator.sim.dead = {"ring0", "ring1"}
+    clause = format_message("down", networks=["ring0", "ring1"], nodes=operator.site.nodes)
+    assert clause in operator.verdict()["text"]
+
+
+def test_a_failback_for_later_is_told_from_one_for_now(operate):
+    operator = operate("guide")
+    operator.sim.dead = {"private"}
+    operator.follow()
+    assert operator.verdict()["after_repair"] == ["private"]
+    operator.sim.dead = {"public"}
+    assert "after_repair" not in operator.verdict()
+    assert operator.follow() == FAILBACK

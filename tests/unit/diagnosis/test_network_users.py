@@ -43,7 +43,7 @@ def test_the_outage_names_what_no_failover_moves():
 
 def test_status_notices_a_network_without_a_link():
     report = judge(*site(dead={"third"}, subnet="192.0.2"))
-    down = format_message("down", network="third", nodes=NODES)
+    down = format_message("down", networks=["third"], nodes=NODES)
     assert report["retcode"]
     assert format_message("unreachable-network/cause", down=down, users=USERS) in report["verdict"]["text"]
     assert report["networks"]["pve1"] == {"vrack": "up", "public": "ready", "third": "DOWN"}

@@ -33,7 +33,7 @@ def test_a_dead_primary_network_is_left_by_a_failover():
     both = {"nominal": {"links": {0: {"network": "vrack"}, 1: {"network": "public"}}, "primary": "vrack"}}
     told = judge(sim({0: "vrack", 1: "public"}, dead={"vrack"}), more_layouts=both)
     assert told["kind"] == "dead-link"
-    assert told["also"] == [format_message("dead-link/repair", networks=["vrack"])]
+    assert told["also"] == [format_message("dead-link/repair", networks=["vrack"], links=["vrack"])]
     assert told["command"] == "salt-run corosync.failover"
 
 

@@ -19,7 +19,7 @@ def test_a_last_run_that_did_not_end_well(result):
     told = judge(sim({0: "public", 1: "vrack"}, dead={"vrack"}), past=[run("degraded", result)])
     assert told["command"] == "salt-run corosync.failover", "names and certificates may be open"
     assert told["also"][1] == format_message(
-        "besides", what=format_message("down", network="vrack", nodes=TWO)
+        "besides", what=format_message("down", networks=["vrack"], nodes=TWO)
     )
     told = judge(sim(), past=[run("gone from the pillar", result)])
     assert told["kind"] == "healthy" and "salt-run corosync.journal 7" in told["also"][0]

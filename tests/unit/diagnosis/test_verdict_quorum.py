@@ -90,7 +90,7 @@ def test_on_the_other_layout_the_way_out_may_be_home():
 def test_a_node_that_is_cut_off_is_named_first_and_with_whom():
     dead = {("vrack", "pve1", "pve3"), ("vrack", "pve2", "pve3")}
     told = judge(sim(nodes=THREE, dead=dead), THREE)
-    cause = format_message("down/node", network="vrack", node="pve3")
+    cause = format_message("down/node", networks=["vrack"], node="pve3")
     assert told["text"].startswith(
         format_message("cut-off", cluster="prod", lost=["pve3"], have=TWO, cause=cause)
     )

@@ -88,7 +88,9 @@ def test_a_node_that_is_off_is_no_dead_network(links):
 def test_a_dead_network_beside_a_node_that_is_off_is_told_with_it():
     both = {0: "vrack", 1: "public"}
     told = judge(off("pve3", links=both, dead={("public", "pve1", "pve2")}), THREE)
-    assert told["kind"] == "dead-link" and format_message("down", network="public", nodes=TWO) in told["text"]
+    assert (
+        told["kind"] == "dead-link" and format_message("down", networks=["public"], nodes=TWO) in told["text"]
+    )
     assert format_message("besides", what=format_message("unheard/off", nodes=["pve3"])) in told["also"]
 
 
@@ -96,7 +98,7 @@ def test_a_silent_node_that_a_link_reaches_tells_of_a_dead_network():
     world = sim({0: "vrack", 1: "public"}, THREE, silent=("pve3",), dead={("vrack", "pve1", "pve3")})
     told = judge(world, THREE)
     assert told["kind"] == "dead-link"
-    assert format_message("down", network="vrack", nodes=["pve1", "pve3"]) in told["text"]
+    assert format_message("down", networks=["vrack"], nodes=["pve1", "pve3"]) in told["text"]
     assert "failover skip=pve3" in told["command"], "without it a run is refused"
 
 

@@ -131,7 +131,7 @@ def verified(observed, layout=None, findings=(), **how):
 def test_without_quorum_the_first_line_says_so_and_how_to_bring_it_back():
     report, lines = verified(simulation.Sim({0: "vrack"}, ("pve1", "pve2"), dead={"vrack"}).observed())
     assert (report["retcode"], report["verdict"]["kind"]) == (1, "no-quorum")
-    cause = format_message("down", network="vrack", nodes=["pve1", "pve2"])
+    cause = format_message("down", networks=["vrack"], nodes=["pve1", "pve2"])
     assert " ".join(lines).startswith(format_message("lost", cluster="prod", cause=cause))
     assert "  salt-run corosync.failover" in lines
 
