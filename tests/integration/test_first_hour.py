@@ -88,8 +88,8 @@ def test_the_page_leads_from_nothing_to_a_failover(master):
     top = pillar / "top.sls"
     top.write_text(wanted(top.read_text()))
     assert typed(site, pillar, status).startswith("prod is healthy on nominal")
-    _refreshed, preview, _probed = (typed(site, pillar, line) for line in commands("Prepare for an outage"))
-    assert "add link 2 on public" in preview
+    _refreshed, probed = (typed(site, pillar, line) for line in commands("Prepare for an outage"))
+    assert "open both ways" in probed
     assert site.salt("pve1", "pillar.ls").data == {"pve1": ["colour", "corosync"]}, "what was there stays"
     alone = site.exec("pve1", ["salt-call", "--local", "--out=json", "corosync.plan", "degraded"])
     assert json.loads(alone.stdout)["local"]["cluster"] == "prod", "the node has a pillar of its own"
