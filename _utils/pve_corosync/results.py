@@ -101,6 +101,13 @@ def may_have_changed(result: Result, phase: str = "") -> bool:
     return is_writing and phase not in READ_ONLY_PHASES
 
 
+def combine_attempts(first: Result, second: Result) -> Result:
+    """Return the result of a link change that went on to a second layout, which replaces the first."""
+    if is_failure(second):
+        return second if is_unfinished(second) else "failed"
+    return second if first == "already" else "reached"
+
+
 def combine_phases(phases: Sequence[tuple[str, Result]]) -> Result:
     """Return the result of a whole run.
 

@@ -42,6 +42,7 @@ def test_a_console_sees_a_network_without_a_link_and_moves_its_traffic(down):
         assert report["result"] == "reached" and f" {report['layout']} " in command
         assert is_working(site) and site.links() == ["ring0", "ring1"]
         site.sim.dead = set()
+        assert type_on(site, "pve1", PLAIN)["result"] == "already", "a repeat does not fail back"
         assert type_on(site, "pve3", ask_status(site, "pve3")["command"])["result"] == "reached"
         assert site.state() == before
 

@@ -167,10 +167,13 @@ def play_master_cut_off(operator):
     world.has_master = False
     operator.cut("private")
     operator.type("salt-call --local corosync.status", "errors", on=["pve1"])
-    failover = "salt-call --local corosync.apply degraded degraded=True"
+    failover = "salt-call --local corosync.apply degraded=True"
     operator.type(failover, "waiting", on=["pve1"])
     assert operator.run(failover, on=["pve2", "pve3"])["retcode"] == 0
     assert operator.read_links() == ["public", "private"]
+    world.sim.dead.clear()
+    operator.type("salt-call --local corosync.apply nominal names=True", "reached", on=["pve2"])
+    assert operator.read_links() == ["private"]
 
     world = operator.start()
     world.has_master = False

@@ -157,7 +157,13 @@ def split_phases(lines: list[dict]) -> list[list[dict]]:
 
 def _list_phases(lines: list[dict]) -> list[dict]:
     rows = [_summarize_phase(part) for part in split_phases(lines)]
+    if len(rows) > 1 and lines[0].get("layout") != rows[1]["layout"] and _are_links(rows[:2]):
+        rows[0]["result"] = results.combine_attempts(rows[0]["result"], rows[1]["result"] or BROKEN_OFF)
     return [row for row in rows if row["result"] != WITHDRAWN] or rows[-1:]
+
+
+def _are_links(rows: list[dict]) -> bool:
+    return all(row["phase"] == LINKS_PHASE and row["result"] != WITHDRAWN for row in rows)
 
 
 def _summarize_phase(lines: list[dict]) -> dict:

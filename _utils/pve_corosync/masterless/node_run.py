@@ -12,6 +12,7 @@ from dataclasses import replace
 from typing import Any
 
 from pve_corosync.api.errors import RunError
+from pve_corosync.cluster import pinned_layout
 from pve_corosync.cluster.node import Node
 from pve_corosync.cluster.topology import Topology
 from pve_corosync.diagnosis import rejoin
@@ -112,7 +113,8 @@ class NodeRun(LayoutRun):
         if begun:
             choice = LayoutChoice(begun.layout.name)
         else:
-            choice = choose_layout(self.request, self.observed, usual=self.request.layout.name)
+            enforced = pinned_layout.get_enforced_layout(self.request.config, self.observed)
+            choice = choose_layout(self.request, self.observed, usual=enforced)  # a repeat never fails back
         request = replace(self.request.with_chosen_layout(choice.layout), named_layout=choice.layout)
         self.request = request.with_effective_layout(self.observed)
         self.report["layout"] = choice.layout

@@ -75,6 +75,8 @@ skip-unknown/not-in-pillar | {place}: {given!r} is not a node of the pillar; all
 # layouts and links
 layout-unknown | layout {value!r} is not in the pillar; allowed: {allowed}
     -> name one of: {allowed}; or add corosync:layouts:{value}
+layout-unknown/failover | no failover is needed, and the pillar has no layout {value!r} for planned work
+    -> to leave a network before planned work, name one of: {allowed}
 layout-unknown/not-in-pillar | {place}: {given!r} is not a layout of the pillar; allowed: {allowed}
     -> name the layout that highstate is to hold
 network-unknown/not-in-pillar | {place}: {given!r} is not a network of the pillar; allowed: {allowed}

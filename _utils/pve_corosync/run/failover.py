@@ -149,7 +149,11 @@ class Phases:
         if self.request.chooses_layout and not self.reports:
             self._choose_layout()
         self.reports[function] = self._call(function, names_layout=not self.reports)
-        if self.request.chooses_layout and function == "apply" and not self.reports[function]["retcode"]:
+        if (
+            self.request.chooses_layout
+            and function == "apply"
+            and self.reports[function]["result"] != "refused"
+        ):
             self._check_networks_again()
         return not self.reports[function]["retcode"]
 
@@ -185,13 +189,14 @@ class Phases:
         observed, findings = self.backend.last_observation or self.backend.gather()
         request = self.request.with_effective_layout(observed)
         observed = ping.add_pings(request, self.backend, observed)
-        if not (choice := choose_next_layout(request, observed)):
+        first = self.reports["apply"]
+        if not (choice := choose_next_layout(request, observed, has_failed=bool(first["retcode"]))):
             return
         self._take(choice, (observed, findings))
-        first = self.reports["apply"]
         second = self._call("apply", names_layout=True, jid=f"{self.backend.jid}{NEXT}")
+        result = results.combine_attempts(first["result"], second["result"])
         self.reports["apply"] = second | {
-            "result": results.combine_phases([("", first["result"]), ("", second["result"])]),
+            "result": result,
             "done": [*first["done"], *second["done"]],
         }
 

@@ -14,7 +14,10 @@ from pve_corosync.commands import FAILOVER
 from pve_corosync.diagnosis import failover_choice
 from pve_corosync.diagnosis.advice import advise_failover
 from pve_corosync.diagnosis.diagnosis import Diagnosis, diagnose_request
+from pve_corosync.findings import found
 from pve_corosync.messages import format_message
+from pve_corosync.pillar import derived_layouts
+from pve_corosync.pillar.reader import LayoutError
 from pve_corosync.plan.request import Request
 from pve_corosync.run import ping
 from pve_corosync.run.backend import RunBackend
@@ -32,17 +35,21 @@ def choose_layout(request: Request, observed: Cluster, usual: str = FAILOVER) ->
     """Return the layout for a failover, from what is known of the networks. Pure.
 
     :param usual: the layout to take if it works, or if no other does. The pillar may lack it.
+    :raises LayoutError: the pillar lacks it, and no failover is needed.
     """
     diagnosis = diagnose_request(request, observed)
     networks = diagnosis.networks
     down = [*dict.fromkeys([*diagnosis.failed_networks, *filter(networks.is_down, networks.left)])]
     has_quorum = not diagnosis.list_inquorate()
-    if has_quorum and not down:
-        return LayoutChoice(usual)
     is_served = has_quorum and not failover_choice.has_traffic_on(diagnosis, down)
-    layout = _find_begun_failover(request, diagnosis) if is_served else ""
-    if not layout and not failover_choice.ends_outage(diagnosis, usual, request.force):
+    layout = _find_begun_failover(request, diagnosis) if is_served and down else ""
+    if not layout and not is_served and not failover_choice.ends_outage(diagnosis, usual, request.force):
         layout = advise_failover(diagnosis).failover.layout
+    if not layout and not request.config.layouts.has(usual):
+        if is_served:
+            allowed = derived_layouts.list_names(request.config.get_layout())
+            raise LayoutError([found("layout-unknown", "failover", value=usual, allowed=allowed)])
+        return LayoutChoice(diagnosis.layout.name)  # no layout helps; the run's verdict says what does
     if not layout or layout == usual:
         return LayoutChoice(usual)
     key = "choice" if usual == FAILOVER and usual in request.config.layouts else "choice/only"
@@ -74,22 +81,20 @@ def choose_tested_layout(
         observed = ping.add_pings(request, backend, observed)
         return choose_layout(request, observed), observed
     choice = choose_layout(request, observed)
-    chosen = (
-        request.with_chosen_layout(choice.layout) if request.config.layouts.has(choice.layout) else request
-    )
-    if not ping.list_untested(chosen, observed, with_used=True):
+    if not ping.list_untested(request.with_chosen_layout(choice.layout), observed, with_used=True):
         return choice, observed
     observed = ping.add_pings(request, backend, observed)
     return choose_layout(request, observed), observed
 
 
-def choose_next_layout(request: Request, observed: Cluster) -> LayoutChoice | None:
+def choose_next_layout(request: Request, observed: Cluster, has_failed: bool) -> LayoutChoice | None:
     """Return another layout if the request's leaves names or data traffic on a network that is down.
 
-    :param observed: with fresh pings, after the links have moved.
+    :param observed: with fresh pings, after the link change.
+    :param has_failed: the link change has failed, perhaps because its new network did.
     """
     diagnosis = diagnose_request(request, observed)
-    if failover_choice.is_sufficient(diagnosis, request.layout.name):
+    if not has_failed and failover_choice.is_sufficient(diagnosis, request.layout.name):
         return None
     advice = advise_failover(diagnosis)
     failover = advice.failover

@@ -24,6 +24,11 @@ def is_working(site):
     return site.has_quorum() and site.sim.dead.isdisjoint(site.traffic().values())
 
 
+def use_substitute(site, network):
+    links = {0: {"network": network}, 1: {"network": "private"}}
+    site.pillar["layouts"]["degraded"] = {"links": links, "primary": network}
+
+
 def list_codes(report):
     return [item["code"] for item in report["findings"]]
 
@@ -46,6 +51,10 @@ def test_one_run_ends_the_outage_and_a_second_changes_nothing(design, down):
     with build_site(design, count=2) as site:
         site.sim.dead = set(down)
         was_working = is_working(site)
+        if was_working and "degraded" not in site.pillar["layouts"]:
+            with pytest.raises(LayoutError, match="avoid-ring0"):
+                site.type(PLAIN)
+            return
         report = site.type(PLAIN)
         assert is_working(site) and (was_working or report["retcode"] == 0), report
         assert site.count_restarts() <= len(site.nodes), "the names move once at most"
@@ -112,6 +121,7 @@ def test_a_dead_substitute_is_passed_over_or_refused_before_any_step():
 
 def test_a_named_layout_is_kept_and_its_verdict_names_the_next_command():
     with build_site(THIRD) as site:
+        use_substitute(site, "public")
         site.sim.dead = {"private", "bulk"}
         site.backend.ran["pve1"] = {"failed": {"100-0": "no route to host"}}
         report = site.type(f"{PLAIN} degraded")
@@ -122,8 +132,10 @@ def test_a_named_layout_is_kept_and_its_verdict_names_the_next_command():
         assert site.type(report["verdict"]["command"])["retcode"] == 0 and is_working(site)
 
 
-def test_a_network_that_fails_during_the_run_is_left_by_the_same_run():
+@pytest.mark.parametrize("substitute", ["public", "bulk"], ids=["migration's network", "the substitute"])
+def test_a_network_that_fails_during_the_run_is_left_by_the_same_run(substitute):
     with build_site(THIRD) as site:
+        use_substitute(site, substitute)
         site.sim.dead = {"private"}
         site.backend.cuts[2] = "bulk"
         report = site.type(PLAIN)
