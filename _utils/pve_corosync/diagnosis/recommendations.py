@@ -9,7 +9,7 @@ from dataclasses import replace
 from typing import Any
 
 from pve_corosync import commands
-from pve_corosync.cluster import substitutes
+from pve_corosync.cluster import reach, substitutes
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.conf.links import PRECISION
 from pve_corosync.conf.startup_settings import list_enabled_options
@@ -97,10 +97,9 @@ def _check_second_link(cluster: Cluster) -> Iterator[Finding]:
         return
     ((number, link),) = cluster.links.items()
     other = next(other for other in range(MAX_LINK + 1) if other != number)
-    for network, addresses in layout.networks.items():
-        if network == link.network or not set(layout.nodes) <= set(addresses):
-            continue
-        if links.separate(cluster, addresses) or not substitutes.can_replace(cluster, network, link.network):
+    for network in substitutes.list_substitutes(cluster, link.network):
+        addresses = layout.networks[network]
+        if links.separate(cluster, addresses) or reach.view_networks(cluster).is_down(network):
             continue
         both = {number: link, other: Link(network, addresses)}
         goal = cluster.toward(replace(layout, links=both), cluster.skip)

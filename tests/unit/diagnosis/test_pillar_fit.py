@@ -206,6 +206,14 @@ def test_proxmox_decides_on_a_storage_network_that_connects_no_nodes(answer, is_
         assert (doubt in report["verdict"]["also"]) == has_doubt
 
 
+def test_no_second_link_is_recommended_on_a_network_that_is_down():
+    networks = RING | {"cable": "10.60.0.{}/24"}
+    with build_cabled_site(networks, ("ring",), storage_cfg="nfs: nas\n\tserver 10.60.0.50\n") as site:
+        assert list_findings(examine(site), "link-alone")
+        site.sim.dead.add("cable")
+        assert not list_findings(examine(site), "link-alone")
+
+
 def test_status_warns_that_the_failover_leads_onto_the_ring_that_has_moved():
     with build_cabled_site(LAN | RING, ("vmbr0",)) as site:
         site.pillar["layouts"]["nominal"]["links"] = {0: {"network": "ring"}}
