@@ -14,7 +14,7 @@ from typing import Any
 
 from pve_corosync.cluster import paths, response_schemas
 from pve_corosync.cluster.active_layout import list_regained_networks
-from pve_corosync.cluster.cluster import Cluster, Pair
+from pve_corosync.cluster.cluster import Cluster, Pair, in_order
 from pve_corosync.cluster.network_usage import Usage, find_usage
 from pve_corosync.cluster.topology import Topology
 
@@ -69,6 +69,11 @@ class NetworkView:
 
     def is_down(self, network: str, nodes: Collection[str] | None = None) -> bool:
         return self.state(network, nodes) is NetworkState.DOWN
+
+    def are_apart(self, one: str, two: str) -> bool:
+        """Return whether every network that two nodes share is down between them."""
+        pair = in_order(one, two)
+        return {pairs[pair] for pairs in self.pairs.values() if pair in pairs} == {NetworkState.DOWN}
 
     def is_cut_off(self, network: str, node: str) -> bool:
         """Return whether a node is known to reach no other node on a network."""

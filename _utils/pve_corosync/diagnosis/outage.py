@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import itertools
+
 from pve_corosync import commands
 from pve_corosync.cluster import loss
 from pve_corosync.cluster.cluster import components
@@ -153,12 +155,20 @@ def _can_start_stopped(diagnosis: Diagnosis) -> bool:
     """Return whether all stopped daemons can safely start without a change on the other nodes."""
     if diagnosis.quorate:  # a node that cannot reach all quorate nodes would displace one of them
         return bool(diagnosis.stopped_on) and {*diagnosis.stopped_on} <= {*diagnosis.rejoining}
+    if _is_stopped_node_apart(diagnosis):
+        return False
     for node in diagnosis.stopped_on:
         if not rejoin.choose_start_file(diagnosis.topology.cluster, node, diagnosis.name, diagnosis.members)[
             0
         ]:
             return False
     return bool(diagnosis.stopped_on)
+
+
+def _is_stopped_node_apart(diagnosis: Diagnosis) -> bool:
+    """Return whether a stopped node cannot ask some other node for its file, as it must without quorum."""
+    pairs = itertools.product(diagnosis.stopped_on, diagnosis.nodes)
+    return any(diagnosis.networks.are_apart(*pair) for pair in pairs)
 
 
 def _describe_skip_reason(reason: Reason) -> str:
@@ -188,7 +198,7 @@ def _advise_without_failover(
                 f"{headline} {format_message('blocked/differ', nodes=diagnosis.with_quorum)}",
                 align_command,
             )
-        if not diagnosis.quorate or _can_start_stopped(diagnosis):
+        if _can_start_stopped(diagnosis) or not (diagnosis.quorate or _is_stopped_node_apart(diagnosis)):
             return _advise_start(diagnosis, kind, headline)
     if diagnosis.without_code:
         return (
@@ -200,7 +210,7 @@ def _advise_without_failover(
         return kind, f"{headline} {format_message('blocked/key')}", diagnosis.accept_key_command()
     if diagnosis.unreachable:
         return _advise_on_unreachable(diagnosis, kind, headline)
-    if diagnosis.down_networks:
+    if diagnosis.failed_networks:
         return kind, f"{headline} {_advise_repair(diagnosis)}", ""
     return kind, f"{headline} {format_message('repair/votes')}", ""
 
@@ -228,10 +238,11 @@ def _advise_on_unreachable(diagnosis: Diagnosis, kind: str, headline: str) -> Ru
 def _advise_repair(diagnosis: Diagnosis) -> str:
     """Return the advice on which networks to repair; one is enough if it connects all nodes."""
     disconnected = {pair for pair, links in diagnosis.topology.connected.items() if not links}
-    disconnected &= set().union(*diagnosis.down_networks.values())
-    sufficient = [network for network, pairs in diagnosis.down_networks.items() if disconnected <= {*pairs}]
+    down = diagnosis.down_networks or diagnosis.failed_networks
+    disconnected &= set().union(*down.values())
+    sufficient = [network for network, pairs in down.items() if disconnected <= {*pairs}]
     key = "repair/one" if len(sufficient) > 1 else "repair"
-    return format_message(key, networks=sufficient or list(diagnosis.down_networks))
+    return format_message(key, networks=sufficient or list(down))
 
 
 def _build_align_command(diagnosis: Diagnosis) -> str:

@@ -164,6 +164,15 @@ def test_a_node_with_old_files_restores_the_majority(operate):
     assert operator.find_names("pve1", "pve3") == {"public"}
 
 
+def test_no_start_is_named_for_a_node_that_cannot_ask_the_others(operate):
+    operator = operate("guide")
+    operator.sim.harm("pve3", "corosync is stopped")
+    operator.sim.dead = {"private", "public"}
+    verdict = operator.verdict()
+    assert verdict["command"] == ""
+    assert verdict["text"].endswith(format_message("repair", networks=["private"]))
+
+
 # ---- the failback
 
 
