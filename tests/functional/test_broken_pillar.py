@@ -94,6 +94,7 @@ def test_an_outage_uses_the_copy_and_ends_with_the_warning(master, network):
     report = master.run("failover", *command[2:])
     assert report["result"] == "reached" and master.site.has_quorum()
     assert "pillar-render" in list_codes(report, "warning")
+    assert report["verdict"]["command"] == "salt-run corosync.failback"
 
 
 def test_a_warning_that_is_still_true_stays_on_the_last_screen_of_a_link_change(master):

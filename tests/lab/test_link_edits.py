@@ -91,5 +91,5 @@ def test_a_yaml_error_changes_nothing(lab):
     code, screen = type_line(lab, "salt-run corosync.status")
     assert code == 1 and "does not compile" in screen[:200] and "line " in screen[:300]
     code, screen = type_line(lab, APPLY)
-    assert code == 1 and "does not compile" in screen[:200]
+    assert code == 1 and "nothing was changed" in screen and "does not compile" in screen
     assert files(lab) == before

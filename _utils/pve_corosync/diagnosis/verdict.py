@@ -10,6 +10,7 @@ from typing import Any
 
 from pve_corosync import commands
 from pve_corosync.api import exit_codes
+from pve_corosync.cluster import state_rows
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.node import Presence
 from pve_corosync.commands import Console
@@ -303,6 +304,8 @@ def broken_pillar(case: Diagnosis) -> RuleResult:
     """The pillar does not compile, so what is left of it or an old copy is no ground for advice."""
     if not (item := case.get_finding("pillar-render")):
         return None
+    if case.active_layout and state_rows.list_down_networks(case.topology.cluster):
+        return None  # the failover is the news; the finding stays on the screen
     case.notes += case.list_side_notes()
     return "pillar", case.format_message("pillar/broken", why=item["text"]), case.pick_command([item])
 
