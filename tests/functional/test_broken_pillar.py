@@ -78,6 +78,20 @@ def test_a_backup_link_that_is_down_is_no_outage(outdated):
     assert outdated.run("apply")["result"] == "refused"
 
 
+def test_a_finished_failover_is_no_outage(master):
+    master.site.sim.dead = {"private"}
+    assert master.run("failover", "degraded")["result"] == "reached"
+    del master.node_pillars["pve1"]["layouts"]["degraded"]["links"][1]
+    master.break_pillar()
+    assert master.run("apply", "degraded")["result"] == "refused"
+
+
+def test_a_network_whose_state_is_not_known_is_no_outage(outdated):
+    for name in outdated.site.nodes:
+        outdated.site.backend.returns["corosync.ping", name] = "'corosync.ping' is not available."
+    assert outdated.run("failover", "avoid-public")["result"] == "refused"
+
+
 def test_the_operator_can_override_the_error(master):
     master.break_pillar(compiled=master.site.pillar)
     assert master.run("failover", "degraded", force="pillar-render")["result"] == "reached"

@@ -35,13 +35,8 @@ def list_pillar_errors(findings: Iterable[Finding]) -> list[Finding]:
 
 
 def _is_outage(cluster: Cluster) -> bool:
-    """Return whether quorum or traffic is affected, or the layout leaves a network that may be down."""
+    """Return whether a node lacks quorum, or names, migration or replication use a network that is down."""
     view = reach.view_networks(cluster)
     if not cluster.with_quorum or not view.topology.joined:
         return True
-    if any(view.usage[name].has_movable_users for name in view.down):
-        return True
-    layout = cluster.layout
-    abandoned = set(layout.abandoned_addresses)
-    left = [name for name, addresses in layout.networks.items() if abandoned.intersection(addresses.values())]
-    return not all(map(view.is_up, left))
+    return any(view.usage[name].has_movable_users for name in view.down)
