@@ -231,9 +231,10 @@ class SimulatedCluster(FollowupFunctions, MemberFunctions):
         """The facts of a node that are not its daemon's: its own records, and its copy of datacenter.cfg."""
         facts = {"undo": self.undo.get(name), "reached": self.reached.get(name)}
         if name in self.sim.daemons and self.sim.daemons[name].mounted:
-            facts["datacenter"] = datacenter.settings(
-                self.sim.read_etc_pve(name).get(data_network.CONFIG) or ""
-            )
+            texts = self.sim.read_etc_pve(name)
+            text, record = (texts.get(file) or "" for file in (data_network.CONFIG, data_network.RECORD))
+            facts["datacenter"] = datacenter.settings(text)
+            facts["replaced"] = datacenter.list_replaced_subnets(text, record)
         if name in self.busy:
             facts["busy"] = {"txn": self.busy[name], "by": "x", "since": 0.0}
         return facts

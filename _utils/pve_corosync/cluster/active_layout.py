@@ -9,6 +9,7 @@ from pve_corosync.cluster.effective_layout import adapt_layout
 from pve_corosync.cluster.layout_record import LayoutRecord
 from pve_corosync.pillar import derived_layouts
 from pve_corosync.pillar.layout import Layout
+from pve_corosync.tools import datacenter
 
 
 def find_record(cluster: Cluster, layouts: derived_layouts.Layouts) -> LayoutRecord | None:
@@ -63,6 +64,8 @@ def list_regained_networks(cluster: Cluster) -> list[str]:
     """
     layout = cluster.layout
     record = cluster.find_newest_note(layout.cluster_name)
+    if record and record.layout == record.wanted == layout.name:  # a failback has reached the links
+        return list_replaced_networks(cluster)
     if not record or (record.derived is False and record.layout == layout.name):
         return []
     names = record.list_left(layout.networks)
@@ -71,6 +74,18 @@ def list_regained_networks(cluster: Cluster) -> list[str]:
         names = [name for name in names if name != layout.primary and name not in optional]
     abandoned = set(layout.abandoned_addresses)
     return [name for name in names if abandoned.isdisjoint(layout.networks[name].values())]
+
+
+def list_replaced_networks(cluster: Cluster) -> list[str]:
+    """Return the networks that a failover has taken out of datacenter.cfg, by the nodes with quorum."""
+    subnets = {
+        subnet for node in cluster.members.values() if node.quorate for subnet in node.replaced_subnets
+    }
+    return [
+        name
+        for name, addresses in cluster.layout.networks.items()
+        if any(datacenter.leads_to(subnet, addresses.values()) for subnet in subnets)
+    ]
 
 
 def runs_links_of(cluster: Cluster, layout: Layout) -> bool:

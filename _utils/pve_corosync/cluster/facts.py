@@ -55,6 +55,7 @@ COMMANDS = (
     ("cluster_file", _TWICE + '"$R/etc/pve/corosync.conf"'),
     ("members", 'cat "$R/etc/pve/.members"'),
     ("datacenter", 'cat "$R/etc/pve/datacenter.cfg"'),
+    ("replaced", f'cat "$R/etc/pve/{datacenter.RECORD}"'),
     ("resources", _TWICE + '"$R/etc/pve/ha/resources.cfg"'),
     ("manager", _TWICE + '"$R/etc/pve/ha/manager_status"'),
 )
@@ -63,6 +64,7 @@ PVE_FILES = {
     "cluster_file": "corosync.conf",
     "members": ".members",
     "datacenter": "datacenter.cfg",
+    "replaced": datacenter.RECORD,
     "resources": "ha/resources.cfg",
     "manager": "ha/manager_status",
 }
@@ -193,6 +195,7 @@ class _Builder:
             "next_boot": self.next_boot(units),
             "ha": self.ha(node, pmxcfs, now or 0.0),
             "datacenter": datacenter.settings(self.text("datacenter")) if mounted else None,
+            "replaced": datacenter.list_replaced_subnets(self.text("datacenter"), self.text("replaced")),
             "busy": busy if busy and now and busy.pop("until") > now else None,
             "routes": [],  # asked of a node by itself only
             "database": None,  # a peer is not asked to read all of it; the rule says that it is not known

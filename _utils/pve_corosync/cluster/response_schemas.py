@@ -252,6 +252,7 @@ _FACTS = {
     "database": {"version! mtime!": COUNT, "files!": {text: text}},
     "package": {"version! release!": text},
     "datacenter": {text: {text: text}},
+    "replaced": [text],
     "pings": PINGS,
     "undo": {"txn!": text, "since!": number, "undo!": [ENTRY]},
     "back": {"txn! layout!": text, "due!": number},

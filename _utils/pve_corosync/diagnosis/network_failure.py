@@ -6,6 +6,7 @@ import itertools
 from collections.abc import Iterable
 from typing import Any
 
+from pve_corosync.cluster.active_layout import list_replaced_networks
 from pve_corosync.cluster.cluster import Pair
 from pve_corosync.diagnosis import failover_choice, network_users, outage
 from pve_corosync.diagnosis.advice import advise_failover
@@ -45,7 +46,7 @@ def diagnose_failed_network(diagnosis: Diagnosis) -> RuleResult:
         return None
     diagnosis.notes += _describe_unanswered(diagnosis)
     text = _describe_repair(diagnosis, down)
-    if not diagnosis.active_layout:
+    if not (diagnosis.active_layout or list_replaced_networks(view.cluster)):
         return KIND, text, ""
     diagnosis.after_repair = [*down]
     return KIND, format_message("dead-link/home", sentence=text), diagnosis.layout_command(diagnosis.wanted)

@@ -8,6 +8,7 @@ from __future__ import annotations
 import shlex
 
 from pve_corosync import commands
+from pve_corosync.cluster.active_layout import list_replaced_networks
 from pve_corosync.diagnosis import failover_choice
 from pve_corosync.diagnosis.diagnosis import Diagnosis, RuleResult
 from pve_corosync.history import journal
@@ -31,6 +32,15 @@ def diagnose_unfinished_run(diagnosis: Diagnosis) -> RuleResult:
     diagnosis.notes.append(format_message("run/show", show=_build_journal_command(run)))
     diagnosis.notes += diagnosis.list_side_notes()
     return "last-run", diagnosis.format_message("run", ended=_describe_run(diagnosis, run)), command
+
+
+def diagnose_unfinished_failback(diagnosis: Diagnosis) -> RuleResult:
+    """Diagnose a failback that has left datacenter.cfg as the failover wrote it; this needs no journal."""
+    networks = list_replaced_networks(diagnosis.topology.cluster)
+    if not networks or diagnosis.wanted not in diagnosis.active_layouts:
+        return None
+    text = diagnosis.format_message("away/data", networks=networks)
+    return "away", text, diagnosis.layout_command(diagnosis.wanted)
 
 
 def describe_unfinished_run(diagnosis: Diagnosis) -> list[str]:

@@ -139,6 +139,7 @@ open | {cluster} has quorum, but its checklist fails: {why}. Run the same comman
 away | {cluster} has quorum{place}, and {networks:and} {networks:is|are} up between all nodes{time}. Fail back to {layout}:
 away/unseen | {cluster} has quorum{place}. Nothing shows whether {networks:and} {networks:is|are} repaired. Test it: {probe}; if it passes, fail back to {layout}:
 away/missed | {cluster} has quorum, and {networks:and} {networks:is|are} up between all nodes; {nodes:and} missed the failover. Fail back to {layout}:
+away/data | {cluster} has quorum, but migration and replication have not returned to {networks:and}. Finish the failback:
 away/refused | {cluster} has quorum{place}, but a failback to {layout} would be refused: {why}.
 on-purpose | {cluster} is on {layout} {planned}. {networks:and}: up.
 on-purpose/unseen | {cluster} is on {layout} {planned}.

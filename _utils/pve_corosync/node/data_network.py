@@ -11,9 +11,7 @@ from pve_corosync.node import cluster_file, etc_pve_client, files, primary_netwo
 from pve_corosync.tools import datacenter
 
 CONFIG = "datacenter.cfg"
-#: the record of replaced values. It is in /etc/pve, so every node has it and it is lost only together with
-#: datacenter.cfg.
-RECORD = "priv/pve-corosync-datacenter.json"
+RECORD = datacenter.RECORD
 #: a damaged record is saved here, so that a failover can write a new one.
 DAMAGED_RECORD = f"{RECORD}.damaged"
 _RECORD_SCHEMA = {

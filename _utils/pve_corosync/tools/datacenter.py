@@ -9,6 +9,7 @@ PVE/CLI/pvecm.pm mtunnel); the first ssh goes to the primary address all the sam
 from __future__ import annotations
 
 import ipaddress
+import json
 import re
 from collections.abc import Collection, Iterable, Sequence
 
@@ -105,6 +106,9 @@ def where_data_goes(settings: dict, interfaces: dict) -> tuple[dict, list[Findin
 #: the value of a line whose network is replaced. Without one, Proxmox VE takes the address of a node's name;
 #: and nobody said of that network that it needs no encryption.
 REPLACED = " secure"
+#: the record of replaced values. It is in /etc/pve, so every node has it and it is lost only together with
+#: datacenter.cfg.
+RECORD = "priv/pve-corosync-datacenter.json"
 
 
 def leads_to(network: str, addresses: Collection[str]) -> bool:
@@ -163,6 +167,22 @@ def follow(
             still[user] = own
         text = text[:start] + value + text[end:]
     return text, still
+
+
+def list_replaced_subnets(text: str, record: str) -> list[str]:
+    """Return the subnets that a failback would put back into datacenter.cfg; none if the record is damaged.
+
+    :param record: the text of :data:`RECORD`, "" if there is none.
+    """
+    present = settings(text)
+    try:
+        values = {user: _properties(row["value"]) for user, row in json.loads(record or "{}").items()}
+    except (ValueError, TypeError, KeyError, AttributeError, RecursionError):
+        return []
+    subnets = {
+        row.get("network") for user, row in values.items() if present.get(user) == _properties(REPLACED)
+    }
+    return sorted(filter(None, subnets))
 
 
 def changed(old: str, new: str) -> dict:
