@@ -21,7 +21,7 @@ from pve_corosync.pillar.link_options import MAX_LINK
 
 def adapt_layout(cluster: Cluster, layout: Layout) -> Layout:
     """Return a layout for the nodes of the nodelist, with the links that skipped nodes may still need."""
-    return _keep_down_links(cluster, _match_nodelist(cluster, layout))
+    return _keep_down_links(cluster, _relax_new_backups(cluster, _match_nodelist(cluster, layout)))
 
 
 # ---- nodes -------------------------------------------------------------------------------------------------
@@ -163,6 +163,23 @@ def find_outdated(cluster: Cluster, text: str) -> tuple[list[str], list[str]]:
 
 def _lacks_file(node: Node, text: str) -> bool:
     return not node.fresh and node.copies["local"].raw != text
+
+
+def _relax_new_backups(cluster: Cluster, layout: Layout) -> Layout:
+    """Return the layout with a link made optional if it is on an abandoned network, and no daemon runs it.
+
+    It is there to show the repair. A failover must not wait for the very network that it leaves.
+    """
+    running = [rows for node in cluster.nodes.values() for rows in node.running.values()]
+    in_use = {address for rows in running for address in rows.values()}
+    unlinked = set(layout.abandoned_addresses) - in_use
+    if not running or not unlinked:
+        return layout
+    links = {
+        number: replace(link, optional=True) if unlinked.issuperset(link.addresses.values()) else link
+        for number, link in layout.links.items()
+    }
+    return replace(layout, links=links)
 
 
 def _keep_down_links(cluster: Cluster, layout: Layout) -> Layout:

@@ -366,7 +366,7 @@ def before(run: Run, plan: Plan, observed: Cluster) -> tuple[list[Finding], Clus
         return [], None
     run.backend.report_progress(format_message("probing/new", count=len(links), links=links))
     tested = measure(run, links)
-    links = _drop_optional_down(request.layout, links, judge(links, observed, *tested)["ways"])
+    links = _drop_backups_down(request.layout, observed, links, judge(links, observed, *tested)["ways"])
     if not links:
         return [], None
     verdict = judge(links, observed, *tested)
@@ -386,14 +386,23 @@ def before(run: Run, plan: Plan, observed: Cluster) -> tuple[list[Finding], Clus
     return [*verdict["findings"], found("link-probed", links=list(links), words={"summary": summary})], later
 
 
-def _drop_optional_down(layout: Layout, links: dict[str, LinkTest], ways: list[dict]) -> dict[str, LinkTest]:
-    """Return the links without optional ones that connect no nodes at all, and so break no membership."""
-    optional = {(number, layout.links[number].network) for number in layout.optional}
+def _drop_backups_down(
+    layout: Layout, cluster: Cluster, links: dict[str, LinkTest], ways: list[dict]
+) -> dict[str, LinkTest]:
+    """Return the links without backups that connect no nodes at all, and so break no membership.
+
+    A backup is optional, or on a network that the layout abandons and that a running link shows to be down.
+    """
+    backups = {(number, layout.links[number].network) for number in layout.optional}
+    for link in links.values():
+        is_down = all(_down(cluster, link, *pair) for pair in combinations(link.addresses, 2))
+        if is_down and set(link.addresses.values()) <= set(layout.abandoned_addresses):
+            backups.add((link.link, link.network))
     not_down = {way["link"] for way in ways if way["arrives"] is not False}
     return {
         key: link
         for key, link in links.items()
-        if key in not_down or (link.link, link.network) not in optional
+        if key in not_down or (link.link, link.network) not in backups
     }
 
 
