@@ -115,7 +115,8 @@ def _add_links(networks: _Networks, node: Node) -> None:
 def _add_names_and_data(networks: _Networks, node: Node) -> None:
     address = node.published.get(node.name) or next(iter(node.resolved(node.name)), "")
     name_networks = networks.find_in(node, address)
-    for usage in name_networks:
+    resolved = next(iter(node.resolved(node.name)), "")  # it differs until pve-cluster has restarted
+    for usage in [*name_networks, *networks.find_in(node, resolved)]:
         usage.names = True
     if not node.reports_datacenter:
         return

@@ -15,10 +15,13 @@ def diagnose_missed_failover(diagnosis: Diagnosis) -> RuleResult:
     if diagnosis.wanted in diagnosis.active_layouts or diagnosis.planned_text or diagnosis.unreachable:
         return None
     home = diagnosis.layouts[diagnosis.wanted]
+    primary = diagnosis.layout.primary_addresses
     missed = [
         name
         for name, node in diagnosis.nodes.items()
-        if not node.reached or node.reached.name_layout(home) != record.layout
+        if not node.reached
+        or node.reached.name_layout(home) != record.layout
+        or node.published.get(name) == home.primary_addresses.get(name) != primary.get(name)
     ]
     linked = [link.network for link in home.links.values() if not link.optional]
     networks = list(dict.fromkeys([*record.list_left(home.networks), *linked, home.primary]))

@@ -39,6 +39,7 @@ from pve_corosync.report import PastRun, Report, Verdict
 from pve_corosync.results import UNDER_WAY
 from pve_corosync.tools import pve
 from pve_corosync.verification import checklist, repairs
+from pve_corosync.verification.acceptance import check_layout
 
 #: kinds with which the operator need not act.
 WELL = ("away", "healthy", "no-failover")
@@ -313,7 +314,9 @@ def broken_pillar(case: Diagnosis) -> RuleResult:
 def unapplied_edit(case: Diagnosis) -> RuleResult:
     """The pillar adds, removes or moves a link, and nothing else is wrong."""
     edit = case.edit
-    if not edit or case.unreachable or set(case.down_networks) & set(case.list_networks(edit.layout)):
+    if not edit or case.unreachable:
+        return None
+    if {*case.down_networks, *case.networks.down}.intersection(case.list_networks(edit.layout)):
         return None
     if any(item["code"] not in EDIT_CAUSES for item in alarms(case.findings)):
         return None
@@ -378,8 +381,19 @@ def wrong(case: Diagnosis) -> RuleResult:
     """Anything else that refuses work, or must not stay like that."""
     if bad := alarms(case.findings):
         bad = case.expand_parse_errors(bad)
-        return "wrong", case.format_message("wrong", why=summarize_findings(bad)), case.pick_command(bad)
+        command = case.pick_command(bad)
+        if command == commands.command("move_primary", case.layout.name) and not _can_move_names(case):
+            command = case.layout_command(case.layout.name)
+        return "wrong", case.format_message("wrong", why=summarize_findings(bad)), command
     return None
+
+
+def _can_move_names(case: Diagnosis) -> bool:
+    """Return whether the phase that moves the names is accepted by itself, and leaves nothing open."""
+    if case.on_node or case.active_layout:
+        return False
+    cluster = case.observed.toward(planner.aimed(case.topology.cluster).layout, case.skip)
+    return checklist.passed(check_layout(cluster)[0])
 
 
 def unchecked(case: Diagnosis) -> RuleResult:
@@ -472,6 +486,7 @@ LOOKS = (
     next_start,
     wrong,
     unchecked,
+    unfinished_run.diagnose_unfinished_failback,
     next_outage.diagnose_blocked_failover,
     away,
     healthy,
