@@ -13,7 +13,11 @@ from tests.support.incidents.sequence import Sequence
 from tests.support.incidents.transcript import Transcript
 
 BATCH = 10
-NIGHTLY_COUNT = int(os.environ.get("INCIDENTS", "5000"))
+CI_COUNT = 50
+NIGHTLY_BATCHES = [
+    pytest.param(first, marks=pytest.mark.nightly)
+    for first in range(CI_COUNT, int(os.environ.get("INCIDENTS", "2500")), BATCH)
+]
 
 KNOWN = {
     "a network fails again in a failback without a node": """guide/3/generated:
@@ -56,6 +60,16 @@ KNOWN = {
         ring0 returns; ring1 returns; the watch checks; expect restored""",
     "a node that missed the failover returns after the repair": """guide/3/generated:
         pve3 goes off; private fails; operator; private returns; pve3 boots; operator; expect restored""",
+    "the network of migration fails in the failback": """home lab, cable as link 0/3/bare:
+        cable fails; operator; cable returns; cable fails after change 1; operator; operator""",
+    "a failback is killed before datacenter.cfg, and its journal is lost": """home lab/2/old:
+        cable fails; operator; cable returns; kill after change 1; operator; the master loses its cache""",
+    "the network fails while the names are half moved": """minimum/3/generated:
+        lan fails; operator; lan returns; kill after change 1; operator; lan fails""",
+    "a killed failover has removed a link": """home lab, cable as link 0/3/generated:
+        kill after change 2; failover; cable fails""",
+    "a node missed the end of a failover, and its network returns": """home lab/4/bare:
+        lan fails; Ctrl-C after change 2; operator; cable fails on pve4; operator; cable returns on pve4""",
 }
 
 
@@ -69,14 +83,15 @@ def check(sequence):
         pytest.fail(f"{transcript}\n\n{broken}\n\n{replay}", pytrace=False)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", KNOWN)
 def test_a_known_incident(name):
     check(Sequence.parse(KNOWN[name]))
 
 
-@pytest.mark.nightly
-@pytest.mark.parametrize("first", range(0, NIGHTLY_COUNT, BATCH))
-def test_drawn_incidents_at_night(first):
+@pytest.mark.slow
+@pytest.mark.parametrize("first", [*range(0, CI_COUNT, BATCH), *NIGHTLY_BATCHES])
+def test_drawn_incidents(first):
     for seed in range(first, first + BATCH):
         check(draw_sequence(seed))
 

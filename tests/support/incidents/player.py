@@ -1,6 +1,7 @@
 """Playing a sequence on a world, and shrinking one that breaks a rule."""
 
 import dataclasses
+import itertools
 import re
 import traceback
 
@@ -71,9 +72,12 @@ class Player:
             raise BrokenRule("return", "it took more than one failback")
 
     def happen(self, event):
-        self.log(event)
         self.is_disturbed = False
         self.world.nodes.sleep(60)
+        if reports := self.world.fire_timers():
+            self.log("  the nodes roll back", reports)
+        self.log(event)
+        self.is_disturbed = False
         for pattern, method in EVENTS.items():
             if match := re.fullmatch(pattern, event):
                 getattr(self, method)(*match.groups())
@@ -162,17 +166,19 @@ class Player:
     def operate(self, who="operator"):
         """Type what status names, judge the cluster, and return the commands.
 
-        A hasty operator asks status only if the last screen names no command.
+        A hasty operator asks status only if the last screen names no command. Any operator goes to the
+        consoles that a console waits for.
         """
         typed = []
         visited = set()  # the consoles on which the last one was typed
         in_vain = None  # the command that has just changed nothing
         while True:
-            screens = [report.get("verdict") for report in self.reports if typed and who != "operator"]
-            advice = self._read_advice(screens[-1] if screens else None) or self._ask_status()
-            if advice and advice == in_vain:
+            screen = self.reports[-1] if typed else {}
+            is_followed = who != "operator" or screen.get("result") == "waiting"
+            advice = self._read_advice(screen.get("verdict") if is_followed else None) or self._ask_status()
+            if advice and advice == in_vain and self._can_know(advice[1]):
                 raise BrokenRule("progress", f"{advice[0]} has just changed nothing, and is named again")
-            if not advice:
+            if not advice or advice == in_vain:
                 break
             if advice[0] in typed[-1:] and not visited.issuperset(advice[1]):
                 visited.update(advice[1])  # one command, typed on further consoles
@@ -231,6 +237,12 @@ class Player:
         """Return whether a verdict says "repair the network, then fail back", and the repair is to come."""
         is_down = bool(self.world.sim.dead - {self.sequence.uncabled})
         return is_down and bool(verdict.get("after_repair"))
+
+    def _can_know(self, consoles):
+        """Return whether any console can see what was typed on these: a network leads to each of them."""
+        running = self.world.running
+        pairs = itertools.product(running, consoles)
+        return all(target in running and self.judge.list_connecting({node, target}) for node, target in pairs)
 
     def _type(self, line, consoles=()):
         self.reports = self.world.type(line, consoles)

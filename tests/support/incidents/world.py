@@ -6,6 +6,7 @@ replaced, and below the nodes' code the machine (``simulated_machine.py``).
 
 import contextlib
 import copy
+import functools
 import io
 import itertools
 import os
@@ -20,9 +21,11 @@ from pve_corosync.adapters import base, master, salt_master
 from pve_corosync.cluster import compat
 from pve_corosync.cluster.step_outcome import make_outcome
 from pve_corosync.diagnosis import next_outage
+from pve_corosync.masterless import rollback_timer
 from pve_corosync.node import files
 from pve_corosync.plan.plan import Step
 from pve_corosync.run.run import Interrupted
+from salt.exceptions import CommandExecutionError
 
 from tests.support.incidents.sequence import DESIGNS
 from tests.support.network_designs import build_site
@@ -63,6 +66,8 @@ class Nodes(SimulatedCluster):
         answer = super().corosync_stage(name, txn, steps, by, **options)
         if name in self.locks:
             self.busy[name], self.locked_at[name] = txn, self.clock
+        if self.ready.get(name):
+            self.ready[name] = self.ready[name] | {"txn": txn, "quorate": self.sim.has_quorum(name)}
         return answer
 
     def corosync_finish(self, name, txn, **options):
@@ -191,6 +196,22 @@ class World:
         self.nodes.due.discard(name)
         self.nodes.busy.pop(name, None)
         self.nodes.ready.pop(name, None)
+
+    def fire_timers(self):
+        """Have the nodes roll a killed run back if they have lost quorum since; return the reports."""
+        reports = []
+        for name in self.running:
+            record = self.nodes.ready.get(name)
+            is_locked = record and self.nodes.report_facts(name)["busy"]
+            if is_locked and record["quorate"] and not self.sim.has_quorum(name):
+                self.nodes.ready[name] = None
+                self._begin_command(on_node=True)
+                functions = {
+                    "corosync.apply": functools.partial(self._get_minion(name).call, "corosync.apply")
+                }
+                reports.append(rollback_timer._roll_back(functions, record, CommandExecutionError))
+                self.on_effect()
+        return reports
 
     def clear_cache(self):
         shutil.rmtree(self.cache)
