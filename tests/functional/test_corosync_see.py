@@ -19,6 +19,7 @@ def test_another_nodes_facts_have_the_shape_of_its_own(pair):
     assert seen["silent"] == [] and seen["why"] == {}
     assert set(told) == set(own) - {
         "code",
+        "guards_moves",
         "disk",
         "disk_folder",
         "alive_for",
@@ -62,6 +63,7 @@ def test_a_node_has_the_same_facts_whoever_asks(pair, monkeypatch, state):
     assert len(here.pop("pillar")) == 12 and "pillar" not in there, "a minion's pillar is its own"
     assert "package" in here and "package" not in there, "advice is the master's"
     del here["package"]
+    del here["guards_moves"]  # it describes a node's code, and none of that runs over ssh
     del here["servers"]  # storage.cfg and ceph.conf are never sent over ssh
     # only a node's own minion asks ifupdown2
     here["next_boot"] = {key: here["next_boot"][key] for key in there["next_boot"]}
