@@ -11,6 +11,7 @@ from lab.cluster import MASTER, Lab, wait_for
 from lab.consoles import type_in_turn
 from lab.runbook import commands
 from lab.seed import MORE_PILLAR
+from tests.support.routed_outage import silence_public
 
 pytestmark = pytest.mark.nightly
 
@@ -46,7 +47,7 @@ def guide(booted_site):
 def recommended(guide):
     """Two rings of their own, the names and the master on public, and migration on the third network."""
     nominal = {"links": {1: {"network": "fourth"}}, "primary": "public"}
-    degraded = {"links": {0: {"network": "fourth"}, 1: {"network": "vrack"}}, "primary": "public"}
+    degraded = {"primary": "vrack"}  # so it does not help if the rings are down
     set_pillar(guide, {"corosync": {"layouts": {"nominal": nominal, "degraded": degraded}}})
     assert run(guide, "corosync.failback")[0] == 0
     return guide
@@ -90,23 +91,14 @@ def test_one_run_ends_the_loss_of_the_link_and_the_migration_network(guide):
 
 
 def test_no_failback_leads_migration_onto_a_routed_network_that_is_down(guide):
-    """The router drops what the nodes send each other on public; the master still reaches them."""
     migration = "migration: secure,network=198.51.0.0/16\n"
-    peers = ", ".join(network.address(node, "public") for node in guide.nodes)
-    rule = f'iifname "public0" ip saddr {{ {peers} }} drop'
-    table = f"table inet mesh {{ chain in {{ type filter hook input priority 0; {rule}; }}; }}"
     guide.write("pve1", DATACENTER, migration)
-    try:
-        for node in guide.nodes:
-            guide.exec(node, ["nft", "-f", "-"], stdin=table, check=True)
+    with silence_public(guide):
         code, report = run(guide, "corosync.failover")
         assert (code, report["layout"], report["verdict"]["kind"]) == (0, "avoid-public", "dead-link")
         code, report = run(guide, "corosync.failback")
         assert (code, report["result"]) == (1, "refused") and "primary-dead" in codes(report)
         assert guide.read("pve1", DATACENTER) != migration
-    finally:
-        for node in guide.nodes:
-            guide.exec(node, ["nft", "delete", "table", "inet", "mesh"])
     assert run(guide, "corosync.failback")[0] == 0 and guide.read("pve1", DATACENTER) == migration
 
 
