@@ -108,7 +108,8 @@ class _Choice:
         has_fitting = any(map(self.is_suitable, defined.values()))
         candidates = []
         reasons: dict[str, tuple[Reason, ...]] = {}
-        for layouts in groups:
+        for group in groups:
+            layouts = {name: layout for name, layout in group.items() if not self._is_in_vain(layout)}
             failover = self.diagnosis.search(layouts, first, force, needs_steps)
             if (
                 failover.layout
@@ -156,6 +157,15 @@ class _Choice:
             return False
         has_names = any(usage.names for name, usage in self.usage.items() if name in self.down)
         return has_names or any(_is_abandoned(layout, row) for row in self.pinned)
+
+    def _is_in_vain(self, layout: Layout) -> bool:
+        """Return whether a layout relies on a new link over a routed network that did not answer.
+
+        A firewall may block only ssh there. That is worth a try without any quorum, unless ssh once worked.
+        """
+        silent = self.networks.unanswered if self.diagnosis.quorate else self.networks.unanswered & self.down
+        new = [self.usage[link.network] for link in layout.links.values() if link.network in silent]
+        return any(not usage.links and not _is_abandoned(layout, usage) for usage in new)
 
     def _is_pinned(self, usage: Usage) -> bool:
         if not usage.names:

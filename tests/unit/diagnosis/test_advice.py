@@ -9,7 +9,6 @@ from pve_corosync.messages import format_message
 
 from tests.support.network_designs import DESIGNS, Design, build_site
 from tests.support.random_outages import boot
-from tests.support.simulated_master import SimulatedMaster
 
 FAILBACK = "salt-run corosync.failback"
 USERS = ("names", "migration", "replication")
@@ -66,11 +65,12 @@ class Operator:
 
 @pytest.fixture
 def operate(tmp_path, monkeypatch):
+    masters = pytest.importorskip("tests.support.simulated_master")  # it needs Salt
     with contextlib.ExitStack() as stack:
 
         def build(design, count=3, pillar="generated"):
             site = stack.enter_context(build_site(DESIGNS.get(design, design), count, pillar))
-            return Operator(site, SimulatedMaster(site, tmp_path, monkeypatch))
+            return Operator(site, masters.SimulatedMaster(site, tmp_path, monkeypatch))
 
         yield build
 
@@ -110,6 +110,14 @@ def test_a_run_is_resumed_without_a_node_that_has_gone_off_since(operate):
     assert operator.follow().endswith(" skip=pve3")
 
 
+def test_a_failover_that_chose_its_layout_is_resumed_by_that_name(operate):
+    operator = operate("rented", pillar="bare")
+    operator.sim.dead = {"public"}
+    operator.interrupt("salt-run corosync.failover", "pve_certs.update")
+    operator.sim.dead = set()
+    assert operator.follow() == "salt-run corosync.failover avoid-public-via-private"
+
+
 # ---- two networks
 
 
@@ -137,6 +145,16 @@ def test_a_routed_substitute_that_does_not_answer_comes_last(operate):
     operator.follow()
     assert operator.site.has_quorum()
     assert operator.site.traffic()["names"] not in operator.sim.dead
+
+
+def test_no_link_is_named_on_a_routed_network_that_has_failed(operate):
+    operator = operate("home lab", pillar="old")
+    operator.sim.routed = {"cable"}
+    operator.sim.dead = {"cable"}
+    operator.follow()
+    operator.cut_off("lan", "pve1")
+    verdict = operator.verdict()
+    assert (verdict["kind"], verdict["command"]) == ("cut-off", "")
 
 
 # ---- a node that cannot be brought back
