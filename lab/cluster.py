@@ -21,7 +21,7 @@ from pathlib import Path
 
 from lab import base, cgroups, host, keeper, layer, package, pve, seed
 from lab.naming import ORDINARY, SHORT
-from lab.network import ALL_NETWORKS, MASTER_ADDRESS, PUBLIC, Network, check_name
+from lab.network import ALL_NETWORKS, MASTER_ADDRESS, PUBLIC, SEGMENTS, Network, check_name
 from lab.node import Machine
 from lab.patience import SYNC_S, patient
 from lab.shell import LabError, note, wait_for
@@ -264,17 +264,25 @@ class Lab:
         """Take a network's cable out of one machine, or out of all nodes: no carrier, addresses stay."""
         self._mark("cut", network, [node] if node else self.nodes)
 
+    def stop_switch(self, network):
+        """Let a segment drop all packets while every card keeps its carrier, as a provider's network does."""
+        check_name(network, [name for name in self.networks if name in SEGMENTS])
+        with self.record.change() as record:
+            record["stopped"] = [*record.get("stopped", []), network]
+        self.network.apply([name for name in self.nodes if self.machine(name).leader()])
+
     def lose_card(self, node, network):
         """Delete a node's card in a network, and the addresses with it."""
         self._mark("lost", network, [node])
 
     def heal(self, network=None):
-        """Undo every cut and every lost card, of one network or of all."""
+        """Undo every cut, stopped switch and lost card, of one network or of all."""
         if network:
             check_name(network, self.networks)
         with self.record.change() as record:
             for kind in ("cut", "lost"):
                 record[kind] = [entry for entry in record[kind] if network and entry[0] != network]
+            record["stopped"] = [name for name in record.get("stopped", []) if network and name != network]
         self.network.apply([name for name in self.record.machines() if self.machine(name).leader()])
 
     def _mark(self, kind, network, machines):
@@ -454,6 +462,8 @@ class Lab:
         # One by one: its temporary files in /etc/pve have its process id, and fresh nodes have the same.
         for node in self.nodes:
             self.exec(node, ["pvecm", "updatecerts"], timeout=100, check=True)
+        for name, text in seed.INSTALLED.items():
+            self.write(self.nodes[0], f"/etc/pve/{name}", text)
         if "LAB_PVESR" not in os.environ and not pve.needs_storage(self.root):
             first, second = self.nodes[:2]
             self.write(first, seed.GUEST[0].format(node=first), seed.GUEST[1])

@@ -6,7 +6,7 @@ the vRack's bridge and is the router between the public /24s. Nothing of a lab i
 interfaces need no prefix, and labs side by side may use the same addresses.
 
 A cut takes the far end of the cable down, so the machine loses its carrier and keeps its addresses. A lost
-card is the interface deleted in the machine.
+card is the interface deleted in the machine. A stopped switch is the bridge taken down: all carriers stay.
 """
 
 import json
@@ -53,8 +53,8 @@ def gateway(machine):
 class Network:
     """Cables, cards and the router of one lab.
 
-    Every function brings about what the record says (``cut``, ``lost``), whatever was there before, so each
-    may be repeated after an interruption.
+    Every function brings about what the record says (``cut``, ``lost``, ``stopped``), whatever was there
+    before, so each may be repeated after an interruption.
     """
 
     def __init__(self, record):
@@ -84,13 +84,14 @@ class Network:
             if network not in self._ports():
                 bridge = ["type", "bridge", "stp_state", "0", "forward_delay", "0"]
                 _ip("-n", self.hub, "link", "add", network, *bridge)
-            _ip("-n", self.hub, "link", "set", network, "up")
         self.apply()
 
     def apply(self, machines=None):
         """Make the cards and carriers of these machines (default: all) agree with the record."""
         record, ports = self.record.read(), self._ports()
         cables, cards = [], {}
+        for network in SEGMENTS.keys() & ports:
+            cables.append(f"link set {network} {'down' if network in record.get('stopped', []) else 'up'}")
         for machine in machines or self.record.machines():
             for network in self.networks_of(machine):
                 port, mark = self._port(machine, network), [network, machine]

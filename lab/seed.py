@@ -18,6 +18,16 @@ GUEST = (
     "name: shop\nmemory: 512\nscsi0: local-zfs:vm-100-disk-0,size=1M\n",
 )
 JOB = "100-0"
+# What Proxmox VE's installer leaves in /etc/pve, on ZFS.
+INSTALLED = {
+    "datacenter.cfg": "keyboard: en-us\n",
+    "storage.cfg": (
+        "dir: local\n\tpath /var/lib/vz\n\tcontent iso,vztmpl,backup\n\n"
+        "zfspool: local-zfs\n\tpool rpool/data\n\tsparse\n\tcontent images,rootdir\n"
+    ),
+}
+# ssh prefers the other two, and Proxmox VE publishes only the RSA key.
+HOST_KEYS = {"rsa": ("-t", "rsa", "-b", "2048"), "ecdsa": ("-t", "ecdsa"), "ed25519": ("-t", "ed25519")}
 SOURCE = "/srv/pve-corosync"
 PILLAR = "/srv/pillar"
 MORE_PILLAR = "/etc/salt/pillar.json"
@@ -93,6 +103,13 @@ def hosts(nodes, network=VRACK):
 #: the highest of the usual ones (corosync.conf(5), sched_rr). It would leave its unit's cgroup too, which it
 #: does not on a node (move_to_root_cgroup: auto): that is refused as well.
 NO_REALTIME = "[Service]\nRestrictRealtime=yes\nProtectControlGroups=yes\n"
+
+
+def installer_hosts(machine):
+    """Return /etc/hosts as the installer leaves it, without other nodes. The master's line stands for DNS."""
+    own = [] if machine == MASTER else [machine]
+    multicast = "ff02::1 ip6-allnodes\nff02::2 ip6-allrouters\n"
+    return f"{hosts(own)}\n# The following lines are desirable for IPv6 capable hosts\n\n{multicast}"
 
 
 def interfaces(node, networks=NETWORKS):
@@ -178,7 +195,7 @@ def seed(record, nodes, naming, root=None):
         disk = Disk(record.disk(machine))
         disk.write("/etc/hostname", f"{machine}\n")
         disk.write("/etc/machine-id", f"{uuid.uuid4().hex}\n")
-        disk.write("/etc/hosts", hosts(nodes))
+        disk.write("/etc/hosts", installer_hosts(machine) if wheel else hosts(nodes))
         if wheel:
             disk.copy(wheel, f"{package.FOLDER}/{Path(wheel).name}", 0o644)
         if machine == MASTER:
@@ -240,7 +257,7 @@ def _seed_node(disk, node, nodes, naming, authkey, keys, root):
     for folder in ("/etc/corosync", "/usr/local/share/lab"):
         disk.write(f"{folder}/corosync.conf", conf)
         disk.write(f"{folder}/authkey", authkey, 0o400)
-    disk.write("/usr/local/share/lab/hosts", hosts(nodes))
+    disk.copy(disk.root / "etc/hosts", "/usr/local/share/lab/hosts", 0o644)
     disk.unit("networking")
     disk.copy(host.REPO / "lab/lab-reset", "/usr/local/sbin/lab-reset", 0o755)
     disk.write(
@@ -261,21 +278,22 @@ def _seed_node(disk, node, nodes, naming, authkey, keys, root):
     disk.write("/root/.ssh/id_rsa.pub", keys[node]["root.pub"])
     (disk.root / "root").chmod(0o700)
     (disk.root / "root/.ssh").chmod(0o700)
-    disk.write("/etc/ssh/ssh_host_rsa_key", keys[node]["host"], 0o600)
-    disk.write("/etc/ssh/ssh_host_rsa_key.pub", keys[node]["host.pub"])
+    for algorithm in HOST_KEYS:
+        disk.write(f"/etc/ssh/ssh_host_{algorithm}_key", keys[node][algorithm], 0o600)
+        disk.write(f"/etc/ssh/ssh_host_{algorithm}_key.pub", keys[node][f"{algorithm}.pub"])
     disk.write("/etc/ssh/sshd_config.d/lab.conf", "PermitRootLogin yes\nUseDNS no\nUsePAM no\n")
 
 
 def _ssh_keys(record, nodes):
-    """Make host and root keys of the nodes; returns {node: {"host", "host.pub", "root", "root.pub"}}."""
+    """Make host and root keys of the nodes; returns {node: {"root", "root.pub", "rsa", "rsa.pub" …}}."""
     folder = record.folder / "keys"
     folder.mkdir(mode=0o700)
     keys = {}
     for node in nodes:
         keys[node] = {}
-        for kind in ("host", "root"):
+        for kind, options in {"root": HOST_KEYS["rsa"], **HOST_KEYS}.items():
             path = folder / f"{node}-{kind}"
-            run(["ssh-keygen", "-q", "-t", "rsa", "-b", "2048", "-N", "", "-C", f"root@{node}", "-f", path])
+            run(["ssh-keygen", "-q", *options, "-N", "", "-C", f"root@{node}", "-f", path])
             keys[node][kind] = path.read_text(encoding="ascii")
             keys[node][f"{kind}.pub"] = path.with_name(f"{path.name}.pub").read_text(encoding="ascii")
     shutil.rmtree(folder)

@@ -18,7 +18,8 @@ class Record:
     """The folder of a lab and its state.json.
 
     The record holds: ``suite``, ``base`` (root folder of all nodes), ``nodes`` (names, without the master),
-    ``procs`` ({machine: {"pid", "start"}}), ``cut`` and ``lost`` (lists of [network, machine]).
+    ``procs`` ({machine: {"pid", "start"}}), ``cut`` and ``lost`` (lists of [network, machine]),
+    ``stopped`` (networks whose switch is).
     """
 
     def __init__(self, name):

@@ -8,8 +8,9 @@ REINSTALL = """
 systemctl stop pve-ha-lrm pve-ha-crm pvestatd pvedaemon pveproxy pve-firewall corosync pve-cluster
 rm -rf /etc/corosync/corosync.conf /etc/corosync/authkey /var/lib/pve-cluster/* /root/.ssh
 rm -rf /var/lib/pve-corosync
-rm -rf /run/pve-corosync /etc/ssh/ssh_host_rsa_key*
+rm -rf /run/pve-corosync /etc/ssh/ssh_host_*
 ssh-keygen -q -t rsa -b 2048 -N '' -f /etc/ssh/ssh_host_rsa_key
+ssh-keygen -A
 sed -i '/ pve[0-9]/d' /etc/hosts
 echo "$1 $2.lab $2" >>/etc/hosts
 systemctl restart ssh

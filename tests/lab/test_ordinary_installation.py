@@ -89,6 +89,7 @@ def wait_for_firewall(lab):
 
 def adopt(lab):
     """Follow docs/install.md on a cluster whose firewall has been on for long."""
+    lab.write("pve1", "/etc/hosts", lab.read("pve1", "/etc/hosts") + "2001:db8::2 pve1.lab.internal pve1\n")
     lab.write("pve1", CLUSTER_FW, "[OPTIONS]\nenable: 1\n")
     wait_for_firewall(lab)
     for node in lab.nodes:
@@ -106,7 +107,12 @@ def adopt(lab):
 
 
 def read_files(lab):
-    return [lab.read(node, path) for node in lab.nodes for path in (CLUSTER_FW, "/etc/hosts")]
+    """Return cluster.fw and each node's /etc/hosts, without the other nodes: a run adds those for good."""
+    texts = [lab.read("pve1", CLUSTER_FW)]
+    for node in lab.nodes:
+        lines = lab.read(node, "/etc/hosts").splitlines()
+        texts += [line for line in lines if node in line or "pve" not in line]
+    return texts
 
 
 def test_failover_failback_and_reboot_keep_access_and_fingerprints(site):
@@ -116,7 +122,7 @@ def test_failover_failback_and_reboot_keep_access_and_fingerprints(site):
     names = members(site, "pve1")
     assert all(fingerprints.values())
 
-    site.cut(VRACK)
+    site.stop_switch(VRACK)
     wait_for(lambda: not any(map(site.quorate, site.nodes)), 60, what="the nodes to lose quorum")
     command = run(site, "corosync.status")[1]["verdict"]["command"]
     assert "10.66.0.0/24" in type_command(site, f"{command} test=True")
