@@ -66,16 +66,25 @@ def plan_access(wanted: dict[str, str], list_addresses: Callable[[], list[str]],
     needs = firewall_access.find_needs(data, node)
     home = _find_home_address(pillar) or next(iter(needs.values()), current)
     if target == home or (target in needs.values() and current != home):
-        closed = [source for source in firewall_access.find_uncovered(data, left) if source not in needs]
-        if needs and set(needs.values()) != {target}:  # the pillar was edited meanwhile
-            return AccessPlan(list(needs), target, list(needs), closed)
-        diff = _diff(data, firewall_access.release(data, node))
-        return AccessPlan(released=list(needs), closed=closed, diff=diff)
+        return _plan_return(data, target, left)
     peers = [address for name, address in wanted.items() if name != node]
     strangers = [address for address in peers if not ip.is_in(address, alias or subnet or "")]
     sources = firewall_access.find_uncovered(data, [*left, *strangers])
     new = firewall_access.keep(data, node, sources, home) if sources else data
-    return AccessPlan(sources, home, diff=_diff(data, new)) if new != data else AccessPlan()
+    return AccessPlan(kept=sources, until=home, diff=_diff(data, new)) if new != data else AccessPlan()
+
+
+def _plan_return(data: bytes, target: str, left: list[str]) -> AccessPlan:
+    """Return the plan of a move after which this node needs no entries."""
+    needs = firewall_access.find_needs(data, files.host())
+    return AccessPlan(
+        # after an edit of the pillar, the failover ends at another address than its entries have
+        kept=[source for source, until in needs.items() if until != target],
+        until=target,
+        released=list(needs),
+        closed=[source for source in firewall_access.find_uncovered(data, left) if source not in needs],
+        diff=_diff(data, firewall_access.release(data, files.host())),
+    )
 
 
 def has_expired_entries() -> bool:

@@ -12,6 +12,7 @@ from pve_corosync import addresses as ip
 from pve_corosync import conf
 from pve_corosync.cluster.move_guard import MoveGuard
 from pve_corosync.cluster.node import Node
+from pve_corosync.messages import format_message
 from pve_corosync.node import (
     cluster_file,
     etc_pve_client,
@@ -62,6 +63,8 @@ def update_hosts(addresses: dict, test: bool, force: Collection[str] = (), pilla
             f"cloud-init rewrites {HOSTS} at each boot: set manage_etc_hosts to false in /etc/cloud, or"
             " the names fall back at the next reboot"
         )
+    if access.closed and not access.released:
+        result["notes"].append(format_message("access/closed", sources=access.closed))
     if test:
         return result
     access.apply()

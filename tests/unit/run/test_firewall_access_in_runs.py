@@ -72,6 +72,15 @@ def test_with_an_alias_for_the_local_network_the_nodes_keep_access_to_each_other
     assert site.backend.cluster_fw == before
 
 
+def test_a_failover_that_ends_on_a_third_network_leaves_no_entry():
+    with build_site(DESIGNS["recommended"]) as site:
+        site.type("salt-run corosync.failover avoid-lan-via-bulk")
+        assert list_entries(site) == {LAN: site.nodes}
+        site.pillar["layouts"]["nominal"]["primary"] = "ring1"
+        assert site.type("salt-run corosync.failback")["retcode"] == 0
+        assert site.backend.cluster_fw == CLUSTER_FW
+
+
 def test_a_new_primary_network_in_the_pillar_keeps_nothing_open_and_the_preview_says_so(site):
     site.pillar["layouts"]["nominal"]["primary"] = "cable"
     assert LAN in forecast.forecast_phases(*prepare(site))["primary network"]
