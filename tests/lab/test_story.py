@@ -58,7 +58,7 @@ def test_the_vrack_fails_and_the_cluster_comes_home(lab):
     code, said = story.fails_over()
     assert code == 0 and "checks passed" in said, said
     assert re.search(r"QUORUM IS BACK after \d+ s", said), said
-    assert len(said.splitlines()) <= 25, said
+    assert len(said.splitlines()) <= 30, said  # five are about the replication that waits, as HA is armed
     healthy(lab)
     assert addresses(lab) == DEGRADED
     follows(lab, PUBLIC)
