@@ -64,6 +64,8 @@ KNOWN = {
         cable fails; operator; cable returns; cable fails after change 1; operator; operator""",
     "a failback is killed before datacenter.cfg, and its journal is lost": """home lab/2/old:
         cable fails; operator; cable returns; kill after change 1; operator; the master loses its cache""",
+    "a killed failover has removed the link that was down": """home lab, cable as link 1/2/old:
+        lan fails on pve2; kill after change 2; operator; operator""",
     "the network fails while the names are half moved": """minimum/3/generated:
         lan fails; operator; lan returns; kill after change 1; operator; lan fails""",
     "a killed failover has removed a link": """home lab, cable as link 0/3/generated:

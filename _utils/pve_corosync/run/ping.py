@@ -63,11 +63,14 @@ def list_untested(request: Request, observed: Cluster, with_used: bool = False) 
 def check_substitutes(request: Request, backend: RunBackend, observed: Cluster) -> Cluster:
     """Return the cluster with pings on the layout's untested networks, if a node lacks quorum.
 
-    With quorum, the test of the ports (``run.probe``) covers them.
+    With quorum, the test of the ports (``run.probe``) covers them. Then only a network that the layout leaves
+    is pinged, so that no step waits for a temporary link on it.
     """
-    if not any(node.lost_quorum for node in request.view(observed).members.values()):
-        return observed
     untested = list_untested(request, observed)
+    if not any(node.lost_quorum for node in request.view(observed).members.values()):
+        abandoned = set(request.layout.abandoned_addresses)
+        networks = request.layout.networks
+        untested = [name for name in untested if abandoned.intersection(networks[name].values())]
     return add_pings(request, backend, observed, untested) if untested else observed
 
 
