@@ -9,7 +9,6 @@ import re
 import shlex
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
-from pathlib import PurePath
 from typing import Any
 
 from pve_corosync import timespec
@@ -19,7 +18,7 @@ FAILOVER = "degraded"
 #: rejoins one node to the nodes with quorum. Without the argument, a node that has rejoined moves them all.
 REJOIN = "corosync.apply rejoin=True"
 #: whether this code is an installed package; otherwise Salt syncs it from the master's files.
-IS_PACKAGE = PurePath(__file__).match("saltext/pve_corosync/utils/pve_corosync/commands.py")
+IS_PACKAGE = __file__.endswith("/saltext/pve_corosync/utils/pve_corosync/commands.py")
 #: the arguments of a planned failover.
 PLANNED = ("until", "why")
 #: the runner functions that act on one cluster and accept its name.
