@@ -13,8 +13,6 @@ from lab.runbook import commands
 from lab.seed import MORE_PILLAR
 from tests.support.routed_outage import silence_public
 
-pytestmark = pytest.mark.nightly
-
 DATACENTER = "/etc/pve/datacenter.cfg"
 MIGRATION = "migration: secure,network=10.67.0.0/24\n"
 RINGS = ("vrack", "fourth")
@@ -69,6 +67,7 @@ def ask_console(lab, node):
     return json.loads(done.stdout)["local"]["verdict"]
 
 
+@pytest.mark.nightly
 def test_the_plain_command_ends_the_loss_of_both_rings(recommended):
     lab = recommended
     lose_quorum(lab, *RINGS)
@@ -90,6 +89,7 @@ def test_one_run_ends_the_loss_of_the_link_and_the_migration_network(guide):
     assert guide.read("pve1", DATACENTER) == MIGRATION and has_names_on(guide, "vrack")
 
 
+@pytest.mark.nightly
 def test_no_failback_leads_migration_onto_a_routed_network_that_is_down(guide):
     migration = "migration: secure,network=198.51.0.0/16\n"
     guide.write("pve1", DATACENTER, migration)
@@ -102,6 +102,7 @@ def test_no_failback_leads_migration_onto_a_routed_network_that_is_down(guide):
     assert run(guide, "corosync.failback")[0] == 0 and guide.read("pve1", DATACENTER) == migration
 
 
+@pytest.mark.nightly
 def test_a_console_moves_the_names_when_the_lan_is_lost_with_the_master(recommended):
     lab = recommended
     lab.cut("public")
@@ -116,6 +117,7 @@ def test_a_console_moves_the_names_when_the_lan_is_lost_with_the_master(recommen
     assert has_names_on(lab, "public")
 
 
+@pytest.mark.nightly
 def test_three_consoles_end_the_loss_of_both_rings_and_the_lan(recommended):
     lab = recommended
     lose_quorum(lab, "public", *RINGS)
