@@ -84,6 +84,21 @@ def test_every_console_skips_a_node_that_is_off():
         assert public.items() <= site.backend.published().items()
 
 
+def test_a_node_that_missed_a_swap_of_the_links_is_sent_to_take_the_newer_file():
+    with build_site(DESIGNS["minimum"], pillar="old") as site:
+        old = site.sim.daemons["pve2"].local
+        site.type("salt-run corosync.failover degraded")
+        site.sim.harm("pve1", "it is off")
+        site.sim.daemons["pve2"].start(old)
+        site.sim.settle()
+        verdicts = [ask_status(site, name) for name in ("pve2", "pve3")]
+        assert [(row["command"].split()[-1], row["on"]) for row in verdicts] == [
+            ("rejoin=True", ["pve2"])
+        ] * 2
+        assert type_on(site, "pve2", verdicts[0]["command"])["result"] == "reached"
+        assert ["pve2", "pve3"] in site.sim.partitions()
+
+
 def test_a_console_does_not_add_a_link_on_a_network_that_is_down():
     with build_site(DESIGNS["recommended"]) as site:
         site.sim.dead = {"ring0", "ring1", "lan"}

@@ -122,6 +122,26 @@ def list_rejoinable(cluster: Cluster, view: Topology) -> list[str]:
     return rejoinable
 
 
+def list_contradicting(view: Topology) -> list[str]:
+    """Return the nodes that need a restart with the newest file before any node can have quorum.
+
+    Such a node has missed a failover, and has other addresses on a link's number. A master plans around that;
+    a node on its own can only add links.
+    """
+    if not view.running or any(node.quorate for node in view.members.values()):
+        return []
+    newest = max(view.running, key=lambda name: view.members[name].version)
+    links = view.members[newest].running
+    return [
+        name
+        for name in view.running
+        if view.members[name].version < view.members[newest].version
+        and not view.connected[in_order(name, newest)]
+        and any(links.get(number, row) != row for number, row in view.members[name].running.items())
+        and _can_reach(view, name, [newest])
+    ]
+
+
 def _is_running_file(node: Node, file: Text) -> bool:
     return node.runs and node.version == file.version and node.text("local") == file.text
 

@@ -19,7 +19,11 @@ from pve_corosync.diagnosis.diagnosis import Diagnosis, diagnose_request
 from pve_corosync.diagnosis.failover_choice import list_candidates
 from pve_corosync.diagnosis.rejoin import list_local_files
 from pve_corosync.findings import Finding, errors, found
-from pve_corosync.masterless.node_planning import build_waiting_verdict, list_pending_nodes
+from pve_corosync.masterless.node_planning import (
+    build_waiting_verdict,
+    diagnose_contradiction,
+    list_pending_nodes,
+)
 from pve_corosync.masterless.node_request import NodeRequest
 from pve_corosync.messages import format_message
 from pve_corosync.pillar.layout import Layout
@@ -188,6 +192,8 @@ def _build_adoption_step(
 
 def diagnose_pending_nodes(request: NodeRequest, observed: Cluster) -> Verdict | None:
     """Return the verdict on a masterless failover in which some nodes have yet to do their step."""
+    if contradiction := diagnose_contradiction(request, observed):
+        return contradiction
     if begun := find_begun_failover(request, observed):
         return build_waiting_verdict(begun, list_pending_nodes(begun, observed, list(begun.peers)), observed)
     diagnosis = diagnose_request(request, observed)

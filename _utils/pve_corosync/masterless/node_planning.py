@@ -5,7 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterable
 from dataclasses import replace
 
+from pve_corosync import commands
 from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.cluster.topology import Topology
+from pve_corosync.diagnosis import rejoin
 from pve_corosync.diagnosis.advice import advise_failover
 from pve_corosync.diagnosis.diagnosis import diagnose_request
 from pve_corosync.findings import Finding, found, ordered
@@ -65,8 +68,25 @@ def format_failover_command(request: NodeRequest, nodes: list[str]) -> str:
     return request.console.command(f"{format_call(request, 'apply')} degraded=True", nodes)
 
 
+def diagnose_contradiction(request: NodeRequest, observed: Cluster) -> Verdict | None:
+    """Return the verdict on nodes whose links contradict the newest file, so that no local step helps."""
+    nodes = rejoin.list_contradicting(Topology(request.view(observed)))
+    if not nodes:
+        return None
+    return {
+        "kind": "no-quorum",
+        "ok": False,
+        "text": format_message("contradiction", cluster=request.layout.cluster_name, nodes=nodes),
+        "command": request.console.command(commands.REJOIN, nodes),
+        "also": [],
+        "on": request.console.list_consoles(nodes),
+    }
+
+
 def build_waiting_verdict(request: NodeRequest, pending: list[str], observed: Cluster) -> Verdict | None:
     """Return the verdict that this node has done its step and the nodes in ``pending`` must do theirs."""
+    if contradiction := diagnose_contradiction(request, observed):
+        return contradiction
     request = add_advised_skips(request, observed)
     pending = [name for name in pending if name not in request.skip]
     if not pending:

@@ -95,9 +95,11 @@ class NodeRun(LayoutRun):
         return plan_on_node(self.request, self.observed, findings)
 
     def needs_only_newer_file(self) -> bool:
-        """Return whether this node runs, and needs only the quorate nodes' file to rejoin them."""
+        """Return whether this node runs, and needs only the others' newer file to rejoin them."""
         cluster = self.observed.toward(self.request.layout, self.request.skip)
-        return self.local_node.runs and self.node_name in rejoin.list_rejoinable(cluster, Topology(cluster))
+        view = Topology(cluster)
+        behind = rejoin.list_rejoinable(cluster, view) or rejoin.list_contradicting(view)
+        return self.local_node.runs and self.node_name in behind
 
     def refresh_and_select_layout(self) -> list[Finding]:
         """Gather the facts, call :meth:`select_layout`, and return the findings."""

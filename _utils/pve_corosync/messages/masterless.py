@@ -38,6 +38,7 @@ part-done/missing | {summary}; {cut} did not join within {seconds:g} s: {missing
 # whose turn it is
 turn-of | {done:and} {done:is|are} done. Quorum returns after the same command on {left:and}. If {left:it|one of them} is off, start it.
 turn-of/whole | {done:and} {done:is|are} done. The cluster is whole again after the same command on {left:and}. If {left:it|one of them} is off, start it.
+contradiction | {cluster} has NO QUORUM: {nodes:and} {nodes:has|have} an older corosync.conf with other links. Restart Corosync there with the newer file:
 go-to | {node} is done. Now go to {nodes:and}, and type there:
 go-to/unseen | {node} is done. Now go to {nodes:and}, and type this wherever you have not yet:
 go-to/waiting | Do not wait for this console. It waits up to {seconds:g} s for the others.
