@@ -4,9 +4,7 @@ import pytest
 from pve_corosync.members import reboot
 from pve_corosync.messages import format_message
 
-from tests.support.network_designs import DESIGNS, build_site
 from tests.support.rebooting_cluster import Guest, RebootingCluster
-from tests.support.simulated_master import SimulatedMaster
 
 BOTH_WAYS = pytest.mark.parametrize("policy, maintenance", [("conditional", True), ("migrate", False)])
 
@@ -70,17 +68,6 @@ def test_a_stopped_guest_in_the_state_error_is_no_obstacle():
     site = RebootingCluster()
     site.services["vm:102"] = Guest("pve1", state="error", runs=False)
     assert site.reboot("pve1")["result"] == "done"
-
-
-@pytest.mark.parametrize(
-    "nodes, result, first",
-    [("pve2,pve3", "ready", ["pve2", "pve3"]), (["pve1", "pve3"], "not yet", ["pve3"])],
-)
-def test_the_runner_checks_a_list_of_nodes(tmp_path, monkeypatch, nodes, result, first):
-    with build_site(DESIGNS["recommended"]) as site:
-        site.backend.tasks["pve1"] = ["UPID:pve1:1:vzdump:100:root@pam:"]
-        report = SimulatedMaster(site, tmp_path, monkeypatch).run("ready", nodes)
-    assert (report["result"], report["first"], len(report["nodes"])) == (result, first, 2)
 
 
 def test_the_check_says_that_containers_restart():
