@@ -55,6 +55,8 @@ def remove(world, network):
     if not name or is_needed or network in (world.design.migration, world.design.replication):
         return
     nominal["links"] = {number: link for number, link in nominal["links"].items() if link["network"] != name}
+    if 0 not in nominal["links"]:  # a layout needs link 0
+        nominal["links"][0] = nominal["links"].pop(min(nominal["links"]))
     for key in [key for key, layout in layouts.items() if name in (layout["primary"], *list_links(layout))]:
         del layouts[key]
     for row in world.pillar["nodes"].values():
