@@ -173,7 +173,7 @@ class Player:
         visited = set()  # the consoles on which the last one was typed
         in_vain = None  # the command that has just changed nothing
         while True:
-            screen = self.reports[-1] if typed else {}
+            screen = self.reports[-1] if typed and self.reports else {}
             is_followed = who != "operator" or screen.get("result") == "waiting"
             advice = self._read_advice(screen.get("verdict") if is_followed else None) or self._ask_status()
             if advice and advice == in_vain and self._can_know(advice[1]):
