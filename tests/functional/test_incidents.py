@@ -72,6 +72,8 @@ KNOWN = {
         kill after change 2; failover; cable fails""",
     "a node missed the end of a failover, and its network returns": """home lab/4/bare:
         lan fails; Ctrl-C after change 2; operator; cable fails on pve4; operator; cable returns on pve4""",
+    "the pillar has a new link on a network that one node loses": """guide, migration network/3/generated:
+        add_ring bulk; bulk fails on pve3""",
 }
 
 

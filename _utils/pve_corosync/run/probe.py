@@ -366,7 +366,8 @@ def before(run: Run, plan: Plan, observed: Cluster) -> tuple[list[Finding], Clus
         return [], None
     run.backend.report_progress(format_message("probing/new", count=len(links), links=links))
     tested = measure(run, links)
-    links = _drop_backups_down(request.layout, observed, links, judge(links, observed, *tested)["ways"])
+    ways = judge(links, observed, *tested)["ways"]
+    links = _drop_backups_down(request.layout, observed, links, ways, plan.path == "planned")
     if not links:
         return [], None
     verdict = judge(links, observed, *tested)
@@ -387,23 +388,24 @@ def before(run: Run, plan: Plan, observed: Cluster) -> tuple[list[Finding], Clus
 
 
 def _drop_backups_down(
-    layout: Layout, cluster: Cluster, links: dict[str, LinkTest], ways: list[dict]
+    layout: Layout, cluster: Cluster, links: dict[str, LinkTest], ways: list[dict], is_whole: bool
 ) -> dict[str, LinkTest]:
-    """Return the links without backups that connect no nodes at all, and so break no membership.
+    """Return the links without backups that are down, and break no membership.
 
     A backup is optional, or on a network that the layout abandons and that a running link shows to be down.
+    It breaks none if it connects no nodes at all. On an abandoned network it may also connect only some,
+    if all nodes see each other already (``is_whole``).
     """
-    backups = {(number, layout.links[number].network) for number in layout.optional}
-    for link in links.values():
-        is_down = all(_down(cluster, link, *pair) for pair in combinations(link.addresses, 2))
-        if is_down and set(link.addresses.values()) <= set(layout.abandoned_addresses):
-            backups.add((link.link, link.network))
-    not_down = {way["link"] for way in ways if way["arrives"] is not False}
-    return {
-        key: link
-        for key, link in links.items()
-        if key in not_down or (link.link, link.network) not in backups
-    }
+    optional = {(number, layout.links[number].network) for number in layout.optional}
+    kept = {}
+    for key, link in links.items():
+        is_abandoned = set(link.addresses.values()) <= set(layout.abandoned_addresses)
+        is_down = any(_down(cluster, link, *pair) for pair in combinations(link.addresses, 2))
+        is_backup = (link.link, link.network) in optional or (is_abandoned and is_down)
+        lost = [way["arrives"] is False for way in ways if way["link"] == key]
+        if not (is_backup and (any(lost) if is_abandoned and is_whole else all(lost))):
+            kept[key] = link
+    return kept
 
 
 def unconnected(step: Step, by_node: dict[str, StepOutcome]) -> set[int]:
