@@ -310,12 +310,12 @@ def play_reboots(operator):
 
 @situation(PLANNED, "Announced network work")
 def play_announced_work(operator):
-    operator.start()
-    operator.type("salt-run corosync.probe degraded", "done")
-    operator.type("salt-run corosync.failover until=01:30 why='ticket 4711'", "reached")
+    world = operator.start("recommended/3/generated")
+    assert "avoid-lan-via-bulk" in operator.type("salt-run corosync.probe", "done")["summary"]
+    operator.type("salt-run corosync.failover avoid-lan-via-bulk until=01:30 why='ticket 4711'", "reached")
     assert operator.run("salt-run corosync.status")["planned"]["why"] == "ticket 4711"
     operator.type("salt-run corosync.failback", "reached")
-    assert operator.read_links() == ["private"]
+    assert {world.sim.nets[daemon.published] for daemon in world.sim.daemons.values()} == {"lan"}
 
 
 @situation(PLANNED, "New addresses")

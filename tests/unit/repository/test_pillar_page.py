@@ -25,7 +25,7 @@ def test_the_page_of_the_watch_shows_the_defaults():
         row["corosync"]["watch"] for row in examples("watch.md") if row.get("corosync", {}).get("watch")
     ]
     defaults = {name: key.value for name, key in TABLE[WATCH].items()}
-    assert shown == defaults | {"failover": "degraded"}
+    assert shown == defaults | {"failover": "auto"}
 
 
 def test_the_page_on_installing_has_every_setting_of_the_master():
