@@ -155,7 +155,7 @@ class Story:
     def fails_back(self) -> tuple[int, str]:
         """The other command."""
         with self.act("Back to the vRack, without losing quorum", 30):
-            return self.types(commands("One link of two down")[1])
+            return self.types(commands("Network down with quorum")[1])
 
     # -- what they are made of -----------------------------------------------------------------------------
 

@@ -148,9 +148,12 @@ def play_lost_quorum(operator):
     operator.cut("private")
     assert operator.type("salt-run corosync.failover", "reached")["layout"] == "degraded"
     assert operator.read_links() == ["public", "private"]
+    operator.cut()
+    operator.type("salt-run corosync.failback", "reached")
+    assert operator.read_links() == ["private"]
 
 
-@situation(RUNBOOK, "One link of two down")
+@situation(RUNBOOK, "Network down with quorum")
 def play_link_down(operator):
     operator.start("minimum/3/generated")
     operator.cut("lan")
@@ -183,6 +186,12 @@ def play_master_cut_off(operator):
     world.boot("pve3")
     operator.type("salt-call --local corosync.apply rejoin=True", "reached", on=["pve3"])
     assert world.sim.has_quorum("pve3")
+
+    world = operator.start("recommended/3/generated")
+    world.has_master = False
+    operator.cut("lan")
+    assert operator.type(failover, "reached", on=["pve1"])["layout"] == "avoid-lan-via-bulk"
+    assert {world.sim.nets[daemon.published] for daemon in world.sim.daemons.values()} == {"bulk"}
 
 
 @situation(RUNBOOK, "One node unreachable")

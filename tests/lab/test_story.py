@@ -69,10 +69,10 @@ def test_the_vrack_fails_and_the_cluster_comes_home(lab):
         code, said = story.types(*commands("Quorum lost"))
     assert code == 0 and "nothing was changed" in flat(said), said
     with story.act("There is no way home while the vRack is dead", 10):
-        code, said = story.types(commands("One link of two down")[0])
+        code, said = story.types(commands("Network down with quorum")[0])
         assert code == 1 and said.startswith("prod has quorum on degraded since"), said
         assert "some nodes have only one link left" in flat(said), said
-        code, said = story.types(commands("One link of two down")[1])
+        code, said = story.types(commands("Network down with quorum")[1])
     assert code == 1 and "goal-cannot-carry" in said and "1 DOWN" in said, said
     stays(lab, "degraded")
     assert world(lab) == before
@@ -90,7 +90,7 @@ def test_the_vrack_fails_and_the_cluster_comes_home(lab):
 
     before = world(lab)
     with story.act("The same command again changes nothing", 15):
-        code, said = story.types(commands("One link of two down")[1])
+        code, said = story.types(commands("Network down with quorum")[1])
     assert code == 0 and "nothing was changed" in flat(said), said
     assert world(lab) == before
     code, said = story.proves("nominal")
