@@ -138,3 +138,16 @@ def test_an_earlier_certificate_that_no_client_could_use_stays_away(node, fault)
     if fault == "key file replaced":
         node.file("etc/pve/nodes/pve1/pve-ssl.key", encode_key(make_key()))
     assert not move(node, HOME)["restored"] and node.pem.read_text() != first
+
+
+def test_the_key_of_the_administrators_certificate_may_lie_elsewhere(node, proxy):
+    key = make_key()
+    node.file("etc/pve/nodes/pve1/pveproxy-ssl.pem", certificate("pve.example", key=key))
+    beside = node.file("etc/pve/nodes/pve1/pveproxy-ssl.key", encode_key(key))
+    proxy.name = "pveproxy-ssl"
+    proxy.load()
+    beside.unlink()
+    node.file("etc/default/pveproxy", '#TLS_KEY_FILE=/old.key\nTLS_KEY_FILE="/secrets/pveproxy.key"\n')
+    node.file("secrets/pveproxy.key", encode_key(key))
+    assert node.salt["pve_node.services_due"]() == ""
+    assert move(node, AWAY)["facts"]["served"]["file"].endswith("pveproxy-ssl.pem")

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import hashlib
+import os
 import re
 import socket
 import ssl
@@ -16,7 +17,9 @@ PORT = 8006
 HANDSHAKE_TIMEOUT_S = 3.0
 #: a reload returns at once, and the old workers answer until the new ones have started.
 RELOAD_TIMEOUT_S = 30.0
+DEFAULTS = "/etc/default/pveproxy"
 
+_KEY_FILE = re.compile(r"""^[ \t]*(?:export +)?TLS_KEY_FILE=["']?([^"'\s]+)""", re.MULTILINE)
 _PEM = re.compile(f"{ssl.PEM_HEADER}.*?{ssl.PEM_FOOTER}", re.DOTALL)
 
 
@@ -89,8 +92,14 @@ def _read_file() -> tuple[str, str]:
         texts = etc_pve_client.read([own, custom, key], cluster_file.READ_TIMEOUT)
     except etc_pve_client.NoAnswer:
         return own, ""
-    name = own if None in (texts[custom], texts[key]) else custom
+    name = custom if texts[custom] is not None and _has_custom_key(texts[key] is not None) else own
     return name, texts[name] or ""
+
+
+def _has_custom_key(is_beside: bool) -> bool:
+    """Return whether the administrator's certificate has a key: at ``TLS_KEY_FILE``, or else beside it."""
+    paths = _KEY_FILE.findall(files.read_text(files.path(DEFAULTS)))
+    return os.path.isfile(files.path(paths[-1])) if paths else is_beside
 
 
 def _fetch_fingerprint(address: str) -> str | None:
