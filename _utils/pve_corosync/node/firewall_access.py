@@ -70,6 +70,8 @@ def plan_access(wanted: dict[str, str], list_addresses: Callable[[], list[str]],
     peers = [address for name, address in wanted.items() if name != node]
     strangers = [address for address in peers if not ip.is_in(address, alias or subnet or "")]
     sources = firewall_access.find_uncovered(data, [*left, *strangers])
+    if sources and subnet and not alias and _may_lose_own_subnet(data):
+        sources.append(subnet)
     new = firewall_access.keep(data, node, sources, home) if sources else data
     return AccessPlan(kept=sources, until=home, diff=_diff(data, new)) if new != data else AccessPlan()
 
@@ -122,7 +124,20 @@ def _is_filtering(data: bytes) -> bool:
     options = firewall.options(data)
     if not options["enabled"] or options["policy_in"] == "ACCEPT":
         return False
-    return firewall.host_options(_read(f"nodes/{files.host()}/host.fw") or b"")["enabled"]
+    return _read_host_options()["enabled"]
+
+
+def _may_lose_own_subnet(data: bytes) -> bool:
+    """Return whether the first entries of the set would end the access from the subnet of this node's name.
+
+    Older versions of proxmox-firewall accept it only without such a set (firewall.rs
+    create_management_ipset).
+    """
+    return not firewall_access.has_lasting_entries(data) and _read_host_options()["nftables"]
+
+
+def _read_host_options() -> dict[str, bool]:
+    return firewall.host_options(_read(f"nodes/{files.host()}/host.fw") or b"")
 
 
 def _detect_local_network() -> str | None:

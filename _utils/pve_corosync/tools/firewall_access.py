@@ -44,9 +44,14 @@ def find_needs(data: bytes, node: str) -> dict[str, str]:
     return {source: nodes[node] for source, nodes in read_entries(data).items() if node in nodes}
 
 
+def has_lasting_entries(data: bytes) -> bool:
+    """Return whether the set has an entry that no failover added."""
+    return any(line.partition("#")[0].strip() for line in _list_lasting_lines(data))
+
+
 def find_uncovered(data: bytes, sources: Iterable[str]) -> list[str]:
     """Return the sources on which the set has no lasting entry, be it one that excludes them."""
-    lines = [line for line in _list_lines(firewall.parse_sections(data)) if not _ENTRY.match(line)]
+    lines = _list_lasting_lines(data)
     accepted = [entry for line in lines if (entry := firewall.parse_entry(line))]
     # an entry with the same address as another one is an error to Proxmox VE
     excluded = [firewall.parse_entry(line.lstrip()[1:]) for line in lines if line.lstrip().startswith("!")]
@@ -71,6 +76,10 @@ def release(data: bytes, node: str) -> bytes:
     for nodes in entries.values():
         nodes.pop(node, None)
     return _write_entries(data, {source: nodes for source, nodes in entries.items() if nodes})
+
+
+def _list_lasting_lines(data: bytes) -> list[str]:
+    return [line for line in _list_lines(firewall.parse_sections(data)) if not _ENTRY.match(line)]
 
 
 def _list_lines(sections: list[firewall.FirewallSection]) -> list[str]:

@@ -86,3 +86,15 @@ def test_a_new_primary_network_in_the_pillar_keeps_nothing_open_and_the_preview_
     assert LAN in forecast.forecast_phases(*prepare(site))["primary network"]
     assert site.type("salt-run corosync.failback")["retcode"] == 0
     assert site.backend.cluster_fw == CLUSTER_FW
+
+
+def test_with_nftables_a_new_set_has_the_new_subnet_too(site):
+    for name in site.nodes:
+        site.sim.write_etc_pve(name, f"nodes/{name}/host.fw", "[OPTIONS]\nnftables: 1\n")
+    assert site.type(f"salt-run corosync.failover {AWAY}")["retcode"] == 0
+    assert list_entries(site) == {LAN: site.nodes, "10.2.0.0/24": site.nodes}
+    site.type("salt-run corosync.failback")
+    assert site.backend.cluster_fw == CLUSTER_FW
+    site.backend.cluster_fw += "[IPSET management]\n203.0.113.7\n"
+    site.type(f"salt-run corosync.failover {AWAY}")
+    assert list_entries(site) == {LAN: site.nodes}
