@@ -12,6 +12,7 @@ EXACT = ("defaults", "derived layouts", "exit codes")
 #: ``{(part, name): reason}`` of recorded results that were wrong, and that a later release corrected.
 CORRECTED = {
     ("reports", "status_both_cut"): "it named a failover onto a network that was down, and now names none",
+    ("reports", "failover_both_cut"): "it failed on a network that was down, and is now refused beforehand",
 }
 
 
