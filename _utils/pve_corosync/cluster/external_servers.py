@@ -1,7 +1,7 @@
 """The fact ``servers``: the storage servers, Ceph networks and arbiter that a node depends on.
 
 No resolver is asked, because it may be behind the network that has failed. A host name gets its address from
-the hosts file or from the storage's mount, or stays a name.
+the storage's mount, which keeps it when the name moves, or else from the hosts file, or stays a name.
 """
 
 from __future__ import annotations
@@ -45,10 +45,10 @@ def describe_servers(
     :param mounts, routes: the contents of ``/proc/mounts`` and ``/proc/net/route``.
     """
 
-    def resolve(host: str, fallback: str = "") -> str:
+    def resolve(host: str, mounted: str = "") -> str:
         if not host or ip.parse(host):
             return ip.canonical(host)
-        return next(iter(hosts.names(hosts_file, [host])[host]), fallback or host)
+        return mounted or next(iter(hosts.names(hosts_file, [host])[host]), host)
 
     storages: dict[str, NetworkStorage] = {}
     unlocated = []

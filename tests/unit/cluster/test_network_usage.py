@@ -120,6 +120,13 @@ def test_servers_are_read_in_every_spelling(line, servers):
     assert describe_servers("pve1", f"rbd: far\n\t{line}\n")["storages"]["far"]["servers"] == servers
 
 
+def test_a_mount_keeps_its_address_when_the_name_of_its_server_moves():
+    mounts = "pve2:/tank /mnt/pve/tank nfs4 rw,addr=10.66.0.2 0 0\n"
+    text = "nfs: tank\n\tserver pve2\n"
+    servers = describe_servers("pve1", text, hosts_file="198.51.100.2 pve2\n", mounts=mounts)
+    assert servers["storages"]["tank"]["servers"] == ["10.66.0.2"]
+
+
 def test_a_host_name_is_resolved_by_the_hosts_file_or_the_mount_and_is_otherwise_not_known():
     text = "".join(f"nfs: {name}\n\tserver {name}.example\n\n" for name in ("listed", "mounted", "neither"))
     mounts = "mounted.example:/srv /mnt/pve/mounted nfs4 rw,clientaddr=10.66.0.1,addr=198.51.100.9 0 0\n"
