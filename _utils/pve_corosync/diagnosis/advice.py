@@ -56,7 +56,7 @@ def advise_failover(diagnosis: Diagnosis) -> Advice:
 
 def _advise_all(diagnosis: Diagnosis) -> Advice:
     down = tuple(diagnosis.failed_networks)
-    if diagnosis.list_inquorate() or not all(diagnosis.topology.connected.values()):
+    if diagnosis.is_split():
         with_quorum = diagnosis.observed.as_seen_by(*diagnosis.with_quorum)
         first = choose_reference_layout(find_active_layouts(with_quorum, diagnosis.layouts), diagnosis.wanted)
         return Advice("quorum", down, failover_choice.choose_failover(diagnosis, first))

@@ -155,6 +155,10 @@ class Diagnosis:
     def list_inquorate(self) -> list[str]:
         return [name for name in self.members if name in self.nodes and not self.nodes[name].quorate]
 
+    def is_split(self) -> bool:
+        """Return whether a node lacks quorum, or two have no link left: quorum is lost some seconds later."""
+        return bool(self.list_inquorate()) or not all(self.topology.connected.values())
+
     def describe_unreachable(self) -> str:
         """Describe why nodes reported no facts: no response, offline, no key, no code, or an error."""
         unresponsive = [node for node in self.unanswered if node not in (*self.offline, *self.keyless)]

@@ -40,16 +40,15 @@ def choose_layout(request: Request, observed: Cluster, usual: str = FAILOVER) ->
     diagnosis = diagnose_request(request, observed)
     networks = diagnosis.networks
     down = [*dict.fromkeys([*diagnosis.failed_networks, *filter(networks.is_down, networks.left)])]
-    has_quorum = not diagnosis.list_inquorate()
-    is_served = has_quorum and not failover_choice.has_traffic_on(diagnosis, down)
+    is_served = not diagnosis.is_split() and not failover_choice.has_traffic_on(diagnosis, down)
     layout = _find_begun_failover(request, diagnosis) if is_served and down else ""
     if not layout and not is_served and not failover_choice.ends_outage(diagnosis, usual, request.force):
         layout = advise_failover(diagnosis).failover.layout
     if not layout and not request.config.layouts.has(usual):
-        if is_served:
+        if is_served and not diagnosis.unreachable:
             allowed = derived_layouts.list_names(request.config.get_layout())
             raise LayoutError([found("layout-unknown", "failover", value=usual, allowed=allowed)])
-        return LayoutChoice(diagnosis.layout.name)  # no layout helps; the run's verdict says what does
+        return LayoutChoice(diagnosis.layout.name)  # none is known to help; the verdict says what does
     if not layout or layout == usual:
         return LayoutChoice(usual)
     key = "choice" if usual == FAILOVER and usual in request.config.layouts else "choice/only"

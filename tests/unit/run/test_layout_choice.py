@@ -9,6 +9,7 @@ from pve_corosync.pillar.config import load_config
 from pve_corosync.pillar.reader import LayoutError
 from pve_corosync.plan.request import BEST_FAILOVER, build_request
 from pve_corosync.run import failover
+from pve_corosync.run.layout_choice import choose_layout
 
 from tests.support.network_designs import DESIGNS, Design, build_site
 from tests.support.simulated_cluster import step_calls
@@ -91,6 +92,26 @@ def test_a_pillar_without_degraded_fails_over_only_in_an_outage():
             site.type(PLAIN)
         site.sim.dead = {"private"}
         assert site.type(PLAIN)["layout"] == "avoid-private-via-public" and is_working(site)
+
+
+@pytest.mark.parametrize("silent", [["pve3"], ["pve1", "pve2", "pve3"]])
+def test_nodes_that_do_not_answer_are_no_proof_that_no_failover_is_needed(silent):
+    with build_site(DESIGNS["recommended"]) as site:
+        for name in silent:
+            site.sim.harm(name, "it is off")
+        report = site.type(PLAIN)
+        assert (report["result"], step_calls(site.backend)) == ("refused", [])
+        assert "node-silent" in list_codes(report)
+
+
+def test_nodes_without_any_link_need_a_failover_while_they_still_report_quorum():
+    with build_site(DESIGNS["recommended"]) as site:
+        before = site.backend.gather()[0]
+        site.sim.dead = {"ring0", "ring1"}
+        observed = site.backend.gather()[0]
+        stale = [node.with_facts(quorum=before.node(name).quorum) for name, node in observed.answered.items()]
+        request = build_request(load_config(site.pillar), BEST_FAILOVER)
+        assert choose_layout(request, observed.with_nodes(*stale)).layout == "avoid-ring0+ring1-via-lan"
 
 
 def test_pings_that_came_with_the_facts_spare_the_call_before_quorum():
