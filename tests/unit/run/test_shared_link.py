@@ -36,7 +36,6 @@ def arm_ha(site):
         ("recommended", {"ring0", "ring1", "bulk"}, ("lan", BOTH)),
         ("recommended, replication apart", {"ring0", "ring1", "bulk"}, ("lan", ["migration"])),
     ],
-    ids=str,
 )
 def test_preview_and_status_say_what_shares_the_last_link(design, down, shared):
     with build_site(DESIGNS[design], count=2) as site:
