@@ -106,6 +106,15 @@ def test_a_new_link_is_added_to_cluster_fw_and_nothing_is_closed(node):
     assert not node.salt["pve_firewall.apply"](both, MANAGEMENT, ports=[5500], test=True)["changed"]
 
 
+def test_a_known_link_does_not_wait_for_changes_that_are_pending_for_ever(node):
+    turn_on(node)
+    apply(node)
+    node.file("etc/pve/nodes/pve1/host.fw", "[OPTIONS]\nnftables: 1\n")
+    node.tool("pve-firewall", 'touch "$WORLD/root/asked"')
+    assert node.salt["pve_firewall.admit"](NETWORKS, [5405]) == {"changed": False}
+    assert not (node.root / "asked").exists()
+
+
 @pytest.mark.parametrize("is_pve", [False, True])
 def test_a_new_link_is_not_added_to_a_firewall_of_the_operators_own(node, is_pve):
     if is_pve:
