@@ -1,23 +1,24 @@
 """The phases after the links in a masterless failover: node names, certificate and services.
 
-Each node runs the master's phases (``run.followup_phases``) for itself, under the cluster's lock, so only one
-restarts pve-cluster at a time. The node that has moved the links asks the others to do so, over ssh: their
+Each node runs the master's phases (``run.followup_phases``) for itself; the cluster's lock lets only one
+restart pve-cluster at a time. The node that has moved the links asks the others to do so, over ssh: their
 own commands may have ended long ago. Replication is left to the scheduler of Proxmox VE.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable
-from functools import partial
 
 from pve_corosync.findings import Finding, errors, found
 from pve_corosync.masterless.node_checklist import report_checklist
+from pve_corosync.masterless.node_request import NodeRequest
 from pve_corosync.masterless.node_run import LockHeld, NodeRun
 from pve_corosync.messages import format_message
 from pve_corosync.plan import phases
 from pve_corosync.report import Report
 from pve_corosync.results import Result
 from pve_corosync.run import followup_phases
+from pve_corosync.run.backend import NodeBackend
 from pve_corosync.run.request_commands import format_call
 from pve_corosync.verification.acceptance import check_layout
 
@@ -33,8 +34,7 @@ def move_names(run: NodeRun, links_result: Result, asks_peers: bool) -> Result:
     """
     links_summary = run.report.get("summary", "")
     try:
-        with run.backend.locked(run.request.layout.name):
-            changed, failed = _run_own_phases(run)
+        changed, failed = _run_own_phases(run)
     except LockHeld as exc:
         changed, failed = False, exc.findings
     if asks_peers and not failed:
@@ -73,7 +73,7 @@ def preview_names(run: NodeRun, links_result: Result) -> Result:
 
 def _run_own_phases(run: NodeRun) -> tuple[bool, list[Finding]]:
     """Run this node's phases; return whether they changed something, and the errors of one that failed."""
-    functions: list[Callable[..., Report]] = [partial(followup_phases.move_primary, services=False)]
+    functions: list[Callable[..., Report]] = [_move_primary]
     if _can_check_certificate(run):
         functions.append(followup_phases.update_certs)
     functions.append(followup_phases.reload_services)
@@ -90,6 +90,12 @@ def _run_own_phases(run: NodeRun) -> tuple[bool, list[Finding]]:
             changed = True
             run.backend.announce(f"{report['phase']}: {report['summary']}")
     return changed, []
+
+
+def _move_primary(request: NodeRequest, backend: NodeBackend) -> Report:
+    """Only this phase runs under the cluster's lock: the renewal of a certificate takes that lock itself."""
+    with backend.locked(request.layout.name):
+        return followup_phases.move_primary(request, backend, services=False)
 
 
 def _describe_failure(run: NodeRun, report: Report) -> Finding:

@@ -35,6 +35,7 @@ def build_status(minion: LocalMinion, pillar: Any = None) -> Report:
         skip = request.skip
         in_force, differences = compare_layouts(request.config.layouts, wanted, observed, skip)
         report |= {"wanted": wanted, "in_force": in_force}
+        report["networks"] = state_rows.list_network_states(observed.toward(request.layout, skip))
         findings += differences
         conclusion = local_step.diagnose_pending_nodes(request, observed) or verdict.of_request(
             request, observed, findings, on_node=request.console

@@ -149,11 +149,8 @@ class Phases:
         if self.request.chooses_layout and not self.reports:
             self._choose_layout()
         self.reports[function] = self._call(function, names_layout=not self.reports)
-        if (
-            self.request.chooses_layout
-            and function == "apply"
-            and self.reports[function]["result"] != "refused"
-        ):
+        has_tried_links = function == "apply" and self.reports[function]["result"] != "refused"
+        if self.request.chooses_layout and has_tried_links:
             self._check_networks_again()
         return not self.reports[function]["retcode"]
 

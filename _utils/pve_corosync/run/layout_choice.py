@@ -10,6 +10,7 @@ from dataclasses import dataclass
 
 from pve_corosync.cluster import pinned_layout
 from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.cluster.run_locks import drop_dead_locks
 from pve_corosync.commands import FAILOVER
 from pve_corosync.diagnosis import failover_choice
 from pve_corosync.diagnosis.advice import advise_failover
@@ -40,7 +41,8 @@ def choose_layout(request: Request, observed: Cluster, usual: str = FAILOVER) ->
     diagnosis = diagnose_request(request, observed)
     networks = diagnosis.networks
     down = [*dict.fromkeys([*diagnosis.failed_networks, *filter(networks.is_down, networks.left)])]
-    is_served = not diagnosis.is_split() and not failover_choice.has_traffic_on(diagnosis, down)
+    has_quorum = diagnosis.quorate and not diagnosis.is_split()
+    is_served = has_quorum and not failover_choice.has_traffic_on(diagnosis, down)
     layout = _find_begun_failover(request, diagnosis) if is_served and down else ""
     if not layout and not is_served and not failover_choice.ends_outage(diagnosis, usual, request.force):
         layout = advise_failover(diagnosis).failover.layout
@@ -76,14 +78,17 @@ def choose_tested_layout(
 
     A node without quorum reports with its facts which networks answer, so the usual failover costs no call.
     """
-    if all(node.quorate for node in request.view(observed).members.values()):
-        observed = ping.add_pings(request, backend, observed)
-        return choose_layout(request, observed), observed
-    choice = choose_layout(request, observed)
-    if not ping.list_untested(request.with_chosen_layout(choice.layout), observed, with_used=True):
-        return choice, observed
+
+    def choose(cluster: Cluster) -> LayoutChoice:
+        """The locks of a dead run would refuse every layout; the link change takes them over."""
+        return choose_layout(request, drop_dead_locks(cluster, backend.finished_runs)[0])
+
+    if not all(node.quorate for node in request.view(observed).members.values()):
+        choice = choose(observed)
+        if not ping.list_untested(request.with_chosen_layout(choice.layout), observed, with_used=True):
+            return choice, observed
     observed = ping.add_pings(request, backend, observed)
-    return choose_layout(request, observed), observed
+    return choose(observed), observed
 
 
 def choose_next_layout(request: Request, observed: Cluster, has_failed: bool) -> LayoutChoice | None:

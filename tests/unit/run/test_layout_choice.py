@@ -178,6 +178,21 @@ def test_the_same_command_resumes_a_run_that_stopped(step):
         assert (report["retcode"], report["layout"]) == (0, "avoid-ring0+ring1-via-lan")
 
 
+def test_the_locks_of_a_dead_run_do_not_spoil_the_choice():
+    with build_site(DESIGNS["recommended"]) as site:
+        site.sim.dead = {"ring0", "ring1"}
+        site.backend.busy = dict.fromkeys(site.nodes, "20261122")
+        site.backend.finished_runs = frozenset(["20261122"])
+        assert site.type(PLAIN)["result"] == "reached" and is_working(site)
+
+
+def test_a_master_that_reaches_no_node_does_not_call_a_failover_needless():
+    with build_site(DESIGNS["guide"], pillar="bare") as site:
+        site.sim.silent = set(site.nodes)
+        report = site.type(PLAIN)
+        assert (report["result"], report["verdict"]["kind"]) == ("refused", "unreachable")
+
+
 def test_the_verdict_is_of_the_last_look():
     """The links have moved, and the names have not."""
     with build_site(DESIGNS["guide"]) as site:
