@@ -120,6 +120,7 @@ class SimulatedCluster(FollowupFunctions, MemberFunctions):
         # what nodes keep
         self.txn, self.kept = None, {}  # the outcomes of a run's steps
         self.locks = set()
+        self.is_cluster_locked = False  # by a run on a node
         self.ready = {}  # the rollback that a node keeps ready
         self.undo = {}  # what is to be undone
         self.reached = {}  # the layout that a run reached
@@ -300,7 +301,11 @@ class SimulatedCluster(FollowupFunctions, MemberFunctions):
 
     @contextlib.contextmanager
     def locked(self, layout):
-        yield
+        self.is_cluster_locked = True
+        try:
+            yield
+        finally:
+            self.is_cluster_locked = False
 
     def has_lost_lock(self):
         return False

@@ -101,6 +101,8 @@ class FollowupFunctions:
         return {"due": "yes" if due else "", "done": {"tasks": {"gone": []}, "services": {}} if due else None}
 
     def pve_certs_update(self, name, force=None):
+        if self.is_cluster_locked:
+            return "the lock of the cluster is held"
         address = self.sim.daemons[name].published
         before, self.certified[name] = self.certified.get(name, address), address
         earlier = self.certified_earlier.setdefault(name, set())
