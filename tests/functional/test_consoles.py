@@ -69,6 +69,17 @@ def test_three_consoles_name_one_command_that_does_the_whole_job(design, down, i
         assert capsys.readouterr().err.splitlines().count(f"  {command}") == 2
 
 
+@pytest.mark.parametrize("down", ["lan", "bulk"])
+def test_a_console_refuses_the_failback_before_the_repair(down):
+    with build_site(DESIGNS["recommended"]) as site:
+        site.sim.dead = {down}
+        type_on(site, "pve2", PLAIN)
+        before = site.state(), dict(site.backend.reached)
+        report = type_on(site, "pve2", "salt-call --local corosync.apply nominal names=True")
+        assert (report["result"], report["findings"][0]["code"]) == ("refused", "primary-dead")
+        assert (site.state(), site.backend.reached) == before
+
+
 def test_every_console_skips_a_node_that_is_off():
     with build_site(DESIGNS["guide"]) as site:
         site.sim.dead = {"private"}

@@ -25,6 +25,7 @@ from pve_corosync.masterless.node_run import LockHeld, NameScope, NodeRun, build
 from pve_corosync.messages import format_message
 from pve_corosync.plan.plan import Plan
 from pve_corosync.results import Result
+from pve_corosync.run import ping
 from pve_corosync.run.layout_run import NOT_GATHERED, make_not_reached_finding
 from pve_corosync.run.plan_report import describe_plan, describe_steps
 from pve_corosync.run.request_commands import format_command, format_master_command
@@ -83,6 +84,7 @@ def _change_with_quorum(run: NodeRun, findings: list[Finding]) -> Result:
             # no other run can change anything now
             run.observed, findings = run.backend.gather_when_idle()
             run.select_layout()
+            run.observed = ping.add_pings_for_rules(run.request, run.backend, run.observed, findings)
             local_step = _plan_quorate_step(run, run.make_plan(findings))
             if not local_step:
                 return _plan_and_execute(run, findings)

@@ -12,7 +12,6 @@ from typing import Any
 from pve_corosync import commands
 from pve_corosync.api.settings import compute_facts_timeout
 from pve_corosync.cluster import pinned_layout
-from pve_corosync.cluster.active_layout import list_regained_networks
 from pve_corosync.cluster.node import Node
 from pve_corosync.cluster.response_schemas import FACTS, checked
 from pve_corosync.findings import Finding, errors, found
@@ -71,9 +70,7 @@ def apply(
 
 def attempt(run: LayoutRun, rollback: Rollback, findings: list[Finding]) -> Result:
     """Plan from what was seen last, carry the plan out, and prove the layout; return the result."""
-    if list_regained_networks(run.observed.toward(run.request.layout)):
-        run.observed = ping.add_pings(run.request, run.backend, run.observed)
-    run.observed = ping.add_pings_for_pillar(run.request, run.backend, run.observed, findings)
+    run.observed = ping.add_pings_for_rules(run.request, run.backend, run.observed, findings)
     run.observed = ping.check_substitutes(run.request, run.backend, run.observed)
     plan = run.record_plan(findings)
     if not plan:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection
 
 from pve_corosync.cluster import reach
+from pve_corosync.cluster.active_layout import list_regained_networks
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.findings import Finding
 from pve_corosync.plan.request import Request
@@ -34,10 +35,15 @@ def add_pings(
     return reach.record_pings(observed, _collect_answers(backend, cluster, networks))
 
 
-def add_pings_for_pillar(
+def add_pings_for_rules(
     request: Request, backend: RunBackend, observed: Cluster, findings: list[Finding]
 ) -> Cluster:
-    """Add the pings that tell an outage from a working cluster, if the pillar does not compile."""
+    """Add the pings that decide whether a run is refused.
+
+    A failback needs the networks that were left. A pillar that does not compile is used only in an outage.
+    """
+    if list_regained_networks(observed.toward(request.layout)):
+        return add_pings(request, backend, observed)
     if is_pillar_broken(findings) and all(node.quorate for node in observed.answered.values()):
         return add_pings(request, backend, observed)
     return observed
