@@ -81,15 +81,11 @@ def list_unlinked(node: Node, networks: Iterable[dict[str, str]]) -> list[dict[s
 def _ping(node: Node, source: str, peer: str, name: str) -> bool | None:
     if node.lacks(source):
         return False
-    interface, subnet = node.own[source]
+    subnet = node.own[source][1]
     family = socket.AF_INET if ip.family(source) == "ipv4" else socket.AF_INET6
     with socket.socket(family) as connection:
         connection.bind((source, 0))
-        answered = None
-        if ip.is_in(peer, subnet):
-            probe = _probe_arp if family == socket.AF_INET else _probe_ndp
-            with contextlib.suppress(OSError):
-                answered = probe(interface, source, peer)
+        answered = _probe_neighbour(node, source, peer) if ip.is_in(peer, subnet) else None
         if answered:
             return True
         connection.settimeout(SSH_TIMEOUT_S if answered is False else NEIGHBOUR_TIMEOUT_S + SSH_TIMEOUT_S)
@@ -97,6 +93,21 @@ def _ping(node: Node, source: str, peer: str, name: str) -> bool | None:
     if error in (0, errno.ECONNREFUSED):
         return True
     return False if error in (errno.ENETUNREACH, errno.ENETDOWN) else answered
+
+
+def _probe_neighbour(node: Node, source: str, peer: str) -> bool | None:
+    """Return whether a neighbour answers on any interface that has the source address; None if none can ask.
+
+    In a routed mesh several have it, and each leads to another peer.
+    """
+    probe = _probe_arp if ip.family(source) == "ipv4" else _probe_ndp
+    answers = []
+    for interface in sorted(node.list_interfaces(source)):
+        with contextlib.suppress(OSError):
+            answers.append(probe(interface, source, peer))
+        if True in answers:
+            return True
+    return False if False in answers else None
 
 
 def _probe_arp(interface: str, source: str, peer: str) -> bool | None:
