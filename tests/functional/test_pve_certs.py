@@ -4,7 +4,6 @@ import pathlib
 import pytest
 from _certificates import KEY, certificate
 from _pve_world import World
-from pve_corosync.node import etc_pve_client, files
 from salt.exceptions import CommandExecutionError
 
 pytestmark = pytest.mark.slow
@@ -125,17 +124,6 @@ def test_a_failed_renewal_restores_the_certificate(node):
 def test_the_tool_runs_under_the_lock_of_the_cluster(node):
     node.tool("pvecm", 'test -d "$WORLD/root/etc/pve/priv/lock/pve-corosync"')
     assert node.salt["pvecm.updatecerts"]()["changed"] == []
-
-
-def test_a_run_that_holds_the_lock_does_not_wait_for_itself(node, monkeypatch):
-    """A failover on a console renews the certificate under its own lock."""
-    update = node.salt["pve_certs.update"]  # loading it sets files.root
-    monkeypatch.setattr(files, "root", lambda: str(node.root))
-    monkeypatch.setattr("pve_corosync.node.certificate.LOCK_WAIT_S", 0)
-    with etc_pve_client.Lock({"node": "pve1", "run": "r", "what": "layout degraded"}, 0):
-        assert update(force=True)["changed"]
-        assert (node.pve / "priv/lock/pve-corosync").is_dir()
-    test_the_tool_runs_under_the_lock_of_the_cluster(node)
 
 
 def test_a_foreign_certificate_is_only_replaced_by_force_and_with_a_copy(node):

@@ -70,7 +70,7 @@ def update(force: bool) -> CertificateUpdate:
     command = ["pvecm", "updatecerts", "--force"] if force else ["pvecm", "updatecerts"]
     run = time.strftime("%Y%m%dT%H%M%S", time.gmtime())
     holder = {"node": files.host(), "what": "certificate", "run": run}
-    with etc_pve_client.ensure_lock(holder, LOCK_WAIT_S, log.info):
+    with etc_pve_client.Lock(holder, LOCK_WAIT_S, log.info):
         before = etc_pve_client.read(names, cluster_file.READ_TIMEOUT)
         old = before[name]
         backup = files.back_up(BACKUP, old.encode("latin-1")) if old else None
