@@ -24,6 +24,8 @@ from pve_corosync.verification.acceptance import check_layout
 
 #: seconds for another node's phases, with its wait for the lock while the others have their turn.
 PEER_TIMEOUT_S = 600.0
+#: findings of the link change that are outdated once names have moved; the checklist has their state now.
+MOVED_CODES = ("name-not-primary", "names-differ", "datacenter-network-elsewhere")
 
 
 def move_names(run: NodeRun, links_result: Result, asks_peers: bool) -> Result:
@@ -42,6 +44,7 @@ def move_names(run: NodeRun, links_result: Result, asks_peers: bool) -> Result:
         changed = changed or peers_changed
     if changed or failed:
         run.refresh_facts()
+        run.report["findings"] = [item for item in run.report["findings"] if item["code"] not in MOVED_CODES]
     report_checklist(run, check_layout(run.request.view(run.observed))[0])
     run.add_findings(*failed, first=True)
     if failed:

@@ -71,7 +71,9 @@ def test_links_alone_advise_a_command_that_moves_the_names(guide):
     assert format_message("restarted/test", nodes=["pve1"]) in " ".join(
         " ".join(render.format_report({"do": "apply"} | preview)).split()
     )
-    assert guide.type_on("pve1", command)["result"] == "reached" and guide.traffic()["names"] == "public"
+    moved = guide.type_on("pve1", command)
+    assert moved["result"] == "reached" and guide.traffic()["names"] == "public"
+    assert "name-not-primary" not in [item["code"] for item in moved["findings"]]
 
 
 def test_one_console_moves_the_names_off_the_lan_and_back():
