@@ -56,7 +56,6 @@ def test_a_console_sees_a_network_without_a_link_and_moves_its_traffic(down):
         ("recommended", {"ring0", "ring1", "lan"}),
         ("minimum, migration network", {"ring0", "lan"}),
     ],
-    ids=str,
 )
 def test_three_consoles_name_one_command_that_does_the_whole_job(design, down, is_plain, capsys):
     with build_site(DESIGNS[design]) as site:
