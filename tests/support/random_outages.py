@@ -18,6 +18,7 @@ from pve_corosync.masterless import local_step as share
 from pve_corosync.masterless import node_request
 from pve_corosync.pillar.config import load_config, parse_pillar
 from pve_corosync.plan.request import build_request
+from pve_corosync.run import ping
 
 from tests.support import simulated_daemon, simulation
 from tests.support.clusters import as_cluster
@@ -78,6 +79,12 @@ class Site:
 
     def verdict(self, observed=None):
         return self.status(observed)["verdict"]
+
+    def ping_networks(self):
+        """The cluster with the pings that ``corosync.status`` asks for."""
+        request = build_request(load_config(self.pillar))
+        backend = SimulatedCluster(request, self.sim)
+        return ping.add_pings(request, backend, backend.gather()[0])
 
     def status_on(self, name):
         """The verdict of ``corosync.status`` on a node's own console."""

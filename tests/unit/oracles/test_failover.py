@@ -11,7 +11,7 @@ from tests.support.random_outages import Outage, Site, majority, play, possible,
 from tests.support.simulated_cluster import TwoSides
 
 PARTS = 4  # pytest items, for two processors
-#: commands in a row: a network that no link uses is only known to be down once a link was added there.
+#: commands in a row.
 MOST = 4
 
 
@@ -21,7 +21,7 @@ def fault(outage):
     reload, start = possible(outage), possible(outage, starts=True)
     told = []
     while len(told) < MOST:
-        verdict = outage.verdict()
+        verdict = outage.verdict(outage.ping_networks())
         command = verdict["command"]
         outage.told.append(f"{verdict['text']} $ {command}")
         if not command or command in told:
