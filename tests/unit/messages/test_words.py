@@ -12,13 +12,16 @@ from pve_corosync.members import qdevice_state
 from pve_corosync.messages import members_device
 from pve_corosync.pillar import reader
 from pve_corosync.pillar.config import load_config
+from pve_corosync.plan.request import build_request
 from pve_corosync.run import probe, rehearsal
+from pve_corosync.run.layout_choice import choose_layout
 
 from tests.support import device_cluster as devices
 from tests.support import faulty_pillars as pillars
 from tests.support import golden, rules_world, simulation
 from tests.support.clusters import as_cluster, check
 from tests.support.dead_links import DEAD, explain
+from tests.support.network_designs import DESIGNS, build_site
 from tests.support.probe_results import NODES, fresh, told
 from tests.support.rules_cases import every_case
 from tests.support.rules_world import changed, layout, observed
@@ -129,7 +132,10 @@ def test_findings_on_a_pillar(written):
     found = {case: rules_world.problems(pillar) for case, pillar in given.items()}
     with pytest.raises(reader.LayoutError) as error:
         load_config(rules_world.pillar()).get_layout("spare")
-    keep(messages.pillar, found | {"no such layout": error.value.findings}, written)
+    found["no such layout"] = error.value.findings
+    with build_site(DESIGNS["recommended"]) as site, pytest.raises(reader.LayoutError) as error:
+        choose_layout(build_request(load_config(site.pillar)), site.backend.gather()[0])
+    keep(messages.pillar, found | {"no failover is needed": error.value.findings}, written)
 
 
 def test_each_golden_verdict_has_a_test():
