@@ -165,7 +165,12 @@ class _Choice:
         """
         silent = self.networks.unanswered if self.diagnosis.quorate else self.networks.unanswered & self.down
         new = [self.usage[link.network] for link in layout.links.values() if link.network in silent]
-        return any(not usage.links and not _is_abandoned(layout, usage) for usage in new)
+        return any(self._is_new(usage) and not _is_abandoned(layout, usage) for usage in new)
+
+    def _is_new(self, usage: Usage) -> bool:
+        """Return whether a link on a network would be new: to all, or to a node that is cut off there."""
+        lost = self.diagnosis.list_inquorate() if self.diagnosis.quorate else []
+        return not usage.links or any(self.networks.is_cut_off(usage.network, name) for name in lost)
 
     def _is_pinned(self, usage: Usage) -> bool:
         if not usage.names:

@@ -12,6 +12,7 @@ from pve_corosync import conf
 from pve_corosync.cluster.cluster import Cluster, in_order, texts_of
 from pve_corosync.cluster.conf_copies import Text
 from pve_corosync.cluster.node import Node
+from pve_corosync.cluster.reach import NetworkView
 from pve_corosync.cluster.topology import Topology, address_sets
 from pve_corosync.conf import startup_settings
 from pve_corosync.messages import format_message
@@ -115,7 +116,7 @@ def list_rejoinable(cluster: Cluster, view: Topology) -> list[str]:
         if any(reason.known and reason.reason in AUTHKEY_CODES for reason in reasons.get(name, ())):
             continue
         file, _ = choose_start_file(cluster, name, cluster.layout.cluster_name, ())
-        if not file or _is_running_file(node, file):
+        if not file or _is_running_file(node, file) or _is_isolated(view, name):
             continue
         if _has_other_encryption(node, file) or _can_reach(started, name, quorate):
             rejoinable.append(name)
@@ -140,6 +141,12 @@ def list_contradicting(view: Topology) -> list[str]:
         and any(links.get(number, row) != row for number, row in view.members[name].running.items())
         and _can_reach(view, name, [newest])
     ]
+
+
+def _is_isolated(view: Topology, name: str) -> bool:
+    """Return whether every network is down for a node. ``Topology.carries`` has hope for a routed one."""
+    networks = NetworkView(view)
+    return bool(networks.unanswered) and all(networks.is_cut_off(network, name) for network in networks.pairs)
 
 
 def _is_running_file(node: Node, file: Text) -> bool:
