@@ -23,9 +23,11 @@ def diagnose_missed_failover(diagnosis: Diagnosis) -> RuleResult:
         or node.reached.name_layout(home) != record.layout
         or node.published.get(name) == home.primary_addresses.get(name) != primary.get(name)
     ]
+    if not 0 < len(missed) < len(diagnosis.nodes):  # if all did, the failover is unfinished
+        return None
     linked = [link.network for link in home.links.values() if not link.optional]
     networks = list(dict.fromkeys([*record.list_left(home.networks), *linked, home.primary]))
-    if not missed or diagnosis.failed_networks or not all(map(diagnosis.networks.is_up, networks)):
+    if diagnosis.failed_networks or not all(map(diagnosis.networks.is_up, networks)):
         return None
     if outage.list_obstacles(diagnosis, diagnosis.search_to(diagnosis.wanted)):
         return None
