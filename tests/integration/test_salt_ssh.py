@@ -105,9 +105,14 @@ def door(site, installed_beside_salt, tmp_path):
         sshd.wait()
 
 
+def unfold(screen):
+    return " ".join(screen.replace("\\\n", " ").split())
+
+
 def test_the_page_is_followed_from_no_quorum_to_the_way_out(door):
     """Each command of docs/salt-ssh.md, as it stands there; the first screen names the one that helps."""
-    lines = [shlex.split(line) for line in re.findall(r"^ {4,}salt-ssh (.*)$", PAGE, re.M)]
+    text = re.sub(r"\bpve\d\b", lambda name: door.site.naming.minion(name[0]), PAGE)  # as the page says
+    lines = [shlex.split(line) for line in re.findall(r"^ {4,}salt-ssh (.*)$", text, re.M)]
     page = {next(word for word in words if re.fullmatch(r"[a-z]+\.[a-z]+", word)): words for words in lines}
     assert set(page) == {"corosync.status", "corosync.plan", "corosync.apply", "state.apply"}
     door.site.cut("vrack")
@@ -116,11 +121,11 @@ def test_the_page_is_followed_from_no_quorum_to_the_way_out(door):
     seen = door.run(*check, code=AGGREGATE)
     assert "prod has NO QUORUM: vrack is down between pve1 and pve2." in seen, seen
     way = "salt-ssh " + shlex.join(page["corosync.apply"])
-    assert f"Fail over to public, on every node: {way}" in " ".join(seen.split()), seen
+    assert f"Fail over to public, on every node: {way}" in unfold(seen), seen
     assert "salt-call" not in seen and "salt-run" not in seen, "there is no minion to orchestrate"
     assert max(map(len, seen.splitlines())) <= 80, seen
-    seen = door.run(*page["corosync.plan"], code=AGGREGATE)
-    assert way in seen and "salt-call" not in seen, seen
+    seen = door.run(*page["corosync.plan"])
+    assert "add link 2 on public" in seen and "salt-call" not in seen, seen
     seen = door.run(*page["state.apply"], code=AGGREGATE)
     assert "corosync.ring_layout" in seen and "prod has NO QUORUM" in seen, seen
     seen = door.run(*page["corosync.apply"], "patience=0", code=AGGREGATE)
