@@ -82,7 +82,8 @@ def test_a_cut_is_looked_at_twice_and_the_whole_way_is_gone(world):
     assert world.waits == pytest.approx([1, 1])
     assert world.quick == [False, True, True]
     assert world.runs == [("degraded", [])]
-    assert world.ran()[:2] == ["corosync.stage", "corosync.step"], "planned from what the first look saw"
+    first = ["corosync.ping", "corosync.stage", "corosync.step"]  # the ping is of the substitute
+    assert world.ran()[:3] == first, "planned from what the first look saw"
     times = report["times"]
     order = ["process", "dead_since", "first_look", "last_look", "decided", "links", "way"]
     assert sorted(times, key=lambda name: (times[name], order.index(name))) == order

@@ -42,8 +42,7 @@ def _not_joined(world):
     """It answers, too: Proxmox VE is installed there."""
     _not_installed(world)
     world.sim.planned = {"pve4": simulation.fresh("pve4", 4)}
-    known = {*THREE, "pve4"}
-    world.accepted = lambda target, kind: known & set(target) if kind == "list" else known
+    world.node_of[simulation.minion("pve4")] = "pve4"
 
 
 FAULTS = {name: _harmed(name) for name in simulation.FAULTS} | {
@@ -150,8 +149,9 @@ def after(world):
         for name, daemon in world.sim.daemons.items()
     }
     calls = itertools.dropwhile(lambda call: call[0] != "corosync.stage", world.calls)
-    # each state of an orchestration looks again, since anything may have happened before it
-    work = [call for call in calls if call[0] != "corosync.facts"]
+    # each state of an orchestration looks again, since anything may have happened before it;
+    # a failed run without a layout pings once more, to choose another
+    work = [call for call in calls if call[0] not in ("corosync.facts", "corosync.ping")]
     return {"journal": plain(journal), "nodes": nodes, "calls": work}
 
 
