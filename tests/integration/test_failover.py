@@ -35,6 +35,7 @@ def test_what_is_typed_wrong_is_refused(site):
     assert ret.returncode == 2 and "degraded" in ret.data["findings"][0]["text"], ret
 
 
+@pytest.mark.nightly
 @pytest.mark.parametrize("words", [("corosync.failover",), ("state.orchestrate", "orch.failover")], ids=len)
 def test_ctrl_c_says_in_one_line_what_was_under_way_and_how_to_go_on(site, words):
     site.cut("vrack")

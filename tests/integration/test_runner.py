@@ -168,6 +168,7 @@ def test_a_run_that_is_to_be_confirmed_and_its_confirmation(site):
     assert ret.returncode == 0 and "no rollback is pending" in ret.data["summary"], ret
 
 
+@pytest.mark.nightly
 def test_a_failover_of_many_runs_them_side_by_side_and_one_that_fails_stops_no_other(site):
     site.cut("vrack")
     before = site.versions()

@@ -2,6 +2,7 @@
 
 import shlex
 
+import pytest
 from phases import flat, heal, orchestrate, run
 
 from lab.cluster import wait_for
@@ -10,6 +11,7 @@ from lab.seed import MASTER
 NOTES = "/etc/pve/notes.cfg"
 
 
+@pytest.mark.nightly
 def test_what_the_first_screen_says_joins_two_quorate_halves_and_keeps_what_each_wrote(lab):
     lab.wait_minions()
     lab.cut("vrack")

@@ -38,6 +38,7 @@ def answering(lab):
     lab.wait_minions()
 
 
+@pytest.mark.nightly
 def test_highstate_on_both_nodes_at_once_changes_the_layout_once(lab):
     """
     One node makes the change for both, once the ports are open; test=True told it before; another highstate

@@ -26,6 +26,7 @@ def watched(with_watch, lab):
     return lab
 
 
+@pytest.mark.nightly
 def test_a_flap_a_cut_and_the_way_home(watched):
     lab = watched
     said(lab, "watch-healthy")
