@@ -20,6 +20,7 @@ def test_another_nodes_facts_have_the_shape_of_its_own(pair):
     assert set(told) == set(own) - {
         "code",
         "guards_moves",
+        "manages_firewall",
         "disk",
         "disk_folder",
         "alive_for",
@@ -67,7 +68,7 @@ def test_a_node_has_the_same_facts_whoever_asks(pair, monkeypatch, state):
     del here["servers"]  # storage.cfg and ceph.conf are never sent over ssh
     # only a node's own minion asks ifupdown2
     here["next_boot"] = {key: here["next_boot"][key] for key in there["next_boot"]}
-    for local in ("refused", "disk", "disk_folder", "gateway"):
+    for local in ("refused", "disk", "disk_folder", "gateway", "manages_firewall"):
         assert not here.pop(local) and local not in there, "a peer is not asked to test its file or its disk"
     for facts in (here, there):
         facts.pop("time")

@@ -124,6 +124,17 @@ def test_a_new_link_is_not_added_to_a_firewall_of_the_operators_own(node, is_pve
     assert node.salt["pve_firewall.state"]() == before
 
 
+@pytest.mark.parametrize("is_pve", [False, True])
+def test_the_facts_say_whether_a_node_has_rules_of_this_project(node, is_pve):
+    if is_pve:
+        turn_on(node)
+    assert node.salt["corosync.facts"]()["manages_firewall"] is False
+    apply(node)
+    assert node.salt["corosync.facts"]()["manages_firewall"] is True
+    node.salt["pve_firewall.remove"]()
+    assert node.salt["corosync.facts"]()["manages_firewall"] is False
+
+
 def test_test_changes_nothing(node):
     done = apply(node, test=True)
     assert done["changed"] and "+table inet pve_corosync {" in done["diff"] and done["seen"] is None

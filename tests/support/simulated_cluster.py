@@ -167,7 +167,7 @@ class SimulatedCluster(FollowupFunctions, MemberFunctions):
         self.cuts = {}  # number of a step -> the network, or pairs in it, that die in it
         self.dies_in_step = None  # the network that is dead from the first step on, which fails
         self.shut = set()  # (link, from, to) where a firewall drops packets
-        self.manages_firewall = False  # whether the rules behind ``shut`` are this project's
+        self.manages_firewall = False  # whether ``shut`` is by this project's rules; None: not reported
         self.no_ssh = set()  # nodes whose sshd does not answer on the new network
         self.stale = set()  # nodes whose .members lags behind
 
@@ -231,6 +231,7 @@ class SimulatedCluster(FollowupFunctions, MemberFunctions):
     def read_kept_facts(self, name):
         """The facts of a node that are not its daemon's: its own records, and its copy of datacenter.cfg."""
         facts = {"undo": self.undo.get(name), "reached": self.reached.get(name)}
+        facts["manages_firewall"] = self.manages_firewall
         if name in self.sim.daemons and self.sim.daemons[name].mounted:
             texts = self.sim.read_etc_pve(name)
             text, record = (texts.get(file) or "" for file in (data_network.CONFIG, data_network.RECORD))

@@ -3,6 +3,7 @@
 import json
 
 from pve_corosync.cluster import certificates
+from pve_corosync.cluster.facts import CLUSTER_FW
 from pve_corosync.node import data_network, files, firewall_access, primary_network
 
 from tests.support.checklist_facts import exit_facts
@@ -39,11 +40,11 @@ class FollowupFunctions:
     @property
     def cluster_fw(self):
         """The newest copy of the firewall's file; to set it gives it to all nodes."""
-        return self._read_newest(firewall_access.CLUSTER_FW)
+        return self._read_newest(CLUSTER_FW)
 
     @cluster_fw.setter
     def cluster_fw(self, text):
-        self._write_everywhere(firewall_access.CLUSTER_FW, text)
+        self._write_everywhere(CLUSTER_FW, text)
 
     def _read_newest(self, file):
         return max(self.sim.daemons.values(), key=lambda daemon: daemon.etc_pve_version).etc_pve.get(file)

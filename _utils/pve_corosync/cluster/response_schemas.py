@@ -258,7 +258,7 @@ _FACTS = {
     "back": {"txn! layout!": text, "due!": number},
     "servers": SERVERS,
     "damaged": [{"path! backup!": text, "in_place!": flag}],
-    "guards_moves": flag,
+    "guards_moves manages_firewall": flag,
     "problems portless no_carrier noout": TEXTS,
 }
 FACTS = translated(_FACTS, compat.convert_facts)

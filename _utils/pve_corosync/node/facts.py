@@ -13,6 +13,7 @@ from typing import Any
 from pve_corosync import conf
 from pve_corosync.cluster import external_servers
 from pve_corosync.cluster import facts as node_facts
+from pve_corosync.cluster.facts import CLUSTER_FW
 from pve_corosync.cluster.node import Node
 from pve_corosync.node import (
     boot_network,
@@ -26,7 +27,7 @@ from pve_corosync.node import (
     subprocesses,
     systemd_timer,
 )
-from pve_corosync.tools import bonds, corosync, system
+from pve_corosync.tools import bonds, corosync, firewall, system
 
 AUTHKEY = "/etc/corosync/authkey"
 #: exists as long as a client holds the HA watchdog open (pve-ha-manager, watchdog-mux.c).
@@ -62,6 +63,7 @@ def gather_facts(minion: str | None, timeout: float = daemon.TIMEOUT, quick: boo
     report["noout"] = ceph.read_undo_record()
     report["damaged"] = _find_damaged()
     report["guards_moves"] = True
+    report["manages_firewall"] = _has_firewall_rules(rows[CLUSTER_FW]) if node.mounted else None
     return report
 
 
@@ -84,6 +86,12 @@ def _add_open_vswitch(report: dict[str, Any], ip_text: str) -> None:
         switches = bonds.parse_switches(subprocesses.output(bonds.OVS_COMMAND, timeout=1.0))
         report["cards"] = corosync.ip_cards(ip_text, switches.uplinks)
         report["bonds"] |= switches.bonds
+
+
+def _has_firewall_rules(cluster_fw: node_facts.Row) -> bool:
+    """Return whether this project has rules in cluster.fw, or an nftables table on this node."""
+    tables = (firewall.NFT_FILE, firewall.PENDING_NFT_FILE)
+    return firewall.MARK in cluster_fw.text or any(os.path.exists(files.path(name)) for name in tables)
 
 
 def _find_damaged() -> list[stored_records.DamagedFile]:
@@ -125,7 +133,7 @@ def _to_row(result: subprocesses.Result) -> node_facts.Row:
 def _build_pve_rows(result: subprocesses.Result, timeout: float) -> dict[str, node_facts.Row]:
     """Return the rows read from ``/etc/pve``. If the child process hung, every row is an error."""
     Row = node_facts.Row
-    names = node_facts.PVE_FILES | {name: name for name in external_servers.PVE_FILES}
+    names = node_facts.PVE_FILES | {name: name for name in (*external_servers.PVE_FILES, CLUSTER_FW)}
     try:
         answer = etc_pve_client.answered(result, timeout)
     except etc_pve_client.NoAnswer as exc:

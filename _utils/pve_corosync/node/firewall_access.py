@@ -14,10 +14,10 @@ from typing import Any
 
 from pve_corosync import addresses as ip
 from pve_corosync import conf
+from pve_corosync.cluster.facts import CLUSTER_FW
 from pve_corosync.node import cluster_file, etc_pve_client, files, last_pillar, subprocesses
 from pve_corosync.tools import firewall, firewall_access, hosts, pve
 
-CLUSTER_FW = "firewall/cluster.fw"
 #: the lock that Proxmox VE's API holds to write the file (PVE/Firewall.pm lock_clusterfw_conf).
 LOCK = "firewall-cluster"
 #: seconds for a write, while all other nodes write too.
@@ -70,8 +70,11 @@ def plan_access(wanted: dict[str, str], list_addresses: Callable[[], list[str]],
     peers = [address for name, address in wanted.items() if name != node]
     strangers = [address for address in peers if not ip.is_in(address, alias or subnet or "")]
     sources = firewall_access.find_uncovered(data, [*left, *strangers])
-    if sources and subnet and not alias and _may_lose_own_subnet(data):
-        sources.append(subnet)
+    if _may_lack_local_network(data):
+        if allowed := firewall.parse_entry(alias or ""):
+            sources.append(ip.written(allowed))
+        elif sources and subnet and not alias:
+            sources.append(subnet)
     new = firewall_access.keep(data, node, sources, home) if sources else data
     return AccessPlan(kept=sources, until=home, diff=_diff(data, new)) if new != data else AccessPlan()
 
@@ -127,11 +130,11 @@ def _is_filtering(data: bytes) -> bool:
     return _read_host_options()["enabled"]
 
 
-def _may_lose_own_subnet(data: bytes) -> bool:
-    """Return whether the first entries of the set would end the access from the subnet of this node's name.
+def _may_lack_local_network(data: bytes) -> bool:
+    """Return whether the local network needs an entry of its own to keep its access.
 
-    Older versions of proxmox-firewall accept it only without such a set (firewall.rs
-    create_management_ipset).
+    Older versions of proxmox-firewall ignore the alias, and accept the subnet of a node's name only while
+    there is no such set (firewall.rs create_management_ipset, before commit 0d7d42d).
     """
     return not firewall_access.has_lasting_entries(data) and _read_host_options()["nftables"]
 

@@ -21,14 +21,17 @@ def open_link_ports(run: LayoutRun, plan: Plan) -> None:
         return
     request = run.request
     links = probe.fresh(request.layout, run.observed, plan.steps, request.excluded).values()
-    if not links:
+    # a job costs half a second, so a node that is known to have no such rules is not asked
+    without_rules = {name for name, node in run.observed.answered.items() if node.manages_firewall is False}
+    nodes = [name for name in request.nodes if name not in without_rules]
+    if not links or not nodes:
         return
     begun = run.backend.elapsed()
     call = {
         "networks": {link.network: request.layout.networks[link.network] for link in links},
         "ports": sorted({link.port for link in links}),
     }
-    answers, failures = run.ask(request.nodes, "pve_firewall.admit", call, TIMEOUT_S)
+    answers, failures = run.ask(nodes, "pve_firewall.admit", call, TIMEOUT_S)
     opened = [name for name, answer in answers.items() if answer["changed"]]
     if failures:
         run.backend.write_journal("ports not opened", nodes=failures)

@@ -51,6 +51,8 @@ TABLE = "pve_corosync"
 #: before the filter chains of others (0), so that counters of ours see what arrives.
 PRIORITY = -10
 NFT_FILE = "/etc/pve-corosync/firewall.nft"
+#: the table that waits for its confirmation: a reboot meanwhile loads the one before it.
+PENDING_NFT_FILE = f"{NFT_FILE}.new"
 UNIT = "pve-corosync-firewall.service"
 
 

@@ -98,3 +98,14 @@ def test_with_nftables_a_new_set_has_the_new_subnet_too(site):
     site.backend.cluster_fw += "[IPSET management]\n203.0.113.7\n"
     site.type(f"salt-run corosync.failover {AWAY}")
     assert list_entries(site) == {LAN: site.nodes}
+
+
+def test_with_nftables_the_alias_gets_an_entry_and_the_new_subnet_none(site):
+    for name in site.nodes:
+        site.sim.write_etc_pve(name, f"nodes/{name}/host.fw", "[OPTIONS]\nnftables: 1\n")
+    site.backend.cluster_fw = before = f"{CLUSTER_FW}[ALIASES]\nlocal_network {LAN}\n"
+    assert site.type(f"salt-run corosync.failover {AWAY}")["retcode"] == 0
+    entries = list_entries(site)
+    assert entries.pop(LAN) == site.nodes and sorted(entries) == ["10.2.0.1", "10.2.0.2", "10.2.0.3"]
+    site.type("salt-run corosync.failback")
+    assert site.backend.cluster_fw == before

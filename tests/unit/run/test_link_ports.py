@@ -24,11 +24,20 @@ def test_a_firewall_of_the_operators_own_still_refuses_the_run():
 
 def test_a_node_that_lacks_the_function_does_not_stop_the_run():
     backend = cluster(dead=())
+    backend.manages_firewall = None
     backend.returns["pve_firewall.admit", NODES[0]] = "'pve_firewall.admit' is not available."
     assert run(backend)["result"] == "reached"
+    assert "pve_firewall.admit" in [call[0] for call in backend.calls]
+
+
+def test_a_node_without_rules_of_this_project_is_not_asked():
+    backend = cluster(dead=())
+    assert run(backend)["result"] == "reached"
+    assert "pve_firewall.admit" not in [call[0] for call in backend.calls]
 
 
 def test_a_failover_without_quorum_does_not_wait_for_the_firewall():
     backend = cluster()
+    backend.manages_firewall = True
     assert run(backend)["result"] == "reached"
     assert "pve_firewall.admit" not in [call[0] for call in backend.calls]
