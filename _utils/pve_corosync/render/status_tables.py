@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any
 
-from pve_corosync.render.tables import format_flag, format_table
+from pve_corosync.render.tables import fits_width, format_flag, format_table
 from pve_corosync.render.wrapping import get_width, limit_width, wrap_text
 
 
@@ -14,6 +14,7 @@ def format_state_table(state: Sequence[dict], networks: dict[str, dict[str, str]
 
     :param state: from ``cluster.state_rows.list_node_states``.
     :param networks: from ``cluster.state_rows.list_network_states``; each network is a column.
+        Columns that do not fit go into a further table.
     """
     if not state:
         return []
@@ -44,7 +45,27 @@ def format_state_table(state: Sequence[dict], networks: dict[str, dict[str, str]
             answer = "AN ERROR" if row.get("error") else "NO ANSWER"
             cells = dict.fromkeys(cells, "?") | {"node": row["node"], "corosync": answer}
         rows.append(cells)
-    return format_table([*rows[0]], (cells.values() for cells in rows))
+    lines: list[str] = []
+    for columns in _split_columns(rows, [*unknown]):
+        lines += ["", *format_table(columns, ([cells[name] for name in columns] for cells in rows))]
+    return lines[1:]
+
+
+def _split_columns(rows: Sequence[dict], networks: Sequence[str]) -> list[list[str]]:
+    """Return the columns of as many node tables as it takes to break no word; networks stay together."""
+    node, *others = rows[0]
+
+    def is_fitting(columns: list[str]) -> bool:
+        return fits_width(columns, ([cells[name] for name in columns] for cells in rows))
+
+    if is_fitting([node, *others]):
+        return [[node, *others]]
+    tables: list[list[str]] = []
+    for name in others:
+        if not tables or name in networks[:1] or not is_fitting([*tables[-1], name]):
+            tables.append([node])
+        tables[-1].append(name)
+    return tables
 
 
 def format_matrix_table(matrix: dict | None) -> list[str]:

@@ -34,8 +34,8 @@ def format_table(
     if len(texts) == 1:
         return []
     width = get_width()
-    widths = [max(map(len, column)) for column in zip(*texts)]
-    gap = "  " if sum(widths) + 2 * (len(widths) - 1) <= width or width >= WIDTH else " "
+    widths = _measure_columns(texts)
+    gap = _choose_gap(widths)
     wrappable = [index for index in range(len(widths)) if index not in unwrapped]
     while sum(widths) + len(gap) * (len(widths) - 1) > width:
         widest = max(wrappable, key=lambda index: widths[index])
@@ -48,6 +48,22 @@ def format_table(
         for parts in itertools.zip_longest(*cells, fillvalue=""):
             lines.append(gap.join(part.ljust(size) for part, size in zip(parts, widths)).rstrip())
     return lines
+
+
+def fits_width(head: Sequence[str], rows: Iterable[Iterable[Any]]) -> bool:
+    """Return whether :func:`format_table` would wrap no cell."""
+    widths = _measure_columns([head, *rows])
+    return sum(widths) + len(_choose_gap(widths)) * (len(widths) - 1) <= get_width()
+
+
+def _measure_columns(rows: Iterable[Iterable[Any]]) -> list[int]:
+    return [max(len(str(cell)) for cell in column) for column in zip(*rows)]
+
+
+def _choose_gap(widths: Sequence[int]) -> str:
+    """Return the space between columns; it shrinks only on a narrow terminal."""
+    width = get_width()
+    return "  " if sum(widths) + 2 * (len(widths) - 1) <= width or width >= WIDTH else " "
 
 
 def format_flag(value: Any, yes: str = "yes", no: str = "NO", unknown: str = "?") -> str:

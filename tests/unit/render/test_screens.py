@@ -39,6 +39,16 @@ def test_state_table_aligns_and_shouts():
     assert "6 (reload 2)" in lines[4]
 
 
+def test_a_node_table_that_is_too_wide_is_split_and_breaks_no_word():
+    networks = dict.fromkeys(("ring0", "ring1", "management", "migration"), "NO ADDRESS")
+    lines = status_tables.format_state_table([state(cluster_file=5)], {"pve1": networks})
+    assert lines[2].split() == ["pve1", "active", "yes", "2/2", "6", "6", "5", "READ-ONLY", "armed"]
+    assert lines[3] == "" and lines[4].split() == ["node", *networks] and len(lines) == 7
+    with wrapping.limit_width(40):
+        lines = status_tables.format_state_table([state(cluster_file=5)], {"pve1": networks})
+    assert max(map(len, lines)) <= 40 and "\n".join(lines).count("NO ADDRESS") == len(networks)
+
+
 def test_versions_stand_only_where_they_differ_and_networks_are_columns():
     same, networks = state(cluster_file=6, writable=True), {"pve1": {"vrack": "up", "public": "NO ADDRESS"}}
     lines = status_tables.format_state_table([same, same | {"node": "pve2", "answers": False}], networks)
