@@ -3,6 +3,7 @@
 import shlex
 
 import pytest
+from pve_corosync.messages import format_message
 
 from tests.support.network_designs import DESIGNS, build_site
 from tests.support.simulated_minion import Minion
@@ -38,6 +39,8 @@ def test_a_console_sees_a_network_without_a_link_and_moves_its_traffic(down):
         assert ask_status(site, "pve2")["kind"] == "healthy"
         site.sim.dead = {down}
         (command,) = {ask_status(site, name)["command"] for name in site.nodes}
+        untested_others = format_message("down/from", networks=[down], node="pve2")
+        assert untested_others in ask_status(site, "pve2")["text"]
         report = type_on(site, "pve2", PLAIN)
         assert report["result"] == "reached" and f" {report['layout']} " in command
         assert is_working(site) and site.links() == ["ring0", "ring1"]

@@ -187,7 +187,10 @@ class Diagnosis:
         if len(pairs) == len(nodes) * (len(nodes) - 1) // 2:
             return format_message("down", networks=networks, nodes=nodes)
         if len(common_nodes) == 1 and len(nodes) == len(self.topology.running):
-            return format_message("down/node", networks=networks, node=common_nodes.pop())
+            # a console tests only its own paths, so the fault may be anywhere
+            is_located = all(self.networks.is_up(name, {*nodes} - common_nodes) for name in networks)
+            key = "down/node" if is_located else "down/from"
+            return format_message(key, networks=networks, node=common_nodes.pop())
         return format_message("down/pairs", networks=networks, pairs=["-".join(pair) for pair in pairs])
 
     def list_side_notes(self) -> list[str]:

@@ -60,7 +60,7 @@ DUE_PAUSE_S = 10.0
 
 
 class NotRebooted(Stopped):
-    """The node was told to reboot, and has not gone down."""
+    """The node accepted the reboot command, and has not gone down."""
 
 
 @dataclass(frozen=True)

@@ -16,7 +16,7 @@ reboot-ha/ignore | HA is disarmed and has {guests} on {node}: the shutdown would
     -> salt {minion} ha_manager.arm; then: {salt-run:corosync.ready {node}}
 reboot-ha/error | HA has {guests:and} in the state error, and would neither move {guests:it|them} nor shut {guests:it|them} down
     -> find the cause and shut the guest down; then, on {node}: ha-manager set {guests[0]} --state disabled
-reboot-ha/remains | {guests:and} still {guests:runs|run} on {node}, although HA was told to empty it
+reboot-ha/remains | {guests:and} still {guests:runs|run} on {node}, although HA was asked to empty it
     -> salt {minion} ha_manager.status
 reboot-ha/stuck | HA can move {guests} to no other node now: the shutdown of {node} would not end
     -> wait until HA has a manager and another node online: salt {minion} ha_manager.status

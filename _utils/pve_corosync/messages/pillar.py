@@ -75,6 +75,8 @@ skip-unknown/not-in-pillar | {place}: {given!r} is not a node of the pillar; all
 # layouts and links
 layout-unknown | layout {value!r} is not in the pillar; allowed: {allowed}
     -> name one of: {allowed}; or add corosync:layouts:{value}
+layout-unknown/redundant | {down:and} {down:is|are} down, but no failover is needed: Corosync, the node names, migration and replication work without {down:it|them}
+    -> repair {down:and}; to leave a network for that work, name one of: {allowed}
 layout-unknown/failover | no failover is needed, and the pillar has no layout {value!r} for planned work
     -> to leave a network before planned work, name one of: {allowed}
 layout-unknown/not-in-pillar | {place}: {given!r} is not a layout of the pillar; allowed: {allowed}

@@ -8,6 +8,7 @@ quorum/unknown | does not answer
 since |  since {time}
 down | {networks:and} {networks:is|are} down between {nodes:and}
 down/node | {networks:and} {networks:is|are} down on {node}
+down/from | {networks:and} {networks:is|are} down between {node} and the other nodes
 down/pairs | {networks:and} {networks:is|are} down between {pairs}
 stopped | Corosync does not run on {nodes:and}
 hangs | Corosync hangs on {nodes:and}

@@ -49,7 +49,9 @@ def choose_layout(request: Request, observed: Cluster, usual: str = FAILOVER) ->
     if not layout and not request.config.layouts.has(usual):
         if is_served and not diagnosis.unreachable:
             allowed = derived_layouts.list_names(request.config.get_layout())
-            raise LayoutError([found("layout-unknown", "failover", value=usual, allowed=allowed)])
+            variant = "redundant" if down else "failover"
+            words = {"down": down}
+            raise LayoutError([found("layout-unknown", variant, words=words, value=usual, allowed=allowed)])
         return LayoutChoice(diagnosis.layout.name)  # none is known to help; the verdict says what does
     if not layout or layout == usual:
         return LayoutChoice(usual)

@@ -133,9 +133,12 @@ def test_findings_on_a_pillar(written):
     with pytest.raises(reader.LayoutError) as error:
         load_config(rules_world.pillar()).get_layout("spare")
     found["no such layout"] = error.value.findings
-    with build_site(DESIGNS["recommended"]) as site, pytest.raises(reader.LayoutError) as error:
-        choose_layout(build_request(load_config(site.pillar)), site.backend.gather()[0])
-    keep(messages.pillar, found | {"no failover is needed": error.value.findings}, written)
+    for case, dead in {"no failover is needed": set(), "one of two links is down": {"ring0"}}.items():
+        with build_site(DESIGNS["recommended"]) as site, pytest.raises(reader.LayoutError) as error:
+            site.sim.dead = dead
+            choose_layout(build_request(load_config(site.pillar)), site.backend.gather()[0])
+        found[case] = error.value.findings
+    keep(messages.pillar, found, written)
 
 
 def test_each_golden_verdict_has_a_test():
