@@ -4,6 +4,7 @@ Such tests bear real deadlines: three seconds of Corosync's token, of a node's l
 machine lost as much (stalls.py), the first question is what held its processors.
 """
 
+import gc
 import importlib.util
 import os
 import shutil
@@ -18,6 +19,9 @@ pytest.register_assert_rewrite("tests.support")
 
 #: the tests with real daemons
 FOLDERS = [Path(__file__).parent / name for name in ("contract", "integration", "lab")]
+
+#: allocations between two garbage collections. With Python's 700, they take a quarter of a simulation's time.
+GC_THRESHOLD = 100_000
 
 WATCH = Watch()
 BEGUN = pytest.StashKey[float]()
@@ -36,6 +40,7 @@ def pytest_configure():
     """Let Ctrl-C work as on a terminal, and give all messages other words if WORDS=other is set."""
     # a shell script starts its background jobs with SIGINT ignored, and their children inherit that
     signal.signal(signal.SIGINT, signal.default_int_handler)
+    gc.set_threshold(GC_THRESHOLD)
     if os.environ.get("WORDS") == "other":
         from tests.support import other_words
 

@@ -1,6 +1,6 @@
 """Incidents are sequences: the rules of ``tests/support/incidents/rules.py`` hold after every event.
 
-At night, INCIDENTS is the number of sequences. A failure shows the command that replays it.
+INCIDENTS is the number of sequences, which is higher at night. A failure shows the command that replays it.
 """
 
 import os
@@ -16,7 +16,7 @@ BATCH = 10
 CI_COUNT = 50
 NIGHTLY_BATCHES = [
     pytest.param(first, marks=pytest.mark.nightly)
-    for first in range(CI_COUNT, int(os.environ.get("INCIDENTS", "2500")), BATCH)
+    for first in range(CI_COUNT, int(os.environ.get("INCIDENTS", CI_COUNT)), BATCH)
 ]
 
 KNOWN = {

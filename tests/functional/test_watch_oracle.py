@@ -5,7 +5,6 @@ The outages, and what is possible by brute force, are those of ``tests/support/r
 """
 
 import collections
-import os
 import time
 import types
 
@@ -19,8 +18,7 @@ from _runners import corosync_watch as runner
 from tests.support import random_outages
 from tests.support.simulated_cluster import SimulatedCluster, TwoSides
 
-FIRST = int(os.environ.get("PLAN_FIRST", 0))
-CASES = max(1, int(os.environ.get("PLAN_CASES", 1000)) // 5)
+PARTS = 10  # pytest items, each within its time limit at night too
 
 
 def fault(number, tmp_path, monkeypatch):
@@ -48,9 +46,10 @@ def fault(number, tmp_path, monkeypatch):
 
 
 @pytest.mark.slow
-def test_the_watch_brings_quorum_back_and_never_to_two_sides(tmp_path, monkeypatch):
+@pytest.mark.parametrize("part", range(PARTS))
+def test_the_watch_brings_quorum_back_and_never_to_two_sides(part, tmp_path, monkeypatch):
     faults = collections.defaultdict(list)
-    for number in range(FIRST, FIRST + CASES):
+    for number in random_outages.seeds(part, PARTS, share=5):
         if wrong := fault(number, tmp_path, monkeypatch):
             faults[wrong.partition(":")[0]].append(wrong)
     assert not faults, "\n".join(f"{len(rows)} x {rows[:9]}" for rows in faults.values())

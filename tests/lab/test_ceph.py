@@ -11,7 +11,7 @@ from lab import ceph
 from lab.cluster import Lab, wait_for
 from tests.support.ceph_standin import check_contract
 
-pytestmark = [pytest.mark.nightly, pytest.mark.timeout(1800)]
+pytestmark = [pytest.mark.nightly, pytest.mark.main_release, pytest.mark.timeout(1800)]
 #: writes objects of all placement groups, and prints the time after each.
 CLIENT = f"""
 import rados, time

@@ -11,7 +11,7 @@ from lab.cluster import MASTER, Lab, wait_for
 from lab.seed import MORE_PILLAR
 from tests.support.manual_commands import read_commands
 
-pytestmark = pytest.mark.nightly
+pytestmark = [pytest.mark.nightly, pytest.mark.main_release]
 
 PREVIEW, APPLY, _STATUS = read_commands("docs/links.md")["Edit, preview, apply"]
 APPLY_WITH_LIMIT, CONFIRM = read_commands("docs/links.md")["Apply with a time limit"]

@@ -7,7 +7,7 @@ from phases import run
 
 from lab.cluster import Lab, wait_for
 
-pytestmark = pytest.mark.nightly
+pytestmark = [pytest.mark.nightly, pytest.mark.main_release]
 
 DATACENTER = "/etc/pve/datacenter.cfg"
 MIGRATION = "migration: secure,network=10.67.0.0/24\n"

@@ -11,7 +11,7 @@ from phases import flat, heal, run, texts
 from lab.cluster import MASTER, Lab, wait_for
 from lab.seed import MORE_PILLAR
 
-pytestmark = pytest.mark.nightly
+pytestmark = [pytest.mark.nightly, pytest.mark.main_release]
 
 DATACENTER = "/etc/pve/datacenter.cfg"
 MIGRATION = "migration: secure,network=10.67.0.0/24\n"

@@ -19,7 +19,7 @@ from lab.cluster import MASTER, Lab, wait_for
 from lab.network import VRACK, address
 from lab.patience import patient
 
-pytestmark = [pytest.mark.nightly, pytest.mark.timeout(1800)]
+pytestmark = [pytest.mark.nightly, pytest.mark.main_release, pytest.mark.timeout(1800)]
 
 CLUSTER_FW = "/etc/pve/firewall/cluster.fw"
 #: prints the fingerprint on port 8006 of each address at which SSH answers too.

@@ -2,8 +2,10 @@
 
 import json
 import shlex
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
+from links import VRACK, addresses, version
 from phases import codes, flat, heal, members, run, typed
 
 from lab import network
@@ -12,6 +14,8 @@ from lab.consoles import type_in_turn
 from lab.runbook import commands
 from lab.seed import MORE_PILLAR
 from tests.support.routed_outage import silence_public
+
+pytestmark = pytest.mark.main_release
 
 DATACENTER = "/etc/pve/datacenter.cfg"
 MIGRATION = "migration: secure,network=10.67.0.0/24\n"
@@ -87,6 +91,37 @@ def test_one_run_ends_the_loss_of_the_link_and_the_migration_network(guide):
     heal(guide)
     assert run(guide, "corosync.failback")[0] == 0
     assert guide.read("pve1", DATACENTER) == MIGRATION and has_names_on(guide, "vrack")
+
+
+@pytest.mark.nightly
+def test_a_network_that_fails_again_in_a_failback_without_a_node_costs_no_quorum(guide):
+    lab, running = guide, ("pve1", "pve2")
+    lose_quorum(lab, "vrack")
+    assert run(lab, "corosync.failover")[0] == 0
+    lab.crash("pve3")
+    lab.heal()
+    plan = wait_for(lambda: run(lab, "corosync.plan", "nominal", "skip=pve3")[1].get("steps"), 90, every=1)
+    before_third = plan[1]["version"]
+    assert "public" not in plan[1]["links"].values() and len(plan) > 2
+
+    with ThreadPoolExecutor(1) as pool:
+        failback = pool.submit(run, lab, "corosync.failback", "skip=pve3")
+        wait_for(lambda: all(version(lab, node) >= before_third for node in running), 90, every=0.05)
+        lab.cut("vrack")
+        code, report = failback.result()
+    assert (code, report["result"]) == (1, "failed") and "address-duplicate" not in codes(report)
+    assert "went-back" in codes(report, "warning")
+    assert all(lab.quorate(node) and lab.writable(node) for node in running)
+
+    lab.heal()
+    lab.boot("pve3")
+    lab.wait_minions()
+    wait_for(lambda: lab.quorate("pve1") and lab.quorate("pve2"), 30)
+    for _ in range(3):
+        if command := run(lab, "corosync.status")[1]["verdict"]["command"]:
+            print(lab.exec(MASTER, shlex.split(command), timeout=400))
+    assert run(lab, "corosync.status")[1]["verdict"]["kind"] == "healthy"
+    assert addresses(lab) == {0: set(VRACK.values())} and has_names_on(lab, "vrack")
 
 
 @pytest.mark.nightly
