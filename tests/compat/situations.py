@@ -261,6 +261,7 @@ ANSWERED = {
     "pmxcfs.members": {},
     "pmxcfs.state": {},
     "pve_certs.facts": {},
+    "pve_firewall.admit": {"networks": {"vrack": {"pve1": "10.66.0.1"}}, "ports": [5405]},
     "pve_firewall.apply": {"test": True},
     "pve_firewall.remove": {},
     "pve_firewall.state": {},
