@@ -54,7 +54,7 @@ def test_a_run_whose_master_process_was_killed_is_gone_on_with(cluster):
     _, report = run(cluster, "corosync.status")
     assert "run-dead" in codes(report, "info") and "run-busy" not in codes(report)
     code, said = typed(cluster, "Run interrupted", 0)
-    assert code == 1 and "Go on: salt-run corosync.apply degraded" in said, said
+    assert code == 1 and "Fail over: salt-run corosync.failover" in said and "was broken off" in said, said
     assert typed(cluster, "Run interrupted", 1)[0] == 0
     name = run(cluster, "corosync.journal", "last=1")[1]["runs"][0]["jid"]
     code, said = typed(cluster, "Run interrupted", 2, instead=[("20261126031200000000", name)])
