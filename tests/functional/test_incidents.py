@@ -74,6 +74,8 @@ KNOWN = {
         lan fails; Ctrl-C after change 2; operator; cable fails on pve4; operator; cable returns on pve4""",
     "the pillar has a new link on a network that one node loses": """guide, migration network/3/generated:
         add_ring bulk; bulk fails on pve3""",
+    "the substitute fails between two consoles": """home lab, spare card/3/bare:
+        the master is cut off; cable fails after change 2; lan fails; hasty operator; pve2 goes off""",
     "a node has lost every network, and one is routed": """home lab/3/bare/routed=cable:
         cable fails on pve2; lan fails""",
 }

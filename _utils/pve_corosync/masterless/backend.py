@@ -22,7 +22,7 @@ from pve_corosync.cluster.responses import decode_cluster
 from pve_corosync.cluster.run_locks import drop_dead_locks
 from pve_corosync.cluster.step_outcome import StepError, StepResult, decode_result, encode_results, is_success
 from pve_corosync.findings import found
-from pve_corosync.masterless import node_request, node_run
+from pve_corosync.masterless import local_step, node_request, node_run
 from pve_corosync.node import etc_pve_client, peers, ping, runs, subprocesses, syslog, systemd_timer
 from pve_corosync.plan.plan import Step
 from pve_corosync.render.wrapping import wrap_text
@@ -85,11 +85,13 @@ class Sight:
         return observed, findings + self.request.findings + unreachable
 
     def _ping(self, own: Node) -> dict[str, bool | None]:
-        networks = [
-            {name: address for name, address in addresses.items() if name in self.request.nodes}
-            for addresses in self.request.layout.networks.values()
-        ]
-        targets = ping.list_unlinked(own, networks)
+        networks = {
+            network: {name: address for name, address in addresses.items() if name in self.request.nodes}
+            for network, addresses in self.request.layout.networks.items()
+        }
+        targets = ping.list_unlinked(own, networks.values())
+        # a link that the other nodes do not have yet shows nothing about its network
+        targets += [networks[network] for network in local_step.list_added_networks(self.request, own)]
         return self.functions["corosync.ping"](networks=targets) if targets else {}
 
 

@@ -221,26 +221,34 @@ def _is_one_step_behind(diagnosis: Diagnosis, name: str) -> bool:
 def find_begun_failover(request: NodeRequest, observed: Cluster) -> NodeRequest | None:
     """Return the request of the failover whose local step this node has done, if it has no quorum yet.
 
-    The step is done if the local file has a link of a layout that the cluster file, now read-only, lacks.
+    A failover whose new network has failed since does not count: the other nodes would refuse it.
     """
-    local_node = request.get_local_node(observed)
-    name = request.node_name
-    files = [conf_copies.Text(local_node.text(kind) or "") for kind in conf_copies.FILES]
-    if local_node.quorate or not local_node.runs or not all(file.text for file in files):
+    added = list_added_networks(request, request.get_local_node(observed))
+    view = reach.view_networks(request.view(observed))
+    added = [network for network in added if not view.is_cut_off(network, request.node_name)]
+    if not added:
         return None
-    local, shared = ({row.get(name) for row in file.links.values()} for file in files)
-    added = {
-        network
-        for network, row in request.layout.networks.items()
-        if name in row and canonical(row[name]) in local - shared
-    }
     for layout in _list_failovers(request, observed):
-        if added & {link.network for link in layout.links.values()}:
+        if any(link.network in added for link in layout.links.values()):
             candidate = request.with_layout(layout.name).with_effective_layout(observed)
             local_step = plan_local_step(candidate, observed)
             if not local_step.step and not errors(local_step.findings, request.force):
                 return candidate
     return None
+
+
+def list_added_networks(request: NodeRequest, local_node: Node) -> list[str]:
+    """Return the networks of the links that this node has added in a local step, if it has no quorum yet.
+
+    The local file has such a link, and the cluster file, now read-only, lacks it.
+    """
+    name = request.node_name
+    files = [conf_copies.Text(local_node.text(kind) or "") for kind in conf_copies.FILES]
+    if local_node.quorate or not local_node.runs or not all(file.text for file in files):
+        return []
+    local, shared = ({row.get(name) for row in file.links.values()} for file in files)
+    networks = request.layout.networks
+    return [key for key, row in networks.items() if name in row and canonical(row[name]) in local - shared]
 
 
 def _list_failovers(request: NodeRequest, observed: Cluster) -> list[Layout]:
