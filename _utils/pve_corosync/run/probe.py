@@ -367,7 +367,7 @@ def before(run: Run, plan: Plan, observed: Cluster) -> tuple[list[Finding], Clus
     run.backend.report_progress(format_message("probing/new", count=len(links), links=links))
     tested = measure(run, links)
     ways = judge(links, observed, *tested)["ways"]
-    links = _drop_backups_down(request.layout, observed, links, ways, plan.path == "planned")
+    links = _drop_backups_down(request.layout, observed, links, ways, plan.partitions)
     if not links:
         return [], None
     verdict = judge(links, observed, *tested)
@@ -388,22 +388,31 @@ def before(run: Run, plan: Plan, observed: Cluster) -> tuple[list[Finding], Clus
 
 
 def _drop_backups_down(
-    layout: Layout, cluster: Cluster, links: dict[str, LinkTest], ways: list[dict], is_whole: bool
+    layout: Layout,
+    cluster: Cluster,
+    links: dict[str, LinkTest],
+    ways: list[dict],
+    partitions: Sequence[Sequence[str]],
 ) -> dict[str, LinkTest]:
     """Return the links without backups that are down, and break no membership.
 
     A backup is optional, or on a network that the layout abandons and that a running link shows to be down.
     It breaks none if it connects no nodes at all. On an abandoned network it may also connect only some,
-    if all nodes see each other already (``is_whole``).
+    if those see each other already: they are in one of the ``partitions``.
     """
     optional = {(number, layout.links[number].network) for number in layout.optional}
     kept = {}
     for key, link in links.items():
         is_abandoned = set(link.addresses.values()) <= set(layout.abandoned_addresses)
         is_down = any(_down(cluster, link, *pair) for pair in combinations(link.addresses, 2))
+        # in an outage the sides may run it under different numbers, and then no link shows its state
+        is_down = is_down or len(partitions) > 1
         is_backup = (link.link, link.network) in optional or (is_abandoned and is_down)
-        lost = [way["arrives"] is False for way in ways if way["link"] == key]
-        if not (is_backup and (any(lost) if is_abandoned and is_whole else all(lost))):
+        tested = [way for way in ways if way["link"] == key]
+        connected = [{way["from"], way["to"]} for way in tested if way["arrives"] is not False]
+        joins_nobody = all(any(pair <= {*nodes} for nodes in partitions) for pair in connected)
+        is_harmless = not connected or (is_abandoned and joins_nobody and len(connected) < len(tested))
+        if not (is_backup and is_harmless):
             kept[key] = link
     return kept
 
