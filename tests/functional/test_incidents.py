@@ -76,6 +76,12 @@ KNOWN = {
         add_ring bulk; bulk fails on pve3""",
     "the substitute fails between two consoles": """home lab, spare card/3/bare:
         the master is cut off; cable fails after change 2; lan fails; hasty operator; pve2 goes off""",
+    "the pillar has a new link on an unused network that one node has lost": """guide/4/old:
+        public fails on pve1; add_ring public""",
+    "the substitute fails when the sides number a link differently": """guide, migration network/4/generated:
+        bulk fails after change 2; private fails on pve2; hasty operator""",
+    "the network returns after a failover that had nowhere to go": """minimum/3/old:
+        remove ring0; hasty operator; lan fails; failover""",
     "a node has lost every network, and one is routed": """home lab/3/bare/routed=cable:
         cable fails on pve2; lan fails""",
 }

@@ -182,7 +182,8 @@ def choose_ping_targets(cluster: Cluster, networks: Collection[str] | None = Non
     unwatched = [name for name, pairs in view.pairs.items() if pairs.keys() - view.linked[name].keys()]
     if networks is None:
         is_well = view.topology.whole and not view.failed
-        is_relevant = any(view.usage[name].is_used or name in view.left for name in unwatched)
+        needed = {*view.left, *(link.network for link in cluster.layout.links.values())}
+        is_relevant = any(view.usage[name].is_used or name in needed for name in unwatched)
         networks = unwatched if is_relevant or not is_well else ()
     return [
         {node: address for node, address in view.usage[name].addresses.items() if node in cluster.members}

@@ -81,7 +81,8 @@ def _build_resume_command(diagnosis: Diagnosis, run: PastRun) -> str:
         return ""
     command = diagnosis.layout_command(failover.layout, skip=failover.skip)
     # a failover that was typed without a layout would choose anew
-    is_same_layout = failover.layout in (commands.FAILOVER, diagnosis.wanted) or failover.layout in typed
+    default = commands.FAILOVER if ".failover" in typed else diagnosis.wanted
+    is_same_layout = failover.layout == default or failover.layout in typed
     if not (typed and is_same_layout) or set(_read_option(typed, "skip")) != set(failover.skip):
         return command
     if command in diagnosis.failovers:

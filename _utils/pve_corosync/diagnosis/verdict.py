@@ -316,10 +316,15 @@ def unapplied_edit(case: Diagnosis) -> RuleResult:
     edit = case.edit
     if not edit or case.unreachable:
         return None
-    if {*case.down_networks, *case.networks.down}.intersection(case.list_networks(edit.layout)):
+    needed = case.list_networks(edit.layout)
+    down = {network: pairs for network, pairs in case.networks.down.items() if network in needed}
+    if {*case.down_networks}.intersection(needed) or down and case.failed_networks:
         return None
     if any(item["code"] not in EDIT_CAUSES for item in alarms(case.findings)):
         return None
+    if down:
+        about = {"changes": edit.describe(), "down": case.describe_down_networks(down), "networks": [*down]}
+        return "pillar-changed", case.format_message("edit/down", **about), ""
     named = "" if edit.layout == case.wanted else edit.layout
     about = {"changes": edit.describe(), "layout": edit.layout, "network": case.layout.primary}
     if edit.moves_names:

@@ -130,6 +130,7 @@ next/reboot | {cluster} works until the next reboot of {nodes:and}: {why}.
 wrong | {cluster} has quorum, but {why}.
 changed | {cluster} has quorum, but the pillar has changed:
 edit | {cluster} has quorum, and the pillar {changes}. Apply it:
+edit/down | {cluster} has quorum, and the pillar {changes}, but {down:and}. Repair {networks:and} before you apply it.
 edit/layout | {cluster} has quorum, and the pillar {changes} in layout {layout}. Apply it:
 edit/names | {cluster} has quorum, and the pillar {changes}. It also moves the node names to {network}. Apply both:
 edit/add | adds link {link} on {new}
