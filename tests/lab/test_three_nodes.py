@@ -47,6 +47,7 @@ def test_of_three_nodes_two_stay_quorate_and_take_the_third_back(three):
     assert changes(highstate(three, "pve3")["pve3"]) == {}
 
 
+@pytest.mark.nightly
 def test_a_node_leaves_for_good_and_a_new_one_joins(three):
     """Out by pvecm delnode, and two keep the quorum; one that nobody lists joins, and all know its name."""
     refused = three.salt_run("state.orchestrate", "orch.remove", 'pillar={"node": "pve3"}')
@@ -227,6 +228,7 @@ def test_a_fault_of_the_third_does_not_keep_two_from_their_quorum(three, harm):
         three.exec("pve3", ["sh", "-c", "umount /etc/corosync; umount /run/full"])
 
 
+@pytest.mark.nightly
 def test_a_file_that_corosync_refuses_does_not_keep_the_cluster_from_its_failover(three):
     """A comment stands behind a value: the daemons refuse the reload and run on, until the vRack fails."""
     good, path = three.read("pve1", "/etc/pve/corosync.conf"), "/etc/corosync/corosync.conf"
