@@ -82,6 +82,12 @@ KNOWN = {
         bulk fails after change 2; private fails on pve2; hasty operator""",
     "the network returns after a failover that had nowhere to go": """minimum/3/old:
         remove ring0; hasty operator; lan fails; failover""",
+    "a node is cut off while the names of the others are on a network that is down": """
+        minimum, migration network/3/bare:
+        lan fails on pve2; bulk fails after change 1; hasty operator; ring0 fails on pve3""",
+    "the networks change places after one console's step": """home lab, spare card/2/generated/routed=bulk:
+        cable fails; operator; the master is cut off; cable returns; lan fails; bulk fails after change 1;
+        operator; cable fails; lan returns""",
     "a node has lost every network, and one is routed": """home lab/3/bare/routed=cable:
         cable fails on pve2; lan fails""",
 }

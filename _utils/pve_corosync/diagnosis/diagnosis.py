@@ -157,7 +157,10 @@ class Diagnosis:
 
     def is_split(self) -> bool:
         """Return whether a node lacks quorum, or two have no link left: quorum is lost some seconds later."""
-        return bool(self.list_inquorate()) or not all(self.topology.connected.values())
+        links = [
+            numbers for pair, numbers in self.topology.connected.items() if {*pair}.isdisjoint(self.skip)
+        ]
+        return bool(self.list_inquorate()) or not all(links)
 
     def describe_unreachable(self) -> str:
         """Describe why nodes reported no facts: no response, offline, no key, no code, or an error."""

@@ -223,11 +223,12 @@ def find_begun_failover(request: NodeRequest, observed: Cluster) -> NodeRequest 
 
     A failover whose new network has failed since does not count: the other nodes would refuse it.
     """
-    added = list_added_networks(request, request.get_local_node(observed))
+    local_node = request.get_local_node(observed)
+    added = list_added_networks(request, local_node)
+    if local_node.quorate or not added:
+        return None
     view = reach.view_networks(request.view(observed))
     added = [network for network in added if not view.is_cut_off(network, request.node_name)]
-    if not added:
-        return None
     for layout in _list_failovers(request, observed):
         if any(link.network in added for link in layout.links.values()):
             candidate = request.with_layout(layout.name).with_effective_layout(observed)
@@ -238,13 +239,13 @@ def find_begun_failover(request: NodeRequest, observed: Cluster) -> NodeRequest 
 
 
 def list_added_networks(request: NodeRequest, local_node: Node) -> list[str]:
-    """Return the networks of the links that this node has added in a local step, if it has no quorum yet.
+    """Return the networks of the links that this node has added in a local step.
 
-    The local file has such a link, and the cluster file, now read-only, lacks it.
+    The local file has such a link, and the cluster file lacks it.
     """
     name = request.node_name
     files = [conf_copies.Text(local_node.text(kind) or "") for kind in conf_copies.FILES]
-    if local_node.quorate or not local_node.runs or not all(file.text for file in files):
+    if not local_node.runs or not all(file.text for file in files):
         return []
     local, shared = ({row.get(name) for row in file.links.values()} for file in files)
     networks = request.layout.networks
