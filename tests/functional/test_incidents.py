@@ -88,6 +88,10 @@ KNOWN = {
     "the networks change places after one console's step": """home lab, spare card/2/generated/routed=bulk:
         cable fails; operator; the master is cut off; cable returns; lan fails; bulk fails after change 1;
         operator; cable fails; lan returns""",
+    "a backup link goes onto a network that only pings show to be down": """guide/3/old:
+        private fails on pve2; public fails after change 2; operator; add_ring private; the watch checks;
+        private fails after change 2; operator; pve1 goes off; private fails after change 2; operator;
+        pve1 boots; highstate on pve1; operator; public returns; hasty operator""",
     "a node has lost every network, and one is routed": """home lab/3/bare/routed=cable:
         cable fails on pve2; lan fails""",
 }

@@ -18,6 +18,7 @@ from typing import Any
 
 from pve_corosync import addresses as ip
 from pve_corosync import commands
+from pve_corosync.cluster import reach
 from pve_corosync.cluster.cluster import Cluster, in_order
 from pve_corosync.cluster.step_outcome import StepOutcome
 from pve_corosync.findings import Finding, errors, found, ordered
@@ -396,17 +397,17 @@ def _drop_backups_down(
 ) -> dict[str, LinkTest]:
     """Return the links without backups that are down, and break no membership.
 
-    A backup is optional, or on a network that the layout abandons and that a running link shows to be down.
+    A backup is optional, or on a network that the layout abandons and that is down.
     It breaks none if it connects no nodes at all. On an abandoned network it may also connect only some,
     if those see each other already: they are in one of the ``partitions``.
     """
     optional = {(number, layout.links[number].network) for number in layout.optional}
+    networks = reach.view_networks(cluster.toward(layout))
     kept = {}
     for key, link in links.items():
         is_abandoned = set(link.addresses.values()) <= set(layout.abandoned_addresses)
-        is_down = any(_down(cluster, link, *pair) for pair in combinations(link.addresses, 2))
-        # in an outage the sides may run it under different numbers, and then no link shows its state
-        is_down = is_down or len(partitions) > 1
+        # the sides of a split may run it under different numbers, and then nothing shows its state
+        is_down = networks.is_down(link.network) or len(partitions) > 1
         is_backup = (link.link, link.network) in optional or (is_abandoned and is_down)
         tested = [way for way in ways if way["link"] == key]
         connected = [{way["from"], way["to"]} for way in tested if way["arrives"] is not False]
