@@ -9,6 +9,7 @@ ROUNDS = int(os.environ.get("LAB_CERTIFICATE_ROUNDS", "50"))
 
 
 @pytest.mark.nightly
+@pytest.mark.timeout(1800)
 def test_no_certificate_is_damaged_when_all_nodes_renew_at_once(booted_three):
     lab = booted_three
     lab.wait_minions()
