@@ -318,7 +318,7 @@ def unapplied_edit(case: Diagnosis) -> RuleResult:
         return None
     needed = case.list_networks(edit.layout)
     down = {network: pairs for network, pairs in case.networks.down.items() if network in needed}
-    if {*case.down_networks}.intersection(needed) or down and case.failed_networks:
+    if {*case.down_networks}.intersection(needed) or (down and case.failed_networks):
         return None
     if any(item["code"] not in EDIT_CAUSES for item in alarms(case.findings)):
         return None

@@ -12,8 +12,7 @@ from pve_corosync.masterless.node_request import NodeRequest
 from pve_corosync.run.request_commands import format_master_command
 
 #: the pauses before each attempt to read the members' records. A member refuses ssh while its own highstate
-#: restarts pve-cluster, since root's keys are in /etc/pve. The pauses grow, because sshd blocks an address
-#: after three refusals in a row (sshd_config(5), PerSourcePenalties).
+#: restarts pve-cluster, since root's keys are in /etc/pve. The pauses grow, to keep refused logins few.
 ASK_AFTER_S = (0, 3, 6, 12)
 
 
