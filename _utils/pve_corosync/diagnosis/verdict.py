@@ -30,6 +30,7 @@ from pve_corosync.diagnosis.diagnosis import (
     list_remedy,
     summarize_findings,
 )
+from pve_corosync.diagnosis.pillar_edit import PillarEdit
 from pve_corosync.findings import Finding, alarms, errors
 from pve_corosync.messages import format_message
 from pve_corosync.pillar.layout import Layout
@@ -325,14 +326,24 @@ def unapplied_edit(case: Diagnosis) -> RuleResult:
     if down:
         about = {"changes": edit.describe(), "down": case.describe_down_networks(down), "networks": [*down]}
         return "pillar-changed", case.format_message("edit/down", **about), ""
-    named = "" if edit.layout == case.wanted else edit.layout
     about = {"changes": edit.describe(), "layout": edit.layout, "network": case.layout.primary}
+    key, command = _advise_edit(case, edit)
+    if silent := sorted(case.networks.unanswered.intersection(needed)):
+        case.notes += [format_message("edit/if-tested"), f"  {command}"]
+        text = case.format_message("edit/untested", **about, networks=silent)
+        return "pillar-changed", text, commands.command("probe", edit.layout, case.skip)
+    return "pillar-changed", case.format_message(key, **about), command
+
+
+def _advise_edit(case: Diagnosis, edit: PillarEdit) -> tuple[str, str]:
+    """Return the key of the message, and the command that applies an edit."""
     if edit.moves_names:
-        return "pillar-changed", case.format_message("edit/names", **about), case.layout_command(edit.layout)
-    text = case.format_message("edit/layout" if named else "edit", **about)
+        return "edit/names", case.layout_command(edit.layout)
+    named = "" if edit.layout == case.wanted else edit.layout
+    key = "edit/layout" if named else "edit"
     if case.on_node:
-        return "pillar-changed", text, case.on_node.command(commands.call("apply", named))
-    return "pillar-changed", text, commands.command("apply", named, case.skip)
+        return key, case.on_node.command(commands.call("apply", named))
+    return key, commands.command("apply", named, case.skip)
 
 
 def qdevice(case: Diagnosis) -> RuleResult:

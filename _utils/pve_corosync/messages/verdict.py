@@ -131,6 +131,8 @@ wrong | {cluster} has quorum, but {why}.
 changed | {cluster} has quorum, but the pillar has changed:
 edit | {cluster} has quorum, and the pillar {changes}. Apply it:
 edit/down | {cluster} has quorum, and the pillar {changes}, but {down:and}. Repair {networks:and} before you apply it.
+edit/untested | {cluster} has quorum, and the pillar {changes}, but SSH does not answer over {networks:and}. The network is down, or a firewall blocks SSH there. Test the link first:
+edit/if-tested | If the test passes:
 edit/layout | {cluster} has quorum, and the pillar {changes} in layout {layout}. Apply it:
 edit/names | {cluster} has quorum, and the pillar {changes}. It also moves the node names to {network}. Apply both:
 edit/add | adds link {link} on {new}
