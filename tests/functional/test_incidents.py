@@ -94,6 +94,12 @@ KNOWN = {
         pve1 boots; highstate on pve1; operator; public returns; hasty operator""",
     "a node has lost every network, and one is routed": """home lab/3/bare/routed=cable:
         cable fails on pve2; lan fails""",
+    "the pillar has a new link on a routed network that one node has lost": """guide/4/old/routed=public:
+        public fails on pve1; add_ring public""",
+    "a node without quorum keeps a link to one of the others": """home lab, spare card/3/bare/routed=bulk:
+        bulk fails; lan fails on pve3; operator; cable fails on pve2""",
+    "a console skips a node that keeps links to the others": """home lab, cable as link 1/4/generated:
+        cable fails on pve3; operator; the master is cut off; lan fails on pve1""",
 }
 
 

@@ -166,7 +166,8 @@ def test_a_node_that_missed_a_failover_goes_by_the_record_of_the_others(pair, mi
     assert (ret["result"], ret["changes"], missed.read_text()) == (True, {}, "migration: secure\n"), ret
 
 
-def test_a_node_that_cannot_ask_the_others_moves_nothing(pair, missed):
+def test_a_node_that_cannot_ask_the_others_moves_nothing(pair, missed, monkeypatch):
+    monkeypatch.setattr("pve_corosync.highstate.enforced_layout.ASK_AFTER_S", (0, 0.1))
     pair.deaf.touch()
     ret = pair.state("pve_node.primary", "names")
     assert (ret["result"], ret["changes"], missed.read_text()) == (False, {}, "migration: secure\n"), ret

@@ -135,7 +135,12 @@ def find_cut_off(cluster: Cluster, layout: Layout) -> list[str]:
     """
     fresh = [name for name, node in cluster.answered.items() if node.fresh]
     skipped = [name for name in layout.nodes if name not in (*cluster.nodes, *fresh)]
-    return [name for name in skipped if not any(cluster.connected(name, peer) for peer in cluster.nodes)]
+    return [
+        name
+        for name in skipped
+        if cluster.is_excluded(layout.nodes[name].nodeid)
+        or not any(cluster.connected(name, peer) for peer in cluster.nodes)
+    ]
 
 
 def find_outdated(cluster: Cluster, text: str) -> tuple[list[str], list[str]]:

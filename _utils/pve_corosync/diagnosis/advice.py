@@ -81,7 +81,8 @@ def _list_minorities(diagnosis: Diagnosis) -> list[list[str]]:
     skippable = find_skippable(diagnosis.observed.without(diagnosis.skip))
     groups = [_cover_pairs(pairs, skippable) for pairs in diagnosis.networks.down.values()]
     if diagnosis.quorate:
-        groups.append([name for name in diagnosis.list_inquorate() if name in skippable])
+        for lost in (diagnosis.list_inquorate(), diagnosis.list_outsiders()):
+            groups.append([name for name in lost if name in skippable])
     votes = diagnosis.topology.votes
     minorities = []
     for group in sorted(groups, key=len):

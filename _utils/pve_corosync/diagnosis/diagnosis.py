@@ -109,7 +109,7 @@ class Diagnosis:
         #: nodes on which corosync is stopped, and nodes on which it does not respond.
         self.stopped_on = [node for node in stopped if self.nodes[node].state != "active"]
         self.hung = [node for node in stopped if node not in self.stopped_on]
-        self.with_quorum = observed.with_quorum
+        self.with_quorum = sorted(observed.with_quorum)
         self.quorate = bool(self.with_quorum)
         #: ``{network: pairs}`` of the links that are down.
         self.down_networks = self.topology.dead(filter(self.topology.cluster.may_run, self.unreachable))
@@ -154,6 +154,13 @@ class Diagnosis:
 
     def list_inquorate(self) -> list[str]:
         return [name for name in self.members if name in self.nodes and not self.nodes[name].quorate]
+
+    def list_outsiders(self) -> list[str]:
+        """Return the nodes without quorum, and the unreachable ones that have a link and are no members."""
+        cluster = self.topology.cluster
+        linked = [name for name in self.unreachable if name in self.topology.unseen_members]
+        excluded = [name for name in linked if cluster.is_excluded(self.layout.nodes[name].nodeid)]
+        return sorted([*self.list_inquorate(), *excluded])
 
     def is_split(self) -> bool:
         """Return whether a node lacks quorum, or two have no link left: quorum is lost some seconds later."""

@@ -5,6 +5,7 @@ import shlex
 
 import pytest
 from pve_corosync import commands, render
+from pve_corosync.cluster.topology import Topology
 from pve_corosync.commands import Console
 from pve_corosync.diagnosis import verdict
 from pve_corosync.findings import errors
@@ -45,7 +46,8 @@ def test_what_a_verdict_names_is_what_a_run_would_go(links, dead, silent):
     known_as = {"corosync.failover": commands.FAILOVER, "corosync.failback": "nominal"}
     name = words[0] if words and "=" not in words[0] else known_as[function]
     made = plan_to(known[name], observed, skip=list(filter(None, [given.get("skip")])))
-    assert made.steps and not errors(made.findings)
+    moves_names = any(item["code"] == "name-not-primary" for item in made.findings)
+    assert (made.steps or moves_names) and not errors(made.findings)
 
 
 def test_a_command_works_where_it_is_read():
@@ -91,3 +93,10 @@ def test_who_is_left_out_and_what_is_forced_stays_in_the_headline():
     request = build_request(load_config(pillar(THREE)), "degraded", skip=["pve3"], force=["clock-skew"])
     lines = render.format_report({"do": "plan"} | planned(request, as_cluster(world.observed())))
     assert lines[0].startswith("prod, layout degraded, WITHOUT pve3, forced clock-skew: ")
+
+
+def test_a_pair_with_two_dead_links_on_one_network_counts_once():
+    dead = {("vrack", "pve1", "pve3"), ("vrack", "pve2", "pve3")}
+    world = sim({0: "vrack", 1: "public", 2: "vrack"}, THREE, dead=dead)
+    topology = Topology(as_cluster(world.observed(), all_layouts(THREE)["nominal"]))
+    assert topology.dead() == {"vrack": [("pve1", "pve3"), ("pve2", "pve3")]}

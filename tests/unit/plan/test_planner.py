@@ -470,6 +470,15 @@ def test_everything_that_is_no_link_is_kept(degraded):
 # -- who takes part
 
 
+def test_nobody_waits_for_a_silent_node_that_has_a_link_and_is_no_member():
+    dead = {("vrack", "pve2", "pve3"), "public"}
+    sim = simulation.Sim(NOMINAL, THREE, dead=dead, silent=["pve3"])
+    assert sim.partitions() == [["pve1", "pve2"], ["pve3"]] and sim.up("pve1", "pve3")
+    layout = simulation.layout({0: "vrack", 1: "third"}, THREE)
+    (step,) = plan_to(layout, sim, skip=["pve3"]).steps
+    assert step.wait.connected[1] == [["pve1", "pve2"]]
+
+
 def test_a_silent_node_that_is_a_member_is_told_of(degraded):
     layout = simulation.layout(DEGRADED, THREE)
     sim = simulation.Sim(NOMINAL, THREE, silent=["pve3"])
