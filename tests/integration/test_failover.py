@@ -11,6 +11,7 @@ from lab.patience import patient
 from lab.shell import wait_for
 
 
+@pytest.mark.nightly
 def test_there_and_back_by_two_commands(site):
     site.cut("vrack")
     before = site.files()

@@ -7,6 +7,8 @@ import pytest
 
 from lab.patience import patient
 
+pytestmark = pytest.mark.nightly
+
 REPO = pathlib.Path(__file__).resolve().parents[2]
 
 

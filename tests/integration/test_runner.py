@@ -44,6 +44,7 @@ def test_ports_are_tested_by_another_file_of_the_same_runner(site):
     assert all(row["arrives"] for row in ret.data["ways"]), ret
 
 
+@pytest.mark.nightly
 def test_a_tab_in_the_pillar_hides_no_outage(site):
     """The nodes have kept the last good one, also where a refresh has taken it from their minions' memory."""
     assert site.run("corosync.status").data["verdict"]["kind"] == "healthy"

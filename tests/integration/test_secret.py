@@ -3,6 +3,7 @@
 import json
 import threading
 
+import pytest
 import salt.utils.event
 
 KEY = b"Marker/" + b"k3y+" * 32
@@ -48,6 +49,7 @@ class Heard:
         self.thread.join(10)
 
 
+@pytest.mark.nightly
 def test_the_key_of_a_configuration_stays_on_its_nodes(site):
     with_key(site)
     printed = b""

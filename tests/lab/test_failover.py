@@ -12,6 +12,8 @@ from lab.cluster import wait_for
 from lab.runbook import commands
 from lab.seed import MASTER, MORE_PILLAR
 
+pytestmark = pytest.mark.nightly
+
 CODE = "/var/cache/salt/minion/extmods/modules/corosync_masterless.py"
 
 
@@ -33,7 +35,6 @@ def test_a_lost_card_is_one_command(cluster):
     assert addresses(cluster) == DEGRADED
 
 
-@pytest.mark.nightly
 def test_a_run_whose_master_process_was_killed_is_gone_on_with(cluster):
     """Its step still ends on the nodes; the next run takes over, and plans from what that step left."""
     cut_off(cluster)
@@ -65,7 +66,6 @@ def test_a_run_whose_master_process_was_killed_is_gone_on_with(cluster):
     assert addresses(cluster) == DEGRADED
 
 
-@pytest.mark.nightly
 def test_a_public_side_that_is_slow_to_come(cluster):
     """Corosync's packets pass on one node's public side only some seconds after the failover has begun."""
     cut_off(cluster)
@@ -89,7 +89,6 @@ def test_a_public_side_that_is_slow_to_come(cluster):
     healthy(cluster)
 
 
-@pytest.mark.nightly
 def test_a_node_that_loses_the_master_in_a_step(cluster):
     """Its answer cannot come back for some seconds: the outcome is asked for, and the run goes on."""
     cut_off(cluster)
@@ -118,7 +117,6 @@ def test_a_node_that_loses_the_master_in_a_step(cluster):
     healthy(cluster)
 
 
-@pytest.mark.nightly
 def test_a_cluster_of_other_code_is_told_how_to_get_the_same(cluster):
     """pve2 has another byte, then the master has; the last command goes on without either."""
     cluster.exec("pve2", ["sh", "-c", 'echo "#" >>"$0"', CODE], check=True)
@@ -142,7 +140,6 @@ CALLERS = {
 }
 
 
-@pytest.mark.nightly
 @pytest.mark.parametrize("caller", CALLERS)
 def test_a_node_that_is_not_installed_yet_keeps_nobody_from_a_failover(cluster, caller):
     """The pillar has it already; and there is one journal of one run, whoever calls."""
@@ -162,7 +159,6 @@ def test_a_node_that_is_not_installed_yet_keeps_nobody_from_a_failover(cluster, 
         cluster.write(MASTER, MORE_PILLAR, "{}\n")
 
 
-@pytest.mark.nightly
 def test_replication_follows_from_a_network_that_is_pinned_and_returns(cluster):
     """Proxmox advises to pin replication and migration to the private network, which then fails."""
     config, note = "/etc/pve/datacenter.cfg", "/etc/pve/priv/pve-corosync-datacenter.json"

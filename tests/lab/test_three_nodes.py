@@ -14,6 +14,8 @@ from watching import acted, brought, forgotten, in_force, restart_master, said
 from lab.cluster import MASTER, wait_for
 from lab.runbook import commands
 
+pytestmark = pytest.mark.nightly
+
 
 @pytest.fixture
 def three(booted_three):
@@ -24,7 +26,6 @@ def three(booted_three):
     return booted_three
 
 
-@pytest.mark.nightly
 def test_of_three_nodes_two_stay_quorate_and_take_the_third_back(three):
     """Its entry is overwritten, so that it has its nodeid again, and the others never lose quorum."""
     three.write("pve1", "/etc/pve/nodes/pve3/qemu-server/1300.conf", "memory: 64\n")
@@ -47,7 +48,6 @@ def test_of_three_nodes_two_stay_quorate_and_take_the_third_back(three):
     assert changes(highstate(three, "pve3")["pve3"]) == {}
 
 
-@pytest.mark.nightly
 def test_a_node_leaves_for_good_and_a_new_one_joins(three):
     """Out by pvecm delnode, and two keep the quorum; one that nobody lists joins, and all know its name."""
     refused = three.salt_run("state.orchestrate", "orch.remove", 'pillar={"node": "pve3"}')
@@ -93,7 +93,6 @@ def test_a_restart_goes_from_node_to_node_and_two_of_three_may_always_write(thre
     assert all(one[1] < two[0] for one, two in zip(rows, rows[1:])), away
 
 
-@pytest.mark.nightly
 def test_three_nodes_fail_over_and_come_home(three):
     cut_off(three)
     report = reach(three, "degraded")
@@ -104,7 +103,6 @@ def test_three_nodes_fail_over_and_come_home(three):
     assert len(report["rings"]) == 1
 
 
-@pytest.mark.nightly
 def test_two_of_three_go_without_a_dead_third(three):
     three.crash("pve3")
     left = ["pve1", "pve2"]
@@ -123,7 +121,6 @@ def test_two_of_three_go_without_a_dead_third(three):
     assert addresses(three, left)[0] == set(PUBLIC.values())
 
 
-@pytest.mark.nightly
 def test_after_a_power_cut_the_nodes_only_have_to_be_booted(three):
     """pve1 is back first. It names no command, and whoever is booted next brings the quorum back."""
     before = version(three, "pve1")
@@ -142,7 +139,6 @@ def test_after_a_power_cut_the_nodes_only_have_to_be_booted(three):
     assert version(three, "pve1") == before
 
 
-@pytest.mark.nightly
 def test_a_node_that_was_off_in_a_failover_comes_back_alone(three):
     """Its Corosync ends, as its file is older. The command that was named changes nothing elsewhere."""
     left = ["pve1", "pve2"]
@@ -184,7 +180,6 @@ def types_what_status_names(lab):
     return told["command"], flat(done.stdout)
 
 
-@pytest.mark.nightly
 @pytest.mark.parametrize("failover", ["corosync.failover", "state.orchestrate orch.failover"])
 def test_a_dead_pve_cluster_of_the_third_keeps_two_from_nothing(three, failover):
     """They have names and replication on the public network; what the screen names then does the rest."""
@@ -208,9 +203,7 @@ def test_a_dead_pve_cluster_of_the_third_keeps_two_from_nothing(three, failover)
 
 
 @pytest.mark.parametrize(
-    "harm",
-    ["systemctl stop corosync", pytest.param(FULL_DISK, marks=pytest.mark.nightly)],
-    ids=["corosync stopped", "disk full"],
+    "harm", ["systemctl stop corosync", FULL_DISK], ids=["corosync stopped", "disk full"]
 )
 def test_a_fault_of_the_third_does_not_keep_two_from_their_quorum(three, harm):
     """The vRack fails besides; status names the command, and no daemon of the two is restarted."""
@@ -228,7 +221,6 @@ def test_a_fault_of_the_third_does_not_keep_two_from_their_quorum(three, harm):
         three.exec("pve3", ["sh", "-c", "umount /etc/corosync; umount /run/full"])
 
 
-@pytest.mark.nightly
 def test_a_file_that_corosync_refuses_does_not_keep_the_cluster_from_its_failover(three):
     """A comment stands behind a value: the daemons refuse the reload and run on, until the vRack fails."""
     good, path = three.read("pve1", "/etc/pve/corosync.conf"), "/etc/corosync/corosync.conf"
@@ -249,7 +241,6 @@ def test_a_file_that_corosync_refuses_does_not_keep_the_cluster_from_its_failove
     assert "VLAN 30" not in text and "secauth: on" in text
 
 
-@pytest.mark.nightly
 def test_a_node_may_be_rebooted_if_ha_allows_it_and_its_corosync_starts_again(three):
     assert ready(three, "pve2")[0] == 0
     arm_ha(three)
@@ -264,7 +255,6 @@ def test_a_node_may_be_rebooted_if_ha_allows_it_and_its_corosync_starts_again(th
     assert code == 1 and "pve2 would not come back" in said
 
 
-@pytest.mark.nightly
 def test_a_tab_in_the_pillar_does_not_keep_the_cluster_from_its_failover(three):
     """The last good one, which the nodes have kept, takes its place."""
     assert run(three, "corosync.status")[0] == 0
@@ -284,7 +274,6 @@ def test_a_tab_in_the_pillar_does_not_keep_the_cluster_from_its_failover(three):
         restart_master(three)
 
 
-@pytest.mark.nightly
 @pytest.mark.parametrize("fault", ["off", "corosync stopped"])
 def test_two_of_three_fail_over_by_themselves_without_the_third(three, fault):
     with brought(three):
