@@ -100,6 +100,8 @@ KNOWN = {
         bulk fails; lan fails on pve3; operator; cable fails on pve2""",
     "a console skips a node that keeps links to the others": """home lab, cable as link 1/4/generated:
         cable fails on pve3; operator; the master is cut off; lan fails on pve1""",
+    "a console ends a failover that has removed the dead link": """home lab, cable as link 1/3/generated:
+        lan fails; Ctrl-C after change 2; operator; the master is cut off""",
 }
 
 

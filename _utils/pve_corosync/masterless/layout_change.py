@@ -85,6 +85,7 @@ def _change_with_quorum(run: NodeRun, findings: list[Finding]) -> Result:
             run.observed, findings = run.backend.gather_when_idle()
             run.select_layout()
             run.observed = ping.add_pings_for_rules(run.request, run.backend, run.observed, findings)
+            run.observed = ping.check_abandoned(run.request, run.backend, run.observed)
             local_step = _plan_quorate_step(run, run.make_plan(findings))
             if not local_step:
                 return _plan_and_execute(run, findings)

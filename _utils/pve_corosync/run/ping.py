@@ -69,14 +69,22 @@ def list_untested(request: Request, observed: Cluster, with_used: bool = False) 
 def check_substitutes(request: Request, backend: RunBackend, observed: Cluster) -> Cluster:
     """Return the cluster with pings on the layout's untested networks, if a node lacks quorum.
 
-    With quorum, the test of the ports (``run.probe``) covers them. Then only a network that the layout leaves
-    is pinged, so that no step waits for a temporary link on it.
+    With quorum, the test of the ports (``run.probe``) covers them, and :func:`check_abandoned` is enough.
     """
-    untested = list_untested(request, observed)
     if not any(node.lost_quorum for node in request.view(observed).members.values()):
-        abandoned = set(request.layout.abandoned_addresses)
-        networks = request.layout.networks
-        untested = [name for name in untested if abandoned.intersection(networks[name].values())]
+        return check_abandoned(request, backend, observed)
+    untested = list_untested(request, observed)
+    return add_pings(request, backend, observed, untested) if untested else observed
+
+
+def check_abandoned(request: Request, backend: RunBackend, observed: Cluster) -> Cluster:
+    """Return the cluster with pings on the untested networks that the layout leaves.
+
+    No step may wait for a temporary link on one that is down.
+    """
+    abandoned = set(request.layout.abandoned_addresses)
+    networks = request.layout.networks
+    untested = [name for name in list_untested(request, observed) if abandoned & {*networks[name].values()}]
     return add_pings(request, backend, observed, untested) if untested else observed
 
 
