@@ -3,7 +3,7 @@
 import copy
 
 import pytest
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 from pve_corosync import pillar_generator
 from pve_corosync.api.errors import RunError
@@ -440,7 +440,6 @@ def test_without_a_file_that_parses_it_says_so():
         pillar_generator.export(as_cluster({"nodes": {}, "silent": ["pve1"]}))
 
 
-@settings(deadline=None)
 @given(st.dictionaries(st.integers(1, 7), st.sampled_from(["10", "200"]), max_size=3))
 def test_whatever_the_links_the_pillar_loads_and_describes_them(extra):
     wanted = {0: {"addresses": two(VRACK), "options": {}}}

@@ -112,7 +112,7 @@ def test_another_layout_is_not_proved():
     ] + [format_message("unproved-link", link=1, node=name) for name in sorted(VRACK)[1:NODES]]
 
 
-@settings(max_examples=60, deadline=None)
+@settings(max_examples=60)
 @given(st.lists(CHANGES, min_size=1, max_size=2))
 def test_what_is_proved_the_look_at_all_nodes_accepts(changes):
     own = OWN
@@ -130,7 +130,7 @@ def test_what_is_proved_the_look_at_all_nodes_accepts(changes):
         assert nothing_to_do(world), changes
 
 
-@settings(max_examples=50, deadline=None)
+@settings(max_examples=50)
 @given(st.data())
 def test_a_change_at_another_node_that_reaches_this_one_is_seen(data):
     """What the daemons and pmxcfs tell of another node is looked at, each of it."""

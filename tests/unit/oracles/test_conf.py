@@ -13,7 +13,7 @@ from pve_corosync.conf import grammar
 
 from lab.patience import patient
 
-CHECKS = settings(deadline=None, max_examples=200, suppress_health_check=list(HealthCheck))
+CHECKS = settings(max_examples=200, suppress_health_check=list(HealthCheck))
 
 BASE = """\
 nodelist {
@@ -184,7 +184,7 @@ def test_our_parser_agrees_on_a_damaged_file(tmp_path, data):
 
 
 @given(st.binary(max_size=1200))
-@settings(deadline=None, max_examples=100)
+@settings(max_examples=100)
 def test_cut_into_lines_nothing_is_lost(data):
     assert "".join(grammar.split_lines(data.decode("latin-1"))).encode("latin-1") == data
 

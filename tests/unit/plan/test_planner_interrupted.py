@@ -174,7 +174,7 @@ def scenes(draw):
 
 
 #: the planner takes 50 ms for a plan.
-MANY = settings(max_examples=60, deadline=None, derandomize=True, suppress_health_check=list(HealthCheck))
+MANY = settings(max_examples=60, suppress_health_check=list(HealthCheck))
 
 
 @pytest.mark.slow

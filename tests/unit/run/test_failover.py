@@ -12,7 +12,7 @@ from pve_corosync.run import failover
 from pve_corosync.run.apply import apply
 from pve_corosync.run.progress_backend import ProgressBackend
 
-from tests.support import simulation
+from tests.support import golden, simulation
 from tests.support.simulated_cluster import NODES, cluster
 
 AGAIN = "salt-run corosync.failover"
@@ -51,11 +51,9 @@ def test_the_screen_ends_with_where_the_cluster_is_and_fits_a_terminal():
     shown = render.format_report(report)
     assert report["verdict"]["kind"] == "dead-link" and report["verdict"]["text"].startswith(shown[0])
     assert "link-dead" not in "\n".join(shown), "the first sentence has said it"
-    assert (
-        lines[-1] == ""
-        and 15 <= len(lines) + len(shown) <= 25
-        and max(map(len, lines + shown)) <= wrapping.WIDTH
-    )
+    assert lines[-1] == "" and max(map(len, lines + shown)) <= wrapping.WIDTH
+    height = 2 * 25 if golden.OTHER else 25  # only the real words must fit a terminal
+    assert 15 <= len(lines) + len(shown) <= height
 
 
 def test_a_failback_that_keeps_quorum_announces_none():

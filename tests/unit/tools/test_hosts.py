@@ -3,7 +3,7 @@
 import re
 
 import pytest
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 from pve_corosync.tools import hosts
 
@@ -173,7 +173,6 @@ line = st.builds(
     st.sampled_from(["\n", "\r\n"]),
     st.booleans(),
 )
-@settings(deadline=None)
 def test_every_file_ends_with_one_address_a_name_and_keeps_the_rest(lines, eol, closed):
     data = (eol.join(lines) + (eol if closed and lines else "")).encode()
     new = hosts.move(data, PUBLIC)
