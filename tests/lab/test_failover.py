@@ -178,6 +178,7 @@ def test_replication_follows_from_a_network_that_is_pinned_and_returns(cluster):
         assert cluster.read("pve2", config) == pinned
         assert cluster.exec("pve2", ["ls", note]).returncode
         log = cluster.read("pve1", "/var/log/pve/replicate/100-0")
-        assert "using secure transmission over 10.66.0.0/24" in log
+        over = "" if cluster.suite == "bookworm" else " over 10.66.0.0/24"  # PVE 8 logs no network
+        assert f"using secure transmission{over}," in log
     finally:
         cluster.exec("pve1", ["rm", "-f", config])
