@@ -266,7 +266,8 @@ def _common(sim, pair):
 def play(outage, command, consoles=None):
     """Do what a command does on the model; return the report of a run, None if it begins none.
 
-    :param consoles: the nodes on which it is typed, if it is one for a console; default all.
+    :param consoles: the nodes on which it is typed, if it is one for a console; default all that it does
+        not skip.
     """
     words, pillar_ = shlex.split(command), outage.pillar
     if words[-2].startswith("service."):
@@ -291,12 +292,13 @@ def play(outage, command, consoles=None):
         return None
     layout = next((word for word in words[words.index("corosync.apply") + 1 :] if "=" not in word), None)
     target = words[words.index("corosync.apply") - 1]
+    skip = [name for word in words if word.startswith("skip=") for name in word[5:].split(",")]
     report = {}
     for name in find_targets(target, pillar_["nodes"]) if words[0] == "salt" else consoles or outage.nodes:
-        if name in outage.sim.unknown or outage.sim.daemons[name].off:
+        if name in (*outage.sim.unknown, *skip) or outage.sim.daemons[name].off:
             continue
         backend = SimulatedCluster(
-            node_request.build_node_request(pillar_, minion(name), name, layout), outage.sim
+            node_request.build_node_request(pillar_, minion(name), name, layout, skip), outage.sim
         )
         report = run(backend, degraded="degraded=True" in words, rejoin="rejoin=True" in words)
     return report

@@ -137,6 +137,8 @@ class Game(Outage):
         if len({daemon.local for daemon in daemons}) != 1 or not all(d.runs_its_file() for d in daemons):
             return False
         others = [name for name in self.nodes if name not in had and name not in self.sim.silent]
+        if any(self.sim.daemons[name].full for name in others):
+            return False
         nets = {self.sim.nets[row[had[0]]] for row in self.sim.daemons[had[0]].links.values()}
         return all(
             any(all(self.sim.alive(net, name, member) for member in had) for net in nets) for name in others
