@@ -82,12 +82,15 @@ def test_a_reboot_that_systemd_refuses_is_reported_at_once(lab):
         wait_for(
             lambda: said(reasons(lab, "pve2"), "packages are being installed on pve2: apt"), 10, what="apt"
         )
+        if lab.suite == "bookworm":  # its systemd lets root reboot in spite of the lock
+            lab.exec("pve2", ["systemctl", "mask", "--runtime", "reboot.target"], check=True)
         begun = time.monotonic()
         force = "force=reboot-busy,reboot-quorum,reboot-replication"
         code, report = run(lab, "corosync.reboot", "pve2", force)
         assert code == 1 and "systemd refuses to reboot pve2" in report["findings"][0]["text"], report
         assert time.monotonic() - begun < patient(40)
     finally:
+        lab.exec("pve2", ["systemctl", "unmask", "--runtime", "reboot.target"])
         lab.exec("pve2", ["systemctl", "stop", "apt-at-work", "systemd-logind"])
         lab.exec("pve2", ["systemctl", "mask", "systemd-logind"])
     assert boots(lab) == before
