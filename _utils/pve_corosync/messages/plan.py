@@ -71,6 +71,6 @@ restart-outage/together | Corosync restarts on all nodes at once; quorum is back
     -> without strategy=restart the layout is reached without an outage, if that is possible
 absent-member | {node} is skipped, but its Corosync is connected: it gets the changes made through /etc/pve, and only the other nodes confirm its links
     -> make its minion answer: salt {minion} test.ping
-absent-member/unreached | {node} is skipped, and the changes made through /etc/pve do not reach it; the links that connect it stay
+absent-member/unreached | {node} is skipped, and the changes made through /etc/pve do not reach it
 network-dead | link {link} ({network}) will not connect {between}: the network is down or an address is missing; no step waits for it
 """  # noqa: E501
