@@ -7,7 +7,7 @@ REPO = pathlib.Path(__file__).resolve().parents[2]
 #: what a running minion may have in its memory: nodes have a watch since the first of them.
 IN_MEMORY = (
     *("4a41133", "06d0202", "d549978", "196f9fa", "00eaaa4f"),
-    *("05c8d87c", "39979bbb", "666b6ccf", "ec5bedd3", "f2c77531"),
+    *("05c8d87c", "39979bbb", "666b6ccf", "ec5bedd3", "f2c77531", "458b635c"),
 )
 #: from this release on, no commit may take anything out of the record.
 LAST = "05c8d87c"
