@@ -31,9 +31,9 @@ def test_failover_a_second_run_and_the_way_home(site):
     assert ret.returncode == 0 and states(ret)["1 links"]["changes"]["steps"], ret
     assert "QUORUM IS BACK after" in ret.stderr and "reached and verified" in ret.stdout
     last = " ".join(ret.stderr.split()).rpartition("prod has quorum on degraded")[2]
-    assert last.endswith("salt-run corosync.failback") and "Repair vrack" in last, (
-        "the last line is the truth"
-    )
+    verdict, _, warning = last.partition(" WARNING: ")
+    assert verdict.endswith("salt-run corosync.failback") and "Repair vrack" in verdict, ret.stderr
+    assert warning == "migration and replication share public with Corosync's last link."
     reached, before = site.files(), site.run("corosync.journal").data["runs"]
     ret = site.run("state.orchestrate", "orch.failover")
     assert ret.returncode == 0 and not any(row["changes"] for row in states(ret).values()), ret
