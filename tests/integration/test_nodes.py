@@ -95,7 +95,8 @@ def test_the_pillar_of_the_cluster_is_what_its_first_plan_leaves_empty(site):
 @pytest.mark.nightly
 @pytest.mark.parametrize(("target", "success"), [("pve*", True), ("nobody*", False)])
 def test_salt_api_learns_whether_the_pillar_was_generated(site, target, success):
-    call = [site.python, "-c", RUNNER_CLIENT, site.folder / "master/master", target]
+    # Without -P, saltext/ in the working directory hides the installed package.
+    call = [site.python, "-P", "-c", RUNNER_CLIENT, site.folder / "master/master", target]
     job = json.loads(site.exec("master", call, check=True).stdout.splitlines()[-1])
     assert job["success"] is success, job
     assert ("cluster_name: prod" in str(job["return"])) is success, job
