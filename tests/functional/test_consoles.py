@@ -6,7 +6,7 @@ import pytest
 from pve_corosync.messages import format_message
 
 from tests.support.network_designs import DESIGNS, build_site
-from tests.support.simulated_minion import Minion
+from tests.support.simulated_minion import DENIED, Minion, PeerSsh
 
 PLAIN = "salt-call --local corosync.apply degraded=True"
 
@@ -119,3 +119,37 @@ def test_a_console_does_not_add_a_link_on_a_network_that_is_down():
         report = type_on(site, "pve1", command)
         assert (report["result"], report["findings"][0]["code"]) == ("refused", "substitute-down")
         assert type_on(site, "pve1", f"{command} force=substitute-down")["result"] == "waiting"
+
+
+def refuse_logins(monkeypatch, site, is_begun, seconds):
+    """Have pve1 refuse root's key for some seconds, from the first command for which `is_begun` holds."""
+    ask, refused = PeerSsh.ask, []
+
+    def answer(ssh, name, address, command, *more):
+        now = site.backend.clock
+        if name == "pve1" and (now < refused[0] + seconds if refused else is_begun(command)):
+            refused.append(now)
+            return DENIED
+        return ask(ssh, name, address, command, *more)
+
+    monkeypatch.setattr(PeerSsh, "ask", answer)
+    return refused
+
+
+@pytest.mark.parametrize(
+    ("seconds", "result"), [(8, "reached"), (600, "failed")], ids=["restart", "for good"]
+)
+@pytest.mark.parametrize("when", ["asked to move its names", "read after this node's names moved"])
+def test_a_console_waits_for_a_node_that_restarts_pve_cluster(monkeypatch, when, seconds, result):
+    with build_site(DESIGNS["recommended"]) as site:
+        site.sim.dead = {"lan"}
+        own = site.sim.daemons["pve2"]
+        before = own.published
+
+        def is_begun(command):
+            return command[0] == "salt-call" if when.startswith("asked") else own.published != before
+
+        refused = refuse_logins(monkeypatch, site, is_begun, seconds)
+        report = type_on(site, "pve2", PLAIN)
+        assert refused and report["result"] == result, report
+        assert refused[1] - refused[0] >= 5, "sshd bans an address that it refuses more often"

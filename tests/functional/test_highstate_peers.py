@@ -2,12 +2,9 @@
 
 import pytest
 from pve_corosync.messages import format_message
-from pve_corosync.node import subprocesses
 
 from tests.support.network_designs import DESIGNS, build_site
-from tests.support.simulated_minion import Minion, PeerSsh
-
-DENIED = subprocesses.Result(255, "", "root@pve2: Permission denied (publickey).", 0.0)
+from tests.support.simulated_minion import DENIED, Minion, PeerSsh
 
 
 @pytest.mark.parametrize(("seconds", "is_moved"), [(5, True), (600, False)], ids=["a restart", "for good"])

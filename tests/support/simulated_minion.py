@@ -22,6 +22,8 @@ REPO = pathlib.Path(__file__).resolve().parents[2]
 NEVER_SIMULATED = {"corosync.follow_layout", "corosync.ping", "pve_node.names", "pve_node.data_network"}
 #: the states of ``states/corosync/init.sls`` that depend on the layout; each requires the one before.
 HIGHSTATE = ("corosync.ring_layout", "pve_node.primary", "pve_node.trusted")
+#: what ssh says while the other node has no ``/etc/pve``, which holds root's ``authorized_keys``.
+DENIED = subprocesses.Result(255, "", "root@pve: Permission denied (publickey).", 0.0)
 
 
 @functools.cache

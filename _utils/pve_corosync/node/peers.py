@@ -33,6 +33,10 @@ SALT_TIMEOUT = 20.0
 #: this, as other nodes ask at the same time.
 TRIES = 6
 PAUSE_S = 1.0
+#: how often a refused login is repeated, and the seconds before each. A shorter pause would add up to a ban:
+#: Debian 13's sshd charges 5 s for each refusal (``PerSourcePenalties`` in sshd_config(5)).
+LOGIN_REPEATS = 3
+LOGIN_PAUSE_S = 5.0
 
 Answer = TypeVar("Answer")
 
@@ -115,7 +119,7 @@ class Peers:
         if name not in self.addresses:
             return _failed(self.why.get(name) or "no address of it answered")
         words = ["salt-call", "--local", "--out=json", function, json.dumps(kwarg).encode().hex()]
-        result = self._ask(name, self.addresses[name], words, seconds + SALT_TIMEOUT, b"")
+        result = self._run_command(name, self.addresses[name], words, seconds + SALT_TIMEOUT, b"")
         try:
             value = json.loads(result.out)["local"]
         except (ValueError, KeyError, TypeError):
@@ -147,6 +151,21 @@ class Peers:
             return set()
         return {peer for peer, path in paths.items() if texts[path] is not None}
 
+    def _run_command(
+        self, name: str, address: str, command: list[str], timeout: float, data: bytes
+    ) -> subprocesses.Result:
+        """Call :meth:`_ask`, and repeat it if the address that answered last refuses the login.
+
+        Root's ``authorized_keys`` is a link into ``/etc/pve``, so it is gone while pve-cluster restarts.
+        """
+        result = self._ask(name, address, command, timeout, data)
+        for _repeat in range(LOGIN_REPEATS):
+            if address != self.addresses.get(name) or not ssh.is_key_refused(result.err, result.rc):
+                break
+            time.sleep(LOGIN_PAUSE_S)
+            result = self._ask(name, address, command, timeout, data)
+        return result
+
     def _ask(
         self, name: str, address: str, command: list[str], timeout: float, data: bytes
     ) -> subprocesses.Result:
@@ -166,7 +185,7 @@ class Peers:
         if name in self.addresses:
             candidates.insert(0, self.addresses[name])
         for address in dict.fromkeys(candidates):
-            result = self._ask(name, address, ["sh", "-s"], ASK_TIMEOUT, node_facts.SCRIPT.encode())
+            result = self._run_command(name, address, ["sh", "-s"], ASK_TIMEOUT, node_facts.SCRIPT.encode())
             try:
                 facts = node_facts.parse(result.out, self.minions[name])
             except node_facts.FactsError as exc:
@@ -183,7 +202,7 @@ class Peers:
         if name not in self.addresses:
             return f"corosync -t could not be asked: {self.why.get(name) or 'no address of it answered'}"
         command = ["corosync", "-t", "-c", "/dev/stdin"]
-        result = self._ask(name, self.addresses[name], command, CHECK_TIMEOUT, data)
+        result = self._run_command(name, self.addresses[name], command, CHECK_TIMEOUT, data)
         if result.late:
             return f"corosync -t gave no answer within {CHECK_TIMEOUT:g} s"
         if result.rc == ssh.FAILED:
