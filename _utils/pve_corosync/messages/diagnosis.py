@@ -107,6 +107,6 @@ reached/quorate | quorate after {s:.1f} s
 reached/writable | writable after {s:.1f} s
 reached/kept | quorum kept all the time
 reached/all | all in {s:.1f} s
-link-dead | link {link} ({network}) is down between {pairs}; the other links of the layout are up
+link-dead | link {link} ({network}) is down between {pairs}; another link connects them
     -> repair {network}; the link comes back by itself
 """  # noqa: E501

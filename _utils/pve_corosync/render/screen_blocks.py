@@ -79,8 +79,10 @@ def _is_only_in_head(report: Report) -> bool:
 
 
 def _find_covered_codes(report: Report) -> set[str]:
-    """Return the codes of the findings that the first lines already cover."""
+    """Return the codes of the findings that the first lines or another finding already cover."""
     codes = {"attention"}
+    if any(item["code"] == "link-dead" for item in report.get("findings", [])):
+        codes.add("redundancy-lost")
     if verdict := report.get("verdict"):
         codes.update(COVERED_BY_VERDICT)
         if verdict.get("kind") == "dead-link":

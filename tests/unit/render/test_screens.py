@@ -361,3 +361,12 @@ def test_a_refusal_gives_its_reason_once(cluster, reason):
 def test_only_a_command_among_the_next_steps_is_continued_with_a_backslash(step, is_continued):
     first, _second = format_next_steps({"next": [step]})
     assert first.endswith("\\") == is_continued
+
+
+@pytest.mark.parametrize("codes", [["redundancy-lost"], ["redundancy-lost", "link-dead"]])
+def test_a_link_that_is_down_is_named_once(codes):
+    findings = [finding(code, "link 0 is down", severity="warning") for code in codes]
+    lines = render.format_report(
+        {"do": "apply", "cluster": "prod", "result": "reached", "findings": findings}
+    )
+    assert " ".join(lines).count("link 0 is down") == 1
