@@ -14,6 +14,7 @@ from _gitfs import PAGE, git, gitfs_lines
 from conftest import REPO, SIM, Site
 
 from lab.patience import SYNC_S, patient
+from lab.shell import wait_for
 
 TEXT = PAGE.read_text()
 
@@ -65,8 +66,8 @@ def master(request, tmp_path):
         site.settings |= gitfs_lines(f"file://{clone}")
     with site:
         if request.param == "gitfs":
-            for line in re.findall(r"^    (salt-run fileserver.+)$", TEXT, re.M):
-                typed(site, pillar, line)
+            fetch = " && ".join(re.findall(r"^    (salt-run fileserver.+)$", TEXT, re.M))
+            wait_for(lambda: site.exec("master", ["sh", "-c", fetch]).returncode == 0, 60, what="the fetch")
         if request.param != "package":
             (sync,) = commands("Sync the modules")
             typed(site, pillar, sync)
