@@ -429,6 +429,8 @@ class Lab:
         for name in off:
             self.boot(name, wait=False)
         self._all(lambda machine: machine.wait_booted(), off)
+        # status names the last run if it failed
+        self.exec(MASTER, ["find", "/var/cache/salt/master", "-path", "*/pve-corosync/*.jsonl", "-delete"])
         if force or any(self._all(lambda machine: self._reset(machine, "check"), self.nodes)):
             for step in ("stop", "start"):
                 codes = self._all(lambda machine, step=step: self._reset(machine, step), self.nodes)
