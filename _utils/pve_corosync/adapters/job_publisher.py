@@ -274,6 +274,8 @@ class LivenessCheck:
         if data.get("return") or not data.get("success", True):
             del self.doubts[minion]
         else:
+            if self.call.fun in READS:  # a minion that was reconnecting has never got the call
+                self.call.publish([minion])
             self.doubts[minion] += DENIAL
             self.due = min(self.due, time.monotonic() + AGAIN_S)
 

@@ -154,6 +154,21 @@ def test_a_minion_that_is_gone_is_not(monkeypatch, how, seconds, text):
     assert heard == ["pve1"], "what the master says of a minion is no answer of it"
 
 
+@pytest.mark.parametrize(("fun", "is_repeated"), [("corosync.facts", True), ("pvecm.add", False)])
+def test_a_minion_that_missed_a_question_while_it_reconnected_gets_it_again(monkeypatch, fun, is_repeated):
+    """A master drops a minion that was silent for 30 s, and keeps nothing for it (``_set_zmq_heartbeat``)."""
+    bus = Bus(monkeypatch, pve1={"ends": 1}, pve2={"dies": 0, "back": 2})
+    run_job = bus.run_job
+
+    def reach_pve2_when_it_is_back(ids, function, arg, **how):
+        if function == fun and "pve2" in ids and bus.now >= 2:
+            bus.events.append((bus.now + 1, how["jid"], "pve2", "done"))
+        return run_job(ids, function, arg, **how)
+
+    bus.run_job = reach_pve2_when_it_is_back
+    assert bus.publish(5, fun)["pve2"]["success"] == is_repeated
+
+
 def test_an_answer_that_crosses_the_question_counts(monkeypatch):
     bus = Bus(monkeypatch, pve1={"ends": 11, "dies": 10, "back": 10})
     assert bus.publish()["pve1"]["return"] == "done"
