@@ -24,7 +24,9 @@ def failover(layout: Name | None = None, brief: Flag = False) -> dict:
 '''
 
 
-@pytest.mark.parametrize("number", ["SIGINT", "SIGTERM", "SIGHUP"])
+@pytest.mark.parametrize(
+    "number", ["SIGINT", *(pytest.param(name, marks=pytest.mark.nightly) for name in ("SIGTERM", "SIGHUP"))]
+)
 @pytest.mark.parametrize("typed", ["corosync.failover degraded", "state.orchestrate orch.failover"])
 def test_one_sentence_says_how_to_go_on(tmp_path, typed, number):
     for name in ("runners", "cache/proc", "pillar"):

@@ -39,6 +39,7 @@ def master(tmp_path, alone):
     return run
 
 
+@pytest.mark.nightly
 def test_states_and_code_come_from_git_and_the_users_own_files_stay(master):
     assert master("fileserver.update") is True
     files = set(master("fileserver.file_list"))

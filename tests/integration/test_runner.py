@@ -12,6 +12,7 @@ from lab.patience import patient
 from lab.shell import wait_for
 
 
+@pytest.mark.nightly
 def test_failover_and_return(site):
     site.cut("vrack")
     ret = site.run("corosync.apply", "degraded")
@@ -82,6 +83,7 @@ def test_a_hangup_does_not_end_a_run(site):
     assert site.run("corosync.journal", "last=1").data["runs"][0]["result"] == "reached"
 
 
+@pytest.mark.nightly
 def test_a_run_that_was_killed_is_gone_on_with(site):
     site.cut("vrack")
     site.fault("pve1", slow=4)

@@ -109,6 +109,7 @@ def unfold(screen):
     return " ".join(screen.replace("\\\n", " ").split())
 
 
+@pytest.mark.nightly
 def test_the_page_is_followed_from_no_quorum_to_the_way_out(door):
     """Each command of docs/salt-ssh.md, as it stands there; the first screen names the one that helps."""
     text = re.sub(r"\bpve\d\b", lambda name: door.site.naming.minion(name[0]), PAGE)  # as the page says

@@ -53,6 +53,7 @@ def upgraded(tmp_path, forking):
         yield lab
 
 
+@pytest.mark.nightly
 def test_a_watch_that_was_armed_before_the_upgrade_fails_over_after_it(upgraded):
     upgraded.cut("vrack")
     end = time.monotonic() + patient(30)

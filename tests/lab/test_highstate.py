@@ -125,6 +125,7 @@ def older(text):
     return re.sub(r"(config_version: )(\d+)", lambda found: f"{found[1]}{int(found[2]) - 1}", text)
 
 
+@pytest.mark.nightly
 def test_what_drifted_on_a_node_is_put_right_by_a_highstate(lab):
     """Other bytes on another node; then what someone wrote into a newer file there, key and names here."""
     path = "/etc/corosync/corosync.conf"
@@ -182,6 +183,7 @@ def test_a_stopped_node_is_started_with_the_newer_file_of_the_other(lab):
     assert all(map(lab.healthy, lab.nodes)) and files(lab) == {text}
 
 
+@pytest.mark.nightly
 def test_a_node_alone_does_its_part_and_the_last_one_finishes(lab):
     """
     No master, no sight of each other by ssh: pve1 adds a link, pve2 does so too and takes both to the layout.
