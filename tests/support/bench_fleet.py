@@ -59,11 +59,12 @@ def answers(ids, fun):
     """Return what healthy nodes answer, as return events."""
     from pve_corosync.node import files
 
-    from tests.support import simulation
+    from tests.support import simulated_cluster
     from tests.support.simulated_cluster import pillar
 
     same = files.code(str(REPO / "_runners/corosync.py"))  # as the master reads its own
-    observed = json.dumps(simulation.Sim({0: "vrack"}, NODES).observed()["nodes"])
+    healthy = simulated_cluster.cluster("nominal", dead=(), nodes=NODES)
+    observed = json.dumps(healthy.sim.observed()["nodes"])
     found = {}
     for minion in ids:
         cluster, node = minion.split("-")
@@ -73,6 +74,8 @@ def answers(ids, fun):
             given["nodes"][name]["minion"] = f"{cluster}-{name}"
         facts |= {"minion": minion, "code": same}
         told = facts if fun == "corosync.facts" else {"facts": facts, "pillar": given}
+        if fun == "corosync.exit_facts":
+            told = healthy.corosync_exit_facts(node, {})
         found[minion] = {"id": minion, "return": told, "retcode": 0, "success": True}
     return found
 
