@@ -20,7 +20,7 @@ def test_there_and_back_by_two_commands(site):
     ret = site.text("corosync.failover")
     assert ret.returncode == 0 and "QUORUM IS BACK after" in ret.stderr, ret
     assert ret.stdout.startswith("prod has quorum on degraded, but"), ret
-    assert len((ret.stderr + ret.stdout).splitlines()) <= 25, ret
+    assert len(ret.stdout.splitlines()) <= 15, ret  # the progress above it grows on a slow machine
     (run,) = site.run("corosync.journal").data["runs"]
     assert (run["result"], len(run["phases"])) == ("reached", 6), "all phases are one run"
     ret = site.run("corosync.failback")

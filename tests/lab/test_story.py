@@ -58,7 +58,8 @@ def test_the_vrack_fails_and_the_cluster_comes_home(lab):
     code, said = story.fails_over()
     assert code == 0 and "checks passed" in said, said
     assert re.search(r"QUORUM IS BACK after \d+ s", said), said
-    assert len(said.splitlines()) <= 30, said  # five are about the replication that waits, as HA is armed
+    report = re.split(r"(?m)^ *\d+ s  ", said)[0]  # without the progress, which grows on a slow machine
+    assert len(report.rstrip().splitlines()) <= 19, said  # four are about the replication that HA holds
     healthy(lab)
     assert addresses(lab) == DEGRADED
     follows(lab, PUBLIC)

@@ -127,8 +127,9 @@ for thread in threads:
     thread.start()
 while time.monotonic() < end:
     os.utime("here/utils/pve_corosync/texts.py")
-    from pve_corosync.node.upgrade import renew
-    renew(salts)
+    from pve_corosync.node import upgrade
+    upgrade.IMPORT_WAIT_S = 45  # without bytecode, a busy machine imports for longer than renew() waits
+    upgrade.renew(salts)
     time.sleep(0.05)
 for thread in threads:
     thread.join()
