@@ -165,13 +165,16 @@ def test_a_reader_beside_the_writer_waits_and_finds_nothing_once(cluster, pve1, 
         thread.join(30)
     rows = {name: json.loads(text) for name, text in answers.items()}
     refused = [place for place, row in enumerate(rows["pve1"]) if row[0]]
-    # none where the reader had the replaced file open at that very moment
     assert 1 <= len(refused) <= 3, rows["pve1"]
     for place in refused:
         word, seconds = rows["pve1"][place]
         assert word == "ENOENT" and seconds >= 0.9
         assert not rows["pve1"][place + 1][0], "the next one succeeds"
-    assert not [row for row in rows["pve2"] if row[0]], "other nodes never see it"
+    # A rename that finds the file open refuses nobody here. libfuse 2 hides that file first (fuse.c,
+    # hide_node), so it is missing on the other nodes for a moment.
+    hidden = len(refused) < 3
+    elsewhere = {word for word, _ in rows["pve2"] if word}
+    assert elsewhere <= ({"ENOENT"} if hidden else set()), "other nodes miss only a file that was hidden"
 
 
 def test_a_folder_asked_for_by_a_dead_process_is_made_when_pmxcfs_goes_on(pve1, pve2, folder):
