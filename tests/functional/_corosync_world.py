@@ -6,6 +6,7 @@ import json
 import pathlib
 import sys
 import threading
+import time
 
 from _pve_world import World, put
 from pve_corosync.conf import parse
@@ -117,16 +118,16 @@ class Node(World):
 
     def distribute(self, reload):
         """Do, in a thread, what pmxcfs does once the cluster file is replaced; ``reload`` tells whether a
-        reload follows."""
+        reload follows. An empty file is not passed on (dcdb.c, dcdb_sync_corosync_conf)."""
         before = self.cluster.read_text()
         stop = threading.Event()
 
         def work():
-            for _ in range(200):
-                if stop.wait(0.05):
-                    return
-                if self.cluster.exists() and self.cluster.read_text() != before:
-                    put(self.local, self.cluster.read_text())
+            end = time.monotonic() + patient(30)
+            while not stop.wait(0.05) and time.monotonic() < end:
+                text = self.cluster.read_text() if self.cluster.exists() else ""
+                if text and text != before:
+                    put(self.local, text)
                     if reload:
                         self.salt["corosync.reload"]()
                     return

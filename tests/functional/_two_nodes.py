@@ -193,7 +193,7 @@ class _Distributor:
             if not self.pair.one.cluster.exists():
                 continue
             text = self.pair.one.cluster.read_text()
-            if text == self.seen:
+            if not text or text == self.seen:  # pmxcfs does not pass an empty file on
                 continue
             self.seen = text
             for path in (self.pair.two.cluster, self.pair.one.local, self.pair.two.local):

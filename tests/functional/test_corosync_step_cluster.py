@@ -6,6 +6,7 @@ import time
 
 import pytest
 from _corosync_world import VRACK, conf, step
+from _pve_world import put
 from _steps import BOTH, digest, local
 from pve_corosync.api.settings import parse_settings
 from pve_corosync.node.step import GRACE_S
@@ -21,7 +22,7 @@ def write_later(node):
 
     def work():
         times.append(time.time())
-        node.cluster.write_text(BOTH)
+        put(node.cluster, BOTH)
 
     timer = threading.Timer(0.7, work)
     timer.start()
@@ -75,6 +76,16 @@ def test_cluster_the_others_wait_for_it(staged):
     told = staged.salt["corosync.step"]("run1", step(1, "cluster", BOTH, 6, [2]), "pve2")
     done()
     assert told["ok"] and told["started"] + told["seconds"]["version"] >= written(), told
+
+
+def test_cluster_an_edit_in_place_is_waited_for_while_the_file_is_empty(staged):
+    done = staged.distribute(reload=True)
+    staged.cluster.write_text("")
+    written = write_later(staged)
+    told = staged.salt["corosync.step"]("run1", step(1, "cluster", BOTH, 6, [2]), "pve2")
+    done()
+    written()
+    assert told["ok"] and staged.local.read_text() == BOTH, told
 
 
 def test_cluster_a_reload_that_did_not_come_is_made_up_for(staged):
