@@ -293,6 +293,8 @@ class Lab:
                 raise LabError(f"{machine} has no card in {network}")
         with self.record.change() as record:
             record[kind] += [[network, name] for name in machines if [network, name] not in record[kind]]
+            if network == PUBLIC:
+                record["deaf"] = True
         self.network.apply([name for name in machines if self.machine(name).leader()])
 
     # -- Salt ----------------------------------------------------------------------------------------------
@@ -422,9 +424,8 @@ class Lab:
         Nodes that are in that state already are left alone, unless force is given. Raises LabError when the
         cluster does not become healthy.
         """
-        record = self.record.read()
         off = [name for name in self.record.machines() if not self.machine(name).leader()]
-        deaf = PUBLIC in {network for network, _ in record["cut"] + record["lost"]}
+        deaf = self.record.read().get("deaf")
         self.heal()
         for name in off:
             self.boot(name, wait=False)
@@ -442,6 +443,8 @@ class Lab:
             self._all(lambda machine: self._wait_healthy(machine.name), self.nodes)
         if deaf:  # a minion's connection that was cut for long takes its time to notice that it works again
             self._all(lambda machine: machine.exec(["lab-reset", "minion"]), self.nodes)
+            with self.record.change() as record:
+                del record["deaf"]
         if deaf or off:
             self.wait_minions()
 

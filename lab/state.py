@@ -19,7 +19,7 @@ class Record:
 
     The record holds: ``suite``, ``base`` (root folder of all nodes), ``nodes`` (names, without the master),
     ``procs`` ({machine: {"pid", "start"}}), ``cut`` and ``lost`` (lists of [network, machine]),
-    ``stopped`` (networks whose switch is).
+    ``stopped`` (networks whose switch is), ``deaf`` (the master's network was down since the last reset).
     """
 
     def __init__(self, name):

@@ -167,6 +167,19 @@ def test_reset_undoes_what_a_test_did(lab):
         assert lab.exec(node, ["test", "-e", "/var/lib/pve-corosync"]).returncode == 1
 
 
+def test_reset_renews_the_minions_after_a_cut_from_the_master_that_was_healed(lab):
+    """Their connections look sound then, and may still lose a job."""
+    main_pid = ["systemctl", "show", "--property=MainPID", "salt-minion"]
+    before = lab.exec("pve2", main_pid, check=True).stdout
+    lab.cut("public")
+    lab.heal()
+    lab.reset()
+    renewed = lab.exec("pve2", main_pid, check=True).stdout
+    assert renewed != before and lab.call("*", "test.ping") == dict.fromkeys(lab.nodes, True)
+    lab.reset()
+    assert lab.exec("pve2", main_pid, check=True).stdout == renewed
+
+
 def test_salt_answers_with_the_modules_of_this_tree(lab):
     """The minions have the lab's pillar and the tree's modules; the master serves nothing else of it."""
     pillar = lab.salt("--out=txt", "*", "config.get", "corosync:cluster_name", check=True).stdout
