@@ -8,7 +8,7 @@ REPO = pathlib.Path(__file__).resolve().parents[2]
 IN_MEMORY = (
     *("4a41133", "06d0202", "d549978", "196f9fa", "00eaaa4f"),
     *("05c8d87c", "39979bbb", "666b6ccf", "ec5bedd3", "f2c77531", "458b635c"),
-    *("cd66e302", "b4405287", "5f9b8cdd"),
+    *("cd66e302", "b4405287", "5f9b8cdd", "de1d39f4"),
 )
 #: from this release on, no commit may take anything out of the record.
 LAST = "05c8d87c"
