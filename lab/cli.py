@@ -17,6 +17,7 @@ examples:
   lab/lab up --suite trixie          lab/lab exec pve1 -- corosync-cfgtool -s
   lab/lab cut vrack                  lab/lab salt-run corosync.status
   lab/lab cut vrack pve2             lab/lab salt 'pve*' test.ping
+  lab/lab lose vrack 20 pve2         lab/lab drop-large vrack --above 1000
   lab/lab heal                       lab/lab --name other up
 """
 
@@ -42,6 +43,7 @@ def parser():
             sub.add_argument(*flags, **options)
 
     node = (("node",), {"metavar": "NODE"})
+    any_node = (("node",), {"nargs": "?", "metavar": "NODE"})
     network = (("network",), {"metavar": "NETWORK"})
     suite = (("--suite",), {"choices": base.SUITES, "default": base.SUITES[0]})
     rest = (("argv",), {"nargs": argparse.REMAINDER, "metavar": "…"})
@@ -59,13 +61,32 @@ def parser():
     command("status", "show machines and networks")
     command("list", "show the names of all labs on this machine")
     command("exec", "run a program on a node or on the master", node, rest)
+    command("cut", "unplug a network from one machine or from all nodes", network, any_node)
     command(
-        "cut",
-        "unplug a network from one machine or from all nodes",
+        "lose",
+        "lose a share of the packets that one node or all nodes send",
         network,
-        (("node",), {"nargs": "?", "metavar": "NODE"}),
+        (("percent",), {"type": int, "metavar": "PERCENT"}),
+        any_node,
     )
-    command("heal", "undo cuts and lost cards", (("network",), {"nargs": "?", "metavar": "NETWORK"}))
+    command(
+        "flap",
+        "let a network or one node's cable fail and recover in turn",
+        network,
+        any_node,
+        (("--down",), {"type": int, "default": 12, "metavar": "SECONDS", "help": "default: %(default)s"}),
+        (("--up",), {"type": int, "default": 15, "metavar": "SECONDS", "help": "default: %(default)s"}),
+    )
+    command(
+        "drop-large",
+        "drop the large packets of one node or of all nodes, as a wrong MTU does",
+        network,
+        any_node,
+        (("--above",), {"type": int, "default": 1000, "metavar": "BYTES", "help": "default: %(default)s"}),
+    )
+    command(
+        "heal", "undo all faults of networks and cards", (("network",), {"nargs": "?", "metavar": "NETWORK"})
+    )
     command("lose-card", "delete a node's interface in a network", node, network)
     command("crash", "kill -9 a whole node", node)
     command("boot", "boot a node that crashed, with its disk", node)
@@ -104,6 +125,7 @@ def cmd_status(args):
             for network, name in status[key]
             if name == machine
         ]
+        broken += [fault.describe() for fault in status["faults"] if fault.machine == machine]
         print(f"  {machine:8} {state:8} {', '.join(broken)}".rstrip())
 
 
@@ -135,6 +157,9 @@ def run(args):
         "list": lambda: print("\n".join(all_names())),
         "exec": lambda: _inside(args, args.node, args.argv),
         "cut": lambda: lab.cut(args.network, args.node),
+        "lose": lambda: lab.lose_packets(args.network, args.percent, args.node),
+        "flap": lambda: lab.flap(args.network, args.down, args.up, args.node),
+        "drop-large": lambda: lab.drop_large_packets(args.network, args.above, args.node),
         "heal": lambda: lab.heal(args.network),
         "lose-card": lambda: lab.lose_card(args.node, args.network),
         "crash": lambda: lab.crash(args.node),

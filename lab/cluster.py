@@ -19,7 +19,7 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from pathlib import Path
 
-from lab import base, cgroups, host, keeper, layer, package, pve, seed
+from lab import base, cgroups, faults, host, keeper, layer, package, pve, seed
 from lab.naming import ORDINARY, SHORT
 from lab.network import ALL_NETWORKS, MASTER_ADDRESS, PUBLIC, SEGMENTS, Network, check_name
 from lab.node import Machine
@@ -173,7 +173,7 @@ class Lab:
         cgroups.kill(cgroup)  # and the keeper, now that it has nothing to do
 
     def status(self):
-        """Return one dict: name, suite, machines ({name: "running" or "off"}), cut, lost."""
+        """Return one dict: name, suite, machines ({name: "running" or "off"}), cut, lost, faults."""
         record = self.record.read()
         if not record:
             raise LabError(f"there is no lab {self.name!r}: lab/lab --name {self.name} up makes one")
@@ -186,6 +186,7 @@ class Lab:
             "machines": machines,
             "cut": record["cut"],
             "lost": record["lost"],
+            "faults": [faults.Fault(*row) for row in record.get("faults", [])],
         }
 
     # -- one machine ---------------------------------------------------------------------------------------
@@ -275,22 +276,53 @@ class Lab:
         """Delete a node's card in a network, and the addresses with it."""
         self._mark("lost", network, [node])
 
+    def lose_packets(self, network, percent, node=None):
+        """Lose a random share of the packets that one node, or each node, sends on a network."""
+        faults.check_range("the percentage", percent, 1, 100)
+        self._add_fault(network, node, faults.LOSS, [percent])
+
+    def flap(self, network, down_s=12, up_s=15, node=None):
+        """Let a network, or one node's cable, fail and recover in turn; it begins with the failure."""
+        faults.check_range("the seconds down", down_s, 1, 3600)
+        faults.check_range("the seconds up", up_s, 1, 3600)
+        self._add_fault(network, node, faults.FLAP, [down_s, up_s])
+
+    def drop_large_packets(self, network, above=1000, node=None):
+        """Drop the packets of more than so many bytes that one node, or each node, sends on a network."""
+        faults.check_range("the size", above, 100, 1499)
+        self._add_fault(network, node, faults.SIZE, [above])
+
+    def _add_fault(self, network, node, kind, values):
+        """Give cables a fault, in place of an earlier one of its kind."""
+        machines = [node] if node else self.nodes
+        self._check_cables(network, machines)
+        added = [[network, name, kind] for name in machines]
+        with self.record.change() as record:
+            kept = [row for row in record.get("faults", []) if row[:3] not in added]
+            record["faults"] = kept + [[*row, values] for row in added]
+            if network == PUBLIC:
+                record["deaf"] = True
+        self.network.apply([name for name in self.record.machines() if self.machine(name).leader()])
+
     def heal(self, network=None):
-        """Undo every cut, stopped switch and lost card, of one network or of all."""
+        """Undo every cut, stopped switch, lost card and fault, of one network or of all."""
         if network:
             check_name(network, self.networks)
         with self.record.change() as record:
-            for kind in ("cut", "lost"):
+            for kind in record.keys() & {"cut", "lost", "faults"}:
                 record[kind] = [entry for entry in record[kind] if network and entry[0] != network]
             record["stopped"] = [name for name in record.get("stopped", []) if network and name != network]
         self.network.apply([name for name in self.record.machines() if self.machine(name).leader()])
 
-    def _mark(self, kind, network, machines):
+    def _check_cables(self, network, machines):
         check_name(network, self.networks)
         for machine in machines:
             self.machine(machine)
             if network not in self.network.networks_of(machine):
                 raise LabError(f"{machine} has no card in {network}")
+
+    def _mark(self, kind, network, machines):
+        self._check_cables(network, machines)
         with self.record.change() as record:
             record[kind] += [[network, name] for name in machines if [network, name] not in record[kind]]
             if network == PUBLIC:

@@ -12,6 +12,7 @@ PROGRAMS = {
     "mmdebstrap": "mmdebstrap",
     "systemd-nspawn": "systemd-container",
     "ip": "iproute2",
+    "nft": "nftables",
     "nsenter": "util-linux",
     "unshare": "util-linux",
     "mount": "mount",

@@ -12,6 +12,7 @@ card is the interface deleted in the machine. A stopped switch is the bridge tak
 import json
 from pathlib import Path
 
+from lab.faults import Fault, build_ruleset
 from lab.shell import LabError, run
 from lab.state import MASTER
 
@@ -53,8 +54,8 @@ def gateway(machine):
 class Network:
     """Cables, cards and the router of one lab.
 
-    Every function brings about what the record says (``cut``, ``lost``, ``stopped``), whatever was there
-    before, so each may be repeated after an interruption.
+    Every function brings about what the record says (``cut``, ``lost``, ``stopped``, ``faults``), whatever
+    was there before, so each may be repeated after an interruption.
     """
 
     def __init__(self, record):
@@ -105,6 +106,16 @@ class Network:
         _ip("-n", self.hub, "-batch", "-", stdin=cables)
         for machine, lines in cards.items():
             _ip("-n", self.namespace(machine), "-batch", "-", stdin=lines)
+        if "faults" in record:
+            self._apply_faults([Fault(*row) for row in record["faults"]])
+
+    def _apply_faults(self, faults):
+        """Replace the rules of the faults; a cable that was laid anew has lost its own."""
+        ports, by_port = self._ports(), {}
+        for fault in faults:
+            if (port := self._port(fault.machine, fault.network)) in ports:
+                by_port.setdefault(port, []).append(fault)
+        run(["ip", "netns", "exec", self.hub, "nft", "-f", "-"], stdin=build_ruleset(by_port))
 
     def carrier(self, machine, up):
         """Take all cables of a machine down, as when its power goes, or up again as the record says."""

@@ -1,0 +1,62 @@
+"""Faults that leave a network half working: lost packets, a flapping path, a black hole for large packets.
+
+They are nftables rules on the switch's end of each cable, and hit what the machine sends. No machine can see
+them, and every card keeps its carrier.
+"""
+
+from __future__ import annotations
+
+from typing import NamedTuple
+
+from lab.shell import LabError
+
+TABLE = "netdev faults"
+LOSS, FLAP, SIZE = "loss", "flap", "size"
+CLOCK = "{ type mark; flags dynamic, timeout; size 16; }"
+
+
+class Fault(NamedTuple):
+    """One fault of one cable, as the lab's record stores it."""
+
+    network: str
+    machine: str
+    kind: str
+    values: list[int]  #: the percentage; the seconds down and up; or the largest size in bytes
+
+    def describe(self) -> str:
+        texts = {LOSS: "loses {} %", FLAP: "flaps ({} s down, {} s up)", SIZE: "drops packets above {} bytes"}
+        return f"{self.network} {texts[self.kind].format(*self.values)}"
+
+
+def check_range(name: str, value: int, lowest: int, highest: int) -> None:
+    if value not in range(lowest, highest + 1):
+        raise LabError(f"{name} must be a whole number from {lowest} to {highest}, not {value!r}")
+
+
+def build_ruleset(faults_by_port: dict[str, list[Fault]]) -> str:
+    """Return the input for ``nft -f`` that replaces all faults by these."""
+    lines = [f"add table {TABLE}", f"delete table {TABLE}"]
+    if faults_by_port:
+        lines.append(f"add table {TABLE}")
+    for port, faults in faults_by_port.items():
+        chain = f"{TABLE} port-{port}"
+        lines.append(f'add chain {chain} {{ type filter hook ingress device "{port}" priority 0; }}')
+        for fault in sorted(faults, key=lambda fault: fault.kind != FLAP):
+            if fault.kind == FLAP:
+                lines += [f"add set {TABLE} {fault.network}-{name} {CLOCK}" for name in ("period", "down")]
+            lines += [f"add rule {chain} {rule}" for rule in _list_rules(fault)]
+    return "".join(f"{line}\n" for line in lines)
+
+
+def _list_rules(fault: Fault) -> list[str]:
+    if fault.kind == LOSS:
+        return [f"numgen random mod 100 <= {fault.values[0] - 1} drop"]
+    if fault.kind == SIZE:
+        return [f"meta length gt {fault.values[0]} drop"]
+    # Two expiring set elements are the clock: the first packet after a period begins the next one.
+    down_s, up_s = fault.values
+    period, down = f"@{fault.network}-period", f"@{fault.network}-down"
+    begin = (
+        f"add {period} {{ meta mark timeout {down_s + up_s}s }} add {down} {{ meta mark timeout {down_s}s }}"
+    )
+    return [f"meta mark != {period} {begin}", f"meta mark {down} drop"]
