@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import shlex
 import time
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
+from dataclasses import dataclass, replace
 from functools import cached_property
 from typing import Any
 
@@ -28,8 +29,33 @@ from pve_corosync.plan.request import Request
 from pve_corosync.report import PastRun
 from pve_corosync.texts import lasting, on_purpose
 
-#: the result of one verdict rule: kind, text, command; None if the rule does not apply.
-RuleResult = tuple[str, str, str] | None
+
+@dataclass(frozen=True)
+class Command:
+    """A command line for the operator, and where to type it."""
+
+    line: str = ""
+    consoles: Sequence[str] = ()  #: the nodes on whose consoles it is typed
+    failover: dict[str, Any] | None = None  #: the pillar of ``orch.failover``, if it is a failover
+    notes: Sequence[str] = ()  #: what to do if there is no line, or if it does not help
+
+    def format_note(self, title: str) -> list[str]:
+        """Return the lines that show it below another verdict."""
+        return [title, f"  {self.line}"]
+
+
+@dataclass(frozen=True)
+class Conclusion:
+    """The result of a rule of the verdict."""
+
+    kind: str
+    text: str
+    command: Command = Command()
+    notes: Sequence[str] = ()
+    after_repair: Sequence[str] = ()  #: the networks whose repair the command must wait for
+
+    def with_notes(self, notes: Iterable[str]) -> Conclusion:
+        return replace(self, notes=[*notes, *self.notes])
 
 
 def summarize_findings(findings: list[Finding]) -> str:
@@ -44,8 +70,13 @@ def list_remedy(item: Finding) -> list[str]:
     return [item["remedy"]] if item["remedy"] and not item.get("command") else []
 
 
+def pick_command(findings: list[Finding]) -> Command:
+    """Return the first finding's command, or else its remedy."""
+    return Command(findings[0].get("command", ""), notes=list_remedy(findings[0]))
+
+
 class Diagnosis:
-    """The diagnosis of one cluster; the parameters are those of ``diagnosis.verdict.verdict``."""
+    """The read-only diagnosis of one cluster; the parameters are those of ``diagnosis.verdict.verdict``."""
 
     def __init__(
         self,
@@ -79,13 +110,6 @@ class Diagnosis:
         self.planned_text = ""
         if planned and self.now < planned["until"]:
             self.planned_text = on_purpose(planned, self.now)
-        #: the other nodes on whose consoles the command is typed.
-        self.consoles: list[str] = []
-        self.notes: list[str] = []
-        #: the networks whose repair the verdict's command must wait for.
-        self.after_repair: list[str] = []
-        self.next_outage: Any = None  #: the result of ``next_outage.predict_outage``, once computed
-        self.failovers: dict[str, dict] = {}  # command of orch.failover -> its pillar
         self.active_layouts = find_active_layouts(observed, self.layouts)
         if self.skip and not self.active_layouts:
             self.active_layouts = find_active_layouts(observed.without(self.skip), self.layouts)
@@ -267,14 +291,6 @@ class Diagnosis:
     def list_networks(self, layout: str) -> list[str]:
         return [link.network for link in self.layouts[layout].links.values()]
 
-    def masterless_command(self, layout: str, skip: Iterable[str] = ()) -> str:
-        """Return the command for a masterless failover; without quorum, each node runs it for itself."""
-        skipped = list(skip)
-        is_failback = layout == self.wanted and not self.list_inquorate()
-        flag = "names=True" if is_failback else "degraded=True"
-        nodes = [name for name in self.members if name not in skipped]
-        return (self.on_node or Console()).command(f"{commands.call('apply', layout, skipped)} {flag}", nodes)
-
     def expand_parse_errors(self, findings: list[Finding]) -> list[Finding]:
         """Return the findings, with the specific parse errors in place of "no file can be read"."""
         parse_errors = [item for item in self.findings if item["code"] == "conf-unparsable"]
@@ -282,42 +298,47 @@ class Diagnosis:
             return findings
         return [*parse_errors, *findings[1:]]
 
-    def pick_command(self, findings: list[Finding]) -> str:
-        """Return the first finding's command. If it has none, add its remedy to ``also``."""
-        self.notes += list_remedy(findings[0])
-        return findings[0].get("command", "")
+    def masterless_command(self, layout: str, skip: Sequence[str] = ()) -> Command:
+        """Return the command for a masterless failover; without quorum, each node runs it for itself."""
+        is_failback = layout == self.wanted and not self.list_inquorate()
+        call = f"{commands.call('apply', layout, skip)} {'names=True' if is_failback else 'degraded=True'}"
+        nodes = [name for name in self.members if name not in skip]
+        return Command((self.on_node or Console()).command(call, nodes))
 
-    def layout_command(self, layout: str, skip: Iterable[str] | None = None, start: bool = False) -> str:
+    def layout_command(self, layout: str, skip: Iterable[str] | None = None, start: bool = False) -> Command:
         skipped = self.skip if skip is None else list(skip)
         if self.on_node and self.quorate:
             return self.masterless_command(layout, skipped)
-        command = commands.to_layout(layout, self.wanted, start, skip=skipped)
-        if not start and (layout == commands.FAILOVER or layout != self.wanted):
-            pillar = {"layout": layout} if layout not in (self.wanted, commands.FAILOVER) else {}
-            self.failovers[command] = pillar | ({"skip": list(skipped)} if skipped else {})
-        return command
+        line = commands.to_layout(layout, self.wanted, start, skip=skipped)
+        if start or layout == self.wanted != commands.FAILOVER:
+            return Command(line)
+        pillar = {"layout": layout} if layout != commands.FAILOVER else {}
+        return Command(line, failover=pillar | ({"skip": list(skipped)} if skipped else {}))
 
-    def apply_command(self) -> str:
-        """Return the command that updates the files from the pillar and keeps the active layout."""
+    def apply_command(self, layout: str, skip: Iterable[str] = ()) -> Command:
+        """Return the command that updates the files from a layout; "" is the pillar's."""
         if self.on_node:
-            return self.on_node.command(commands.call("apply", self.active_layout))
-        return commands.command("apply", self.active_layout)
+            return Command(self.on_node.command(commands.call("apply", layout)))
+        return Command(commands.command("apply", layout, skip))
 
-    def sync_command(self) -> str:
+    def sync_command(self) -> Command:
         """Return the command that syncs this project's code to the nodes that lack it."""
         return self.node_command(self.without_code, commands.get_sync_call())
 
-    def accept_key_command(self) -> str:
+    def accept_key_command(self) -> Command:
         """Return the command that accepts a minion's key, and note that the minion may have been renamed."""
-        self.notes.append(format_message("accept", node=self.keyless[0]))
-        return f"salt-key -a {shlex.quote(self.layout.minion(self.keyless[0]))}"
+        line = f"salt-key -a {shlex.quote(self.layout.minion(self.keyless[0]))}"
+        return Command(line, notes=[format_message("accept", node=self.keyless[0])])
 
-    def node_command(self, nodes: list[str], call: str) -> str:
+    def ping_command(self, nodes: list[str]) -> Command:
+        """Return the command that tests whether nodes answer."""
+        return Command(f"ssh {nodes[0]} true") if self.on_node else self.node_command(nodes, "test.ping")
+
+    def node_command(self, nodes: list[str], call: str) -> Command:
         """Return the command that calls a function on nodes, in the form for the master or the console."""
         if self.on_node:
-            self.consoles = self.on_node.list_consoles(nodes)
-            return self.on_node.command(call, nodes)
-        return commands.salt(map(self.layout.minion, nodes), call)
+            return Command(self.on_node.command(call, nodes), self.on_node.list_consoles(nodes))
+        return Command(commands.salt(map(self.layout.minion, nodes), call))
 
 
 def diagnose_request(

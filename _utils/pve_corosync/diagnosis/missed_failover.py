@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from pve_corosync.cluster.active_layout import find_record
 from pve_corosync.diagnosis import outage
-from pve_corosync.diagnosis.diagnosis import Diagnosis, RuleResult
+from pve_corosync.diagnosis.diagnosis import Conclusion, Diagnosis
 
 
-def diagnose_missed_failover(diagnosis: Diagnosis) -> RuleResult:
+def diagnose_missed_failover(diagnosis: Diagnosis) -> Conclusion | None:
     """Name the failback at once. To complete the failover first would move the node's names twice."""
     record = find_record(diagnosis.observed, diagnosis.layouts)
     if not record or record.wanted != diagnosis.wanted or record.layout == diagnosis.wanted:
@@ -32,4 +32,4 @@ def diagnose_missed_failover(diagnosis: Diagnosis) -> RuleResult:
     if outage.list_obstacles(diagnosis, diagnosis.search_to(diagnosis.wanted)):
         return None
     text = diagnosis.format_message("away/missed", networks=networks, nodes=missed, layout=diagnosis.wanted)
-    return "away", text, diagnosis.layout_command(diagnosis.wanted)
+    return Conclusion("away", text, diagnosis.layout_command(diagnosis.wanted))

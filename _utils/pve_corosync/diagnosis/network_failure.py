@@ -10,46 +10,46 @@ from pve_corosync.cluster.active_layout import list_replaced_networks
 from pve_corosync.cluster.cluster import Pair
 from pve_corosync.diagnosis import failover_choice, network_users, outage
 from pve_corosync.diagnosis.advice import advise_failover
-from pve_corosync.diagnosis.diagnosis import Diagnosis, RuleResult
+from pve_corosync.diagnosis.diagnosis import Conclusion, Diagnosis
 from pve_corosync.messages import format_message
 
 KIND = "dead-link"
 
 
-def diagnose_stranded_traffic(diagnosis: Diagnosis) -> RuleResult:
+def diagnose_stranded_traffic(diagnosis: Diagnosis) -> Conclusion | None:
     """Diagnose names, migration or replication on a network that is down, with the failover that helps."""
     busy = [name for name in diagnosis.failed_networks if failover_choice.has_traffic_on(diagnosis, [name])]
     if not busy:
         return None
     failover = advise_failover(diagnosis).failover
     if not failover.layout:
-        diagnosis.notes += outage.describe_other_repairs(outage.group_obstacles(diagnosis, failover))
-        return diagnose_failed_network(diagnosis)
-    diagnosis.notes += _describe_unanswered(diagnosis)
+        repair = diagnose_failed_network(diagnosis)
+        obstacles = outage.group_obstacles(diagnosis, failover)
+        return repair and repair.with_notes(outage.describe_other_repairs(obstacles))
+    notes = _describe_unanswered(diagnosis)
     fields = _describe_failure(diagnosis, diagnosis.failed_networks)
     if links := [*diagnosis.down_networks]:
-        diagnosis.notes.append(format_message("dead-link/repair", networks=fields["networks"], links=links))
+        notes.append(format_message("dead-link/repair", networks=fields["networks"], links=links))
         text = diagnosis.format_message("dead-link/move", **fields, users=_list_services(diagnosis, busy))
     else:
         text = format_message(
             "dead-link/until-then", sentence=_describe_repair(diagnosis, diagnosis.failed_networks)
         )
-    return KIND, text, diagnosis.layout_command(failover.layout, skip=failover.skip)
+    return Conclusion(KIND, text, diagnosis.layout_command(failover.layout, skip=failover.skip), notes)
 
 
-def diagnose_failed_network(diagnosis: Diagnosis) -> RuleResult:
+def diagnose_failed_network(diagnosis: Diagnosis) -> Conclusion | None:
     """Diagnose a network that only a repair brings back: one that is in use, or that the failback needs."""
     view = diagnosis.networks
     awaited = {name: pairs for name, pairs in view.down.items() if name in view.left}
     down = awaited | diagnosis.failed_networks
     if not down or (not diagnosis.failed_networks and _has_other_obstacle(diagnosis)):
         return None
-    diagnosis.notes += _describe_unanswered(diagnosis)
-    text = _describe_repair(diagnosis, down)
+    text, notes = _describe_repair(diagnosis, down), _describe_unanswered(diagnosis)
     if not (diagnosis.active_layout or list_replaced_networks(view.cluster)):
-        return KIND, text, ""
-    diagnosis.after_repair = [*down]
-    return KIND, format_message("dead-link/home", sentence=text), diagnosis.layout_command(diagnosis.wanted)
+        return Conclusion(KIND, text, notes=notes)
+    text = format_message("dead-link/home", sentence=text)
+    return Conclusion(KIND, text, diagnosis.layout_command(diagnosis.wanted), notes, after_repair=[*down])
 
 
 def _has_other_obstacle(diagnosis: Diagnosis) -> bool:

@@ -5,6 +5,7 @@ It shows which nodes keep quorum if a network fails, and whether the failover na
 
 from __future__ import annotations
 
+import functools
 from dataclasses import dataclass
 from typing import Any
 
@@ -12,7 +13,7 @@ from pve_corosync import commands
 from pve_corosync.cluster import substitutes
 from pve_corosync.cluster.cluster import Cluster, Pair, components, in_order
 from pve_corosync.cluster.topology import Topology
-from pve_corosync.diagnosis.diagnosis import Diagnosis, RuleResult, summarize_findings
+from pve_corosync.diagnosis.diagnosis import Command, Conclusion, Diagnosis, pick_command, summarize_findings
 from pve_corosync.diagnosis.failover_choice import choose_failover, choose_move, has_traffic_on
 from pve_corosync.diagnosis.failover_search import Failover
 from pve_corosync.diagnosis.outage import list_obstacles
@@ -42,6 +43,7 @@ class NextOutage:
         return True if not self.failover or self.failover.layout else None
 
 
+@functools.lru_cache(maxsize=1)  # a rule and the report ask in turn
 def predict_outage(diagnosis: Diagnosis) -> NextOutage | None:
     """Return the worst outage that one network could cause now; None if no network is in use."""
     outages = [_simulate_failure(diagnosis, network) for network in diagnosis.topology.alive()]
@@ -199,32 +201,30 @@ def describe_outage(diagnosis: Diagnosis, outage: NextOutage) -> str:
 
 def build_report(diagnosis: Diagnosis) -> dict[str, Any]:
     """Return ``{"ok", "network", "lost", "layout", "skip", "up", "tested", "text"}`` of the next outage."""
-    outage = diagnosis.next_outage or predict_outage(diagnosis)
+    outage = predict_outage(diagnosis)
     if not outage:
         return {}
     failover = outage.failover or Failover()
-    fields = {
+    return {
         "ok": outage.ok,
         "network": outage.network,
         "lost": [*outage.inquorate],
         "layout": failover.layout,
+        "skip": [*failover.skip_reasons],
+        "up": outage.up,
+        "tested": outage.test and outage.test["at"],
+        "text": describe_outage(diagnosis, outage),
     }
-    fields |= {"skip": [*failover.skip_reasons], "up": outage.up, "tested": outage.test and outage.test["at"]}
-    return fields | {"text": describe_outage(diagnosis, outage)}
 
 
-def diagnose_blocked_failover(diagnosis: Diagnosis) -> RuleResult:
+def diagnose_blocked_failover(diagnosis: Diagnosis) -> Conclusion | None:
     """Diagnose a healthy cluster whose failover would not work if a network failed."""
     outage = predict_outage(diagnosis)
-    diagnosis.next_outage = outage
     if not outage or outage.ok is not False:
         return None
     fields = {"place": diagnosis.describe_active_layout(), "why": describe_outage(diagnosis, outage)}
     if outage.obstacles or not outage.failover:
-        return (
-            "no-failover",
-            diagnosis.format_message("no-failover", **fields),
-            diagnosis.pick_command([*outage.obstacles]),
-        )
-    command = commands.command("probe", outage.failover.layout)
-    return "no-failover", diagnosis.format_message("no-failover/test", **fields), command
+        text = diagnosis.format_message("no-failover", **fields)
+        return Conclusion("no-failover", text, pick_command([*outage.obstacles]))
+    command = Command(commands.command("probe", outage.failover.layout))
+    return Conclusion("no-failover", diagnosis.format_message("no-failover/test", **fields), command)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import itertools
+from dataclasses import replace
 
 from pve_corosync import commands
 from pve_corosync.cluster import loss
@@ -10,7 +11,14 @@ from pve_corosync.cluster.cluster import components
 from pve_corosync.cluster.node import Presence
 from pve_corosync.diagnosis import rejoin
 from pve_corosync.diagnosis.advice import advise_failover
-from pve_corosync.diagnosis.diagnosis import Diagnosis, RuleResult, list_remedy, summarize_findings
+from pve_corosync.diagnosis.diagnosis import (
+    Command,
+    Conclusion,
+    Diagnosis,
+    list_remedy,
+    pick_command,
+    summarize_findings,
+)
 from pve_corosync.diagnosis.failover_choice import choose_failover
 from pve_corosync.diagnosis.failover_search import Failover, Reason
 from pve_corosync.findings import Finding, errors
@@ -21,70 +29,64 @@ from pve_corosync.rules import votes
 CONNECTIVITY_REASONS = ("corosync-stopped", "goal-cannot-carry", "node-silent", "nothing-to-add")
 
 
-def diagnose_mixed_clusters(diagnosis: Diagnosis) -> RuleResult:
+def diagnose_mixed_clusters(diagnosis: Diagnosis) -> Conclusion | None:
     """Diagnose a pillar that mixes clusters: all nodes have quorum, but their nodelists are disjoint."""
     nodes = diagnosis.nodes
     groups = components(nodes, lambda one, two: two in nodes[one].nodelist or one in nodes[two].nodelist)
     if len(groups) < 2 or not all(node.quorate for node in nodes.values()):
         return None
-    return "wrong", diagnosis.format_message("two", groups=groups), ""
+    return Conclusion("wrong", diagnosis.format_message("two", groups=groups))
 
 
-def diagnose_split_brain(diagnosis: Diagnosis) -> RuleResult:
+def diagnose_split_brain(diagnosis: Diagnosis) -> Conclusion | None:
     """Diagnose a split brain: repairing the network would discard one side's writes."""
     finding = next((item for item in errors(diagnosis.findings) if item["code"] == votes.HALVES), None)
     if not finding:
         return None
     force = [votes.HALVES]
     failover = choose_failover(diagnosis, diagnosis.wanted, force)
-    diagnosis.notes.append(
-        format_message(
-            "split/repair" if diagnosis.down_networks else "split/wait",
-            networks=list(diagnosis.down_networks),
-        )
-    )
+    down = list(diagnosis.down_networks)
+    notes = [format_message("split/repair" if down else "split/wait", networks=down)]
     text = diagnosis.format_message("split", why=finding["text"])
     if not failover.layout:
-        return "halves", f"{text} {format_message('split/none')}", ""
-    command = commands.to_layout(failover.layout, diagnosis.wanted, skip=failover.skip, force=force)
-    return (
-        "halves",
-        f"{text} {format_message('split/master' if diagnosis.on_node else 'split/merge')}",
-        command,
-    )
+        return Conclusion("halves", f"{text} {format_message('split/none')}", notes=notes)
+    command = Command(commands.to_layout(failover.layout, diagnosis.wanted, skip=failover.skip, force=force))
+    advice = format_message("split/master" if diagnosis.on_node else "split/merge")
+    return Conclusion("halves", f"{text} {advice}", command, notes)
 
 
-def diagnose_lost_quorum(diagnosis: Diagnosis) -> RuleResult:
+def diagnose_lost_quorum(diagnosis: Diagnosis) -> Conclusion | None:
     if diagnosis.quorate:
         return None
     unknown = 2 * len(diagnosis.unreachable) > len(diagnosis.layout.nodes)
     fields = {"cause": _describe_cause(diagnosis), "seen": list(diagnosis.nodes)}
-    return _advise_failover(
-        diagnosis, "no-quorum", diagnosis.format_message("lost/seen" if unknown else "lost", **fields)
-    )
+    headline = diagnosis.format_message("lost/seen" if unknown else "lost", **fields)
+    text, command = _advise(diagnosis)
+    return Conclusion("no-quorum", f"{headline} {text}", command)
 
 
-def diagnose_partial_quorum(diagnosis: Diagnosis) -> RuleResult:
+def diagnose_partial_quorum(diagnosis: Diagnosis) -> Conclusion | None:
     """Diagnose a cluster in which only some nodes have quorum."""
     lost = diagnosis.list_inquorate()
     if not lost:
         return None
     fields = {"lost": lost, "have": diagnosis.with_quorum, "cause": _describe_cause(diagnosis)}
-    return _advise_failover(diagnosis, "cut-off", diagnosis.format_message("cut-off", **fields))
+    text, command = _advise(diagnosis)
+    return Conclusion("cut-off", f"{diagnosis.format_message('cut-off', **fields)} {text}", command)
 
 
-def _advise_failover(diagnosis: Diagnosis, kind: str, headline: str) -> RuleResult:
-    """Return the verdict with a failover."""
+def _advise(diagnosis: Diagnosis) -> tuple[str, Command]:
+    """Return the advice and the command that restore quorum."""
     advice = advise_failover(diagnosis)
     failover = advice.failover
     is_live = failover.strategy == "live"
     if not failover.layout or (diagnosis.hung and (not is_live or advice.need == "traffic")):
-        return _advise_without_failover(diagnosis, kind, headline, failover)
+        return _advise_without_failover(diagnosis, failover)
     # A restart of all would miss unreachable nodes, and is not needed while some daemons run. But a
     # node can start alone only if it reaches all running ones, which a network that is down may prevent.
     start_alone = diagnosis.unreachable or (diagnosis.topology.running and not diagnosis.down_networks)
     if not is_live and start_alone and _can_start_stopped(diagnosis):
-        return _advise_start(diagnosis, kind, headline)
+        return _advise_start(diagnosis)
     command = diagnosis.layout_command(failover.layout, skip=failover.skip, start=not is_live)
     networks = diagnosis.list_networks(failover.layout)
     networks = [network for network in networks if network not in diagnosis.down_networks] or networks
@@ -97,37 +99,28 @@ def _advise_failover(diagnosis: Diagnosis, kind: str, headline: str) -> RuleResu
             for node, reason in failover.skip_reasons.items()
         ]
         text = format_message("failover/without", way=text, price=skipped)
-    unreachable = [node for node in failover.skip_reasons if node not in diagnosis.nodes]
-    if unreachable and diagnosis.on_node:
-        rejoin_command = diagnosis.on_node.command(commands.REJOIN, unreachable)
-        diagnosis.notes += [format_message("failover/later-there", nodes=unreachable), f"  {rejoin_command}"]
-    elif unreachable:
-        diagnosis.notes += [
-            format_message("failover/later", nodes=unreachable),
-            f"  {diagnosis.node_command(unreachable, commands.REJOIN)}",
-        ]
+    notes = []
+    if unreachable := [node for node in failover.skip_reasons if node not in diagnosis.nodes]:
+        title = format_message(
+            "failover/later-there" if diagnosis.on_node else "failover/later", nodes=unreachable
+        )
+        notes = diagnosis.node_command(unreachable, commands.REJOIN).format_note(title)
     if not diagnosis.on_node:
-        broken = [
-            node
-            for node in failover.skip_reasons
-            if node in diagnosis.nodes and not diagnosis.nodes[node].fresh
-        ]
-        if broken:
-            diagnosis.notes += [format_message("failover/price", nodes=broken)]
-        return kind, f"{headline} {text}:", command
-    if not is_live and not _can_start_stopped(diagnosis):  # the nodes would refuse their local step
-        return kind, f"{headline} {format_message('failover/on-master', way=text)}:", command
-    if not diagnosis.on_node.over_ssh:  # a salt-ssh user has no minions to orchestrate
-        on_master = commands.to_layout(failover.layout, diagnosis.wanted, not is_live, skip=failover.skip)
-        diagnosis.notes += [format_message("failover/master"), f"  {on_master}"]
-    return (
-        kind,
-        f"{headline} {format_message('failover/every', way=text)}:",
-        diagnosis.masterless_command(failover.layout, failover.skip),
-    )
+        skipped = [node for node in failover.skip_reasons if node in diagnosis.nodes]
+        if broken := [node for node in skipped if not diagnosis.nodes[node].fresh]:
+            notes.append(format_message("failover/price", nodes=broken))
+    elif not is_live and not _can_start_stopped(diagnosis):  # the nodes would refuse their local step
+        text = format_message("failover/on-master", way=text)
+    else:
+        text = format_message("failover/every", way=text)
+        command = diagnosis.masterless_command(failover.layout, failover.skip)
+        if not diagnosis.on_node.over_ssh:  # a salt-ssh user has no minions to orchestrate
+            on_master = commands.to_layout(failover.layout, diagnosis.wanted, not is_live, skip=failover.skip)
+            notes += Command(on_master).format_note(format_message("failover/master"))
+    return f"{text}:", replace(command, notes=notes)
 
 
-def advise_restart(diagnosis: Diagnosis) -> tuple[str, str]:
+def advise_restart(diagnosis: Diagnosis) -> tuple[str, Command]:
     """Return the advice and the command for restarting unresponsive daemons.
 
     A daemon that starts with an older file than its peers exits, so it is stopped and gets the current file
@@ -146,9 +139,9 @@ def advise_restart(diagnosis: Diagnosis) -> tuple[str, str]:
     )
 
 
-def _advise_start(diagnosis: Diagnosis, kind: str, headline: str) -> RuleResult:
+def _advise_start(diagnosis: Diagnosis) -> tuple[str, Command]:
     text = format_message("blocked/start", nodes=diagnosis.stopped_on)
-    return kind, f"{headline} {text}", diagnosis.node_command(diagnosis.stopped_on, commands.REJOIN)
+    return text, diagnosis.node_command(diagnosis.stopped_on, commands.REJOIN)
 
 
 def _can_start_stopped(diagnosis: Diagnosis) -> bool:
@@ -177,46 +170,35 @@ def _describe_skip_reason(reason: Reason) -> str:
     return format_message(key if key in MESSAGES else "price/other")
 
 
-def _advise_without_failover(
-    diagnosis: Diagnosis, kind: str, headline: str, failover: Failover
-) -> RuleResult:
-    """Return the verdict if no failover helps: what to repair, or what to run on the nodes."""
+def _advise_without_failover(diagnosis: Diagnosis, failover: Failover) -> tuple[str, Command]:
+    """Return the advice if no failover helps: what to repair, or what to run on the nodes."""
     if diagnosis.hung:
-        advice, command = advise_restart(diagnosis)
-        return kind, f"{headline} {advice}", command
+        return advise_restart(diagnosis)
     if not diagnosis.quorate and _can_start_stopped(diagnosis):
-        return _advise_start(diagnosis, kind, headline)
+        return _advise_start(diagnosis)
     if blocking := group_obstacles(diagnosis, failover):
         first = blocking.pop(next(iter(blocking)))
-        command = diagnosis.pick_command(first)
-        diagnosis.notes += describe_other_repairs(blocking)
-        return kind, f"{headline} {format_message('blocked', why=summarize_findings(first))}", command
+        command = pick_command(first)
+        notes = [*command.notes, *describe_other_repairs(blocking)]
+        return format_message("blocked", why=summarize_findings(first)), replace(command, notes=notes)
     if diagnosis.stopped_on:
-        if align_command := _build_align_command(diagnosis):
-            return (
-                kind,
-                f"{headline} {format_message('blocked/differ', nodes=diagnosis.with_quorum)}",
-                align_command,
-            )
+        if line := _build_align_command(diagnosis):
+            return format_message("blocked/differ", nodes=diagnosis.with_quorum), Command(line)
         if _can_start_stopped(diagnosis) or not (diagnosis.quorate or _is_stopped_node_apart(diagnosis)):
-            return _advise_start(diagnosis, kind, headline)
+            return _advise_start(diagnosis)
     if diagnosis.without_code:
-        return (
-            kind,
-            f"{headline} {format_message('blocked/code', nodes=diagnosis.without_code)}",
-            diagnosis.sync_command(),
-        )
+        return format_message("blocked/code", nodes=diagnosis.without_code), diagnosis.sync_command()
     if diagnosis.keyless:
-        return kind, f"{headline} {format_message('blocked/key')}", diagnosis.accept_key_command()
+        return format_message("blocked/key"), diagnosis.accept_key_command()
     if diagnosis.unreachable:
-        return _advise_on_unreachable(diagnosis, kind, headline)
-    if diagnosis.failed_networks:
-        return kind, f"{headline} {_advise_repair(diagnosis)}", ""
-    return kind, f"{headline} {format_message('repair/votes')}", ""
+        return _advise_on_unreachable(diagnosis)
+    return _advise_repair(diagnosis) if diagnosis.failed_networks else format_message(
+        "repair/votes"
+    ), Command()
 
 
-def _advise_on_unreachable(diagnosis: Diagnosis, kind: str, headline: str) -> RuleResult:
-    """Return the verdict on unreachable nodes. A Corosync member with a link up is not offline."""
+def _advise_on_unreachable(diagnosis: Diagnosis) -> tuple[str, Command]:
+    """Return the advice on unreachable nodes. A Corosync member with a link up is not offline."""
     cluster = diagnosis.topology.cluster
     ids = set[int]().union(*(node.members for node in diagnosis.nodes.values()))
     running = [
@@ -225,14 +207,10 @@ def _advise_on_unreachable(diagnosis: Diagnosis, kind: str, headline: str) -> Ru
         if diagnosis.layout.nodes[name].nodeid in ids and cluster.may_run(name)
     ]
     if unknown := [name for name in diagnosis.unreachable if name not in running]:
-        diagnosis.notes.append(
-            format_message(
-                "blocked/runs-all" if diagnosis.on_node else "blocked/runs", nodes=diagnosis.unreachable
-            )
-        )
-        return kind, f"{headline} {format_message('blocked/off', nodes=unknown)}", ""
-    command = f"ssh {running[0]} true" if diagnosis.on_node else diagnosis.node_command(running, "test.ping")
-    return kind, f"{headline} {format_message('blocked/member', nodes=running)}", command
+        key = "blocked/runs-all" if diagnosis.on_node else "blocked/runs"
+        notes = [format_message(key, nodes=diagnosis.unreachable)]
+        return format_message("blocked/off", nodes=unknown), Command(notes=notes)
+    return format_message("blocked/member", nodes=running), diagnosis.ping_command(running)
 
 
 def _advise_repair(diagnosis: Diagnosis) -> str:

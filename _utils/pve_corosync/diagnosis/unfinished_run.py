@@ -6,17 +6,18 @@ The journal says what was meant. Whether that is still a good idea is decided by
 from __future__ import annotations
 
 import shlex
+from dataclasses import replace
 
 from pve_corosync import commands
 from pve_corosync.cluster.active_layout import list_replaced_networks
 from pve_corosync.diagnosis import failover_choice
-from pve_corosync.diagnosis.diagnosis import Diagnosis, RuleResult
+from pve_corosync.diagnosis.diagnosis import Command, Conclusion, Diagnosis
 from pve_corosync.history import journal
 from pve_corosync.messages import format_message
 from pve_corosync.report import PastRun
 
 
-def diagnose_unfinished_run(diagnosis: Diagnosis) -> RuleResult:
+def diagnose_unfinished_run(diagnosis: Diagnosis) -> Conclusion | None:
     """Diagnose a run that can go on: what it has left open is open also if the links are right."""
     run = journal.find_unfinished_run(diagnosis.past_runs, diagnosis.now)
     if not run or _is_superseded(diagnosis, run):
@@ -24,23 +25,24 @@ def diagnose_unfinished_run(diagnosis: Diagnosis) -> RuleResult:
     command = _build_resume_command(diagnosis, run)
     if not command:
         return None
+    notes = []
     if _is_to_layout(run) and run["layout"] != diagnosis.wanted:
         failback = failover_choice.try_layout(diagnosis, diagnosis.wanted)
         if failback.complete:
-            diagnosis.notes.append(format_message("run/home", layout=diagnosis.wanted))
-            diagnosis.notes.append(f"  {diagnosis.layout_command(diagnosis.wanted, skip=failback.skip)}")
-    diagnosis.notes.append(format_message("run/show", show=_build_journal_command(run)))
-    diagnosis.notes += diagnosis.list_side_notes()
-    return "last-run", diagnosis.format_message("run", ended=_describe_run(diagnosis, run)), command
+            title = format_message("run/home", layout=diagnosis.wanted)
+            notes = diagnosis.layout_command(diagnosis.wanted, skip=failback.skip).format_note(title)
+    notes += [format_message("run/show", show=_build_journal_command(run)), *diagnosis.list_side_notes()]
+    text = diagnosis.format_message("run", ended=_describe_run(diagnosis, run))
+    return Conclusion("last-run", text, command, notes)
 
 
-def diagnose_unfinished_failback(diagnosis: Diagnosis) -> RuleResult:
+def diagnose_unfinished_failback(diagnosis: Diagnosis) -> Conclusion | None:
     """Diagnose a failback that has left datacenter.cfg as the failover wrote it; this needs no journal."""
     networks = list_replaced_networks(diagnosis.topology.cluster)
     if not networks or diagnosis.wanted not in diagnosis.active_layouts:
         return None
     text = diagnosis.format_message("away/data", networks=networks)
-    return "away", text, diagnosis.layout_command(diagnosis.wanted)
+    return Conclusion("away", text, diagnosis.layout_command(diagnosis.wanted))
 
 
 def describe_unfinished_run(diagnosis: Diagnosis) -> list[str]:
@@ -54,7 +56,7 @@ def describe_unfinished_run(diagnosis: Diagnosis) -> list[str]:
     is_calm = diagnosis.topology.whole and not diagnosis.failed_networks
     can_resume = run["result"] == "interrupted" and is_calm
     if can_resume and (command := _build_resume_command(diagnosis, run)):
-        notes += [format_message("run/again"), f"  {command}"]
+        notes += command.format_note(format_message("run/again"))
     return notes
 
 
@@ -68,26 +70,24 @@ def _is_superseded(diagnosis: Diagnosis, run: PastRun) -> bool:
     return _is_to_layout(run) and diagnosis.wanted in active and run["layout"] not in active
 
 
-def _build_resume_command(diagnosis: Diagnosis, run: PastRun) -> str:
-    """Return the command that goes on with a run; "" if it would be refused or do harm now."""
+def _build_resume_command(diagnosis: Diagnosis, run: PastRun) -> Command | None:
+    """Return the command that goes on with a run; None if it would be refused or do harm now."""
     typed = run.get("command") or ""  # journals of early releases do not have it
     if not _is_to_layout(run):
         if run["does"] == "reboot" and (diagnosis.unreachable or diagnosis.down_networks):
-            return ""
+            return None
         subject = {"restart": run["layout"], "device": ""}.get(run["does"], run.get("node") or "")
-        return typed or commands.command(run["does"], subject)
+        return Command(typed or commands.command(run["does"], subject))
     failover = failover_choice.try_layout(diagnosis, run["layout"], _read_option(typed, "force"))
     if not failover.layout:
-        return ""
+        return None
     command = diagnosis.layout_command(failover.layout, skip=failover.skip)
     # a failover that was typed without a layout would choose anew
     default = commands.FAILOVER if ".failover" in typed else diagnosis.wanted
     is_same_layout = failover.layout == default or failover.layout in typed
     if not (typed and is_same_layout) or set(_read_option(typed, "skip")) != set(failover.skip):
         return command
-    if command in diagnosis.failovers:
-        diagnosis.failovers[typed] = diagnosis.failovers[command]
-    return typed
+    return replace(command, line=typed)
 
 
 def _read_option(command: str, name: str) -> list[str]:

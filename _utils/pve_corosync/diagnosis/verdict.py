@@ -24,13 +24,14 @@ from pve_corosync.diagnosis import (
     unfinished_run,
 )
 from pve_corosync.diagnosis.diagnosis import (
+    Command,
+    Conclusion,
     Diagnosis,
-    RuleResult,
     diagnose_request,
     list_remedy,
+    pick_command,
     summarize_findings,
 )
-from pve_corosync.diagnosis.pillar_edit import PillarEdit
 from pve_corosync.findings import Finding, alarms, errors
 from pve_corosync.messages import format_message
 from pve_corosync.pillar.layout import Layout
@@ -74,42 +75,59 @@ def verdict(observed: Cluster, layouts: dict[str, Layout], wanted: str, **more: 
 
 def judge(case: Diagnosis) -> Verdict:
     """Return the verdict on a diagnosis."""
-    kind, text, command = next(filter(None, (look(case) for look in LOOKS)))
-    # of links that are no layout's, no checklist tells whether they are as they should be
-    ok = kind in WELL and bool(case.active_layouts)
-    case.notes[:0] = ha_notes.describe_reset(case.nodes)
-    answer: Verdict = {"kind": kind, "ok": ok, "text": text, "command": command, "also": case.notes}
+    conclusion = next(filter(None, (rule(case) for rule in RULES)))
+    kind, command = conclusion.kind, conclusion.command
+    notes = [*ha_notes.describe_reset(case.nodes), *command.notes, *conclusion.notes]
+    answer: Verdict = {
+        "kind": kind,
+        # of links that are no layout's, no checklist tells whether they are as they should be
+        "ok": kind in WELL and bool(case.active_layouts),
+        "text": conclusion.text,
+        "command": command.line,
+        "also": notes + _list_side_notes(case, conclusion),
+    }
+    if commands.IS_PACKAGE and (kind == "other-code" or _is_sync(case, command)):
+        answer["text"] += f" {format_message('code/installed')}"
     if case.quorate and kind not in DIRE:
         answer["next"] = next_outage.build_report(case)
-        case.notes += ha_notes.describe_maintenance(case)
-    if case.quorate and kind not in (*DIRE, READ_ONLY):
-        case.notes += network_users.describe_shared_link(case.topology.cluster)
-    if kind in WELL:
-        case.notes += network_users.describe_risks(case.topology.cluster)
-    else:
-        case.notes += network_users.describe_outage(case.topology.cluster, case.failed_networks)
-    if kind not in ("last-run", "busy"):
-        case.notes += unfinished_run.describe_unfinished_run(case)
-    _add_sync_advice(case, answer)
-    if case.planned_text and kind != "away":
-        case.notes.append(format_message("on-purpose/besides", planned=case.planned_text))
-    if command in case.failovers:
-        answer["failover"] = case.failovers[command]
-    if case.after_repair:
-        answer["after_repair"] = case.after_repair
-    if case.consoles:
-        answer["on"] = case.consoles
+    if command.failover is not None:
+        answer["failover"] = command.failover
+    if conclusion.after_repair:
+        answer["after_repair"] = [*conclusion.after_repair]
+    if command.consoles:
+        answer["on"] = [*command.consoles]
     return answer
 
 
-def _add_sync_advice(case: Diagnosis, answer: Verdict) -> None:
-    """Add how nodes get this project's code. A package must be installed before the command helps."""
-    install = f" {format_message('code/installed')}" if commands.IS_PACKAGE else ""
-    if case.without_code and answer["command"] != case.sync_command():
-        lacking = format_message("unheard/code", nodes=case.without_code)
-        case.notes += [f"{lacking}.{install}", f"  {case.sync_command()}"]
-    elif case.without_code or answer["kind"] == "other-code":
-        answer["text"] += install
+def _list_side_notes(case: Diagnosis, conclusion: Conclusion) -> list[str]:
+    """Return the notes on what else is the matter."""
+    kind, cluster = conclusion.kind, case.topology.cluster
+    notes = []
+    if kind not in ("fresh", "busy") and (installed := case.list_nodes(Presence.FRESH)):
+        join = Command(commands.command("rebuild", installed[0]))
+        notes += join.format_note(format_message("fresh/later", node=installed[0]))
+    if case.quorate and kind not in DIRE:
+        notes += ha_notes.describe_maintenance(case)
+    if case.quorate and kind not in (*DIRE, READ_ONLY):
+        notes += network_users.describe_shared_link(cluster)
+    if kind in WELL:
+        notes += network_users.describe_risks(cluster)
+    else:
+        notes += network_users.describe_outage(cluster, case.failed_networks)
+    if kind not in ("last-run", "busy"):
+        notes += unfinished_run.describe_unfinished_run(case)
+    if case.without_code and not _is_sync(case, conclusion.command):
+        install = f" {format_message('code/installed')}" if commands.IS_PACKAGE else ""
+        notes += case.sync_command().format_note(
+            f"{format_message('unheard/code', nodes=case.without_code)}.{install}"
+        )
+    if case.planned_text and kind != "away":
+        notes.append(format_message("on-purpose/besides", planned=case.planned_text))
+    return notes
+
+
+def _is_sync(case: Diagnosis, command: Command) -> bool:
+    return bool(case.without_code) and command.line == case.sync_command().line
 
 
 def of_request(request: Request, observed: Cluster, findings: Iterable[Finding] = (), **more: Any) -> Verdict:
@@ -149,25 +167,24 @@ def of_pillar(name: str, state: list[dict], broken: list[Finding]) -> Verdict:
     return {"kind": "pillar", "ok": False, "text": text, "command": command, "also": also}
 
 
-def unreachable(case: Diagnosis) -> RuleResult:
+def unreachable(case: Diagnosis) -> Conclusion | None:
     if case.nodes:
         return None
     text = case.format_message("unknown", unheard=case.describe_unreachable())
     if case.without_code:
-        return "no-code", text, case.sync_command()
+        return Conclusion("no-code", text, case.sync_command())
     if refusing := case.list_nodes(Presence.REFUSES):
-        return "no-facts", text, case.node_command(refusing, "corosync.facts")
+        return Conclusion("no-facts", text, case.node_command(refusing, "corosync.facts"))
     over_ssh = Console("", tuple((node, case.layout.minion(node)) for node in case.members))
-    case.notes += [
-        format_message("unreachable/ssh"),
-        f"  {over_ssh.command('corosync.status', case.members)}",
-    ]
-    case.notes += [format_message("unreachable/console"), f"  {Console().command('corosync.status')}"]
+    notes = Command(over_ssh.command("corosync.status", case.members)).format_note(
+        format_message("unreachable/ssh")
+    )
+    notes += Command(Console().command("corosync.status")).format_note(format_message("unreachable/console"))
     text = case.format_message("unreachable", nodes=case.members)
-    return "unreachable", text, case.node_command(case.members, "test.ping")
+    return Conclusion("unreachable", text, case.node_command(case.members, "test.ping"), notes)
 
 
-def other_code(case: Diagnosis) -> RuleResult:
+def other_code(case: Diagnosis) -> Conclusion | None:
     """A node with other code than the master does not take part in a run."""
     differing = [item["data"] for item in errors(case.findings) if item["code"] == "code-differs"]
     if not differing:
@@ -177,49 +194,51 @@ def other_code(case: Diagnosis) -> RuleResult:
     text = case.format_message("code/master" if of_master else "code", nodes=nodes)
     sync = case.node_command(nodes, commands.get_sync_call())
     if commands.IS_PACKAGE:
-        return "other-code", text, sync
+        return Conclusion("other-code", text, sync)
     if of_master:
-        return "other-code", text, f"salt-run saltutil.sync_all && {sync}"
-    case.notes.append(format_message("code/again"))
-    return "other-code", text, sync
+        return Conclusion("other-code", text, Command(f"salt-run saltutil.sync_all && {sync.line}"))
+    return Conclusion("other-code", text, sync, [format_message("code/again")])
 
 
-def upgrade(case: Diagnosis) -> RuleResult:
+def upgrade(case: Diagnosis) -> Conclusion | None:
     """Nodes get new code of this project: they answer in some seconds."""
     nodes = case.list_nodes(Presence.UPGRADES)
     if not nodes:
         return None
-    return "upgrade", case.format_message("upgrade", nodes=nodes), commands.command("status")
+    return Conclusion(
+        "upgrade", case.format_message("upgrade", nodes=nodes), Command(commands.command("status"))
+    )
 
 
-def silence(case: Diagnosis) -> RuleResult:
+def silence(case: Diagnosis) -> Conclusion | None:
     """The quorum is there, and a node does not answer."""
     if not case.unreachable:
         return None
+    notes = []
     if 2 * len(case.unreachable) < len(case.layout.nodes):
         how = commands.argument("skip", *case.unreachable)
-        case.notes.append(format_message("silent/without", nodes=case.unreachable, how=how))
+        notes.append(format_message("silent/without", nodes=case.unreachable, how=how))
     key = "silent/off" if case.offline == case.unreachable else "silent"
     text = case.format_message(key, unheard=case.describe_unreachable(), nodes=case.offline)
     if case.keyless:
-        return "silent", text, case.accept_key_command()
-    if case.unanswered and case.on_node:
-        return "silent", text, f"ssh {case.unanswered[0]} true"
+        return Conclusion("silent", text, case.accept_key_command(), notes)
     if case.unanswered:
-        return "silent", text, case.node_command(case.unanswered, "test.ping")
+        return Conclusion("silent", text, case.ping_command(case.unanswered), notes)
     if case.without_code:
-        return "lacks-code", text, case.sync_command()
-    return "silent", text, case.node_command(case.list_nodes(Presence.REFUSES), "corosync.facts")
+        return Conclusion("lacks-code", text, case.sync_command(), notes)
+    return Conclusion(
+        "silent", text, case.node_command(case.list_nodes(Presence.REFUSES), "corosync.facts"), notes
+    )
 
 
-def busy(case: Diagnosis) -> RuleResult:
+def busy(case: Diagnosis) -> Conclusion | None:
     run = at_work(case.observed, case.past_runs)
     if not run:
         return None
     here = any(row["jid"] == run["txn"] for row in case.past_runs)
     follow = f"salt-run corosync.journal {run['txn']}" if here else "salt-run corosync.journal"
     since = case.format_since(run.get("since") or run.get("begun_at"))
-    return "busy", case.format_message("busy", run=run["txn"], since=since), follow
+    return Conclusion("busy", case.format_message("busy", run=run["txn"], since=since), Command(follow))
 
 
 def at_work(observed: Cluster, past: Collection[PastRun]) -> dict[str, Any] | None:
@@ -229,90 +248,84 @@ def at_work(observed: Cluster, past: Collection[PastRun]) -> dict[str, Any] | No
     return held[0] if held else None
 
 
-def fresh(case: Diagnosis) -> RuleResult:
+def fresh(case: Diagnosis) -> Conclusion | None:
     """A node was reinstalled: nothing that could be started is on it."""
     fresh = case.list_nodes(Presence.FRESH)
     if not fresh:
         return None
-    join = commands.command("rebuild", fresh[0])
+    join = Command(commands.command("rebuild", fresh[0]))
     about = {"installed": format_message("installed", nodes=fresh), "node": fresh[0]}
     if fresh == case.members:
         address = next(iter(case.layout.links.values())).addresses[fresh[0]]
         create = f"cmd.run 'pvecm create {case.name} --link0 {address}'"
-        return "fresh", case.format_message("fresh/all", **about), case.node_command(fresh[:1], create)
+        return Conclusion(
+            "fresh", case.format_message("fresh/all", **about), case.node_command(fresh[:1], create)
+        )
     if case.on_node:
-        return "fresh", case.format_message("fresh/here", **about), join
+        return Conclusion("fresh", case.format_message("fresh/here", **about), join)
     if not case.quorate and (case.down_networks or case.unreachable or case.stopped_on or case.hung):
-        case.notes += [format_message("fresh/later", node=fresh[0]), f"  {join}"]
-        return None
-    case.notes += case.list_side_notes()
-    return "fresh", case.format_message("fresh", **about), join
+        return None  # quorum comes first
+    return Conclusion("fresh", case.format_message("fresh", **about), join, case.list_side_notes())
 
 
-def rejoining(case: Diagnosis) -> RuleResult:
+def rejoining(case: Diagnosis) -> Conclusion | None:
     """Nodes come back once their Corosync starts with the file of those that have quorum."""
     stopped_on = [name for name in case.rejoining if name in case.stopped_on]
     if stopped_on:
         text = case.format_message("start", stopped=format_message("stopped", nodes=stopped_on))
-        return "stopped", text, case.node_command(stopped_on, commands.REJOIN)
+        return Conclusion("stopped", text, case.node_command(stopped_on, commands.REJOIN))
     if not case.rejoining:
         return None
     text = case.format_message("behind", lost=case.rejoining, have=case.with_quorum)
-    return "cut-off", text, case.node_command(case.rejoining, commands.REJOIN)
+    return Conclusion("cut-off", text, case.node_command(case.rejoining, commands.REJOIN))
 
 
-def hangs(case: Diagnosis) -> RuleResult:
+def hangs(case: Diagnosis) -> Conclusion | None:
     """A daemon cannot be asked, and that is all that is wrong."""
     if not case.hung or not case.quorate or case.down_networks or case.unreachable:
         return None
     how, command = outage.advise_restart(case)
-    return (
-        "stopped",
-        f"{case.format_message('hung', hangs=format_message('hangs', nodes=case.hung))} {how}",
-        command,
-    )
+    text = case.format_message("hung", hangs=format_message("hangs", nodes=case.hung))
+    return Conclusion("stopped", f"{text} {how}", command)
 
 
-def identity(case: Diagnosis) -> RuleResult:
+def identity(case: Diagnosis) -> Conclusion | None:
     """A node is another one than the pillar says: what is said of it would be of another node."""
     items = [item for item in errors(case.findings) if item["code"] in IDENTITY]
     other = min(items, key=lambda item: IDENTITY.index(item["code"]), default=None)
     if not (other and case.quorate) or set(case.list_inquorate()) - {other["data"].get("node")}:
         return None  # the quorum comes first
-    return "wrong", case.format_message("wrong", why=other["text"]), case.pick_command([other])
+    return Conclusion("wrong", case.format_message("wrong", why=other["text"]), pick_command([other]))
 
 
-def read_only(case: Diagnosis) -> RuleResult:
+def read_only(case: Diagnosis) -> Conclusion | None:
     """Quorum, and no writable /etc/pve."""
     bad = [name for name in case.members if name in case.nodes and not case.nodes[name].writable]
     hung = [name for name in bad if pve.hangs(case.nodes[name].pmxcfs)]
     off = [name for name in bad if name not in hung and not case.nodes[name].mounted]
     if hung:
         text = case.format_message("read-only/hangs", nodes=hung)
-        return READ_ONLY, text, case.node_command(hung, "pve_node.units pve-cluster")
+        return Conclusion(READ_ONLY, text, case.node_command(hung, "pve_node.units pve-cluster"))
     if off:  # its start would start corosync, too, with whatever file is there
         text = case.format_message("read-only/off", nodes=off)
-        return READ_ONLY, text, case.node_command(off, "service.start pve-cluster")
+        return Conclusion(READ_ONLY, text, case.node_command(off, "service.start pve-cluster"))
     if bad:
-        return (
-            READ_ONLY,
-            case.format_message("read-only", nodes=bad),
-            case.node_command(bad, "pve_node.units pve-cluster"),
-        )
+        text = case.format_message("read-only", nodes=bad)
+        return Conclusion(READ_ONLY, text, case.node_command(bad, "pve_node.units pve-cluster"))
     return None
 
 
-def broken_pillar(case: Diagnosis) -> RuleResult:
+def broken_pillar(case: Diagnosis) -> Conclusion | None:
     """The pillar does not compile, so what is left of it or an old copy is no ground for advice."""
     if not (item := case.get_finding("pillar-render")):
         return None
     if case.active_layout and state_rows.list_down_networks(case.topology.cluster):
         return None  # the failover is the news; the finding stays on the screen
-    case.notes += case.list_side_notes()
-    return "pillar", case.format_message("pillar/broken", why=item["text"]), case.pick_command([item])
+    text = case.format_message("pillar/broken", why=item["text"])
+    return Conclusion("pillar", text, pick_command([item]), case.list_side_notes())
 
 
-def unapplied_edit(case: Diagnosis) -> RuleResult:
+def unapplied_edit(case: Diagnosis) -> Conclusion | None:
     """The pillar adds, removes or moves a link, and nothing else is wrong."""
     edit = case.edit
     if not edit or case.unreachable:
@@ -325,28 +338,21 @@ def unapplied_edit(case: Diagnosis) -> RuleResult:
         return None
     if down:
         about = {"changes": edit.describe(), "down": case.describe_down_networks(down), "networks": [*down]}
-        return "pillar-changed", case.format_message("edit/down", **about), ""
+        return Conclusion("pillar-changed", case.format_message("edit/down", **about))
     about = {"changes": edit.describe(), "layout": edit.layout, "network": case.layout.primary}
-    key, command = _advise_edit(case, edit)
-    if silent := sorted(case.networks.unanswered.intersection(needed)):
-        case.notes += [format_message("edit/if-tested"), f"  {command}"]
-        text = case.format_message("edit/untested", **about, networks=silent)
-        return "pillar-changed", text, commands.command("probe", edit.layout, case.skip)
-    return "pillar-changed", case.format_message(key, **about), command
-
-
-def _advise_edit(case: Diagnosis, edit: PillarEdit) -> tuple[str, str]:
-    """Return the key of the message, and the command that applies an edit."""
-    if edit.moves_names:
-        return "edit/names", case.layout_command(edit.layout)
     named = "" if edit.layout == case.wanted else edit.layout
-    key = "edit/layout" if named else "edit"
-    if case.on_node:
-        return key, case.on_node.command(commands.call("apply", named))
-    return key, commands.command("apply", named, case.skip)
+    key = "edit/names" if edit.moves_names else "edit/layout" if named else "edit"
+    command = case.layout_command(edit.layout) if edit.moves_names else case.apply_command(named, case.skip)
+    if silent := sorted(case.networks.unanswered.intersection(needed)):
+        text = case.format_message("edit/untested", **about, networks=silent)
+        probe = Command(commands.command("probe", edit.layout, case.skip))
+        return Conclusion(
+            "pillar-changed", text, probe, command.format_note(format_message("edit/if-tested"))
+        )
+    return Conclusion("pillar-changed", case.format_message(key, **about), command)
 
 
-def qdevice(case: Diagnosis) -> RuleResult:
+def qdevice(case: Diagnosis) -> Conclusion | None:
     """All nodes vote, and votes are missing: the quorum device gives none."""
     poor = [
         name
@@ -359,28 +365,30 @@ def qdevice(case: Diagnosis) -> RuleResult:
     idle = [name for name in poor if case.nodes[name].quorum.get("qdevice_votes", 0) is None]
     if idle:
         text = case.format_message("arbiter/idle", votes=case.describe_votes(), nodes=idle)
-        return "qdevice", text, case.node_command(idle, "service.start corosync-qdevice")
+        return Conclusion("qdevice", text, case.node_command(idle, "service.start corosync-qdevice"))
     host = case.topology.cluster.view.device.get("net.host")
     text = case.format_message("arbiter", votes=case.describe_votes(), host=f" {host}" if host else "")
     minion = case.layout.device.minion if case.layout.device else None
     if case.on_node or not minion:
-        return "qdevice", text, case.node_command(poor[:1], "cmd.run 'corosync-qdevice-tool -s'")
-    return "qdevice", text, commands.salt([minion], "service.status corosync-qnetd")
+        return Conclusion("qdevice", text, case.node_command(poor[:1], "cmd.run 'corosync-qdevice-tool -s'"))
+    return Conclusion("qdevice", text, Command(commands.salt([minion], "service.status corosync-qnetd")))
 
 
-def ha_released(case: Diagnosis) -> RuleResult:
+def ha_released(case: Diagnosis) -> Conclusion | None:
     """HA was released and is not in service again."""
     off = [name for name, node in case.nodes.items() if node.disarmed]
     last = case.past_runs[0] if case.past_runs else {}
     if off:
-        return "ha-released", case.format_message("ha"), case.node_command(off[:1], "ha_manager.arm")
+        return Conclusion(
+            "ha-released", case.format_message("ha"), case.node_command(off[:1], "ha_manager.arm")
+        )
     if "ha-not-in-service" not in (last.get("codes") or ()):
         return None
     look = case.node_command(list(case.nodes)[:1], "ha_manager.status")
-    return "ha-released", case.format_message("ha/run", run=last["jid"]), look
+    return Conclusion("ha-released", case.format_message("ha/run", run=last["jid"]), look)
 
 
-def next_start(case: Diagnosis) -> RuleResult:
+def next_start(case: Diagnosis) -> Conclusion | None:
     """All is well until corosync is started again."""
     item = case.get_finding("next-start")
     if not item:
@@ -389,18 +397,18 @@ def next_start(case: Diagnosis) -> RuleResult:
     text = case.format_message(key, nodes=item["data"]["nodes"], why=item["data"]["why"])
     refusing = errors(case.findings)
     if refusing or "key" in item["data"]:  # the run that corrects the files leaves that key as it is
-        return "next-start", text, case.pick_command(case.expand_parse_errors(refusing or [item]))
-    return "next-start", text, case.apply_command()
+        return Conclusion("next-start", text, pick_command(case.expand_parse_errors(refusing or [item])))
+    return Conclusion("next-start", text, case.apply_command(case.active_layout))
 
 
-def wrong(case: Diagnosis) -> RuleResult:
+def wrong(case: Diagnosis) -> Conclusion | None:
     """Anything else that refuses work, or must not stay like that."""
     if bad := alarms(case.findings):
         bad = case.expand_parse_errors(bad)
-        command = case.pick_command(bad)
-        if command == commands.command("move_primary", case.layout.name) and not _can_move_names(case):
+        command = pick_command(bad)
+        if command.line == commands.command("move_primary", case.layout.name) and not _can_move_names(case):
             command = case.layout_command(case.layout.name)
-        return "wrong", case.format_message("wrong", why=summarize_findings(bad)), command
+        return Conclusion("wrong", case.format_message("wrong", why=summarize_findings(bad)), command)
     return None
 
 
@@ -412,7 +420,7 @@ def _can_move_names(case: Diagnosis) -> bool:
     return checklist.passed(check_layout(cluster)[0])
 
 
-def unchecked(case: Diagnosis) -> RuleResult:
+def unchecked(case: Diagnosis) -> Conclusion | None:
     """The exit checklist of the active layout fails, as ``corosync.verify`` would say a second later."""
     if not case.active_layouts:
         return None
@@ -423,19 +431,18 @@ def unchecked(case: Diagnosis) -> RuleResult:
     if not bad:
         return None
     if [*bad] == [checklist.OPTIONS]:
-        case.notes.append(format_message("changed/what", what=bad[checklist.OPTIONS]))
-        return "pillar-changed", case.format_message("changed"), case.apply_command()
+        notes = [format_message("changed/what", what=bad[checklist.OPTIONS])]
+        return Conclusion(
+            "pillar-changed", case.format_message("changed"), case.apply_command(case.active_layout), notes
+        )
     text = case.format_message("open", why="; ".join(f"{item}: {seen}" for item, seen in bad.items()))
     if by_hand := repairs.find_manual_repairs(cluster, items):
-        return (
-            "wrong",
-            case.format_message("wrong", why=summarize_findings(by_hand)),
-            case.pick_command(by_hand),
-        )
-    return "wrong", text, case.layout_command(case.layout.name)
+        text = case.format_message("wrong", why=summarize_findings(by_hand))
+        return Conclusion("wrong", text, pick_command(by_hand))
+    return Conclusion("wrong", text, case.layout_command(case.layout.name))
 
 
-def away(case: Diagnosis) -> RuleResult:
+def away(case: Diagnosis) -> Conclusion | None:
     """Not on the wanted layout, and the way back."""
     if case.wanted in case.active_layouts:
         return None
@@ -446,13 +453,13 @@ def away(case: Diagnosis) -> RuleResult:
         text = case.format_message(
             key, layout=case.active_layout, planned=case.planned_text, networks=networks
         )
-        return "away", text, ""
+        return Conclusion("away", text)
     place = case.describe_active_layout() or format_message("place/none")
     if refusing := outage.list_obstacles(case, case.search_to(case.wanted)):
         text = case.format_message(
             "away/refused", place=place, layout=case.wanted, why=summarize_findings(refusing)
         )
-        return "away", text, case.pick_command(refusing)
+        return Conclusion("away", text, pick_command(refusing))
     text = case.format_message(
         "away/unseen" if unseen else "away",
         place=place,
@@ -461,22 +468,20 @@ def away(case: Diagnosis) -> RuleResult:
         time=case.describe_uptime(networks),
         probe=commands.command("probe", case.wanted),
     )
-    return "away", text, case.layout_command(case.wanted)
+    return Conclusion("away", text, case.layout_command(case.wanted))
 
 
-def healthy(case: Diagnosis) -> RuleResult:
+def healthy(case: Diagnosis) -> Conclusion | None:
     about = {"layout": case.wanted, "count": len(case.nodes), "networks": case.list_up_networks()}
     if len(case.members) == 1 and case.skip:
-        return (
-            "healthy",
-            case.format_message("healthy/alone", **about, node=case.members[0], skipped=case.skip),
-            "",
+        return Conclusion(
+            "healthy", case.format_message("healthy/alone", **about, node=case.members[0], skipped=case.skip)
         )
-    return "healthy", case.format_message("healthy", **about), ""
+    return Conclusion("healthy", case.format_message("healthy", **about))
 
 
 #: the worst first: the first one that finds something makes the verdict.
-LOOKS = (
+RULES = (
     upgrade,
     unreachable,
     other_code,

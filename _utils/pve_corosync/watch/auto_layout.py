@@ -31,7 +31,7 @@ def format_advised_command(request: Request, observed: Cluster) -> str:
     failover = choose_failover(request, observed)
     if not failover.layout:
         return ""
-    return diagnose_request(request, observed).layout_command(failover.layout, failover.skip)
+    return diagnose_request(request, observed).layout_command(failover.layout, failover.skip).line
 
 
 def list_dispensable_nodes(failover: Failover, request: Request, observed: Cluster) -> list[str]:
