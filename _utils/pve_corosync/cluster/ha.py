@@ -20,10 +20,12 @@ from pve_corosync.texts import split_lines
 if TYPE_CHECKING:
     from pve_corosync.cluster.cluster import Cluster
 
-#: seconds without quorum after which an armed node may reset itself.
+#: seconds after its last renewal at which an armed node resets itself. A renewal needs a write.
 FENCE_AFTER = 60
-#: what is left of it in the worst case: a renewal may be 10 s old, and 5 s are kept in reserve.
-SAFE_LOSS = 45
+#: seconds from a fault to the first write that fence no node. The last renewal may be 10 s older than the
+#: fault, the next one comes up to 5 s after writes are back, and 5 s are kept in reserve. The time that
+#: Corosync needs to notice the fault counts, and so do writes that hang in spite of quorum.
+SAFE_LOSS = 40
 #: seconds after which a status in /etc/pve counts as old (Status.pm).
 STALE_AFTER = 30
 DISARM_SINCE = (5, 1, 3)

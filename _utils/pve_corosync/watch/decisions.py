@@ -182,10 +182,20 @@ class Situation:
 
     def noted(self) -> Situation:
         """Return the case with what a check notes that could tell everything."""
-        quorate = all(row.quorate for row in self.seen.answered.values())
-        case = self.keep(lost=None if quorate else self.state.lost or self.now)
+        case = self.keep(lost=self._find_fault_time())
         # between two layouts it is as much away as before
         return case if self.layout is None or self.is_away else case.keep(away=None, healthy=None, told=None)
+
+    def _find_fault_time(self) -> float | None:
+        """Return since when some node cannot write, None if all can. Nodes report quorum for a while more."""
+        cut = self.seen.cut_pairs
+        if not cut and all(row.quorate for row in self.seen.answered.values()):
+            return None
+        down_for: dict[tuple[str, str], list[float]] = {}
+        for link in self.seen.links:
+            if link.pair in cut:
+                down_for.setdefault(link.pair, []).append(max(seconds or 0 for seconds in link.dead_for))
+        return min(self.state.lost or self.now, self.now - max(map(min, down_for.values()), default=0))
 
     def half_way(self) -> bool:
         """Tell whether a failover of this watch is not done yet."""
@@ -508,7 +518,8 @@ def due(decision: Decision, state: State, now: float) -> float:
 def ha_refuses(expected_loss_s: float, seen: ClusterSnapshot, state: State, now: float) -> Finding | None:
     """Return why HA's watchdog does not allow a plan, None where it does.
 
-    The watch never releases HA by itself, and no loss may last longer than the watchdog allows.
+    The watch never releases HA by itself, and no loss may last longer than the watchdog allows, counted from
+    the fault.
 
     :param expected_loss_s: of the plan.
     """

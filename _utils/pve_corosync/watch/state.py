@@ -47,7 +47,7 @@ class State:
     away: dict[str, Any] | None = None  #: ``{"since", "layout"}`` of a failover that awaits failback
     healthy: dict[str, Any] | None = None  #: ``{"since", "marks"}`` of the networks to fail back to
     told: float | None = None  #: when the failback command was reported
-    lost: float | None = None  #: when a node lost quorum
+    lost: float | None = None  #: when the fault began that keeps a node from writing
     last: dict[str, Any] | None = None  #: ``{"do", "layout", "ok", "time"}`` of the last action
     failovers: list[float] = field(default_factory=list)  #: their times, for the rate limit
     paused_until: float = 0.0

@@ -78,7 +78,7 @@ def test_services_are_frozen_and_the_risk_is_told():
     answer = ha.guard(7.0, {"pve1": ARMED}, True)
     assert answer["before"][0]["kwargs"] == {"mode": "freeze"}
     assert "60 s" in answer["text"] and "7 s" in answer["text"]
-    assert ha.guard(0.0, {"pve1": ARMED}, True)["text"] == format_message("ha-short", armed="pve1", safe=45)
+    assert ha.guard(0.0, {"pve1": ARMED}, True)["text"] == format_message("ha-short", armed="pve1", safe=40)
     assert "pve2" in ha.guard(7.0, {"pve1": node(), "pve2": None}, False)["text"]
 
 

@@ -110,7 +110,7 @@ def test_a_watchdog_that_corosync_facts_show_counts_too():
     backend.ha = {"pve1": dict(NO_HA), "pve2": NOT_SYNCED}
     backend.sim.daemons["pve2"].ha = {"armed": True}
     report = run(backend)
-    risk = format_message("ha-risk", loss=6.6, fence=60, safe=45, on="pve2")
+    risk = format_message("ha-risk", loss=6.6, fence=60, safe=40, on="pve2")
     assert (report["ha"]["action"], report["ha"]["text"]) == (
         "disarm",
         format_message("ha-disarm", risk=risk),

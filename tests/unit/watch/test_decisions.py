@@ -490,10 +490,24 @@ def test_ha_is_never_released_and_bears_no_longer_loss():
     now = 1000.0
     assert decisions.ha_refuses(0, as_watched(found), State(lost=900.0), now) is None
     assert decisions.ha_refuses(10, as_watched(found), State(lost=990.0), now) is None
-    late = decisions.ha_refuses(10, as_watched(found), State(lost=960.0), now)
+    late = decisions.ha_refuses(10, as_watched(found), State(lost=965.0), now)
     assert late["code"] == "watch-ha" and " 5 s" in late["text"]
     assert decisions.ha_refuses(1, as_watched(found), State(lost=None), now)["code"] == "watch-ha"
     assert decisions.ha_refuses(50, as_watched(seen(**CUT)), State(lost=None), now) is None, "nobody is armed"
+
+
+def test_the_watchdog_is_counted_from_the_fault_and_not_from_the_check():
+    """The nodes still report quorum, and the master was away for the first half minute."""
+    found = seen(**CUT)
+    for name, peer in (("pve1", "pve2"), ("pve2", "pve1")):
+        found["nodes"][name] |= {"armed": True, "quorate": True, "dead_for": {peer: {"0": 32}}}
+    made = Watch()
+    made.look(found)
+    state = State.from_dict(made.state)
+    assert decisions.ha_refuses(8, as_watched(found), state, made.now) is None
+    assert decisions.ha_refuses(9, as_watched(found), state, made.now)["code"] == "watch-ha"
+    made.look(seen(), 1)
+    assert made.state["lost"] is None
 
 
 def test_every_code_of_the_watch_can_be_given():
