@@ -21,9 +21,10 @@ from pve_corosync.api.arguments import Path
 from pve_corosync.fleet import metrics as metrics_of
 from pve_corosync.fleet import node_view
 from pve_corosync.masterless.minion import LocalMinion
-from pve_corosync.node import files, runs
+from pve_corosync.node import daemon, files, runs, subprocesses
 from pve_corosync.pillar import reader
 from pve_corosync.pillar.config import load_config
+from pve_corosync.tools import corosync, counters
 from salt.exceptions import CommandExecutionError
 
 if TYPE_CHECKING:
@@ -70,6 +71,7 @@ def metrics(path: Path | None = None) -> str:
     facts = __salt__["corosync.facts"]()
     if wanted:
         facts = node_view.add_pings(facts, known[wanted], __salt__["corosync.ping"])
+    stats = daemon.parse_output(corosync.cmap, subprocesses.run(counters.COMMAND, daemon.TIMEOUT))
     text = metrics_of.text(
         facts,
         known,
@@ -78,6 +80,7 @@ def metrics(path: Path | None = None) -> str:
         time.time(),
         watch,
         runs.rehearsed(),
+        counters.Counters(stats) if stats else None,
     )
     if path is None:
         return text

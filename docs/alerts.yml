@@ -41,6 +41,20 @@ groups:
         annotations:
           summary: 'link {{ $labels.link }} from {{ $labels.instance }} to {{ $labels.peer }} is up, and slow or unstable'
           action: 'salt-run corosync.status, then look at the network'
+      - alert: CorosyncLinkUnstable
+        # A link that loses every ping is down, and a reboot of the peer is over before this fires.
+        # Pings are small: where only large packets are dropped, the retransmits show it.
+        expr: >-
+          (0.05 < delta(pve_corosync_link_pings_lost[3m]) / (delta(pve_corosync_link_pings[3m]) > 0) < 0.95)
+          or on (instance) delta(pve_corosync_retransmits[3m]) > 30
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: >-
+            {{ if $labels.peer }}link {{ $labels.link }} from {{ $labels.instance }} to {{ $labels.peer }} loses
+            {{ $value | humanizePercentage }} of its pings{{ else }}{{ $labels.instance }} has to send its
+            messages again and again{{ end }}
+          action: 'salt-run corosync.status'
       - alert: CorosyncNoRedundancy
         # two nodes without a quorum device never survive a failure: that is no alarm, a vote that is missing is one
         expr: >-

@@ -138,3 +138,34 @@ tests:
             exp_annotations:
               summary: 'the metrics of pve1 are 6m 0s old'
               action: 'salt NODE schedule.list, then check its minion'
+  - interval: 1m
+    input_series:
+      # link 0 loses a fifth from minute 10 on, link 1 is down, and link 2 loses one ping in 80
+      - {series: 'pve_corosync_link_pings{instance="pve1",peer="pve2",link="0"}', values: '0+80x40'}
+      - {series: 'pve_corosync_link_pings_lost{instance="pve1",peer="pve2",link="0"}', values: '0x10 16+16x19 320x9'}
+      - {series: 'pve_corosync_link_pings{instance="pve1",peer="pve2",link="1"}', values: '0+80x40'}
+      - {series: 'pve_corosync_link_pings_lost{instance="pve1",peer="pve2",link="1"}', values: '0x5 80+80x34'}
+      - {series: 'pve_corosync_link_pings{instance="pve1",peer="pve2",link="2"}', values: '0+80x40'}
+      - {series: 'pve_corosync_link_pings_lost{instance="pve1",peer="pve2",link="2"}', values: '0+1x40'}
+      - {series: 'pve_corosync_retransmits{instance="pve1"}', values: '0x10 60+60x19 1200x9'}
+      # pve3 reboots for four minutes, and its counts start again
+      - {series: 'pve_corosync_link_pings{instance="pve1",peer="pve3",link="0"}', values: '0+80x40'}
+      - {series: 'pve_corosync_link_pings_lost{instance="pve1",peer="pve3",link="0"}', values: '0x10 40+80x3 320x25'}
+      - {series: 'pve_corosync_link_pings{instance="pve3",peer="pve1",link="0"}', values: '9000+80x10 _x4 40+80x25'}
+      - {series: 'pve_corosync_link_pings_lost{instance="pve3",peer="pve1",link="0"}', values: '900x10 _x4 2x25'}
+      # only large packets are dropped
+      - {series: 'pve_corosync_retransmits{instance="pve2"}', values: '0x10 900+900x19 18000x9'}
+    alert_rule_test:
+      - {eval_time: 19m, alertname: CorosyncLinkUnstable, exp_alerts: []}
+      - eval_time: 22m
+        alertname: CorosyncLinkUnstable
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: pve1, peer: pve2, link: '0'}
+            exp_annotations:
+              summary: 'link 0 from pve1 to pve2 loses 20% of its pings'
+              action: 'salt-run corosync.status'
+          - exp_labels: {severity: warning, instance: pve2}
+            exp_annotations:
+              summary: 'pve2 has to send its messages again and again'
+              action: 'salt-run corosync.status'
+      - {eval_time: 35m, alertname: CorosyncLinkUnstable, exp_alerts: []}

@@ -16,6 +16,7 @@ from pve_corosync.cluster.node import Node
 from pve_corosync.fleet import node_view
 from pve_corosync.pillar.derived_layouts import Layouts
 from pve_corosync.pillar.layout import Layout, choose_reference_layout
+from pve_corosync.tools.counters import Counters
 
 #: metric, labels, value; None is left out.
 Sample = tuple[str, dict[str, str], Any]
@@ -31,7 +32,13 @@ HELP = {
     "links": "Links from this node to others, as configured.",
     "links_dead": "Links from this node that are not connected, but for optional ones.",
     "link_latency_seconds": "Average round trip of a link, as Corosync measures it.",
+    "link_latency_max_seconds": "The highest that this average has been since Corosync started here.",
+    "link_pings": "Pings sent on a link since Corosync started here.",
+    "link_pings_lost": "How many of these were not answered.",
     "link_downs": "How often a link went down since Corosync started here.",
+    "tokens_lost": "How often the token was lost since Corosync started here.",
+    "retransmits": "Messages that this node had to send again since Corosync started here.",
+    "token_round_seconds": "Average time of the token's last rounds, with the pauses of an idle cluster.",
     "network_up": "1 if a member answers on a network that is in use and has no link, 0 if it does not.",
     "failures_borne": "Further nodes that may fail, the ones with most votes first, before quorum is lost.",
     "votes_missing": "Votes that are expected and not there, of nodes and of a quorum device.",
@@ -56,6 +63,7 @@ def text(
     now: float,
     watch: dict | None = None,
     rehearsed: dict | None = None,
+    counters: Counters | None = None,
 ) -> str:
     """Return the metrics of one node.
 
@@ -63,11 +71,13 @@ def text(
     :param wanted: the layout that the pillar wants. :param last: ``{"time", "ok"}`` of the last run here.
     :param watch: ``{"armed", "looked": seconds of the epoch or None}``; None if the pillar has none.
     :param rehearsed: ``{"layout", "ok", "time"}`` of the last rehearsal of a failover; None without one.
+    :param counters: of the daemon; None if it did not answer.
     """
     node = Node("", facts)
     in_force = find_active_layouts(Cluster({"": node}), layouts)
     goal = layouts[choose_reference_layout(in_force, wanted or "")] if in_force else Layout()
     samples = [*_of_daemon(node), *_of_links(node, goal), ("written_time_seconds", {}, now)]
+    samples += _sample_counters(node, counters) if counters else ()
     names = sorted({*layouts, *in_force})  # a derived layout has a sample only while it is active
     samples += [("layout_in_force", {"layout": name}, name in in_force) for name in names]
     if wanted:
@@ -133,6 +143,20 @@ def _of_links(node: Node, goal: Layout) -> Iterator[Sample]:
     if node.runs:
         yield "links", {}, sum(map(len, node.links.values()))
         yield "links_dead", {}, dead
+
+
+def _sample_counters(node: Node, counters: Counters) -> Iterator[Sample]:
+    round_ms = counters.token_round_ms
+    yield "tokens_lost", {}, counters.lost_tokens
+    yield "retransmits", {}, counters.retransmits
+    yield "token_round_seconds", {}, round_ms and round_ms / 1000
+    for peer, row in node.runtime.get("nodes", {}).items():
+        for number in sorted(node.measured.get(peer, ())):
+            labels = {"peer": peer, "link": str(number)}
+            link = counters.get_link(row["nodeid"], number)
+            yield "link_pings", labels, link.pings
+            yield "link_pings_lost", labels, link.lost_pings
+            yield "link_latency_max_seconds", labels, link.max_latency_us and link.max_latency_us * 1e-6
 
 
 def _line(name: str, labels: dict[str, str], value: Any) -> str:

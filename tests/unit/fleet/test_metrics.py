@@ -7,6 +7,7 @@ import pytest
 import yaml
 from pve_corosync.cluster.node import Node
 from pve_corosync.fleet import metrics
+from pve_corosync.tools.counters import Counters
 
 from tests.support import simulation
 from tests.support.clusters import with_link
@@ -25,9 +26,9 @@ def facts(dead=(), silent=()):
     return simulation.Sim({0: "vrack"}, NODES, dead=dead, silent=silent).observed()["nodes"]["pve1"]
 
 
-def parsed(told, layouts=LAYOUTS, wanted="nominal", last=None, watch=None, rehearsed=None):
+def parsed(told, layouts=LAYOUTS, wanted="nominal", last=None, **more):
     """``{name and labels: value}`` of the text, which must hold to OpenMetrics."""
-    text = metrics.text(told, layouts, wanted, last, 1_800_000_000.5, watch, rehearsed)
+    text = metrics.text(told, layouts, wanted, last, 1_800_000_000.5, **more)
     lines = text.splitlines()
     assert lines[-1] == "# EOF" and text.endswith("\n")
     found, typed = {}, []
@@ -73,6 +74,28 @@ def test_dead_links_and_a_lost_quorum():
     found = parsed(facts(dead=["vrack"]))
     assert (found["links_dead"], found["quorate"], found["failures_borne"]) == (2, 0, 0)
     assert found["votes_missing"] == 2
+
+
+def test_the_counters_of_an_unstable_link():
+    told = facts()
+    link = f"stats.knet.node{told['runtime']['nodes']['pve2']['nodeid']}.link0."
+    stats = {link + "tx_ping_packets": 100, link + "rx_pong_packets": 64, link + "latency_max": 2500}
+    stats |= {"stats.srp.mcast_retx": 78, "stats.srp.mtt_rx_token": 190}
+    lost = {"operational": 8, "gather": 0, "commit": 2, "recovery": 1}
+    stats |= {f"stats.srp.{state}_token_lost": count for state, count in lost.items()}
+    found = parsed(told, counters=Counters(stats))
+    assert {name: found[name] for name in found.keys() - parsed(told).keys()} == {
+        'link_pings{peer="pve2",link="0"}': 100,
+        'link_pings_lost{peer="pve2",link="0"}': 36,
+        'link_latency_max_seconds{peer="pve2",link="0"}': 0.0025,
+        "tokens_lost": 11,
+        "retransmits": 78,
+        "token_round_seconds": 0.19,
+    }
+
+
+def test_counters_that_the_daemon_lacks_are_left_out():
+    assert parsed(facts(), counters=Counters({"stats.srp.gather_token_lost": 1})) == parsed(facts())
 
 
 def test_an_optional_link_may_be_down_without_an_alarm():

@@ -1,0 +1,53 @@
+"""The counters of ``corosync-cmapctl -m stats`` that show an unstable link (``exec/stats.c``).
+
+They are totals since the daemon started, or since a link was added.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+from typing import Any
+
+COMMAND = ("corosync-cmapctl", "-m", "stats", "stats.knet.", "stats.srp.")
+#: the states of Totem in which it counts a lost token.
+TOTEM_STATES = ("operational", "gather", "commit", "recovery")
+
+
+@dataclass(frozen=True)
+class LinkCounters:
+    """The counters of one link to one peer; None where the daemon has none."""
+
+    pings: int | None
+    lost_pings: int | None
+    #: knet keeps the highest value of its moving average, not the slowest ping (``threads_heartbeat.c``).
+    max_latency_us: int | None
+
+
+@dataclass(frozen=True)
+class Counters:
+    """The stats map of one daemon, from ``corosync.cmap``."""
+
+    stats: Mapping[str, Any]
+
+    @property
+    def lost_tokens(self) -> int | None:
+        counts = [self.stats.get(f"stats.srp.{state}_token_lost") for state in TOTEM_STATES]
+        return None if None in counts else sum(count or 0 for count in counts)
+
+    @property
+    def retransmits(self) -> int | None:
+        return self.stats.get("stats.srp.mcast_retx")
+
+    @property
+    def token_round_ms(self) -> int | None:
+        """The mean time between the last tokens. An idle cluster holds the token back, which counts."""
+        return self.stats.get("stats.srp.mtt_rx_token")
+
+    def get_link(self, nodeid: int, number: int) -> LinkCounters:
+        sent, answered, latency = (
+            self.stats.get(f"stats.knet.node{nodeid}.link{number}.{key}")
+            for key in ("tx_ping_packets", "rx_pong_packets", "latency_max")
+        )
+        lost = None if sent is None or answered is None else max(0, sent - answered)
+        return LinkCounters(sent, lost, latency)
