@@ -21,6 +21,7 @@ from pve_corosync.adapters import base, master, salt_master
 from pve_corosync.cluster import compat
 from pve_corosync.cluster.step_outcome import make_outcome
 from pve_corosync.diagnosis import next_outage
+from pve_corosync.diagnosis.diagnosis import Diagnosis
 from pve_corosync.masterless import rollback_timer
 from pve_corosync.node import files
 from pve_corosync.plan.plan import Step
@@ -162,16 +163,33 @@ class World:
         self.node_of = {row["minion"]: name for name, row in self.pillar["nodes"].items()}
         self.jids = itertools.count(20261218000000000001)
         self.has_master = True
+        self.stopped_minions = set()
+        self.minion_networks = {}  # node -> the network that its minion needs
+        self.messages = {}  # the text of a verdict -> its key, its data, and the nodes that were skipped
         self.is_killed = False
         self.is_on_node = False  # the command that runs now
         #: called after each change that a run makes, and after anything else that may have changed something.
         self.on_change = lambda: None
         self.on_effect = lambda: None
+        self.on_report = lambda report: None
 
     @property
     def running(self):
         """The nodes that have power."""
         return [name for name, daemon in self.sim.daemons.items() if not daemon.off]
+
+    @property
+    def present(self):
+        """The running nodes that a command may change: not skipped, and within reach of the operator."""
+        nodes = [name for name in self.running if name not in self.pillar.get("skip", ())]
+        return [name for name in nodes if self.is_connected(name) or not self.has_master]
+
+    def is_connected(self, name):
+        """Return whether the master reaches the minion of a node."""
+        network = self.minion_networks.get(name)
+        is_cut = all((network, name, peer) in self.sim.dead for peer in self.sim.daemons if peer != name)
+        is_running = name in self.running and name not in self.stopped_minions
+        return self.has_master and is_running and not (network and is_cut)
 
     # ---- what happens to it
 
@@ -230,7 +248,7 @@ class World:
         self.nodes.wake()
         events = {}
         for minion, name in names.items():
-            if self.has_master and name in self.running:
+            if self.is_connected(name):
                 events[minion] = self._respond(name, function, kwarg)
         if function in CHANGING and not kwarg.get("test"):
             self.on_change()
@@ -240,6 +258,10 @@ class World:
 
     def _respond(self, name, function, kwarg):
         minion = self._get_minion(name)
+        if function == "corosync.fleet_facts":  # it calls ``facts`` directly, not through Salt
+            module = next(row for row in load_folder("_modules")[0] if hasattr(row, "fleet_facts"))
+            with replaced([(module, "facts", lambda *args, **kwargs: self.nodes.report_facts(name))]):
+                return minion.respond(function, kwarg)
         if not minion.is_simulated(function):
             return minion.respond(function, kwarg)
         value = self.nodes.call(name, function, kwarg)
@@ -247,7 +269,7 @@ class World:
         return {"return": value, "retcode": int(is_error), "success": not is_error}
 
     def _get_minion(self, name):
-        return Minion(self.nodes, name, self.pillar, is_local=not self.has_master)
+        return Minion(self.nodes, name, self.pillar, is_local=not self.is_connected(name))
 
     def highstate(self, name):
         self._begin_command(on_node=True)
@@ -263,9 +285,15 @@ class World:
         program, *words = shlex.split(line)
         words = [word for word in words if not word.startswith("-")]
         if program == "salt-run":
-            return [self._run(*words)]
+            return [self._show(self._run(*words))]
         names = consoles if program == "salt-call" else [self.node_of[id] for id in words.pop(0).split(",")]
-        return [self._call(name, *words) for name in names if name in self.running]
+        names = [name for name in names if program != "salt" or self.is_connected(name)]
+        return [self._show(self._call(name, *words)) for name in names if name in self.running]
+
+    def _show(self, report):
+        if isinstance(report, dict):
+            self.on_report(report)
+        return report
 
     def _run(self, function, *words):
         self._begin_command(on_node=False)
@@ -304,6 +332,12 @@ def build_world(sequence):
         world = World(site, cache)
         clock = Clock(world.nodes)
         append_line = files.append_line
+        format_message = Diagnosis.format_message
+
+        def record_message(diagnosis, key, **data):
+            text = format_message(diagnosis, key, **data)
+            world.messages[text] = key, data, diagnosis.skip
+            return text
 
         def build_master(runner):
             return Master(world, runner["__context__"].get(master.ORCHESTRATED, {}).get("command", ""))
@@ -316,6 +350,7 @@ def build_world(sequence):
             (files, "append_line", lambda path, line: world.is_killed or append_line(path, line)),
             # this forecast would take a third of the time; tests/unit/diagnosis/test_next_outage.py judges it
             (next_outage, "predict_outage", lambda diagnosis: None),
+            (Diagnosis, "format_message", record_message),
             (os, "fsync", lambda handle: None),
         ]
         with replaced(changes), contextlib.redirect_stderr(io.StringIO()):
