@@ -46,7 +46,7 @@ def update_hosts(addresses: dict, test: bool, force: Collection[str] = (), pilla
     interface = _find_interface(wanted[name])
     path = os.path.realpath(files.path(HOSTS))
     old = files.read(path) or b""
-    new = hosts.move(old, wanted, _find_preferred_version(name) if hosts.is_dual_stack(old, name) else None)
+    new = hosts.move(old, wanted, _ask_resolver(old, name))
     if refusal := build_guard(wanted, force).check_names(wanted):
         raise files.Failed(refusal)
     access = firewall_access.plan_access(wanted, _list_own_addresses, pillar)
@@ -235,10 +235,11 @@ def _find_interface(address: str) -> str:
     )
 
 
-def _find_preferred_version(name: str) -> int | None:
-    """Return the IP version of the address that pmxcfs would take for a name now."""
-    parsed = (ip.parse(address) for address in resolve(name))
-    return next((address.version for address in parsed if address and not address.is_loopback), None)
+def _ask_resolver(data: bytes, name: str) -> dict[str, str]:
+    """Return ``{name: the address that pmxcfs would take now}`` if the hosts file has several."""
+    listed = [address for address in hosts.names(data, [name])[name] if ip.unusable(address) != "loopback"]
+    resolved = map(ip.canonical, resolve(name) if len(listed) > 1 else ())
+    return next(({name: address} for address in resolved if address in listed), {})
 
 
 def _check_own_name(name: str, wanted: str) -> list[str]:

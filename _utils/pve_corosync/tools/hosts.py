@@ -7,7 +7,6 @@ real nodes).
 
 from __future__ import annotations
 
-import ipaddress
 import re
 from collections.abc import Iterable
 
@@ -17,6 +16,9 @@ _NAME = re.compile(r"[A-Za-z0-9]([A-Za-z0-9-]*[A-Za-z0-9])?\Z")
 _BLANK = " \t\r\v\f"
 #: what turns a line into a comment while a name is away from its address.
 _DISABLED = "# pve-corosync: disabled until {name} is {address} again: "
+#: the end of a line that stands in for disabled ones.
+_ADDED = " # pve-corosync: added until {name} is {address} again"
+_ANY_DISABLED = re.compile(_DISABLED.format(name=r"(\S+)", address=r"(\S+)"))
 
 
 class HostsError(ValueError):
@@ -50,10 +52,6 @@ class _Line:
         """Whether pmxcfs would skip the address."""
         return self.parsed is not None and self.parsed.is_loopback
 
-    def version(self) -> int | None:
-        """The IP version of the address."""
-        return None if self.parsed is None else self.parsed.version
-
     def drop(self, keys: set[str]) -> list[str]:
         """Remove names; returns those that were there, as they are written."""
         gone = [name for _, name in self.names if name.lower() in keys]
@@ -84,12 +82,6 @@ def names(data: bytes | str, wanted: Iterable[str]) -> dict[str, list[str]]:
     }
 
 
-def is_dual_stack(data: bytes | str, name: str) -> bool:
-    """Return whether a name has both an IPv4 and an IPv6 address, apart from loopback."""
-    holding = [line for line in _lines(data) if name.lower() in line.keys() and not line.loopback()]
-    return len({line.version() for line in holding}) > 1
-
-
 def checked(addresses: dict) -> dict[str, str]:
     """Return ``{node: address}`` with the addresses in their usual form.
 
@@ -107,93 +99,74 @@ def checked(addresses: dict) -> dict[str, str]:
     return {str(name): ip.canonical(address) for name, address in addresses.items()}
 
 
-def move(data: bytes | str, addresses: dict[str, str], version: int | None = None) -> bytes:
-    """Return a hosts file in which each name leads to the given address.
+def move(data: bytes | str, addresses: dict[str, str], resolved: dict[str, str] | None = None) -> bytes:
+    """Return a hosts file in which each name leads to the given address; the move back restores the bytes.
 
-    Only lines that hold the names change: a name leaves every other address (loopback too), and its full
-    forms (``pve1.example.com``) go with it from the lines where both stand and from loopback lines. Other
-    names stay where they are. Comments, order and line ends stay. Moving to where the names are changes
-    nothing.
+    A line with only the name and its full forms (``pve1.example.com``) gets the new address. Every other line
+    that has one of them is disabled by a comment until the name returns, because the resolver could prefer
+    it. Other names keep their addresses. Moving to where the names are changes nothing.
 
-    A name may have an IPv4 and an IPv6 address. While it is moved, the second one is disabled by a comment,
-    because the resolver could prefer it. It is enabled again when the name returns.
+    Two repairs are for good: a name leaves the loopback addresses, and a missing name is added.
 
-    :param version: 4 or 6, the address that the resolver prefers now for such a name; default that of the
-        given address.
+    :param resolved: ``{name: address}`` that the resolver prefers for a name with several. For other names
+        the first line counts, of the IP version that the resolver prefers; by default of the given address's.
     :raises HostsError: see :func:`checked`.
     """
-    lines = _lines(data)
-    open_end = bool(lines) and not lines[-1].eol
-    eol = lines[0].eol if lines and lines[0].eol else "\n"
-    for name, address in checked(addresses).items():
-        spared = _switch_second_address(lines, name.lower(), address, version)
-        lines = _move(lines, name, address, spared)
-    for line in lines:
-        line.eol = line.eol or eol
-    if open_end:
-        lines[-1].eol = ""
-    return "".join(str(line) for line in lines).encode("latin-1")
+    wanted = {name.lower(): (name, address) for name, address in checked(addresses).items()}
+    text = data if isinstance(data, str) else data.decode("latin-1")
+    eol = "\r\n" if text.partition("\n")[0].endswith("\r") else "\n"
+    missing_eol = eol if text and not text.endswith("\n") else ""
+    lines = _lines(text + missing_eol)
+    restored = {key: _restore(lines, key) for key in sorted(wanted, reverse=True)}
+    homes = {}
+    for key, (name, address) in wanted.items():
+        homes[key] = restored[key] or _find_current(lines, name, address, resolved or {})
+        _repair(lines, name, homes[key], eol)
+    for key, (_name, address) in sorted(wanted.items()):
+        if homes[key] != address:
+            _leave(lines, key, homes[key], address)
+    return "".join(map(str, lines)).removesuffix(missing_eol).encode("latin-1")
 
 
-def _switch_second_address(lines: list[_Line], key: str, address: str, version: int | None) -> list[_Line]:
-    """Disable or enable the lines of a name's other IP version; return those that must stay unchanged."""
-    enabled = _enable(lines, _DISABLED.format(name=key, address=address))
+def _list_holding(lines: list[_Line], key: str, address: str | None = None) -> list[_Line]:
+    """Return the lines that have a name, apart from loopback; only those with an address, if one is given."""
     holding = [line for line in lines if key in line.keys() and not line.loopback()]
-    right = [line for line in holding if ip.canonical(line.address) == address]
-    wanted = ipaddress.ip_address(address).version
-    if right and (enabled or version in (None, wanted)):
-        return [line for line in holding if line.version() != wanted]
-    if enabled or len({line.version() for line in holding}) < 2:
-        return enabled
-    current = next(line for line in holding if line.version() == (version or wanted))
-    prefix = _DISABLED.format(name=key, address=ip.canonical(current.address))
-    staying = right[0] if right else current
-    for line in holding:
-        if line.version() != staying.version():
-            _disable(lines, line, key, prefix)
-    return []
+    return [line for line in holding if address in (None, ip.canonical(line.address))]
 
 
-def _enable(lines: list[_Line], prefix: str) -> list[_Line]:
-    """Take a prefix from all lines that start with it, and return them."""
-    enabled = []
-    for place, line in enumerate(lines):
-        if str(line).startswith(prefix):
-            lines[place] = _Line(str(line).removeprefix(prefix))
-            enabled.append(lines[place])
-    return enabled
+def _find_current(lines: list[_Line], name: str, wanted: str, resolved: dict[str, str]) -> str:
+    """Return the address that a name has now; the wanted one if it has none."""
+    listed = [ip.canonical(line.address) for line in _list_holding(lines, name.lower())]
+    family = ip.family(next(iter(resolved.values()), wanted))
+    return min(listed, key=lambda at: (at != resolved.get(name), ip.family(at) != family), default=wanted)
 
 
-def _disable(lines: list[_Line], line: _Line, key: str, prefix: str) -> None:
-    """Turn a name's entry into a comment; other names on its line keep their address."""
-    forms = _forms([line], key)
-    place = lines.index(line)
-    if set(line.keys()) - forms:
-        lines.insert(place + 1, _Line(f"{prefix}{line.address} {' '.join(line.drop(forms))}"))
-    else:
-        lines[place] = _Line(prefix + str(line))
+def _list_forms(lines: list[_Line], key: str) -> dict[str, str]:
+    """Return ``{lower case: as written}`` of a name and its full forms on these lines, in their order."""
+    words = [word for line in lines for _gap, word in line.names if line.parsed]
+    return {word.lower(): word for word in words if word.lower().partition(".")[0] == key}
 
 
-def _forms(lines: list[_Line], key: str) -> set[str]:
-    """Return the name and its full forms that move with it, in lower case."""
-    forms = {key}
-    for line in lines:
-        if key in line.keys() or line.loopback():
-            forms.update(other for other in line.keys() if other.startswith(key + "."))
-    return forms
-
-
-def _anchor(lines: list[_Line], key: str, forms: set[str], address: str) -> tuple[_Line | None, bool]:
-    """Return (line whose place the entry takes, whether it has the right address already).
-
-    The right one, else the first that is not loopback, else the first loopback one, else one with a full
-    form.
-    """
-    holding = [line for line in lines if key in line.keys()]
-    right = [line for line in holding if ip.canonical(line.address) == address]
-    elsewhere = [line for line in holding if not line.loopback()]
-    full = [line for line in lines if forms & set(line.keys())]
-    return next(iter(right or elsewhere or holding or full), None), bool(right)
+def _repair(lines: list[_Line], name: str, address: str, eol: str) -> None:
+    """Give a name a line with its address, and take it from the loopback lines."""
+    key = name.lower()
+    forms = _list_forms([line for line in lines if line.loopback()], key)
+    loopback = [line for line in lines if line.loopback() and forms.keys() & set(line.keys())]
+    anchor = next(iter(_list_holding(lines, key, address)), None)
+    if anchor is None and loopback and set(loopback[0].keys()) <= forms.keys():
+        anchor = loopback.pop(0)
+        anchor.address = address
+    elif anchor is None:
+        gap = loopback[0].names[0][0] if loopback else " "
+        anchor = _Line(f"{address}{gap}{forms.get(key, name)}{eol}")
+        lines.insert(lines.index(loopback[0]) + 1 if loopback else len(lines), anchor)
+    _add(anchor, name, [full for form, full in forms.items() if form != key])
+    for line in loopback:
+        line.drop(set(forms))
+        if not line.names and line.tail.strip():
+            lines[lines.index(line)] = _Line(line.tail.lstrip(_BLANK) + line.eol)
+        elif not line.names:
+            lines.remove(line)
 
 
 def _add(line: _Line, name: str, moved: list[str]) -> None:
@@ -208,34 +181,47 @@ def _add(line: _Line, name: str, moved: list[str]) -> None:
     ]
 
 
-def _move(lines: list[_Line], name: str, address: str, spared: list[_Line]) -> list[_Line]:
-    movable = [line for line in lines if line not in spared]
-    forms = _forms(movable, name.lower())
-    anchor, right = _anchor(movable, name.lower(), forms, address)
-    moved: list[str] = []
-    result: list[_Line] = []
-    for line in lines:
-        result.append(line)
-        if line in spared:
-            continue
-        if line is anchor or ip.canonical(line.address) == address or not forms & set(line.keys()):
-            continue
-        moved += line.drop(forms)
-        if not line.names and line.tail.strip():
-            line.lead = line.address = ""
-            line.tail = line.tail.lstrip(_BLANK)
-        elif not line.names:
-            result.pop()
-    if anchor is None:
-        anchor = _Line(f"{address} {name}")
-        result.append(anchor)
-    elif not right and set(anchor.keys()) - forms:
-        gap = anchor.names[0][0]
-        own = anchor.drop(forms)
-        place = result.index(anchor) + 1
-        anchor = _Line(f"{address}{gap}{' '.join(own)}")
-        result.insert(place, anchor)
-    elif not right:
-        anchor.address = address
-    _add(anchor, name, moved)
-    return result
+def _leave(lines: list[_Line], key: str, home: str, address: str) -> None:
+    """Move a name from one address to another, so that :func:`_restore` can undo it."""
+    main = _list_holding(lines, key, home)
+    forms = _list_forms(main, key)
+    holding = [line for line in lines if forms.keys() & set(line.keys())]
+    arrived = _list_holding(lines, key, address)
+    is_plain = all(line.address == home and set(line.keys()) <= forms.keys() for line in main)
+    if is_plain and not arrived:
+        for line in main:
+            line.address = address
+        arrived = main
+    prefix, suffix = (text.format(name=key, address=home) for text in (_DISABLED, _ADDED))
+    for line in (line for line in holding if line not in arrived):
+        others = [word for _gap, word in line.names if word.lower() not in forms]
+        added = [f"{line.address} {' '.join(others)}"] if others else []
+        if line is main[0] and forms.keys() - _list_forms(arrived, key).keys():
+            added.append(f"{address} {' '.join(forms.values())}")
+        place = lines.index(line)
+        lines[place : place + 1] = [_Line(prefix + str(line)), *(_Line(t + suffix + line.eol) for t in added)]
+
+
+def _restore(lines: list[_Line], key: str) -> str | None:
+    """Undo :func:`_leave` if it has disabled lines; return the address that the name had then."""
+    notes = [note for line in lines if (note := _ANY_DISABLED.match(str(line))) and note[1] == key]
+    if not notes or ip.parse(notes[0][2]) is None:
+        return None
+    prefix, home = notes[0][0], notes[0][2]
+    suffix = _ADDED.format(name=key, address=home)
+    enabled = {
+        place: _Line(str(line).removeprefix(prefix))
+        for place, line in enumerate(lines)
+        if str(line).startswith(prefix)
+    }
+    if not _list_holding([*enabled.values()], key, home):
+        for line in _list_holding(lines, key):
+            line.address = home
+    restored = {word for line in enabled.values() for word in line.keys()}
+    lines[:] = [enabled.get(place, line) for place, line in enumerate(lines)]
+    for line in [line for line in lines if line.tail == suffix]:
+        line.drop(restored)
+        line.tail = ""
+        if not line.names:  # otherwise somebody has added a name meanwhile
+            lines.remove(line)
+    return home
