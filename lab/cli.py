@@ -64,7 +64,7 @@ def parser():
     command("cut", "unplug a network from one machine or from all nodes", network, any_node)
     command(
         "lose",
-        "lose a share of the packets that one node or all nodes send",
+        "lose a share of the packets of a network or of one node's cable",
         network,
         (("percent",), {"type": int, "metavar": "PERCENT"}),
         any_node,

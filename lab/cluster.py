@@ -277,7 +277,7 @@ class Lab:
         self._mark("lost", network, [node])
 
     def lose_packets(self, network, percent, node=None):
-        """Lose a random share of the packets that one node, or each node, sends on a network."""
+        """Lose a random share of the packets on a network, or on one node's cable in both directions."""
         faults.check_range("the percentage", percent, 1, 100)
         self._add_fault(network, node, faults.LOSS, [percent])
 
@@ -288,7 +288,7 @@ class Lab:
         self._add_fault(network, node, faults.FLAP, [down_s, up_s])
 
     def drop_large_packets(self, network, above=1000, node=None):
-        """Drop the packets of more than so many bytes that one node, or each node, sends on a network."""
+        """Drop the packets of more than so many bytes on a network, or on one node's cable."""
         faults.check_range("the size", above, 100, 1499)
         self._add_fault(network, node, faults.SIZE, [above])
 
@@ -299,7 +299,7 @@ class Lab:
         added = [[network, name, kind] for name in machines]
         with self.record.change() as record:
             kept = [row for row in record.get("faults", []) if row[:3] not in added]
-            record["faults"] = kept + [[*row, values] for row in added]
+            record["faults"] = kept + [[*row, values, bool(node)] for row in added]
             if network == PUBLIC:
                 record["deaf"] = True
         self.network.apply([name for name in self.record.machines() if self.machine(name).leader()])

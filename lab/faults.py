@@ -1,7 +1,7 @@
-"""Faults that leave a network half working: lost packets, a flapping path, a black hole for large packets.
+"""Faults that leave a network half working: lost packets, a flapping path, a black hole for large ones.
 
-They are nftables rules on the switch's end of each cable, and hit what the machine sends. No machine can see
-them, and every card keeps its carrier.
+They are nftables rules on the switch's end of each cable, and hit every protocol. No machine can see them,
+and every card keeps its carrier.
 """
 
 from __future__ import annotations
@@ -22,6 +22,7 @@ class Fault(NamedTuple):
     machine: str
     kind: str
     values: list[int]  #: the percentage; the seconds down and up; or the largest size in bytes
+    both_ways: bool  #: it also hits what the machine receives; a fault of all cables hits each packet once
 
     def describe(self) -> str:
         texts = {LOSS: "loses {} %", FLAP: "flaps ({} s down, {} s up)", SIZE: "drops packets above {} bytes"}
@@ -39,12 +40,14 @@ def build_ruleset(faults_by_port: dict[str, list[Fault]]) -> str:
     if faults_by_port:
         lines.append(f"add table {TABLE}")
     for port, faults in faults_by_port.items():
-        chain = f"{TABLE} port-{port}"
-        lines.append(f'add chain {chain} {{ type filter hook ingress device "{port}" priority 0; }}')
-        for fault in sorted(faults, key=lambda fault: fault.kind != FLAP):
+        for hook in ("ingress", "egress"):
+            chain = f"{TABLE} {hook}-{port}"
+            lines.append(f'add chain {chain} {{ type filter hook {hook} device "{port}" priority 0; }}')
+        for fault in faults:
             if fault.kind == FLAP:
                 lines += [f"add set {TABLE} {fault.network}-{name} {CLOCK}" for name in ("period", "down")]
-            lines += [f"add rule {chain} {rule}" for rule in _list_rules(fault)]
+            for hook in ("ingress", "egress") if fault.both_ways else ("ingress",):
+                lines += [f"add rule {TABLE} {hook}-{port} {rule}" for rule in _list_rules(fault)]
     return "".join(f"{line}\n" for line in lines)
 
 

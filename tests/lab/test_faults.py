@@ -59,7 +59,7 @@ def count_arrivals(lab, sender, size=100, count=10):
 
 def test_one_cable_loses_packets_until_it_is_healed(cables):
     cables.lose_packets("vrack", 30, "pve1")
-    assert 100 < count_arrivals(cables, "pve1", count=200) < 180
+    assert 60 < count_arrivals(cables, "pve1", count=200) < 130  # 70 % there, and 70 % of these back
     assert count_arrivals(cables, "pve2") == 10
     cables.heal("public")
     assert [fault.describe() for fault in map(Fault._make, cables.record.read()["faults"])] == [
