@@ -1,5 +1,6 @@
 """
-Tell the master of every change of links, quorum, members and versions, within a second.
+Tell the master of every change of links, quorum, members and versions, within a second, and of links that
+lose packets or keep failing.
 
 Each look costs the node less than a millisecond (``corosync_look.look``). An event goes out on each change,
 again every ``again`` seconds while something is wrong, and every ``alive`` seconds in any case, so that a
@@ -20,11 +21,13 @@ was synced before the minion was restarted.
 .. versionadded:: 0.2.0
 """
 
+import collections
+import itertools
 import json
 import logging
 import os
 import time
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 if TYPE_CHECKING:
     from pve_corosync.adapters.salt_globals import __opts__, __salt__
@@ -45,14 +48,105 @@ VERSION_GRACE_S = 30
 #: after a longer time without a look, the answers that came in it are not known.
 GAP_S = 3
 #: what a look tells for this file alone; an event has no use of it.
-COUNTS = ("downs", "pongs", "dead_for")
+COUNTS = ("downs", "pings", "pongs", "retransmits", "dead_for", "flapping")
 #: since when links are dead or alive, for who asks this node (``corosync.facts``, ``corosync_look.look``).
 NOTE = "/run/pve-corosync/watch.json"
+
+#: a daemon loses pings in its first seconds, whatever the network does.
+FRESH_S = 15
+#: a link flaps if it failed so often within the window, and the last time was recently.
+FLAP_FAILURES = 3
+FLAP_WINDOW_S = 120
+RECENT_S = 30
+#: a link loses packets after so many separate runs of unanswered pings; a cut or a reboot is one run.
+LOSS_RUNS = 2
+#: so many recent looks must have found new retransmits; a sound network has some after a new membership.
+RETRANSMIT_LOOKS = 3
 
 #: ``{node: {link: seconds since the boot}}``
 Times = dict[str, dict[str, float]]
 
 _SEEN: dict[str, Any] = {}
+
+
+class LinkSample(NamedTuple):
+    """The counters of a link at one look."""
+
+    at: float
+    sent: int
+    lost: int
+    downs: int
+
+
+class History:
+    """The recent counters of one daemon and configuration: no restart or link change counts as a fault."""
+
+    def __init__(self, version: int | None) -> None:
+        self.version = version
+        self.links: dict[tuple[str, str], collections.deque[LinkSample]] = {}
+        self.retransmits: collections.deque[tuple[float, int]] = collections.deque()
+
+    def add(self, look: dict, now: float) -> None:
+        """Add the counters of a look, and forget those that are too old to matter."""
+        for node, links in (look.get("pings") or {}).items():
+            for link, sent in links.items():
+                pongs, downs = (look[key][node].get(link, 0) for key in ("pongs", "downs"))
+                samples = self.links.setdefault((node, link), collections.deque())
+                if samples and sent < samples[-1].sent:  # corosync-cmapctl -C knet
+                    samples.clear()
+                samples.append(LinkSample(now, sent, sent - pongs, downs))
+                _forget(samples, now - FLAP_WINDOW_S)
+        self.retransmits.append((now, look.get("retransmits") or 0))
+        _forget(self.retransmits, now - RECENT_S)
+
+    def find_flapping(self, now: float) -> dict[str, dict[str, dict[str, int]]]:
+        """Return ``{node: {link: {"failures", "sent", "lost"}}}`` of the links that keep failing.
+
+        A node that stood still may call its links down, but it has lost no pings: it sent none.
+        """
+        flapping: dict[str, dict[str, dict[str, int]]] = {}
+        for (node, link), samples in self.links.items():
+            first, last = samples[0], samples[-1]
+            failures, lost = last.downs - first.downs, last.lost - first.lost
+            is_recent = any(row.downs < last.downs for row in samples if now - row.at <= RECENT_S)
+            if is_recent and FLAP_FAILURES <= failures <= lost:
+                counts = {"failures": failures, "sent": last.sent - first.sent, "lost": lost}
+                flapping.setdefault(node, {})[link] = counts
+        return flapping
+
+    def describe_faults(self, now: float) -> list[str]:
+        """Return what suggests an unstable network, one text each. The master measures before it acts."""
+        flapping = self.find_flapping(now)
+        texts = []
+        for (node, link), samples in sorted(self.links.items()):
+            if link in flapping.get(node, ()):
+                texts.append(f"link {link} to {node} keeps failing")
+            elif _count_loss_runs([row for row in samples if now - row.at <= RECENT_S]) >= LOSS_RUNS:
+                texts.append(f"link {link} to {node} loses packets")
+        counts = [count for _at, count in self.retransmits]
+        if sum(old < new for old, new in itertools.pairwise(counts)) >= RETRANSMIT_LOOKS:
+            texts.append("messages have to be sent again")
+        return texts
+
+
+def _forget(samples: collections.deque, before: float) -> None:
+    while samples[0][0] < before:
+        samples.popleft()
+
+
+def _count_loss_runs(samples: list[LinkSample]) -> int:
+    """Return how often pings were lost, with answered ones in between. A late answer is no loss."""
+    runs = 0
+    is_losing = False
+    lost = [*itertools.accumulate((row.lost for row in reversed(samples)), min)][::-1]
+    # the last ping may be on its way
+    for (old, old_lost), (new, new_lost) in itertools.pairwise(zip(samples[:-1], lost)):
+        if new_lost > old_lost:
+            runs += not is_losing
+            is_losing = True
+        elif new.sent > old.sent:
+            is_losing = False
+    return runs
 
 
 def __virtual__() -> str:
@@ -89,11 +183,13 @@ def beacon(config: list[dict]) -> list[dict]:
         return []
     booted = time.clock_gettime(time.CLOCK_BOOTTIME)
     pongs = _heard(look, booted)
+    history = _update_history(look, booted)
     look = {key: value for key, value in look.items() if key not in COUNTS}
-    kind, changes = _news(look, now, options)
+    kind, changes = _news(look, _wrong(look, now) + history.describe_faults(booted), now, options)
     dead, alive = _since(look, pongs, booted)
-    if kind or _SEEN.get("noted") != (dead, alive):
-        _keep_note(booted, dead, alive)
+    note = {"dead": dead, "alive": alive, "flapping": history.find_flapping(booted)}
+    if kind or _SEEN.get("noted") != note:
+        _keep_note(booted, note)
     if kind is None:
         return []
     return [{"tag": kind, "changes": changes, "wrong": _SEEN["wrong"], "look": look, "time": time.time()}]
@@ -107,7 +203,18 @@ def _options(config: list) -> dict:
     return options
 
 
-def _news(look: dict, now: float, options: dict) -> tuple[str | None, list[str]]:
+def _update_history(look: dict, now: float) -> History:
+    history = _SEEN.get("history")
+    version = look.get("version")
+    is_fresh = (look.get("age") or FRESH_S) < FRESH_S
+    if not history or is_fresh or look["state"] != "hung" and history.version != version:
+        history = _SEEN["history"] = History(version)
+    if look["state"] == "running":
+        history.add(look, now)
+    return history
+
+
+def _news(look: dict, wrong: list[str], now: float, options: dict) -> tuple[str | None, list[str]]:
     """Return the kind of the event and what changed; None for no event. What was seen is kept for the next
     look."""
     before = _SEEN.get("look")
@@ -116,7 +223,6 @@ def _news(look: dict, now: float, options: dict) -> tuple[str | None, list[str]]
     changes = []
     if before:
         changes = _changes(before, look)
-    wrong = _wrong(look, now)
     _SEEN.update(look=look, wrong=wrong)
     if before is None:
         kind = "begin"
@@ -186,16 +292,16 @@ def _dead_since(look: dict, link: str, kept: float | None, last: float | None, n
     return by_knet if last is None or interval is None else min(by_knet, last + interval)
 
 
-def _keep_note(now: float, dead: Times, alive: Times) -> None:
-    """Write since when links are dead or alive; without it the master only waits longer."""
+def _keep_note(now: float, note: dict[str, dict]) -> None:
+    """Write since when links are dead or alive, and which flap; without it the master only waits longer."""
     root = (__opts__.get("pve_corosync") or {}).get("root") or "/"
     path = os.path.join(root, NOTE.lstrip("/"))
     try:
         os.makedirs(os.path.dirname(path), mode=0o700, exist_ok=True)
         with open(f"{path}.new", "w", encoding="ascii") as file:
-            json.dump({"at": now, "dead": dead, "alive": alive}, file)
+            json.dump({"at": now} | note, file)
         os.replace(f"{path}.new", path)
-        _SEEN["noted"] = (dead, alive)
+        _SEEN["noted"] = note
     except OSError as exc:
         log.warning("%s cannot be written: %s", path, exc.strerror)
 

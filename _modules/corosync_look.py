@@ -69,19 +69,20 @@ def look(patience: Any = PATIENCE_S, counts: Any = False) -> dict[str, Any]:
         Seconds to wait for the daemon.
 
     counts
-        Also return how often each link went down since it was made, how many pings were answered on it, and
-        for how long the dead ones have been dead.
+        Also return how often each link went down since it was made, how many pings were sent and answered on
+        it, and for how long the dead ones have been dead.
 
     Returns a dict. ``state`` is ``running``, ``stopped`` (nobody listens), ``busy`` (no answer yet, as during
     a reload) or ``hung`` (none for 3 s; ``for`` has the seconds). With ``running``: ``age`` (seconds since
     the daemon started, None if not known), ``node`` and ``nodeid`` (this node's), ``quorate``, ``members``
     (names), ``nodes`` (names), ``version`` (of the running configuration), ``local`` (of the local file) and
-    ``links`` (``{node: {number: connected}}``), with counts ``downs`` and ``pongs`` likewise. A link
-    that is not known is left out. ``silent`` has ``{number: seconds}`` of numbers
+    ``links`` (``{node: {number: connected}}``), with counts ``downs``, ``pings`` and ``pongs`` likewise. A
+    link that is not known is left out. ``silent`` has ``{number: seconds}`` of numbers
     with a dead link: so long pings had gone unanswered at least when the daemon called it dead, which is
     knet's timeout less its interval; ``interval`` likewise that interval, in which at least one ping is sent.
-    With counts ``dead_for`` has ``{node: {number: seconds}}`` as the beacon noted it, empty without a
-    beacon.
+    With counts ``retransmits`` is the number of messages that this node sent again. Two more keys come from
+    the beacon's note, and are empty without a beacon: ``dead_for`` has ``{node: {number: seconds}}``, and
+    ``flapping`` has ``{node: {number: {"failures", "sent", "lost"}}}`` of the links that keep failing.
 
     CLI Example:
 
@@ -276,7 +277,9 @@ class Holder:
         }
         answer["silent"], answer["interval"] = self._timers(icmap, answer["links"])
         if counts:
-            answer["dead_for"] = _noted(self.root)
+            answer |= _noted(self.root)
+            answer["retransmits"] = _get(stats, "stats.srp.mcast_retx")
+            answer["pings"] = self._per_link(stats, own, "tx_ping_packets", int)
             answer["downs"] = self._per_link(stats, own, "down_count", int)
             answer["pongs"] = self._per_link(stats, own, "rx_pong_packets", int)
         return answer
@@ -334,20 +337,22 @@ class Holder:
         return self.local[1]
 
 
-def _noted(root: str | None) -> dict[str, dict[str, float]]:
-    """Return for how long links have been dead by the beacon's note; nothing by one that is not kept up."""
+def _noted(root: str | None) -> dict[str, dict]:
+    """Return ``dead_for`` and ``flapping`` from the beacon's note; nothing by one that is not kept up."""
+    nothing: dict[str, dict] = {"dead_for": {}, "flapping": {}}
     try:
         with open(_under(root, NOTE), encoding="ascii") as file:
             note = json.load(file)
         now = time.clock_gettime(time.CLOCK_BOOTTIME)
         if not 0 <= now - note["at"] <= NOTE_AGE_S:
-            return {}
-        return {
+            return nothing
+        dead_for = {
             node: {link: round(now - since, 2) for link, since in links.items()}
             for node, links in note["dead"].items()
         }
+        return {"dead_for": dead_for, "flapping": note.get("flapping", {})}
     except (OSError, ValueError, TypeError, KeyError, AttributeError):
-        return {}
+        return nothing
 
 
 def _under(root: str | None, path: str) -> str:

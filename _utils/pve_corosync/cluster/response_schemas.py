@@ -271,7 +271,8 @@ LOOK = {
     "members nodes": TEXTS,
     "version local": COUNT,
     "links": {text: {link_word: flag}},
-    "downs pongs dead_for": {text: {link_word: number}},
+    "downs pings pongs dead_for": {text: {link_word: number}},
+    "flapping": {text: {link_word: {"failures! sent! lost!": COUNT}}},
     "interval": {link_word: number},
 }
 #: as ``corosync.watch_facts`` returns it.

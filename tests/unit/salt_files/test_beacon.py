@@ -111,7 +111,8 @@ def test_versions_may_differ_for_a_while_as_in_a_change_but_not_for_long(minion)
 
 def test_since_when_links_are_dead_is_kept_for_who_asks_the_node(minion):
     minion.tick()
-    assert json.loads(minion.note.read_text()) == {"at": 1000.0, "dead": {}, "alive": {"pve2": {"0": 1000.0}}}
+    well = {"dead": {}, "flapping": {}}
+    assert json.loads(minion.note.read_text()) == well | {"at": 1000.0, "alive": {"pve2": {"0": 1000.0}}}
     minion.tick(CUT)
     minion.tick(LOST, seconds=12)
     kept = json.loads(minion.note.read_text())
@@ -119,7 +120,7 @@ def test_since_when_links_are_dead_is_kept_for_who_asks_the_node(minion):
     minion.tick(WELL)
     minion.tick(seconds=60)
     kept = json.loads(minion.note.read_text())
-    assert kept == {"at": 1074.0, "dead": {}, "alive": {"pve2": {"0": 1014.0}}}
+    assert kept == well | {"at": 1074.0, "alive": {"pve2": {"0": 1014.0}}}
 
 
 def test_what_knet_waited_before_it_called_a_link_dead_counts(minion):
@@ -171,6 +172,88 @@ def test_a_beacon_that_stood_still_knows_nothing_of_that_time(minion):
     minion.clock += 8
     minion.tick(pinged(7, up=False))  # at 1010: by knet alone
     assert json.loads(minion.note.read_text())["dead"] == {"pve2": {"0": 1009.25}}
+
+
+class Link:
+    """A link with one ping a second, and its counters."""
+
+    def __init__(self, minion):
+        self.minion = minion
+        self.counts = {"pings": 100, "pongs": 90, "downs": 2}
+
+    def play(self, seconds, **look):
+        """Return what is wrong after some seconds.
+
+        In each, a ping is answered (.), lost (x), lost as the link goes down (X), or answered with the one
+        before (2); or the node stood still, and calls the link down without a ping (S).
+        """
+        for second in seconds:
+            self.counts["pings"] += second != "S"
+            self.counts["pongs"] += {".": 1, "2": 2}.get(second, 0)
+            self.counts["downs"] += second in "XS"
+            self.minion.tick(WELL | {key: {"pve2": {"0": n}} for key, n in self.counts.items()} | look)
+        return beacon._SEEN["wrong"]
+
+    @property
+    def flapping(self):
+        return json.loads(self.minion.note.read_text())["flapping"]
+
+
+def test_lost_pings_are_reported_until_they_are_long_ago(minion):
+    link = Link(minion)
+    assert link.play("..x..") == []
+    assert link.play("x.") == ["link 0 to pve2 loses packets"]
+    assert [event["tag"] for event in minion.tick(seconds=10)] == ["still"]
+    assert link.play("." * 20) == [] and link.flapping == {}
+
+
+@pytest.mark.parametrize(
+    "seconds",
+    ["..xX" + "x" * 20 + "....", "..x2..x2..x2..x", "..S..S..S..S..", "..x" + "." * 30 + "x.."],
+    ids=["a reboot of the peer", "late answers", "this node is busy", "a rare loss"],
+)
+def test_what_is_no_unstable_link(minion, seconds):
+    link = Link(minion)
+    assert [wrong for second in seconds if (wrong := link.play(second))] == []
+
+
+def test_the_third_failure_within_two_minutes_is_noted_until_it_is_long_ago(minion):
+    link = Link(minion)
+    flap = "." * 40 + "xXx"
+    link.play(flap * 2)
+    assert link.flapping == {}
+    assert link.play(flap) == ["link 0 to pve2 keeps failing"]
+    assert link.flapping == {"pve2": {"0": {"failures": 3, "sent": 120, "lost": 9}}}
+    assert link.play("." * 31) == [] and link.flapping == {}
+
+
+def test_failures_that_are_minutes_apart_are_no_flapping(minion):
+    link = Link(minion)
+    link.play(("." * 70 + "xXx") * 4)
+    assert link.flapping == {}
+
+
+@pytest.mark.parametrize("since", [{"version": 6, "local": 6}, {"age": 3.0}], ids=["link change", "restart"])
+def test_what_was_lost_before_a_link_change_or_a_restart_is_forgotten(minion, since):
+    link = Link(minion)
+    assert link.play("..xX..xX..xX.")
+    assert link.play("..xX.", **since) == [] and link.flapping == {}
+
+
+def test_a_daemon_that_hangs_in_between_forgets_nothing(minion):
+    link = Link(minion)
+    link.play("..xX..xX..")
+    minion.tick({"state": "hung", "for": 3.4})
+    link.play("xX.")
+    assert link.flapping["pve2"]["0"]["failures"] == 3
+
+
+def test_retransmits_are_reported_if_they_go_on(minion):
+    """Where only large packets are dropped, no ping is lost."""
+    link = Link(minion)
+    assert [link.play("...", retransmits=count) for count in (5, 900, 900)] == [[]] * 3
+    link.play(".", retransmits=901)
+    assert link.play(".", retransmits=902) == ["messages have to be sent again"]
 
 
 def test_counters_are_not_told_in_an_event(minion):
