@@ -7,8 +7,9 @@ import traceback
 
 from pve_corosync.run.run import Interrupted
 
-from tests.support.incidents import pillar_edits
+from tests.support.incidents import absences, pillar_edits
 from tests.support.incidents.rules import BrokenRule, Judge
+from tests.support.incidents.truth import check_truth
 from tests.support.incidents.world import LOCK_TTL_S, Killed, build_world
 from tests.support.simulated_cluster import TwoSides
 
@@ -33,10 +34,11 @@ EVENTS = {
     r"(operator|hasty operator)": "operate",
     r"((?:failover|failback|apply)\b.*)": "type_unasked",
     r"expect (working|restored|refused|settled)": "expect",
+    **absences.EVENTS,
 }
 
 
-class Player:
+class Player(absences.Absences):
     """The events of a sequence, and the operator who responds to them.
 
     :param log: gets a line for each event and command, and the report of a command.
@@ -51,6 +53,7 @@ class Player:
         self.is_disturbed = False  # the trap has sprung in this event
         self.reports = []  # of the last command
         world.on_change = self._count_change
+        world.on_report = self._judge_screen
         # a step cannot know that a network has failed since the one before
         world.on_effect = lambda: self.judge.check_harm(spares_quorum=not self.is_disturbed)
 
@@ -62,6 +65,7 @@ class Player:
         self.happen("operator")
         self.log("all is repaired")
         self.world.has_master = True
+        self.end_absences()
         self.world.sim.dead = {self.sequence.uncabled} - {""}
         for name in self.world.sim.daemons:
             self.world.boot(name)
@@ -197,6 +201,8 @@ class Player:
                     "progress", f"{advice[0]} was named, and is refused: {', '.join(sorted(codes))}"
                 )
             in_vain = advice if before == self._describe_cluster() else None
+        if self.world.has_master:
+            self.world.type("salt-run corosync.fleet")
         self.expect("working")
         return typed
 
@@ -248,6 +254,13 @@ class Player:
         self.reports = self.world.type(line, consoles)
         self.log(f"  $ {line}" + "".join(f" @{name}" for name in consoles if name), self.reports)
         return self.reports
+
+    def _judge_screen(self, report):
+        try:
+            check_truth(self.world, report)
+        except BrokenRule:
+            self.log("  the screen", [report])
+            raise
 
     def _describe_cluster(self):
         nodes = self.world.nodes

@@ -6,6 +6,7 @@ quorum    If a network connects a majority of the nodes, there is quorum. If one
           each has it.
 traffic   Names, migration and replication work between the nodes with quorum, if a network connects those.
 progress  No screen names a command that is refused, or one that has just changed nothing (``player.py``).
+truth     What a screen calls healthy, up or writable is so (``truth.py``).
 return    When all is repaired, one failback restores every file.
 """
 
@@ -77,7 +78,7 @@ class Judge:
                 )
 
     def check_quorum(self):
-        running = self.world.running
+        running = self.world.present
         majority = len(self.sim.daemons) // 2 + 1
         quorate = list_quorate(self.sim)
         if len(running) >= majority and (networks := self.list_connecting(running)):
@@ -88,7 +89,7 @@ class Judge:
                 raise BrokenRule("quorum", f"none, though {networks[0]} connects {', '.join(group)}")
 
     def check_traffic(self):
-        quorate = list_quorate(self.sim)
+        quorate = [name for name in list_quorate(self.sim) if name in self.world.present]
         networks = self.list_connecting(quorate)
         for (user, *pair), network in find_routes(self.sim, quorate).items() if networks else ():
             if not self.sim.alive(network, *pair):

@@ -1,0 +1,79 @@
+"""The rule of truth: what a screen calls healthy, up or writable is so in the simulated cluster.
+
+It judges status, fleet, the watch and the last screen of a run. A verdict is read by the key and the data of
+its message, so the wording is free.
+"""
+
+import itertools
+
+from tests.support.incidents.rules import BrokenRule, find_routes
+
+#: the messages that call their ``networks`` up, between their ``between`` or else between all nodes.
+SAY_UP = ("healthy", "away", "away/missed", "on-purpose")
+
+
+def check_truth(world, report):
+    """Judge a report at the moment when it is shown."""
+    falsehoods = [*_check_tables(world, report)]
+    for verdict in [report.get("verdict") or {}, *report.get("clusters", ())]:
+        falsehoods += _check_verdict(world, verdict)
+    if report.get("result") == "watch-healthy":
+        falsehoods += _check_health(world, world.pillar.get("skip", ()))
+    if falsehoods:
+        raise BrokenRule("truth", falsehoods[0])
+
+
+def _check_tables(world, report):
+    sim = world.sim
+    for row in report.get("state") or ():
+        if (row["quorate"] or row["writable"]) and not sim.has_quorum(row["node"]):
+            yield f"{row['node']} is shown as quorate or writable, and has no quorum"
+    for name, peers in (report.get("matrix") or {}).items():
+        for peer, links in (peers or {}).items():
+            if shown := {number for number, state in links.items() if state == "connected"} - sim.up(
+                name, peer
+            ):
+                yield f"link {min(shown)} is shown as connected between {name} and {peer}"
+    for name, states in (report.get("networks") or {}).items():
+        peers = [peer for peer in world.running if peer != name]
+        for network in [network for network, state in states.items() if state == "up"]:
+            if peers and not any(sim.alive(_find_network(world, network), name, peer) for peer in peers):
+                yield f"{network} is shown as up on {name}, which reaches no node there"
+
+
+def _check_verdict(world, verdict):
+    key, data, skip = world.messages.get(verdict.get("text"), ("", {}, ()))
+    members = max(
+        world.sim.partitions(), key=lambda group: (world.sim.quorate(group), len(group)), default=[]
+    )
+    if verdict.get("kind") == "healthy":
+        yield from _check_health(world, skip)
+        if data["count"] > len(members):
+            yield f"{data['count']} nodes are called healthy, and {len(members)} are members"
+    for network in data["networks"] if key in SAY_UP else ():
+        for pair in itertools.combinations(data.get("between") or members, 2):
+            if not world.sim.alive(_find_network(world, network), *pair):
+                yield f"{network} is called up, and is down between {' and '.join(pair)}"
+
+
+def _check_health(world, skip):
+    """All nodes but the skipped ones have quorum, and their links and their traffic work."""
+    sim = world.sim
+    nodes = [name for name in sim.daemons if name not in skip]
+    for name in nodes:
+        if not sim.has_quorum(name):
+            yield f"it is called healthy, and {name} has no quorum"
+    for (user, *pair), network in find_routes(sim, nodes).items():
+        if not sim.alive(network, *pair):
+            yield f"it is called healthy, and {user} of {'-'.join(pair)} is on {network}, which is down"
+    layout = world.pillar["layouts"][world.pillar["layout"]]
+    needed = {link["network"] for link in layout["links"].values() if not link.get("optional")}
+    for network, pair in itertools.product(sorted(needed), itertools.combinations(nodes, 2)):
+        if not sim.alive(_find_network(world, network), *pair):
+            yield f"it is called healthy, and the link on {network} is down between {' and '.join(pair)}"
+
+
+def _find_network(world, name):
+    """Return the simulator's name of a network of the pillar."""
+    rows = [row["addresses"] for row in world.pillar["nodes"].values()]
+    return next(world.sim.nets[addresses[name]] for addresses in rows if name in addresses)
