@@ -12,7 +12,6 @@ import pathlib
 import re
 import stat
 import sys
-import time
 import traceback
 import types
 
@@ -151,52 +150,39 @@ MODELLED = {
 }
 
 
-def modelled(folder, patch, runners, names):
+def modelled(folder, _patch, _runners, names):
     """Return what the runner says of nodes that are a model.
 
-    :param patch: pytest's MonkeyPatch. :param runners: its files, as loaded.
     :param names: see :meth:`Got.events`.
     """
-    sys.path.insert(0, str(REPO / "tests/functional"))
-    import _watched
-
-    from tests.support import simulation
-    from tests.support.simulated_cluster import SimulatedCluster
+    from tests.support.incidents.world import open_plain_world
 
     got = Got()
-    _skip_waits(patch)
     for name, (links, dead, function, given) in MODELLED.items():
-        world = _watched.World(folder, patch, _watched.POLICY if function.startswith("watch") else None)
-        if name.endswith("_token"):  # the pillar has changed, and nothing was applied yet
-            world.given["token"] = 5000
-        world.sim = simulation.Sim(links, _watched.NODES, dead=dead)
-        world.nodes = SimulatedCluster(world.nodes.request, world.sim)
-        if name == "failover_check_by_hand":  # a last check fails that no run can repair
-            units = {"corosync": "disabled", "pve-cluster": "enabled", "networking": "enabled"}
-            world.sim.daemons["pve2"].next_boot = {"units": units}
-        if function == "verify" or name == "failover_check_fails":
-            world.nodes.corosync_exit_facts = lambda name, primary: ...  # no answer
-        for runner in runners:
-            runner.__context__, runner.__opts__ = {}, world.opts
-        runner = next(runner for runner in runners if hasattr(runner, function))
-        report = getattr(runner, function)(**given)
-        assert runner.__context__["retcode"] == report["retcode"], f"{name}: an orchestration goes by that"
+        with open_plain_world(links=links, dead=dead) as world:
+            # as when the record was made, all situations write one journal, which status reads
+            world.cache, world.master_fields["jid"] = str(folder), "20261126000000000000"
+            _prepare(world, name, function)
+            report = world.run(f"corosync.{function}", **given)
+            assert world.context["retcode"] == report["retcode"], f"{name}: an orchestration goes by that"
         got.report(name, report)
-        got.events(world.fired, names)
+        got.events(world.events, names)
     _members(got)
     _broken_rules(got)
     _beacon(got, folder)
     return got
 
 
-def _skip_waits(patch):
-    """Give runs a clock that a wait moves at once: a reboot alone would sleep for half a minute."""
-    from pve_corosync.adapters import base
-
-    waits = []
-    clock = types.SimpleNamespace(monotonic=lambda: time.monotonic() + sum(waits), sleep=waits.append)
-    patch.setattr(base, "time", clock)
-    patch.setattr(base.BaseBackend, "sleep", staticmethod(clock.sleep))
+def _prepare(world, name, function):
+    if function.startswith("watch"):
+        world.pillar["watch"] = {"failover": "degraded", "hold": 2, "home": "auto"}
+    if name.endswith("_token"):  # the pillar has changed, and nothing was applied yet
+        world.pillar["token"] = 5000
+    if name == "failover_check_by_hand":  # a last check fails that no run can repair
+        units = {"corosync": "disabled", "pve-cluster": "enabled", "networking": "enabled"}
+        world.sim.daemons["pve2"].next_boot = {"units": units}
+    if function == "verify" or name == "failover_check_fails":
+        world.nodes.corosync_exit_facts = lambda name, primary: ...  # no answer
 
 
 def _members(got):

@@ -1,15 +1,12 @@
 """The events that reach a webhook."""
 
 import pytest
-from _watched import World
 from pve_corosync.adapters.notices import Notices
-
-from _runners import corosync, corosync_watch
 
 
 def sentences(world):
     notices = Notices()
-    return [text for tag, data in world.fired if (text := notices.compose(data, tag))]
+    return [text for tag, data in world.events if (text := notices.compose(data, tag))]
 
 
 def compose_phases(*phases):
@@ -24,16 +21,14 @@ def compose_phases(*phases):
 
 
 @pytest.fixture
-def world(tmp_path, monkeypatch):
-    world = World(tmp_path, monkeypatch)
-    monkeypatch.setattr(corosync, "__context__", {}, raising=False)
-    monkeypatch.setattr(corosync, "__opts__", world.opts, raising=False)
-    return world
+def world(plain_world):
+    return plain_world()
 
 
 def test_an_outage_with_the_watch_is_three_sentences(world):
     world.sim.dead.add("vrack")
-    corosync_watch.watch_look(minion="pve1.site.example")
+    world.pillar["watch"] = {"failover": "degraded"}
+    world.run("corosync.watch_look")
     began, quorum, ended = sentences(world)
     assert began.endswith("failing over to degraded")
     assert (quorum, ended) == ("the cluster has quorum on layout degraded", "failover to degraded: done")
@@ -41,7 +36,7 @@ def test_an_outage_with_the_watch_is_three_sentences(world):
 
 def test_a_typed_failover_is_three_sentences(world):
     world.sim.dead.add("vrack")
-    report = corosync.failover()
+    report = world.run("corosync.failover")
     assert sentences(world) == [
         "a change to layout degraded has begun",
         "the cluster has quorum on layout degraded",
@@ -50,7 +45,7 @@ def test_a_typed_failover_is_three_sentences(world):
 
 
 def test_the_end_of_a_link_change_names_its_run(world):
-    report = corosync.apply("degraded")
+    report = world.run("corosync.apply", "degraded")
     assert sentences(world)[1:] == [
         f"the change to layout degraded (run {report['jid']}) succeeded: {report['summary']}"
     ]

@@ -2,6 +2,7 @@
 
 import json
 import os
+import pathlib
 import shutil
 import time
 import types
@@ -9,7 +10,6 @@ import types
 import pytest
 from _pve_world import REPO, put
 from _two_nodes import members
-from _watched import World
 from pve_corosync import conf
 from pve_corosync.adapters import lookup
 from pve_corosync.highstate.enforced_layout import select_enforced_layout
@@ -17,9 +17,9 @@ from pve_corosync.masterless.node_request import build_node_request
 from pve_corosync.node import files, runs
 from pve_corosync.plan import planner
 
-from _runners import corosync, corosync_journal, corosync_watch
 from tests.support import rules_world
 from tests.support.clusters import as_cluster
+from tests.support.incidents.world import COMMAND_S
 
 STORED = REPO / "tests/compat/stored"
 RUNS = {
@@ -90,39 +90,38 @@ WATCHED = {
 
 
 @pytest.fixture(params=RUNS)
-def master(request, tmp_path, monkeypatch):
+def master(request, plain_world):
     """A master with the files that a release left; ``runs`` has what its journals tell."""
-    shutil.copytree(STORED / f"{request.param}-master", tmp_path / "pve-corosync")
-    world = World(tmp_path, monkeypatch)
-    monkeypatch.setattr(corosync_watch, "time", types.SimpleNamespace(time=lambda: world.clock))
-    for module in (corosync, corosync_journal):
-        monkeypatch.setattr(module, "__context__", {}, raising=False)
-        monkeypatch.setattr(module, "__opts__", world.opts, raising=False)
-    return types.SimpleNamespace(
-        world=world, release=request.param, runs=RUNS[request.param], state=tmp_path / "pve-corosync"
-    )
+    world = plain_world()
+    world.pillar["watch"] = {"failover": "degraded", "home": "auto"}
+    state = pathlib.Path(world.cache, "pve-corosync")
+    shutil.copytree(STORED / f"{request.param}-master", state)
+    return types.SimpleNamespace(world=world, release=request.param, runs=RUNS[request.param], state=state)
 
 
 def test_the_runs_of_an_earlier_release_are_in_the_journal(master):
-    rows = corosync_journal.journal(last=99)["runs"]
+    rows = master.world.run("corosync.journal", last=99)["runs"]
     assert {row["jid"]: (row["layout"], row["result"]) for row in rows} == master.runs
     for run in master.runs:
         lines = (master.state / f"prod/{run}.jsonl").read_text().splitlines()
-        assert corosync_journal.journal(jid=run)["runs"][0]["notes"] == [json.loads(line) for line in lines]
-        assert corosync_journal.report(run)["text"].startswith("#")
+        assert master.world.run("corosync.journal", jid=run)["runs"][0]["notes"] == [
+            json.loads(line) for line in lines
+        ]
+        assert master.world.run("corosync.report", run)["text"].startswith("#")
         page = master.state / "page.html"
-        assert corosync_journal.report(run, str(page))["retcode"] == 0 and run in page.read_text()
-    assert corosync.status()["cluster"] == "prod"
+        assert master.world.run("corosync.report", run, str(page))["retcode"] == 0 and run in page.read_text()
+    assert master.world.run("corosync.status")["cluster"] == "prod"
 
 
 def test_the_watch_goes_on_with_what_an_earlier_release_knew(master):
-    master.world.clock, failovers, paused, goal, code = WATCHED.get(master.release, (1.8e9, 0, 0, None, None))
+    now, failovers, paused, goal, code = WATCHED.get(master.release, (1.8e9, 0, 0, None, None))
+    master.world.nodes.sleep(now - master.world.now - COMMAND_S)
     index = lookup.read(master.state)
-    told = corosync_watch.watch()["watch"]
+    told = master.world.run("corosync.watch")["watch"]
     assert (told["failovers"], told["paused_s"]) == (failovers, paused)
     assert (told["goal"] or {}).get("layout") == goal and (told["said"] or {}).get("code") == code
     if master.release in WATCHED:
-        assert told["last"]["do"] in ("failover", "go-on") and told["last"]["time"] < master.world.clock
+        assert told["last"]["do"] in ("failover", "go-on") and told["last"]["time"] < now
         assert index == {"pve1": "prod", "pve2": "prod"}
     if (master.state / lookup.FLEET).exists() and master.release in WATCHED:
         assert (
@@ -261,38 +260,34 @@ def test_a_way_back_whose_timer_a_boot_has_ended_is_none(pair):
     assert pair.call("corosync.facts")["back"] is None and pair.call("corosync.disarm_back") is None
 
 
-def test_nodes_of_the_first_release_are_moved_if_that_is_forced(tmp_path, monkeypatch):
+def test_nodes_of_the_first_release_are_moved_if_that_is_forced(plain_world):
     """Their functions lack the arguments that came later."""
-    world = World(tmp_path, monkeypatch, None)
-    world.code, world.older = {"core": "0123456789ab"}, {"pve1", "pve2"}
-    monkeypatch.setattr(corosync, "__context__", {}, raising=False)
-    monkeypatch.setattr(corosync, "__opts__", world.opts, raising=False)
+    world = plain_world()
+    world.master_fields["code"], world.nodes.first_release = {"core": "0123456789ab"}, {"pve1", "pve2"}
     nodes = world.nodes
     stage, finish, outcome = nodes.corosync_stage, nodes.corosync_finish, nodes.corosync_outcome
     nodes.corosync_stage = lambda name, txn, steps, by="", ttl=900, takes_over=(): stage(name, txn, steps, by)
     nodes.corosync_finish = lambda name, txn: finish(name, txn)
     nodes.corosync_outcome = lambda name, txn, number, phase="": outcome(name, txn, number, phase)
     nodes.lost_answers = {("pve2", 1, "")}  # its outcome is asked for
-    report = corosync.apply("degraded", progress=False)
-    assert report["findings"][0]["code"] == "code-differs" and not world.nodes.calls
-    report = corosync.apply("degraded", progress=False, force="code-differs")
+    report = world.run("corosync.apply", "degraded", progress=False)
+    assert report["findings"][0]["code"] == "code-differs" and "corosync.stage" not in world.called
+    report = world.run("corosync.apply", "degraded", progress=False, force="code-differs")
     assert (report["retcode"], report["result"]) == (0, "reached"), report["summary"]
     assert not world.nodes.locks, "they were given back"
 
 
-def test_a_node_with_older_code_gives_its_lock_back_and_the_others_note_the_failover(tmp_path, monkeypatch):
+def test_a_node_with_older_code_gives_its_lock_back_and_the_others_note_the_failover(plain_world):
     """Its ``corosync.finish`` refuses an argument that it does not know."""
-    world = World(tmp_path, monkeypatch, None)
-    monkeypatch.setattr(corosync, "__context__", {}, raising=False)
-    monkeypatch.setattr(corosync, "__opts__", world.opts, raising=False)
-    finish, world.older = world.nodes.corosync_finish, {"pve2"}
+    world = plain_world()
+    finish, world.nodes.first_release = world.nodes.corosync_finish, {"pve2"}
 
     def one_is_older(name, txn, confirm=0, **more):
         assert name == "pve1" or not more, "TypeError on the node"
-        return finish(name, txn, confirm, **more)
+        return finish(name, txn, confirm=confirm, **more)
 
     world.nodes.corosync_finish = one_is_older
-    assert corosync.apply("degraded", progress=False)["result"] == "reached"
+    assert world.run("corosync.apply", "degraded", progress=False)["result"] == "reached"
     assert not world.nodes.locks and sorted(world.nodes.reached) == ["pve1"]
 
 

@@ -1,6 +1,7 @@
 """A failover is the same for all callers: an operator, an orchestration, the watch, one of many clusters."""
 
 import contextlib
+import functools
 import importlib.util
 import itertools
 import json
@@ -9,16 +10,16 @@ import types
 
 import pytest
 from _pve_world import REPO
-from _watched import World, plain_pillar
 from pve_corosync import render
-from pve_corosync.adapters import base, managed_cluster, master_backend
 from pve_corosync.fleet import parallel_runs
 from pve_corosync.plan import phases
 from pve_corosync.render import state_comments, wrapping
 
-from _runners import corosync, corosync_watch
 from tests.support import simulation
+from tests.support.incidents.world import open_plain_world
+from tests.support.simulated_cluster import member
 
+JID = "20261126000000000000"
 THREE = ("pve1", "pve2", "pve3")
 
 
@@ -35,7 +36,7 @@ def _returns(function, node, error):
 
 def _not_installed(world):
     """The pillar has a node more."""
-    world.given["nodes"]["pve4"] = plain_pillar((*THREE, "pve4"))["nodes"]["pve4"]
+    world.pillar["nodes"]["pve4"] = member("pve4", 4)
 
 
 def _not_joined(world):
@@ -49,7 +50,7 @@ FAULTS = {name: _harmed(name) for name in simulation.FAULTS} | {
     "the network alone": lambda world: None,
     "a node is not installed yet": _not_installed,
     "a node has not joined yet": _not_joined,
-    "a node has the first release": lambda world: world.older.add("pve2"),
+    "a node has the first release": lambda world: world.nodes.first_release.add("pve2"),
     "a node refuses the files": lambda world: world.nodes.stage_says.update(pve1="disk full"),
     "a step fails": lambda world: world.nodes.fails.update({("pve2", 1): "corosync refused version 6"}),
     "names cannot be written": _returns("pve_node.names", "pve2", "disk full"),
@@ -63,7 +64,7 @@ FAULTS = {name: _harmed(name) for name in simulation.FAULTS} | {
 
 
 def the_operator(world, given):
-    report = corosync.failover(**given)
+    report = world.run("corosync.failover", **given)
     return not report["retcode"], "\n".join(render.format_report(report))
 
 
@@ -71,11 +72,12 @@ def load_states(world, given, test=False):
     spec = importlib.util.spec_from_file_location("corosync_orch", REPO / "_states/corosync_orch.py")
     module = importlib.util.module_from_spec(spec)
     spec.loader.exec_module(module)
-    runner = types.SimpleNamespace(runner=lambda *_, **__: {"corosync.failover": corosync.failover})
+    functions = {"corosync.failover": functools.partial(world.run, "corosync.failover")}
+    runner = types.SimpleNamespace(runner=lambda *_, **__: functions)
     module.salt = types.SimpleNamespace(loader=runner, utils=module.salt.utils)
     module.__opts__ = {"test": test, "master_job_cache": ""}
     module.__pillar__, module.__context__ = given, {"corosync_run.given": given}
-    module.__orchestration_jid__ = world.jid
+    module.__orchestration_jid__ = JID
     return module
 
 
@@ -107,7 +109,7 @@ def states_that_only_show(world, given):
 
 
 def the_watch(world, given):
-    report = corosync_watch.watch_look(minion="pve1.site.example")
+    report = world.run("corosync.watch_look")
     steps = report.get("steps") or {}
     return not report["retcode"], [*steps.values()][-1]["report"] if steps else ""
 
@@ -143,7 +145,7 @@ def plain(value):
 
 def after(world):
     """The journal, the nodes as they are, and what they were asked from the first change on."""
-    journal = [data for tag, data in world.fired if "/run/" in tag]
+    journal = [data for tag, data in world.events if "/run/" in tag]
     nodes = {
         name: (daemon.links, daemon.version, daemon.local, daemon.cluster, daemon.hosts, daemon.published)
         for name, daemon in world.sim.daemons.items()
@@ -155,54 +157,29 @@ def after(world):
     return {"journal": plain(journal), "nodes": nodes, "calls": work}
 
 
-class Clock:
-    """Time that passes where something waits, and a little with each look at it."""
-
-    def __init__(self):
-        self.now = 1_800_000_000.0
-
-    def time(self):
-        self.now += 0.01
-        return self.now
-
-    monotonic = time
-
-    def sleep(self, seconds):
-        self.now += seconds
-
-
 @contextlib.contextmanager
-def cut(folder):
+def cut():
     """A cluster whose vRack is down, and its master, for the block."""
-    with pytest.MonkeyPatch.context() as patch:
-        clock = Clock()
-        patch.setattr(base, "time", clock)
-        patch.setattr(managed_cluster, "time", clock)
-        patch.setattr(master_backend, "time", clock)
-        patch.setattr(managed_cluster.ManagedCluster, "sleep", staticmethod(clock.sleep))
+    with pytest.MonkeyPatch.context() as patch, open_plain_world(THREE, dead={"vrack"}) as world:
         patch.setattr(state_comments, "COMMENT_WIDTH", wrapping.WIDTH)
-        for runner in (corosync, corosync_watch):
-            patch.setattr(runner, "__context__", {}, raising=False)
-            patch.setattr(runner, "__opts__", {}, raising=False)
-        world = World(folder, patch, nodes=THREE)
-        world.command = "salt-run corosync.failover"
-        world.sim.dead.add("vrack")
+        world.pillar["watch"] = {"failover": "degraded", "hold": 2}
+        world.master_fields = {"command": "salt-run corosync.failover", "jid": JID}
         yield world
 
 
-def played(folder, fault, caller, given):
-    with cut(folder / caller.__name__) as world:
+def played(fault, caller, given):
+    with cut() as world:
         FAULTS[fault](world)
         ok, text = caller(world, given)
         return {"ok": ok, "text": plain(text)} | after(world)
 
 
 @pytest.mark.parametrize("fault", FAULTS)
-def test_every_caller_does_sees_and_notes_the_same(tmp_path, fault):
-    first = played(tmp_path, fault, the_watch, {})
+def test_every_caller_does_sees_and_notes_the_same(fault):
+    first = played(fault, the_watch, {})
     begun = [row for row in first["journal"] if row["event"] == "begun"]
     given = {"skip": begun[0]["skip"]} if begun and begun[0]["skip"] else {}  # it finds out by itself
-    rows = {caller.__name__: played(tmp_path, fault, caller, given) for caller in CALLERS}
+    rows = {caller.__name__: played(fault, caller, given) for caller in CALLERS}
     if begun:
         rows["the_watch"] = first
     assert begun or not rows["the_operator"]["ok"], "the watch acts where the bare command works"
@@ -213,39 +190,39 @@ def test_every_caller_does_sees_and_notes_the_same(tmp_path, fault):
             assert value == rows["the_operator"][part], (name, part)
 
 
-def test_a_test_run_shows_the_first_phase_that_has_work(tmp_path):
-    with cut(tmp_path) as world:
+def test_a_test_run_shows_the_first_phase_that_has_work():
+    with cut() as world:
         rows = states_of(world, {}, test=True)
-        assert [row["result"] for row in rows] == [None] * 6 and "corosync.step" not in world.ran()
+        assert [row["result"] for row in rows] == [None] * 6 and "corosync.step" not in world.called
         assert rows[0]["changes"]["diffs"] and rows[0]["changes"]["steps"] and not rows[5]["changes"]
         assert states_of(world, {})[0]["changes"]["steps"]
         for test in (True, False):
             assert [(row["result"], row["changes"]) for row in states_of(world, {}, test)] == [(True, {})] * 6
 
 
-def test_a_state_carries_out_its_own_phase_only(tmp_path):
-    with cut(tmp_path) as world:
+def test_a_state_carries_out_its_own_phase_only():
+    with cut() as world:
         module = load_states(world, {})
         assert module.phase("1 links", "failover", "failover", carries_out="links")["changes"]["steps"]
-        assert "corosync.step" in world.ran() and "pve_node.names" not in world.ran()
+        assert "corosync.step" in world.called and "pve_node.names" not in world.called
         last_word = " ".join(module.__context__[module.FAILOVER]["end"])
         assert "STOPPED HALF-WAY, not carried out: primary network, certificates" in last_word
 
 
 @pytest.mark.parametrize("result", [False, True], ids=["a requisite failed", "left out by unless"])
-def test_a_phase_that_was_blocked_stops_the_later_ones(tmp_path, result):
-    with cut(tmp_path) as world:
+def test_a_phase_that_was_blocked_stops_the_later_ones(result):
+    with cut() as world:
         module = load_states(world, {})
         for phase in ("links", "primary network"):
             assert module.phase(phase, "failover", "failover", carries_out=phase)["result"]
         module.__running__ = {"corosync_run_|-3 certificates_|-3 certificates_|-phase": {"result": result}}
         row = module.phase("5 replication", "failover", "failover", carries_out="replication")
-        assert row["result"] == ("pvesr.run_all" in world.ran()) == result
+        assert row["result"] == ("pvesr.run_all" in world.called) == result
         assert result or row["comment"] == 'not carried out, because the phase "certificates" was not'
 
 
-def test_phases_without_work_share_a_look_but_states_do_not(tmp_path):
-    with cut(tmp_path) as world:
+def test_phases_without_work_share_a_look_but_states_do_not():
+    with cut() as world:
         assert the_operator(world, {})[0]
         looks = []
         for caller in (the_operator, the_orchestration):

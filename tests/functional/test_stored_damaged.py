@@ -1,18 +1,16 @@
 """A damaged stored file ends nothing else, is kept, and is named with its backup."""
 
+import pathlib
 import shlex
 import shutil
 import subprocess
 
 import pytest
 from _pve_world import REPO, put
-from _watched import World
 from pve_corosync.adapters import cluster_store
 from pve_corosync.cluster import response_schemas
 from pve_corosync.node import data_network, files, last_pillar, services, stored_records
 from salt.exceptions import CommandExecutionError
-
-from _runners import corosync, corosync_watch
 
 LEFT_BY_FAILOVER = REPO / "tests/compat/stored/05c8d87c-node"
 DAMAGED_NOTES = ['{"migration": {"lay', "", "[]", '{"migration": {"value": 1, "layout": "nominal"}}']
@@ -104,17 +102,16 @@ def test_status_names_the_damaged_records_of_a_node_until_its_remedy_is_typed(pa
     assert damaged_in(pair.call("corosync.status")) == []
 
 
-def test_status_names_the_backup_of_a_damaged_pause_after_a_new_one(tmp_path, monkeypatch):
-    world = World(tmp_path, monkeypatch)
-    monkeypatch.setattr(corosync, "__context__", {}, raising=False)
-    monkeypatch.setattr(corosync, "__opts__", world.opts, raising=False)
-    corosync_watch.watch(pause=60)
-    (path,) = tmp_path.rglob("watch-pause.json")
+def test_status_names_the_backup_of_a_damaged_pause_after_a_new_one(plain_world):
+    world = plain_world()
+    world.pillar["watch"] = {}
+    world.run("corosync.watch", pause=60)
+    (path,) = pathlib.Path(world.cache).rglob("watch-pause.json")
     path.write_text('{"until": "x"}')
-    (item,) = damaged_in(corosync.status())
+    (item,) = damaged_in(world.run("corosync.status"))
     assert item["text"].startswith(f"the master: {path} is damaged")
-    corosync_watch.watch(pause=60)
-    (item,) = damaged_in(corosync.status())
+    world.run("corosync.watch", pause=60)
+    (item,) = damaged_in(world.run("corosync.status"))
     assert item["remedy"].endswith(f": rm {item['data']['backup']}"), "the new pause stays"
 
 

@@ -9,6 +9,7 @@ import copy
 import functools
 import io
 import itertools
+import json
 import os
 import pkgutil
 import shlex
@@ -24,10 +25,13 @@ from pve_corosync.diagnosis import next_outage
 from pve_corosync.diagnosis.diagnosis import Diagnosis
 from pve_corosync.masterless import rollback_timer
 from pve_corosync.node import files
+from pve_corosync.pillar.config import load_config
 from pve_corosync.plan.plan import Step
+from pve_corosync.plan.request import build_request
 from pve_corosync.run.run import Interrupted
 from salt.exceptions import CommandExecutionError
 
+from tests.support import simulated_cluster, simulation
 from tests.support.incidents.sequence import DESIGNS
 from tests.support.network_designs import build_site
 from tests.support.simulated_cluster import SimulatedCluster
@@ -38,6 +42,9 @@ from tests.support.simulated_minion import Minion, load_folder, set_dunders
 CHANGING = {"corosync.step", "pve_node.names", "pve_node.restart_pve_cluster", "pve_node.data_network"}
 #: seconds after which the lock of a dead run expires on a node.
 LOCK_TTL_S = 900
+#: seconds that it takes to start a command, and to get the answers to a call.
+COMMAND_S = 2
+CALL_S = 0.3
 
 for _module in pkgutil.walk_packages(pve_corosync.__path__, "pve_corosync."):
     __import__(_module.name)  # a module that is imported later would keep the real clock
@@ -54,13 +61,17 @@ class Nodes(SimulatedCluster):
         super().__init__(request, sim)
         self.on_step = lambda: None
         self.locked_at = {}
+        self.first_release = set()  # the nodes that run it
 
     def report_facts(self, name):
+        if name in self.sim.planned:
+            return self.sim.planned[name]
         if name in self.busy and self.clock > self.locked_at[name] + LOCK_TTL_S:
             del self.busy[name]
         keys = [key for row in compat.OPTIONAL_ARGUMENTS.values() for key in row.values()]
         current = dict.fromkeys(keys, True) | {"code": {}}  # how a master tells the release of a node
-        return current | super().report_facts(name) | {"time": Clock(self).time()}
+        facts = current | super().report_facts(name) | {"time": Clock(self).time()}
+        return {key: facts[key] for key in facts if name not in self.first_release or key not in current}
 
     def corosync_stage(self, name, txn, steps, by, **options):
         self.report_facts(name)
@@ -141,27 +152,32 @@ class Master(master.Master):
             bus=None,
             accepted=lambda target, kind: {id for id in world.node_of if kind != "list" or id in target},
             pillar=lambda minion: {"corosync": copy.deepcopy(world.pillar)},
-            fire=lambda data, tag: None,
+            fire=lambda data, tag: world.events.append((tag, json.loads(json.dumps(data)))),
             jid=str(next(world.jids)),
             command=command,
         )
+        vars(self).update(world.master_fields)
 
     def publish(self, ids, fun, kwarg, wait, optional=(), on_response=None, **_more):  # noqa: PLR0913
         return self.world.publish(ids, fun, kwarg, on_response)
 
 
 class World:
-    """A cluster of a design, its pillar and its master; :func:`build_world` makes one."""
+    """A cluster, its pillar and its master; :func:`build_world` and :func:`open_world` make one."""
 
-    def __init__(self, site, cache):
-        self.design = site.design
-        self.sim = site.sim
-        self.pillar = site.pillar
-        self.nodes = Nodes(site.backend.request, site.sim)
+    def __init__(self, sim, pillar, cache, design=None):
+        self.design = design
+        self.sim = sim
+        self.pillar = pillar
+        self.nodes = Nodes(build_request(load_config(pillar)), sim)
         self.nodes.on_step = lambda: self.is_on_node and self.on_change()
         self.cache = cache
         self.node_of = {row["minion"]: name for name, row in self.pillar["nodes"].items()}
         self.jids = itertools.count(20261218000000000001)
+        self.events = []  # (tag, data) of those that the master has sent
+        self.calls = []  # (function, nodes, names of the arguments) of what it has published
+        self.context = {}  # ``__context__`` of the runners
+        self.master_fields = {}  # those of ``master.Master`` that a test replaces
         self.has_master = True
         self.stopped_minions = set()
         self.minion_networks = {}  # node -> the network that its minion needs
@@ -172,6 +188,27 @@ class World:
         self.on_change = lambda: None
         self.on_effect = lambda: None
         self.on_report = lambda report: None
+
+    @property
+    def now(self):
+        return Clock(self.nodes).time()
+
+    @property
+    def called(self):
+        """The functions that the master has published, in order."""
+        return [function for function, _nodes, _arguments in self.calls]
+
+    @property
+    def watch_runs(self):
+        """``(layout, skipped nodes)`` of each failover and failback of the watch."""
+        lines = [data for tag, data in self.events if "/run/" in tag and data["event"] == "begun"]
+        return [(row["layout"], row["skip"]) for row in lines if "strategy" in row and row["by"] == "watch"]
+
+    @property
+    def next_check(self):
+        """When the reactor has the watch check although nothing has changed."""
+        with open(f"{self.cache}/pve-corosync/watch/{min(self.node_of)}.json", encoding="utf-8") as file:
+            return json.load(file)["due"]
 
     @property
     def running(self):
@@ -188,7 +225,8 @@ class World:
         """Return whether the master reaches the minion of a node."""
         network = self.minion_networks.get(name)
         is_cut = all((network, name, peer) in self.sim.dead for peer in self.sim.daemons if peer != name)
-        is_running = name in self.running and name not in self.stopped_minions
+        has_power = name in self.running or bool(self.sim.planned.get(name))
+        is_running = has_power and name not in self.stopped_minions | self.sim.silent
         return self.has_master and is_running and not (network and is_cut)
 
     # ---- what happens to it
@@ -242,14 +280,14 @@ class World:
         if self.is_killed:
             raise Killed
         names = {minion: self.node_of[minion] for minion in minions}
+        self.calls.append((function, sorted(names.values()), sorted(kwarg)))
         if function in ("corosync.stage", "corosync.finish"):  # the others carry out no step
             self.sim.skipped = {*self.sim.daemons} - {*names.values()} if "stage" in function else set()
-        self.nodes.sleep(0.3)
+        self.nodes.sleep(CALL_S)
         self.nodes.wake()
-        events = {}
-        for minion, name in names.items():
-            if self.is_connected(name):
-                events[minion] = self._respond(name, function, kwarg)
+        reached = {minion: name for minion, name in names.items() if self.is_connected(name)}
+        events = {minion: self._respond(name, function, kwarg) for minion, name in reached.items()}
+        events = {minion: event for minion, event in events.items() if event["return"] is not ...}
         if function in CHANGING and not kwarg.get("test"):
             self.on_change()
         for minion, event in events.items() if on_response else ():
@@ -258,11 +296,12 @@ class World:
 
     def _respond(self, name, function, kwarg):
         minion = self._get_minion(name)
-        if function == "corosync.fleet_facts":  # it calls ``facts`` directly, not through Salt
+        is_scripted = (function, name) in self.nodes.returns or name in self.sim.planned
+        if function == "corosync.fleet_facts" and not is_scripted:  # it calls ``facts``, not through Salt
             module = next(row for row in load_folder("_modules")[0] if hasattr(row, "fleet_facts"))
             with replaced([(module, "facts", lambda *args, **kwargs: self.nodes.report_facts(name))]):
                 return minion.respond(function, kwarg)
-        if not minion.is_simulated(function):
+        if not minion.is_simulated(function) and not is_scripted:
             return minion.respond(function, kwarg)
         value = self.nodes.call(name, function, kwarg)
         is_error = isinstance(value, str) and function not in self.nodes.RETURN_TEXT
@@ -296,8 +335,12 @@ class World:
         return report
 
     def _run(self, function, *words):
-        self._begin_command(on_node=False)
         args, kwargs = salt.utils.args.parse_input(words, condition=False)
+        return self.run(function, *args, **kwargs)
+
+    def run(self, function, *args, **kwargs):
+        """Call a runner, such as ``corosync.status``, and return its report."""
+        self._begin_command(on_node=False)
         try:
             return load_folder("_runners")[1][function](*args, **kwargs)
         except (Interrupted, Killed):
@@ -318,7 +361,7 @@ class World:
 
     def _begin_command(self, on_node):
         self.is_on_node = on_node
-        self.nodes.sleep(2)
+        self.nodes.sleep(COMMAND_S)
         self.sim.skipped = set()
 
 
@@ -326,10 +369,26 @@ class World:
 def build_world(sequence):
     """Yield the :class:`World` at the start of a sequence."""
     design = DESIGNS[sequence.design]
-    with build_site(design, sequence.count, sequence.pillar) as site, tempfile.TemporaryDirectory() as cache:
+    with build_site(design, sequence.count, sequence.pillar) as site:
         site.sim.routed = frozenset({sequence.routed} - {""})
         site.sim.dead |= {sequence.uncabled} - {""}
-        world = World(site, cache)
+        # this forecast would take a third of the time; test_next_outage.py judges it
+        no_forecast = [(next_outage, "predict_outage", lambda diagnosis: None)]
+        with replaced(no_forecast), open_world(site.sim, site.pillar, design) as world:
+            yield world
+
+
+def open_plain_world(nodes=simulated_cluster.NODES, links=None, **sim_options):
+    """Open a world on the vRack, whose pillar has the layout ``degraded`` on the public network."""
+    sim = simulation.Sim(links or {0: "vrack"}, nodes, **sim_options)
+    return open_world(sim, simulated_cluster.pillar(nodes))
+
+
+@contextlib.contextmanager
+def open_world(sim, pillar, design=None):
+    """Yield the :class:`World` of a ``simulation.Sim`` and its pillar."""
+    with tempfile.TemporaryDirectory() as cache:
+        world = World(sim, pillar, cache, design)
         clock = Clock(world.nodes)
         append_line = files.append_line
         format_message = Diagnosis.format_message
@@ -344,12 +403,10 @@ def build_world(sequence):
 
         changes = [
             *replace_everywhere(time=clock),
-            *set_dunders(load_folder("_runners")[0], clock, context={}, opts={"cachedir": cache}),
+            *set_dunders(load_folder("_runners")[0], clock, context=world.context, opts={"cachedir": cache}),
             (base.BaseBackend, "sleep", staticmethod(clock.sleep)),
             (salt_master, "of", build_master),
             (files, "append_line", lambda path, line: world.is_killed or append_line(path, line)),
-            # this forecast would take a third of the time; tests/unit/diagnosis/test_next_outage.py judges it
-            (next_outage, "predict_outage", lambda diagnosis: None),
             (Diagnosis, "format_message", record_message),
             (os, "fsync", lambda handle: None),
         ]
