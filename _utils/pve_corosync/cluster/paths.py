@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import itertools
 from collections.abc import Mapping
 
+from pve_corosync import addresses as ip
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.node import Node
 
@@ -11,16 +13,23 @@ from pve_corosync.cluster.node import Node
 def check_path(cluster: Cluster, ends: Mapping[str, str]) -> bool | None:
     """Return whether two addresses reach each other; None if nothing shows it.
 
-    An answered ping, in either direction, outranks the carrier: a router may lead around a dead card.
+    Linux answers ARP for its addresses on any card, so a neighbour's reply may have come over another cable.
+    It outranks neither a failed ping in the other direction nor a lost carrier.
 
     :param ends: ``{node: address}`` of the two nodes.
     """
     answers = _collect_answers(cluster, ends)
-    if True in answers:
-        return True
-    if False in answers or any(is_unplugged(cluster.node(name), at) for name, at in ends.items()):
+    if False in answers or any(_is_cut_off(cluster, ends, *way) for way in itertools.permutations(ends)):
         return False
-    return None
+    return True if True in answers else None
+
+
+def _is_cut_off(cluster: Cluster, ends: Mapping[str, str], name: str, peer: str) -> bool:
+    """Return whether a node has lost its carrier, and no ping shows that a router leads around its card."""
+    node, other = cluster.node(name), cluster.node(peer)
+    if not is_unplugged(node, ends[name]) or node.pings.get(ends[peer]):
+        return False
+    return ip.is_in(ends[peer], node.own[ends[name]][1]) or not other.pings.get(ends[name])
 
 
 def is_unanswered(cluster: Cluster, ends: Mapping[str, str]) -> bool:
