@@ -25,6 +25,9 @@ class HighstateRun(NodeRun):
         self.home = home
         self.rejoin_only = False
 
+    def stays_out(self) -> bool:
+        return self.node_name in self.request.config.skip and not self.local_node.quorate
+
     def make_plan(self, findings: Iterable[Finding] = ()) -> Plan:
         return super().make_plan([*findings, *check_record(self.request, self.observed, self.home)])
 

@@ -12,6 +12,7 @@ from pve_corosync.masterless import node_names
 from pve_corosync.masterless.layout_change import change_layout
 from pve_corosync.masterless.node_run import NameScope, NodeRun
 from pve_corosync.masterless.rejoin import end_as_member, start_corosync
+from pve_corosync.messages import format_message
 from pve_corosync.plan import planner
 from pve_corosync.report import Report
 from pve_corosync.results import Result, is_success
@@ -25,7 +26,10 @@ def apply_on_node(run: NodeRun) -> Report:
     """
     with run.recorded():
         findings = run.refresh_and_select_layout()
-        if run.rejoin and run.local_node.quorate:
+        if run.stays_out():
+            run.joined, run.verdict = True, {}
+            result = run.ends("already", format_message("alone-skipped", node=run.node_name))
+        elif run.rejoin and run.local_node.quorate:
             result = end_as_member(run, "already", "alone-member")
         elif run.local_node.runs and not (run.rejoin_only and run.needs_only_newer_file()):
             result = change_layout(run, findings)

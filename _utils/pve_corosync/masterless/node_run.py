@@ -94,6 +94,10 @@ class NodeRun(LayoutRun):
     def make_plan(self, findings: Iterable[Finding] = ()) -> Plan:
         return plan_on_node(self.request, self.observed, findings)
 
+    def stays_out(self) -> bool:
+        """Return whether the node's Corosync must be left alone; never for a command that is typed."""
+        return False
+
     def needs_only_newer_file(self) -> bool:
         """Return whether this node runs, and needs only the others' newer file to rejoin them."""
         cluster = self.observed.toward(self.request.layout, self.request.skip)

@@ -82,6 +82,7 @@ alone-names/failed | the links are in place, but the node names have not all fol
 alone-open | nothing to change, but some checks failed
 alone-no-cluster | in no cluster; nothing was changed
 alone-unreadable | Corosync does not report its state; nothing was changed
+alone-skipped | the pillar skips {node}, so its Corosync is left as it is; to let it rejoin, remove it from corosync:skip
 alone-stopped | Corosync does not run here, and was not started
 nothing-changed | nothing was changed
 not-true | some checks failed
