@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import ipaddress
 import itertools
 import re
 import shlex
@@ -39,6 +40,8 @@ LAYOUT = "nominal"
 _OF_THE_PILLAR = ("corosync", "nodes", "layouts", LAYOUT, "links")
 #: of a link in the pillar: what does not go along to another number.
 OF_A_NUMBER = ("network", "priority", "port")
+#: the size of a /30.
+CABLE_ADDRESSES = 4
 HOST_PREFIX = {"ipv4": 32, "ipv6": 128}
 
 
@@ -232,6 +235,20 @@ def export(cluster: Cluster, notes: list[str] | None = None) -> dict:
     return pillar
 
 
+def _has_cable_ends(group: dict[str, list[str]], subnets: dict[str, dict[str, list[str]]]) -> bool:
+    """Return whether cards of one name are the ends of different cables, which form no network.
+
+    Their subnets lead to other cards, or have room for only two nodes and no router.
+    """
+    own = {*itertools.chain(*group.values())}
+    for subnet, by_node in subnets.items():
+        addresses = {*itertools.chain(*by_node.values())}
+        is_cable = ipaddress.ip_network(subnet).num_addresses <= CABLE_ADDRESSES
+        if len(by_node) > 1 and addresses & own and (is_cable or not addresses <= own):
+            return True
+    return False
+
+
 class _Export:
     """The parts of the pillar; ``networks`` are those that were found: ``{name: {node: address}}``."""
 
@@ -419,7 +436,8 @@ class _Export:
                 cards.setdefault(card, {}).setdefault(name, []).append(address)
                 if card == node.gateway:
                     gateways.setdefault(name, []).append(address)
-        return [*subnets.values(), *routed.values()], [*(cards[card] for card in sorted(cards)), gateways]
+        by_card = [cards[card] for card in sorted(cards) if not _has_cable_ends(cards[card], subnets)]
+        return [*subnets.values(), *routed.values()], [*by_card, gateways]
 
     def free_name(self, addresses: dict[str, str]) -> str:
         """Return a name for a network whose cards are called differently."""

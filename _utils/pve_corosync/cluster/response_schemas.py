@@ -237,6 +237,7 @@ _FACTS = {
     "quorum": QUORUM,
     "pmxcfs!": {"mounted! writable!": flag, "state": text, "members": MEMBERS},
     "addresses cards names": {text: TEXTS},
+    "underlays": {text: text},
     "bonds": {text: {"mode! lacp_rate!": text, "cards!": TEXTS}},
     "authkey": {"sha256 owner": text, "mode": mode},
     "next_boot": {

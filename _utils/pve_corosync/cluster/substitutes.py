@@ -18,16 +18,16 @@ def find_portless(cluster: Cluster, network: str) -> list[str]:
     return [name for name, interface in interfaces.items() if interface in cluster.members[name].portless]
 
 
-def is_same_interface(cluster: Cluster, first: str, second: str) -> bool:
-    """Return whether two networks of the pillar share an interface on every node, and so fail together.
+def fails_with(cluster: Cluster, network: str, failed: str) -> bool:
+    """Return whether a network of the pillar cannot outlive another one.
 
-    A VLAN is an interface of its own: it can fail while its card works.
+    It has the same interface on every node, or it is a VLAN or a tunnel on the other's interface on any node.
     """
-    interfaces = _find_interfaces(cluster, first)
-    return (
-        bool(interfaces)
-        and "lo" not in interfaces.values()
-        and interfaces == _find_interfaces(cluster, second)
+    interfaces, others = _find_interfaces(cluster, network), _find_interfaces(cluster, failed)
+    is_same = bool(interfaces) and "lo" not in interfaces.values() and interfaces == others
+    return is_same or any(
+        others.get(name) in cluster.members[name].list_underlays(interface)
+        for name, interface in interfaces.items()
     )
 
 
@@ -44,11 +44,11 @@ def find_shared_cards(cluster: Cluster, first: str, second: str) -> list[str]:
 def can_replace(cluster: Cluster, spare: str, failed: str) -> bool:
     """Return whether a network of the pillar may connect the nodes when another has failed.
 
-    One on the same cards may, since a VLAN can fail alone. :func:`rank_substitute` puts it last.
+    A VLAN beside it on the same cards may, since one VLAN can fail alone. It ranks last.
     """
     return not (
         find_portless(cluster, spare)
-        or is_same_interface(cluster, spare, failed)
+        or fails_with(cluster, spare, failed)
         or _leads_only_to_storage(cluster, spare)
     )
 

@@ -80,10 +80,8 @@ def _simulate_failure(diagnosis: Diagnosis, network: str, *others: str) -> NextO
         "on_node": diagnosis.on_node,
     }
     cluster = diagnosis.topology.cluster
-    on_same_interface = [
-        name for name in diagnosis.topology.alive() if substitutes.is_same_interface(cluster, name, network)
-    ]
-    failed = sorted({network, *others, *on_same_interface})
+    dependent = [name for name in diagnosis.layout.networks if substitutes.fails_with(cluster, name, network)]
+    failed = sorted({network, *others, *dependent})
     layouts = _select_layouts(diagnosis, network)
     after_failure = Diagnosis(
         _forget_pings(_fail_networks(failed, diagnosis.topology)),
@@ -188,6 +186,9 @@ def describe_outage(diagnosis: Diagnosis, outage: NextOutage) -> str:
             "network-fails/none" if outage.failover else "network-fails/kept", network=network
         )
     networks = [name for name in diagnosis.list_networks(failover.layout) if name != network]
+    shared = [substitutes.find_shared_cards(diagnosis.topology.cluster, name, network) for name in networks]
+    if outage.ok and shared and all(shared):
+        return format_message("network-fails/cards", network=network, networks=networks, cards=shared[0])
     if outage.up and outage.ok:
         return format_message("network-fails/up", network=network, networks=networks)
     if not test:  # without a history, as at the end of a run, do not claim that it is untested

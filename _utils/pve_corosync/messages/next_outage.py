@@ -8,6 +8,7 @@ network-fails/untested | if {network} fails, a failover to {networks:and} should
 network-fails/up | if {network} fails, a failover to {networks:and} would work: {networks:it is|they are} up
 network-fails/tested | if {network} fails, a failover to {networks:and} would work: rehearsed {ago} ago
 network-fails/failed | if {network} fails, a failover to {networks:and} would not work: {why} ({ago} ago)
+network-fails/cards | if {network} fails, a failover to {networks:and} helps only while {cards:and} {cards:works|work}: both networks need {cards:it|them}
 network-fails/kept | if {network} fails, quorum stays
 network-fails/none | if {network} fails, no layout of the pillar helps
 network-fails/refused | if {network} fails, every failover is refused: {why}

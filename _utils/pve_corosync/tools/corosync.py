@@ -432,6 +432,19 @@ def find_portless(text: str) -> list[str]:
     return sorted(name for name in cards if name in empty or lower[name] in empty)
 
 
+def find_underlays(text: str) -> dict[str, str]:
+    """Return the interface below each VLAN and tunnel, from ``ip -d -j addr``; "" if a route decides.
+
+    :raises OutputError: not the JSON that iproute2 prints.
+    """
+    underlays = {}
+    for row in ip_rows(text):
+        info = row.get("linkinfo") or {}
+        if info.get("info_kind") in STACKED_KINDS and not GUESTS.match(row["ifname"]):
+            underlays[row["ifname"]] = row.get("link") or (info.get("info_data") or {}).get("link") or ""
+    return underlays
+
+
 def find_no_carrier(text: str) -> list[str]:
     """Return the interfaces without a carrier, or whose cards have none, from ``ip -d -j addr``.
 
@@ -446,6 +459,10 @@ def find_no_carrier(text: str) -> list[str]:
 
 #: the datapath of Open vSwitch, which is the master of all its ports (kernel net/openvswitch/vport-netdev.c).
 OVS = "ovs-system"
+#: the types of ip-link(8) whose packets leave over another interface. Tailscale and OpenVPN are ``tun``.
+STACKED_KINDS = (
+    "vlan macvlan ipvlan wireguard tun vxlan geneve gre gretap ip6gre ip6tnl ipip sit vti xfrm".split()
+)
 #: interfaces of guests: PVE names them so (PVE/Network.pm, PVE/QemuServer.pm, PVE/LXC.pm).
 GUESTS = re.compile(r"(tap|veth|fwpr|fwln|fwbr)[0-9]+[iop][0-9]+\Z")
 
