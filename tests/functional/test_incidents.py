@@ -48,6 +48,8 @@ KNOWN = {
         pve3 goes off; private fails; operator; public fails on pve2; pve3 boots""",
     "an unused network has no cables": """home lab, spare card/3/generated/uncabled=bulk:
         cable fails; operator; cable returns; operator; expect restored""",
+    "a member loses the network of the master": """minimum/3/generated:
+        pve2 loses lan, the network of its minion; operator; the master is cut off; expect working""",
     "two networks fail together": """guide, migration network/3/generated:
         private fails; bulk fails; failover; expect working""",
     "degraded would not end the outage": """home lab/3/generated: cable fails; failover; expect working""",

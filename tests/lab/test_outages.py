@@ -8,7 +8,7 @@ import pytest
 from links import VRACK, addresses, version
 from phases import codes, flat, heal, members, run, typed
 
-from lab import network
+from lab import network, shell
 from lab.cluster import MASTER, Lab, wait_for
 from lab.consoles import type_in_turn
 from lab.runbook import commands
@@ -166,3 +166,55 @@ def test_three_consoles_end_the_loss_of_both_rings_and_the_lan(recommended):
     assert "QUORUM IS BACK" in second and "QUORUM IS BACK" in third
     assert [code for code, _screen in screens.values()] == [0, 0, 0]
     assert all(map(lab.healthy, lab.nodes)) and has_names_on(lab, "third")
+
+
+@pytest.mark.nightly
+def test_the_console_moves_the_names_of_a_node_that_has_lost_the_network_of_the_master(guide):
+    lab = guide
+    nominal = {"links": {0: {"network": "public"}, 1: {"network": "vrack"}}, "primary": "public"}
+    set_pillar(lab, {"corosync": {"layouts": {"nominal": nominal}}})
+    assert run(lab, "corosync.failback")[0] == 0
+    lab.lose_packets("public", 100, node="pve2")  # its card hangs, and keeps the carrier
+
+    def ask_master():
+        report = run(lab, "corosync.status")[1]
+        return report if report["verdict"]["kind"] == "dead-link" else None
+
+    report = wait_for(ask_master, 90, every=1)
+    verdict = report["verdict"]
+    print(verdict)
+    assert verdict["on"] == ["pve2"] and report["networks"]["pve2"]["public"] == "DOWN"
+    done = lab.exec("pve2", shlex.split(verdict["command"]), timeout=400)
+    assert done.returncode == 0, done.stdout
+    assert all(map(lab.healthy, lab.nodes)) and has_names_on(lab, "vrack")
+    assert ask_master()["verdict"]["after_repair"] == ["public"]
+
+    heal(lab)
+    lab.wait_minions()
+    assert run(lab, "corosync.failback")[0] == 0 and has_names_on(lab, "public")
+
+
+@pytest.fixture
+def one_switch(guide):
+    """The cables of the third network end on the vRack's switch."""
+
+    def plug_into(switch):
+        for node in guide.nodes:
+            shell.run(["ip", "-n", guide.network.hub, "link", "set", f"t-{node}", "master", switch])
+
+    plug_into("vrack")
+    yield guide
+    plug_into("third")
+
+
+@pytest.mark.nightly
+def test_an_arp_reply_from_another_card_does_not_hide_a_pulled_cable(one_switch):
+    lab = one_switch
+    assert run(lab, "corosync.status")[1]["verdict"]["kind"] == "healthy"
+    lab.cut("third", "pve2")
+    addresses = {node: network.address(node, "third") for node in lab.nodes}
+    argv = ["salt-call", "--local", "--out=json", "corosync.ping", f"networks={json.dumps([addresses])}"]
+    assert json.loads(lab.exec("pve1", argv, timeout=120).stdout)["local"][addresses["pve2"]] is True
+    code, report = run(lab, "corosync.status")
+    assert (code, report["verdict"]["kind"], report["networks"]["pve2"]["third"]) == (1, "dead-link", "DOWN")
+    assert ask_console(lab, "pve1")["kind"] == "dead-link"

@@ -104,8 +104,8 @@ class NetworkView:
         Each node may have a cable of its own to a server, so Proxmox VE or a lost carrier must confirm it.
         """
         for name, node in self.cluster.members.items():
-            states = node.exit.get("storages") or {}
-            is_hanging = bool(usage.storages) and "storages" in node.exit.get("problems", {})
+            states = node.storages
+            is_hanging = bool(usage.storages) and bool(node.storage_problem)
             is_unplugged = usage.has_fixed_users and paths.is_unplugged(node, usage.addresses.get(name, ""))
             if is_hanging or is_unplugged or any(states.get(storage) is False for storage in usage.storages):
                 return True
@@ -153,6 +153,9 @@ class NetworkView:
             return NetworkState.UP if is_up else NetworkState.DOWN
         # names, migration and replication need ssh, so for them a firewalled port is as bad as a cut cable
         needs_ssh = usage.has_movable_users or usage.network in self._avoided
+        if usage.ceph and not needs_ssh:  # where other nodes answer, no firewall explains the silence
+            others = (_get_ends(usage, other) for other in self._list_pairs(usage))
+            needs_ssh = any(paths.check_path(self.cluster, row) for row in others)
         return (
             NetworkState.DOWN
             if needs_ssh and paths.is_unanswered(self.cluster, ends)
@@ -180,13 +183,21 @@ def choose_ping_targets(cluster: Cluster, networks: Collection[str] | None = Non
     """
     view = view_networks(cluster)
     unwatched = [name for name, pairs in view.pairs.items() if pairs.keys() - view.linked[name].keys()]
+    absent = view.topology.unseen_members  # only their peers can tell which networks reach them
+    unwatched += [
+        name for name, usage in view.usage.items() if absent and not usage.links and name not in unwatched
+    ]
     if networks is None:
         is_well = view.topology.whole and not view.failed
         needed = {*view.left, *(link.network for link in cluster.layout.links.values())}
         is_relevant = any(view.usage[name].is_used or name in needed for name in unwatched)
         networks = unwatched if is_relevant or not is_well else ()
     return [
-        {node: address for node, address in view.usage[name].addresses.items() if node in cluster.members}
+        {
+            node: address
+            for node, address in view.usage[name].addresses.items()
+            if node in (*cluster.members, *absent)
+        }
         for name in unwatched
         if name in networks
     ]

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection
 
 from pve_corosync.addresses import canonical
-from pve_corosync.cluster import reach, substitutes
+from pve_corosync.cluster import absent_members, reach, substitutes
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.node import Node
 
@@ -55,7 +55,8 @@ def list_network_states(cluster: Cluster) -> dict[str, dict[str, str]]:
 
     The state is ``up`` or ``DOWN`` if links use the network, ``ready`` if they could, ``NO ADDRESS`` if the
     node lacks its own there, ``?`` if it did not report its addresses, ``-`` if the pillar has none.
-    Without a link it is ``DOWN`` if it reaches no other node, ``NO PORT`` on a bridge without one.
+    Without a link it is ``DOWN`` if it reaches no other node, ``NO PORT`` on a bridge without one. An absent
+    node has a row only if its peers see a network down toward it.
 
     :param cluster: seen from a layout.
     """
@@ -66,7 +67,7 @@ def list_network_states(cluster: Cluster) -> dict[str, dict[str, str]]:
             address = canonical(addresses.get(name, ""))
             numbers = {number for number, rows in node.running.items() if rows.get(name) == address}
             if numbers:
-                state = "DOWN" if _is_link_down(cluster, node, numbers) else "up"
+                state = _judge_links(cluster, node, numbers)
             elif not address:
                 state = "-"
             elif name in substitutes.find_portless(cluster, network):
@@ -78,17 +79,21 @@ def list_network_states(cluster: Cluster) -> dict[str, dict[str, str]]:
             else:
                 state = "?"
             states[name][network] = state
+    for network, pairs in absent_members.find_faults(view).items():
+        for name in set[str]().union(*pairs) - cluster.members.keys():
+            states.setdefault(name, dict.fromkeys(cluster.layout.networks, "?"))[network] = "DOWN"
     return states
 
 
-def _is_link_down(cluster: Cluster, node: Node, numbers: set[int]) -> bool:
-    """Return whether links are down on a node, and not merely on a peer that no node reaches over them."""
+def _judge_links(cluster: Cluster, node: Node, numbers: set[int]) -> str:
+    """Return ``DOWN`` if links are down on a node, and not merely on a peer that no node reaches."""
     peers = [peer for peer in node.links if cluster.may_run(peer)]
+    if not peers:
+        return "?" if len(node.nodelist) > 1 else "up"
     lost = [peer for peer in peers if any(node.seen(peer, number) is False for number in numbers)]
-    if lost == peers:
-        return bool(lost)
     others = cluster.answered.values()
-    return any(other.seen(peer, number) for peer in lost for other in others for number in numbers)
+    is_reached = any(other.seen(peer, number) for peer in lost for other in others for number in numbers)
+    return "DOWN" if lost == peers or is_reached else "up"
 
 
 def list_down_networks(cluster: Cluster) -> list[str]:

@@ -60,7 +60,8 @@ def _advise_all(diagnosis: Diagnosis) -> Advice:
         with_quorum = diagnosis.observed.as_seen_by(*diagnosis.with_quorum)
         first = choose_reference_layout(find_active_layouts(with_quorum, diagnosis.layouts), diagnosis.wanted)
         return Advice("quorum", down, failover_choice.choose_failover(diagnosis, first))
-    if failover_choice.has_traffic_on(diagnosis, down):
+    # what is down only toward a node that does not answer needs a failover from that node's console
+    if failover_choice.has_traffic_on(diagnosis, diagnosis.networks.failed):
         return Advice("traffic", down, failover_choice.choose_move(diagnosis, down))
     return Advice("", down)
 

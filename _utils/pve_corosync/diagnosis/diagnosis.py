@@ -220,7 +220,7 @@ class Diagnosis:
         common_nodes = set(pairs[0]).intersection(*pairs)
         if len(pairs) == len(nodes) * (len(nodes) - 1) // 2:
             return format_message("down", networks=networks, nodes=nodes)
-        if len(common_nodes) == 1 and len(nodes) == len(self.topology.running):
+        if len(common_nodes) == 1 and set(nodes) >= set(self.topology.running):
             # a console tests only its own paths, so the fault may be anywhere
             is_located = all(self.networks.is_up(name, {*nodes} - common_nodes) for name in networks)
             key = "down/node" if is_located else "down/from"

@@ -31,7 +31,7 @@ def choose_failover(diagnosis: Diagnosis, first: str, force: Iterable[str] = ())
     return choice.search(choice.list_groups(defined), first, force)
 
 
-def choose_move(diagnosis: Diagnosis, down: Collection[str]) -> Failover:
+def choose_move(diagnosis: Diagnosis, down: Collection[str], force: Iterable[str] = ()) -> Failover:
     """Return the failover that moves names, migration and replication off some networks, while quorum lasts.
 
     It is one to the active layout if that fits: its links were moved, and the rest was not.
@@ -42,7 +42,7 @@ def choose_move(diagnosis: Diagnosis, down: Collection[str]) -> Failover:
     if diagnosis.active_layouts and choice.is_sufficient(diagnosis.layout):
         groups = itertools.chain([{diagnosis.layout.name: diagnosis.layout}], groups)
     helpful = ({name: row for name, row in group.items() if choice.is_helpful(row)} for group in groups)
-    return choice.search(helpful, diagnosis.wanted, needs_steps=False)
+    return choice.search(helpful, diagnosis.wanted, force, needs_steps=False)
 
 
 def is_sufficient(diagnosis: Diagnosis, layout: str) -> bool:

@@ -6,14 +6,45 @@ import itertools
 from collections.abc import Iterable
 from typing import Any
 
+from pve_corosync.cluster import absent_members
 from pve_corosync.cluster.active_layout import list_replaced_networks
 from pve_corosync.cluster.cluster import Pair
+from pve_corosync.commands import Console, call
 from pve_corosync.diagnosis import failover_choice, network_users, outage
 from pve_corosync.diagnosis.advice import advise_failover
-from pve_corosync.diagnosis.diagnosis import Conclusion, Diagnosis
+from pve_corosync.diagnosis.diagnosis import Command, Conclusion, Diagnosis
 from pve_corosync.messages import format_message
 
 KIND = "dead-link"
+
+
+def diagnose_absent_member(diagnosis: Diagnosis) -> Conclusion | None:
+    """Diagnose a network that is down only toward a member that does not answer, or is skipped.
+
+    A failover without that node would move all the others and leave it stranded. Its console can move all.
+    """
+    faults = absent_members.find_faults(diagnosis.networks)
+    if not faults or failover_choice.has_traffic_on(diagnosis, diagnosis.networks.failed):
+        return None
+    down = diagnosis.networks.failed | faults
+    silent = [
+        node
+        for node in diagnosis.unanswered
+        if any(node in pair for pair in itertools.chain(*faults.values()))
+    ]
+    if not silent or not failover_choice.has_traffic_on(diagnosis, faults):
+        return _advise_repair(diagnosis, down)
+    # on the console, that node takes part with its vote
+    layout = failover_choice.choose_move(diagnosis.without(silent), down, ["skip-no-quorum"]).layout
+    function = f"{call('apply', layout, diagnosis.skip)} degraded=True" if layout else "corosync.status"
+    fields = {
+        "users": _list_services(diagnosis, down),
+        "node": silent[0],
+        **_describe_failure(diagnosis, down),
+    }
+    text = diagnosis.format_message("dead-link/console" if layout else "dead-link/ask", **fields)
+    command = Command(Console().command(function), silent[:1])
+    return Conclusion(KIND, text, command, _describe_unanswered(diagnosis))
 
 
 def diagnose_stranded_traffic(diagnosis: Diagnosis) -> Conclusion | None:
@@ -45,8 +76,12 @@ def diagnose_failed_network(diagnosis: Diagnosis) -> Conclusion | None:
     down = awaited | diagnosis.failed_networks
     if not down or (not diagnosis.failed_networks and _has_other_obstacle(diagnosis)):
         return None
+    return _advise_repair(diagnosis, down)
+
+
+def _advise_repair(diagnosis: Diagnosis, down: dict[str, list[Pair]]) -> Conclusion:
     text, notes = _describe_repair(diagnosis, down), _describe_unanswered(diagnosis)
-    if not (diagnosis.active_layout or list_replaced_networks(view.cluster)):
+    if not (diagnosis.active_layout or list_replaced_networks(diagnosis.topology.cluster)):
         return Conclusion(KIND, text, notes=notes)
     text = format_message("dead-link/home", sentence=text)
     return Conclusion(KIND, text, diagnosis.layout_command(diagnosis.wanted), notes, after_repair=[*down])

@@ -43,17 +43,11 @@ def _describe_doubts(cluster: Cluster) -> list[str]:
     if any(node.servers.get("storages") for node in cluster.members.values()):
         view = reach.view_networks(cluster)
         for name in sorted(view.down.keys() - view.failed.keys()):
-            if storages := sorted(view.usage[name].storages - _list_active_storages(cluster)):
+            if storages := sorted(view.usage[name].storages - cluster.active_storages):
                 lines.append(format_message("users-doubt", network=name, storages=storages))
     if storages := find_unlocated_storages(cluster):
         lines.append(format_message("users-unknown", storages=storages))
     return lines
-
-
-def _list_active_storages(cluster: Cluster) -> set[str]:
-    """Return the storages that Proxmox VE has reported as active on some node."""
-    states = [node.exit.get("storages") or {} for node in cluster.members.values()]
-    return {name for row in states for name, is_active in row.items() if is_active}
 
 
 def list_services(usage: Usage) -> list[str]:

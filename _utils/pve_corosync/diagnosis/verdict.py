@@ -11,11 +11,13 @@ from typing import Any
 from pve_corosync import commands
 from pve_corosync.api import exit_codes
 from pve_corosync.cluster import state_rows
+from pve_corosync.cluster.active_layout import find_record
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.node import Presence
 from pve_corosync.commands import Console
 from pve_corosync.diagnosis import (
     ha_notes,
+    health,
     missed_failover,
     network_failure,
     network_users,
@@ -44,7 +46,7 @@ from pve_corosync.verification import checklist, repairs
 from pve_corosync.verification.acceptance import check_layout
 
 #: kinds with which the operator need not act.
-WELL = ("away", "healthy", "no-failover")
+WELL = ("away", "healthy", "no-failover", "unverified")
 #: where nothing but the failover matters.
 DIRE = "unreachable no-code no-facts other-code fresh stopped halves no-quorum cut-off".split()
 #: quorum, and no writable /etc/pve.
@@ -75,13 +77,12 @@ def verdict(observed: Cluster, layouts: dict[str, Layout], wanted: str, **more: 
 
 def judge(case: Diagnosis) -> Verdict:
     """Return the verdict on a diagnosis."""
-    conclusion = next(filter(None, (rule(case) for rule in RULES)))
+    conclusion = next(filter(None, (rule(case) for rule in RULES)), None) or health.conclude(case)
     kind, command = conclusion.kind, conclusion.command
     notes = [*ha_notes.describe_reset(case.nodes), *command.notes, *conclusion.notes]
     answer: Verdict = {
         "kind": kind,
-        # of links that are no layout's, no checklist tells whether they are as they should be
-        "ok": kind in WELL and bool(case.active_layouts),
+        "ok": kind in WELL and not any(is_fault for _fact, is_fault in health.list_objections(case)),
         "text": conclusion.text,
         "command": command.line,
         "also": notes + _list_side_notes(case, conclusion),
@@ -218,6 +219,8 @@ def silence(case: Diagnosis) -> Conclusion | None:
     if 2 * len(case.unreachable) < len(case.layout.nodes):
         how = commands.argument("skip", *case.unreachable)
         notes.append(format_message("silent/without", nodes=case.unreachable, how=how))
+    if running := sorted({*case.unanswered} & {*case.topology.unseen_members} - {*case.keyless}):
+        notes.append(format_message("silent/member-ssh" if case.on_node else "silent/member", nodes=running))
     key = "silent/off" if case.offline == case.unreachable else "silent"
     text = case.format_message(key, unheard=case.describe_unreachable(), nodes=case.offline)
     if case.keyless:
@@ -444,7 +447,9 @@ def unchecked(case: Diagnosis) -> Conclusion | None:
 
 def away(case: Diagnosis) -> Conclusion | None:
     """Not on the wanted layout, and the way back."""
-    if case.wanted in case.active_layouts:
+    record = find_record(case.observed, case.layouts)
+    has_left = case.active_layout or case.networks.left or (record and record.layout != case.wanted)
+    if case.wanted in case.active_layouts or not has_left:
         return None
     networks = list(dict.fromkeys([*case.list_networks(case.wanted), *case.networks.left]))
     unseen = [network for network in networks if not case.networks.is_up(network)]
@@ -461,7 +466,8 @@ def away(case: Diagnosis) -> Conclusion | None:
         )
         return Conclusion("away", text, pick_command(refusing))
     text = case.format_message(
-        "away/unseen" if unseen else "away",
+        "away/unseen" if unseen else "away/some" if case.topology.absent else "away",
+        between=[*case.topology.members],
         place=place,
         layout=case.wanted,
         networks=unseen or networks,
@@ -469,15 +475,6 @@ def away(case: Diagnosis) -> Conclusion | None:
         probe=commands.command("probe", case.wanted),
     )
     return Conclusion("away", text, case.layout_command(case.wanted))
-
-
-def healthy(case: Diagnosis) -> Conclusion | None:
-    about = {"layout": case.wanted, "count": len(case.nodes), "networks": case.list_up_networks()}
-    if len(case.members) == 1 and case.skip:
-        return Conclusion(
-            "healthy", case.format_message("healthy/alone", **about, node=case.members[0], skipped=case.skip)
-        )
-    return Conclusion("healthy", case.format_message("healthy", **about))
 
 
 #: the worst first: the first one that finds something makes the verdict.
@@ -496,6 +493,7 @@ RULES = (
     outage.diagnose_partial_quorum,
     read_only,
     ha_released,
+    network_failure.diagnose_absent_member,
     network_failure.diagnose_stranded_traffic,
     broken_pillar,
     qdevice,
@@ -510,5 +508,4 @@ RULES = (
     unfinished_run.diagnose_unfinished_failback,
     next_outage.diagnose_blocked_failover,
     away,
-    healthy,
 )

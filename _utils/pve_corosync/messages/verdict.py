@@ -35,6 +35,8 @@ upgrade | {cluster}: an upgrade of this project is under way on {nodes:and}. Che
 silent | {cluster} has quorum, but {unheard}.
 silent/off | {cluster} has quorum, but {unheard}. Look at the console: is {nodes:it|one} off, or cut off?
 silent/without | No run starts meanwhile; to go on without {nodes:it|them}: {how}
+silent/member | Corosync runs on {nodes:and}, so do not reboot {nodes:it|them}. On the console: systemctl status salt-minion
+silent/member-ssh | Corosync runs on {nodes:and}, so do not reboot {nodes:it|them}. On the console: systemctl status ssh
 accept | Or its minion has another id now: correct corosync:nodes:{node}:minion
 
 # quorum
@@ -111,6 +113,8 @@ dead-link/risk | ; some nodes have only one link left
 dead-link/home | {sentence} Then fail back:
 dead-link/until-then | {sentence} Until then, fail over:
 dead-link/move | {cluster} has quorum{place}, but {cause}, which stops {users:and}{risk}. Fail over:
+dead-link/console | {cluster} has quorum{place}, but {cause}, which stops {users:and} there. Fail over from the console of {node}:
+dead-link/ask | {cluster} has quorum{place}, but {cause}, which stops {users:and} there. Repair {networks:and}, or check from the console of {node}:
 dead-link/repair | Repair {networks:and}; {links:the link comes|the links come} back by {links:itself|themselves}.
 besides | Besides, {what}.
 arbiter | {cluster} has quorum ({votes}), but the arbiter{host} gives no vote. Check it:
@@ -141,6 +145,7 @@ edit/move | moves link {link} from {old} to {new}
 changed/what | Not as in the pillar: {what}
 open | {cluster} has quorum, but its checklist fails: {why}. Run the same command again to finish:
 away | {cluster} has quorum{place}, and {networks:and} {networks:is|are} up between all nodes{time}. Fail back to {layout}:
+away/some | {cluster} has quorum{place}, and {networks:and} {networks:is|are} up between {between:and}{time}. Fail back to {layout}:
 away/unseen | {cluster} has quorum{place}. Nothing shows whether {networks:and} {networks:is|are} repaired. Test it: {probe}; if it passes, fail back to {layout}:
 away/missed | {cluster} has quorum, and {networks:and} {networks:is|are} up between all nodes; {nodes:and} missed the failover. Fail back to {layout}:
 away/data | {cluster} has quorum, but migration and replication have not returned to {networks:and}. Finish the failback:
@@ -151,7 +156,17 @@ on-purpose/besides | The failover is {planned}.
 place |  on {layout}{since}
 place/none | , but its links match no layout of the pillar
 healthy | {cluster} is healthy on {layout}: {count} nodes, quorum, {networks:and} up.
-healthy/alone | {cluster} is healthy on {layout}: {node} alone has quorum, {skipped:and} {skipped:is|are} skipped.
+healthy/alone | {cluster} is healthy on {layout}: {between:and} alone has quorum, {skipped:and} {skipped:is|are} skipped.
+healthy/without | {cluster} is healthy on {layout} without {skipped:and}: {count} nodes, quorum, {networks:and} up.
+skipped | {node} is skipped, and is no member now: no guest can start there. The cluster has {votes} {votes:vote|votes}, and needs {needed}.
+skipped/member | {node} is skipped, but votes as a member. It is not checked, and no failover moves its node name.
+health/nodes | {nodes:and} {nodes:has|have} not reported quorum and a writable /etc/pve
+health/membership | not all nodes see each other
+health/layout | it runs {links:and}, which is no layout of the pillar
+health/compare | No node has a record of a failover. To compare the links with the pillar:
+health/network | {network} does not work between all nodes
+health/storages | The shared storages were not checked: {salt-run:corosync.status}
+health/untested | it is not known whether {network} connects all nodes
 
 away/time |  (for {time})
 

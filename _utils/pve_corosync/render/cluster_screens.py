@@ -14,7 +14,7 @@ from pve_corosync.render.wrapping import format_command_lines, wrap_text
 from pve_corosync.report import Report, Verdict, WatchStatus
 
 #: the verdict kinds in which all links are up.
-ALL_LINKS_UP = ("healthy", "away", "no-failover")
+ALL_LINKS_UP = ("healthy", "away", "no-failover", "unverified")
 
 
 def format_status(report: Report) -> list[Block]:
@@ -61,7 +61,7 @@ def _format_traffic(report: Report) -> Block:
 
 def _format_next_outage(verdict: Verdict) -> Block:
     """Render the effect of the next failure, unless the verdict is about that or something worse."""
-    if verdict.get("kind") not in ("healthy", "away"):
+    if verdict.get("kind") not in ("healthy", "away", "unverified"):
         return []
     return wrap_text((verdict.get("next") or {}).get("text", ""), "    ")
 

@@ -22,7 +22,7 @@ def format_state_table(state: Sequence[dict], networks: dict[str, dict[str, str]
     for row in state:
         versions |= {row["runtime"], row["local"], row["cluster_file"]} - {None}
     reloads = {row["reload"] for row in state} - {None, 1}
-    unknown = dict.fromkeys(next(iter((networks or {}).values()), {}), "?")
+    names = [*next(iter((networks or {}).values()), {})]
     rows = []
     for row in state:
         known = {key: "?" if value is None else value for key, value in row.items()}
@@ -40,13 +40,14 @@ def format_state_table(state: Sequence[dict], networks: dict[str, dict[str, str]
             "/etc/pve": format_flag(row["writable"], "writable", "READ-ONLY"),
             "HA": format_flag(row["ha"], "armed", "-"),
         }
-        cells |= unknown | (networks or {}).get(row["node"], {})
         if not row["answers"]:
             answer = "AN ERROR" if row.get("error") else "NO ANSWER"
             cells = dict.fromkeys(cells, "?") | {"node": row["node"], "corosync": answer}
-        rows.append(cells)
+        headings = {name: f"network {name}" if name in cells else name for name in names}
+        states = (networks or {}).get(row["node"], {})
+        rows.append(cells | {heading: states.get(name, "?") for name, heading in headings.items()})
     lines: list[str] = []
-    for columns in _split_columns(rows, [*unknown]):
+    for columns in _split_columns(rows, [*headings.values()]):
         lines += ["", *format_table(columns, ([cells[name] for name in columns] for cells in rows))]
     return lines[1:]
 

@@ -17,12 +17,11 @@ def check_storages(cluster: Cluster) -> list[Finding]:
     inactive: dict[str, list[str]] = {}
     unread: dict[str, list[str]] = {}
     for name, node in cluster.members.items():
-        for storage, is_active in (node.exit.get("storages") or {}).items():
+        for storage, is_active in node.storages.items():
             if not is_active:
                 inactive.setdefault(storage, []).append(name)
-        problem = node.exit.get("problems", {}).get("storages")
-        if problem and node.mounted:
-            unread.setdefault(problem, []).append(name)
+        if node.storage_problem and node.mounted:
+            unread.setdefault(node.storage_problem, []).append(name)
     findings = [
         found("storage-inactive", storage=storage, nodes=nodes) for storage, nodes in sorted(inactive.items())
     ]

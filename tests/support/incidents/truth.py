@@ -8,8 +8,8 @@ import itertools
 
 from tests.support.incidents.rules import BrokenRule, find_routes
 
-#: the messages that call their ``networks`` up, between their ``between`` or else between all nodes.
-SAY_UP = ("healthy", "away", "away/missed", "on-purpose")
+#: the messages that call their ``networks`` up, between all members unless they name some nodes.
+SAY_UP = ("healthy", "healthy/without", "away", "away/some", "away/missed", "on-purpose")
 
 
 def check_truth(world, report):
@@ -51,7 +51,9 @@ def _check_verdict(world, verdict):
         if data["count"] > len(members):
             yield f"{data['count']} nodes are called healthy, and {len(members)} are members"
     for network in data["networks"] if key in SAY_UP else ():
-        for pair in itertools.combinations(data.get("between") or members, 2):
+        for pair in itertools.combinations(
+            data["between"] if key.endswith(("/without", "/some")) else members, 2
+        ):
             if not world.sim.alive(_find_network(world, network), *pair):
                 yield f"{network} is called up, and is down between {' and '.join(pair)}"
 

@@ -89,10 +89,8 @@ def test_addresses_behind_a_nat_are_what_the_pillar_says():
     for name, row in given["nodes"].items():
         row["addresses"]["outside"] = OLD[name]
     given["layouts"]["nominal"]["primary"] = "outside"
-    assert (
-        status.build_status("prod", parse_pillar(given), as_cluster(moved(observed())), [])["verdict"]["kind"]
-        == "healthy"
-    )
+    report = status.build_status("prod", parse_pillar(given), as_cluster(moved(observed())), [])
+    assert (report["retcode"], report["verdict"]["kind"]) == (0, "unverified"), "no ping has tested them"
 
 
 def test_of_a_node_that_did_not_tell_its_addresses_nothing_is_concluded():

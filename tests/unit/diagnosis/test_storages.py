@@ -115,7 +115,7 @@ def test_a_failover_succeeds_and_names_the_storage_that_proxmox_reports_as_inact
     ],
     ids=["inactive", "pvesm hangs", "an older release"],
 )
-def test_status_warns_of_a_storage_without_an_alarm(part, codes):
+def test_status_warns_of_a_storage_and_fails_only_for_an_inactive_one(part, codes):
     backend, tree = site_with(PLUGIN)
     answer_with(backend, "pve2", part)
     observed = checks.add_exit_facts(backend.request, backend, backend.gather()[0])
@@ -123,7 +123,7 @@ def test_status_warns_of_a_storage_without_an_alarm(part, codes):
     warnings = [item for item in report["findings"] if item["code"].startswith("storage-")]
     assert [item["code"] for item in warnings] == codes
     assert all(item["text"] in render("status", report) for item in warnings)
-    assert report["retcode"] == 0
+    assert report["retcode"] == ("storage-inactive" in codes)
 
 
 @pytest.mark.parametrize(

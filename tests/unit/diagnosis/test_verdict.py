@@ -41,8 +41,12 @@ def test_away_from_the_wanted_layout():
     told = judge(sim({0: "public", 1: "vrack"}), past=[run("degraded", "reached", 2)])
     assert (told["kind"], told["ok"]) == ("away", True)
     assert told["command"] == "salt-run corosync.failback" and "corosync.probe" not in told["text"]
+
+
+def test_no_failback_is_guessed_for_links_that_no_failover_has_left():
     told = judge(sim({0: "public"}))
-    assert format_message("place/none") in told["text"] and "corosync.probe nominal" in told["text"]
+    assert (told["kind"], told["ok"], told["command"]) == ("wrong", False, "")
+    assert told["also"][1] == "  salt-run corosync.plan"
 
 
 @pytest.mark.parametrize(

@@ -114,7 +114,7 @@ def test_a_failover_that_was_interrupted_at_home_is_a_note():
 def test_a_reboot_that_stopped_waits_for_the_node_and_is_over_after_a_day():
     stopped = run("nominal", "failed", does="reboot", node="pve2")
     away = judge(sim(silent={"pve2"}), past=[stopped])
-    assert away["kind"] == "silent" and "salt-run corosync.journal 7" in away["also"][0]
+    assert away["kind"] == "silent" and "salt-run corosync.journal 7" in away["also"][-1]
     assert judge(sim(), past=[stopped])["command"] == "salt-run corosync.reboot pve2"
     assert judge(sim(), past=[stopped | {"begun_at": AT - 90000}])["kind"] == "healthy"
 

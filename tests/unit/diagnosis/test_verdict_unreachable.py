@@ -66,7 +66,7 @@ def test_of_silent_nodes_nothing_is_concluded():
 
 def test_a_silent_node_is_left_out_only_where_the_rest_has_the_votes():
     told = judge(sim(silent=("pve2",)))
-    assert (told["kind"], told["also"]) == ("silent", [])
+    assert (told["kind"], told["also"]) == ("silent", [format_message("silent/member", nodes=["pve2"])])
     told = judge(sim(nodes=THREE, silent=("pve3",)), THREE)
     assert told["command"] == "salt pve3.site.example test.ping" and "skip=pve3" in told["also"][0]
 
@@ -99,7 +99,7 @@ def test_a_silent_node_that_a_link_reaches_tells_of_a_dead_network():
     told = judge(world, THREE)
     assert told["kind"] == "dead-link"
     assert format_message("down", networks=["vrack"], nodes=["pve1", "pve3"]) in told["text"]
-    assert "failover skip=pve3" in told["command"], "without it a run is refused"
+    assert told["on"] == ["pve3"] and "corosync.apply degraded" in told["command"]
 
 
 def test_of_two_nodes_one_is_off():

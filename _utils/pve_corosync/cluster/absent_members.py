@@ -1,0 +1,45 @@
+"""What the other nodes see of a Corosync member that does not answer, or is skipped. Pure.
+
+``cluster/reach.py`` leaves such a node out, because runs are planned without it.
+"""
+
+from __future__ import annotations
+
+import itertools
+
+from pve_corosync.cluster import paths
+from pve_corosync.cluster.cluster import Pair, in_order
+from pve_corosync.cluster.reach import NetworkView
+
+
+def find_faults(view: NetworkView) -> dict[str, list[Pair]]:
+    """Return ``{network: pairs}`` of the networks that are needed, and down only toward such members."""
+    topology = view.topology
+    needed = {*view.left, *(link.network for link in topology.layout.links.values() if not link.optional)}
+    faults: dict[str, list[Pair]] = {}
+    for name, usage in view.usage.items():
+        if name in view.down or not (name in needed or usage.has_movable_users or usage.ceph):
+            continue
+        for node, absent in itertools.product(topology.running, topology.unseen_members):
+            if check_network(view, name, node, absent) is False:
+                faults.setdefault(name, []).append(in_order(node, absent))
+    return faults
+
+
+def check_network(view: NetworkView, network: str, node: str, absent: str) -> bool | None:
+    """Return whether a network connects a node with such a member; None if nothing shows it."""
+    addresses = view.usage[network].addresses
+    if not addresses.keys() >= {node, absent}:
+        return None
+    pair = in_order(node, absent)
+    ends = {name: addresses[name] for name in pair}
+    topology = view.topology
+    links = {
+        n for n in topology.shared(pair) if ends.items() <= topology.current[node][n].addresses.of.items()
+    }
+    if links & topology.connected[pair]:
+        return True
+    is_up = paths.check_path(view.cluster, ends)
+    if is_up is None and (links or paths.is_unanswered(view.cluster, ends)):
+        return False
+    return is_up

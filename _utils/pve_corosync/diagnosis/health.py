@@ -1,0 +1,90 @@
+"""What "healthy" means: conditions that were each seen to hold. Pure.
+
+A condition yields the facts that speak against it, each with whether it is a fault or only not known.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from pve_corosync import commands
+from pve_corosync.cluster.reach import NetworkState
+from pve_corosync.diagnosis.diagnosis import Conclusion, Diagnosis
+from pve_corosync.messages import format_message
+from pve_corosync.verification.storages import check_storages
+
+Objections = Iterator[tuple[str, bool]]
+
+
+def _check_nodes(diagnosis: Diagnosis) -> Objections:
+    """Each node that is not skipped has reported quorum and a writable ``/etc/pve``, in one membership."""
+    nodes = map(diagnosis.observed.node, diagnosis.members)
+    if lacking := [node.name for node in nodes if not (node.quorate and node.writable)]:
+        yield format_message("health/nodes", nodes=lacking), True
+    elif not diagnosis.topology.whole:
+        yield format_message("health/membership"), True
+
+
+def _check_layout(diagnosis: Diagnosis) -> Objections:
+    """The daemons run the links of a layout."""
+    if not diagnosis.active_layouts:
+        links = sorted({(number, network) for network, _pair, number in diagnosis.topology.networks()})
+        names = [format_message("traffic/link", link=number, network=network) for number, network in links]
+        yield format_message("health/layout", links=names), True
+
+
+def _check_networks(diagnosis: Diagnosis) -> Objections:
+    """Links, names, migration, replication and Ceph are on networks that were seen up between all nodes."""
+    view = diagnosis.networks
+    linked = {link.network for link in diagnosis.layout.links.values() if not link.optional}
+    console = {diagnosis.on_node.node} if diagnosis.on_node else set()  # it can test only its own paths
+    for name, usage in view.usage.items():
+        states = {state for pair, state in view.pairs[name].items() if console <= {*pair}} - {NetworkState.UP}
+        needs_test = usage.ceph and not usage.ceph_storages & diagnosis.topology.cluster.active_storages
+        if states and (usage.links and name in linked or usage.has_movable_users or needs_test):
+            is_fault = states != {NetworkState.UNKNOWN}
+            yield format_message("health/network" if is_fault else "health/untested", network=name), is_fault
+
+
+def _check_storages(diagnosis: Diagnosis) -> Objections:
+    """Each node that was asked has reported all of its storages as active."""
+    for item in check_storages(diagnosis.topology.cluster):
+        yield item["text"], item["code"] == "storage-inactive"
+
+
+CONDITIONS = (_check_nodes, _check_layout, _check_networks, _check_storages)
+
+
+def list_objections(diagnosis: Diagnosis) -> list[tuple[str, bool]]:
+    return [objection for condition in CONDITIONS for objection in condition(diagnosis)]
+
+
+def conclude(diagnosis: Diagnosis) -> Conclusion:
+    """Return the verdict if no rule has found a known fault. It has the facts, and guesses no command."""
+    notes = _describe_skipped(diagnosis)
+    if objections := list_objections(diagnosis):
+        facts, faults = zip(*objections)
+        if not diagnosis.active_layouts and not diagnosis.on_node:
+            notes += [format_message("health/compare"), f"  {commands.command('plan', skip=diagnosis.skip)}"]
+        text = diagnosis.format_message("wrong", why="; ".join(facts))
+        return Conclusion("wrong" if any(faults) else "unverified", text, notes=notes)
+    cluster = diagnosis.topology.cluster
+    if any(node.servers.get("storages") and not node.exit for node in cluster.members.values()):
+        notes.append(format_message("health/storages"))
+    nodes = diagnosis.members
+    fields = {"layout": diagnosis.wanted, "count": len(nodes), "networks": diagnosis.list_up_networks()}
+    key = "healthy" if not diagnosis.skip else "healthy/without" if nodes[1:] else "healthy/alone"
+    text = diagnosis.format_message(key, **fields, between=nodes, skipped=diagnosis.skip)
+    return Conclusion("healthy", text, notes=notes)
+
+
+def _describe_skipped(diagnosis: Diagnosis) -> list[str]:
+    """Return what the absence of each skipped node means."""
+    quorum = next(iter(diagnosis.topology.members.values())).quorum if diagnosis.topology.members else {}
+    fields = {"votes": quorum.get("total"), "needed": quorum.get("quorum")}
+    return [
+        format_message(
+            "skipped" + "/member" * (node in diagnosis.topology.unseen_members), node=node, **fields
+        )
+        for node in diagnosis.skip
+    ]
