@@ -4,6 +4,7 @@ Such tests bear real deadlines: three seconds of Corosync's token, of a node's l
 machine lost as much (stalls.py), the first question is what held its processors.
 """
 
+import contextlib
 import gc
 import importlib.util
 import os
@@ -34,6 +35,23 @@ def _restart_event_listener():
     pytest-salt-factories starts one before every test, by a fixture of this name, and now and then its thread
     keeps pytest from ending. A test that starts daemons gets the listener with ``salt_factories``.
     """
+
+
+@pytest.fixture
+def plain_world():
+    """Return a function that opens a ``World`` for this test, as ``open_plain_world`` does. It needs Salt."""
+    worlds = pytest.importorskip("tests.support.incidents.world")
+    with contextlib.ExitStack() as stack:
+        yield lambda *args, **kwargs: stack.enter_context(worlds.open_plain_world(*args, **kwargs))
+
+
+@pytest.fixture
+def design_world():
+    """Return a function that opens the ``World`` of a setup such as ``guide/3/generated`` for this test."""
+    worlds = pytest.importorskip("tests.support.incidents.world")
+    sequences = importlib.import_module("tests.support.incidents.sequence")
+    with contextlib.ExitStack() as stack:
+        yield lambda setup: stack.enter_context(worlds.build_world(sequences.Sequence.parse(setup)))
 
 
 def pytest_configure():

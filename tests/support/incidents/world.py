@@ -32,6 +32,7 @@ from pve_corosync.run.run import Interrupted
 from salt.exceptions import CommandExecutionError
 
 from tests.support import simulated_cluster, simulation
+from tests.support.incidents import outages
 from tests.support.incidents.sequence import DESIGNS
 from tests.support.network_designs import build_site
 from tests.support.simulated_cluster import SimulatedCluster
@@ -110,6 +111,18 @@ class Nodes(SimulatedCluster):
         self.sim.ring += 1
         self.sim.settle()
         return error
+
+    def service_stop(self, name, unit):
+        self.sim.daemons[name].runs, self.sim.daemons[name].unit = False, "inactive"
+
+    def service_start(self, name, unit):
+        """The start of pve-cluster starts a stopped Corosync, too."""
+        daemon = self.sim.daemons[name]
+        daemon.mounted |= unit == "pve-cluster"
+        if unit == "corosync" or not daemon.runs and daemon.unit != "active":
+            outages.boot(self.sim, name)
+
+    service_restart = service_start
 
     def call(self, name, function, kwarg, args=()):
         value = super().call(name, function, kwarg, args)
@@ -328,6 +341,22 @@ class World:
         names = consoles if program == "salt-call" else [self.node_of[id] for id in words.pop(0).split(",")]
         names = [name for name in names if program != "salt" or self.is_connected(name)]
         return [self._show(self._call(name, *words)) for name in names if name in self.running]
+
+    def ask_status(self, console=None):
+        """Return the verdict of status, on the master or on the console of a node."""
+        line = "salt-call --local corosync.status" if console else "salt-run corosync.status"
+        return self.type(line, [console])[0]["verdict"]
+
+    def follow(self, command, consoles=None):
+        """Type a command that a screen has named, unless it only asks; return its last report, or None.
+
+        :param consoles: by default, those of all nodes that it does not skip.
+        """
+        if not outages.CHANGING.search(command):
+            return None
+        skipped = command.partition("skip=")[2].partition(" ")[0].split(",")
+        consoles = consoles or [name for name in self.node_of.values() if name not in skipped]
+        return [None, *self.type(command, consoles)][-1]
 
     def _show(self, report):
         if isinstance(report, dict):

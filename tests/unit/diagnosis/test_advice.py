@@ -7,8 +7,8 @@ import pytest
 from pve_corosync import render
 from pve_corosync.messages import format_message
 
+from tests.support.incidents.outages import boot
 from tests.support.network_designs import DESIGNS, Design, build_site
-from tests.support.random_outages import boot
 
 FAILBACK = "salt-run corosync.failback"
 USERS = ("names", "migration", "replication")

@@ -11,7 +11,7 @@ from pve_corosync.pillar.config import load_config, parse_pillar
 from tests.support import reported
 from tests.support.adoption import adopted
 from tests.support.clusters import as_cluster, plan_to
-from tests.support.random_outages import OF_FILES, Site, edit_all, play
+from tests.support.incidents.outages import OF_FILES, edit_all
 from tests.support.rules_world import conf, layout, observed, pillar, problems, rewrite
 
 NEXT = conf(version=6)
@@ -72,24 +72,24 @@ def test_node_id_in_place_of_nodeid():
 
 
 @pytest.fixture(params=sorted(OF_FILES))
-def edited(request):
-    site = Site(["pve1", "pve2", "pve3"])
-    edit_all(site.sim, request.param, reload=True)
-    return site
+def edited(request, plain_world):
+    world = plain_world(["pve1", "pve2", "pve3"])
+    edit_all(world.sim, request.param, reload=True)
+    return world
 
 
 def test_by_day_status_names_the_command_that_corrects_the_files(edited):
-    verdict = edited.verdict()
+    verdict = edited.ask_status()
     assert not verdict["ok"] and "corosync.apply" in verdict["command"]
-    assert play(edited, verdict["command"])["result"] == "reached"
-    assert edited.verdict()["kind"] == "healthy"
+    assert edited.follow(verdict["command"])["result"] == "reached"
+    assert edited.ask_status()["kind"] == "healthy"
     assert len({daemon.local for daemon in edited.sim.daemons.values()}) == 1
 
 
 def test_without_quorum_a_failover_writes_a_good_file(edited):
     edited.sim.dead.add("vrack")
-    assert edited.verdict()["command"] == "salt-run corosync.failover"
-    assert play(edited, "salt-run corosync.failover")["result"] == "reached"
+    assert edited.ask_status()["command"] == "salt-run corosync.failover"
+    assert edited.follow("salt-run corosync.failover")["result"] == "reached"
     (text,) = {daemon.local for daemon in edited.sim.daemons.values()}
     assert "cluster_name: prod\n" in text and "transport" not in text
 

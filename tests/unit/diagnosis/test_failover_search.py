@@ -2,32 +2,29 @@
 
 import pytest
 from pve_corosync.diagnosis import failover_search
-from pve_corosync.masterless import node_request, node_run
-from pve_corosync.masterless.apply import apply_on_node
 from pve_corosync.messages import format_message
-from pve_corosync.pillar.config import load_config
-from pve_corosync.plan.request import build_request
-from pve_corosync.run.apply import apply
 
 from tests.support.clusters import as_cluster, layouts_of
-from tests.support.random_outages import Site, play
-from tests.support.simulated_cluster import SimulatedCluster, pillar
 from tests.support.simulation import OTHER_KEY, version_of
 
 THREE = ["pve1", "pve2", "pve3"]
 FIVE = ["pve1", "pve2", "pve3", "pve4", "pve5"]
 
 
-def cut(nodes=THREE, links=None, dead=("vrack",), **fault):
-    """The vRack is down, and the last node has a fault of its own."""
-    site = Site(nodes, links, dead=dead)
-    vars(site.sim.daemons[nodes[-1]]).update(fault)
-    return site
+@pytest.fixture
+def cut(plain_world):
+    def build(nodes=THREE, links=None, dead=("vrack",), **fault):
+        """The vRack is down, and the last node has a fault of its own."""
+        world = plain_world(nodes, links, dead=dead)
+        vars(world.sim.daemons[nodes[-1]]).update(fault)
+        return world
+
+    return build
 
 
-def search(site, observed=None):
+def search(world, observed=None):
     return failover_search.search_failover(
-        layouts_of(site.pillar), as_cluster(observed or site.sim), "nominal"
+        layouts_of(world.pillar), as_cluster(observed or world.sim), "nominal"
     )
 
 
@@ -52,29 +49,29 @@ def quorate(sim):
         ("no address on the second network", "address-absent"),
     ],
 )
-def test_the_others_fail_over_without_a_node_that_has_a_fault_of_its_own(fault, code):
-    site = cut()
-    site.sim.harm("pve3", fault)
-    found = search(site)
+def test_the_others_fail_over_without_a_node_that_has_a_fault_of_its_own(cut, fault, code):
+    world = cut()
+    world.sim.harm("pve3", fault)
+    found = search(world)
     assert (found.layout, found.strategy, found.skip) == ("degraded", "live", ("pve3",))
     assert found.skip_reasons["pve3"].code == code
-    verdict = site.verdict()
+    verdict = world.ask_status()
     assert verdict["command"] == "salt-run corosync.failover skip=pve3"
-    play(site, verdict["command"])
-    assert quorate(site.sim) == [["pve1", "pve2"]]
+    world.follow(verdict["command"])
+    assert quorate(world.sim) == [["pve1", "pve2"]]
 
 
 @pytest.mark.parametrize("fault", ["/etc/pve is not mounted", "/etc/pve hangs"])
-def test_a_node_whose_etc_pve_is_away_takes_part(fault):
+def test_a_node_whose_etc_pve_is_away_takes_part(cut, fault):
     """Without quorum the local files are written first; its cluster file follows."""
-    site = cut()
-    site.sim.harm("pve3", fault)
-    assert search(site).skip == ()
-    play(site, site.verdict()["command"])
-    assert quorate(site.sim) == [THREE]
+    world = cut()
+    world.sim.harm("pve3", fault)
+    assert search(world).skip == ()
+    world.follow(world.ask_status()["command"])
+    assert quorate(world.sim) == [THREE]
 
 
-def test_a_restart_of_all_daemons_is_no_way_where_a_reload_is_one():
+def test_a_restart_of_all_daemons_is_no_way_where_a_reload_is_one(cut):
     assert search(cut(runs=False)).strategy == "live"
     all_stopped = cut(dead=())
     for daemon in all_stopped.sim.daemons.values():
@@ -82,10 +79,10 @@ def test_a_restart_of_all_daemons_is_no_way_where_a_reload_is_one():
     assert search(all_stopped).strategy == "restart"
 
 
-def test_who_skips_fewer_nodes_wins():
-    site = cut(FIVE, key=OTHER_KEY)
-    site.sim.silent.add("pve1")
-    found = search(site)
+def test_who_skips_fewer_nodes_wins(cut):
+    world = cut(FIVE, key=OTHER_KEY)
+    world.sim.silent.add("pve1")
+    found = search(world)
     assert sorted(found.skip) == ["pve1", "pve5"]
     assert {node: reason.code for node, reason in found.skip_reasons.items()} == {
         "pve1": "node-silent",
@@ -93,7 +90,7 @@ def test_who_skips_fewer_nodes_wins():
     }
 
 
-def test_without_votes_there_is_no_way_and_the_reason_is_a_code():
+def test_without_votes_there_is_no_way_and_the_reason_is_a_code(cut):
     found = search(cut(nodes=THREE[:2], key=None))
     assert (found.layout, found.skip, found.skip_reasons) == ("", (), {})
     assert [reason.code for reason in found.reasons["degraded"]] == ["authkey-missing"]
@@ -101,11 +98,11 @@ def test_without_votes_there_is_no_way_and_the_reason_is_a_code():
     assert {reason.code for reason in found.reasons["degraded"]} == {"nothing-to-add"}
 
 
-def test_an_error_of_the_pillar_that_keeps_a_node_away_is_named():
+def test_an_error_of_the_pillar_that_keeps_a_node_away_is_named(cut):
     """The card of pve3 is gone, and its other address is wrong."""
-    site = cut(dead=card("pve3"))
-    site.pillar["nodes"]["pve3"]["addresses"]["public"] = "198.51.100.99"
-    verdict = site.verdict()
+    world = cut(dead=card("pve3"))
+    world.pillar["nodes"]["pve3"]["addresses"]["public"] = "198.51.100.99"
+    verdict = world.ask_status()
     assert "198.51.100.99" in verdict["text"] and "corosync:nodes:pve3:addresses" in verdict["also"][0]
 
 
@@ -118,64 +115,63 @@ def card(name):
 
 
 @pytest.mark.parametrize("key", ["two_node: 1", "expected_votes: 2", "last_man_standing: 1"])
-def test_nobody_is_skipped_where_a_minority_can_have_quorum(key):
-    site = cut(key=None)
-    for daemon in site.sim.daemons.values():
+def test_nobody_is_skipped_where_a_minority_can_have_quorum(cut, key):
+    world = cut(key=None)
+    for daemon in world.sim.daemons.values():
         text = daemon.local.replace(
             "provider: corosync_votequorum\n", f"provider: corosync_votequorum\n  {key}\n"
         )
         daemon.local = daemon.cluster = daemon.text = text
-    assert search(site).skip == () and not search(site).layout
+    assert search(world).skip == () and not search(world).layout
 
 
-def test_nobody_is_skipped_after_pvecm_expected():
-    site = cut(key=None)
-    seen = site.sim.observed()
+def test_nobody_is_skipped_after_pvecm_expected(cut):
+    world = cut(key=None)
+    seen = world.sim.observed()
     seen["nodes"]["pve1"]["quorum"]["expected"] = 1
-    assert not search(site, seen).layout
+    assert not search(world, seen).layout
 
 
-def test_a_node_that_has_quorum_is_never_skipped():
+def test_a_node_that_has_quorum_is_never_skipped(cut):
     """pve1 and pve2 have it, and pve2 takes no reload: without it pve1 would change sides for a moment."""
-    site = cut(dead={("vrack", "pve3", "pve1"), ("vrack", "pve3", "pve2")})
-    site.sim.daemons["pve2"].key = None
-    assert quorate(site.sim) == [["pve1", "pve2"]]
-    found = search(site)
+    world = cut(dead={("vrack", "pve3", "pve1"), ("vrack", "pve3", "pve2")})
+    world.sim.daemons["pve2"].key = None
+    assert quorate(world.sim) == [["pve1", "pve2"]]
+    found = search(world)
     assert not found.layout
     assert [reason.code for reason in found.reasons["degraded"]] == ["authkey-missing"]
 
 
-def test_nobody_is_left_between_two_others():
+def test_nobody_is_left_between_two_others(cut):
     """pve5 has a full disk, and meets pve1 on the vRack: beside it no membership of all others is stable."""
     pairs = {("vrack", one, two) for one in FIVE for two in FIVE if one < two} - {("vrack", "pve1", "pve5")}
-    site = cut(FIVE, dead=pairs, full=True)
-    assert sorted(search(site).skip) == ["pve1", "pve5"]
-    play(site, site.verdict()["command"])
-    assert quorate(site.sim) == [["pve2", "pve3", "pve4"]]
+    world = cut(FIVE, dead=pairs, full=True)
+    assert sorted(search(world).skip) == ["pve1", "pve5"]
+    world.follow(world.ask_status()["command"])
+    assert quorate(world.sim) == [["pve2", "pve3", "pve4"]]
 
 
 # ---- what is typed -----------------------------------------------------------------------------------------
 
 
-def test_a_failover_typed_without_skip_writes_nothing_and_names_the_command_that_works():
-    site = cut(key=None)
-    request = build_request(load_config(pillar(THREE)), "degraded")
-    backend = SimulatedCluster(request, site.sim)
-    before = {name: daemon.local for name, daemon in site.sim.daemons.items()}
-    report = apply(request, backend, by="root")
+def test_a_failover_typed_without_skip_writes_nothing_and_names_the_command_that_works(cut):
+    world = cut(key=None)
+    before = {name: daemon.local for name, daemon in world.sim.daemons.items()}
+    report = world.run("corosync.apply", "degraded")
     assert (report["result"], report["retcode"]) == ("refused", 1)
-    assert {name: daemon.local for name, daemon in site.sim.daemons.items()} == before and not backend.locks
-    assert report["verdict"]["command"] == site.verdict()["command"]
+    assert {
+        name: daemon.local for name, daemon in world.sim.daemons.items()
+    } == before and not world.nodes.locks
+    assert report["verdict"]["command"] == world.ask_status()["command"]
     price = format_message("price", node="pve3", why=format_message("price/authkey-missing"))
     assert price in report["verdict"]["text"]
     assert report["verdict"]["also"] == [format_message("failover/price", nodes=["pve3"])]
 
 
-def test_each_node_does_its_part_of_the_same_failover():
-    site = cut(key=None)
-    request = node_request.build_node_request(pillar(THREE), "pve1.site.example", "pve1", "nominal")
-    report = apply_on_node(node_run.NodeRun(request, SimulatedCluster(request, site.sim)))
+def test_each_node_does_its_part_of_the_same_failover(cut):
+    world = cut(key=None)
+    report = world.follow("salt-call --local corosync.apply nominal", ["pve1"])
     assert report["verdict"]["command"] == "salt-call --local corosync.apply degraded skip=pve3 degraded=True"
-    play(site, report["verdict"]["command"])
-    assert quorate(site.sim) == [["pve1", "pve2"]]
-    assert version_of(site.sim.daemons["pve3"].local) == 5
+    world.follow(report["verdict"]["command"])
+    assert quorate(world.sim) == [["pve1", "pve2"]]
+    assert version_of(world.sim.daemons["pve3"].local) == 5

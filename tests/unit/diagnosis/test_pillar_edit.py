@@ -6,10 +6,8 @@ from pve_corosync.messages import format_message
 from pve_corosync.pillar.config import load_config
 from pve_corosync.plan.request import build_request
 from pve_corosync.render.progress_screen import ProgressScreen
-from pve_corosync.run import checks, failover
 from pve_corosync.run.link_change import change_links
 
-from tests.support.random_outages import Site, play
 from tests.support.simulated_cluster import SimulatedCluster
 from tests.support.simulation import address
 
@@ -19,20 +17,26 @@ BOTH = {0: "vrack", 1: "public"}
 APPLY = "salt-run corosync.apply"
 
 
-def edited(running, wanted, **more):
-    site = Site(NODES, running, **more)
-    for number, name in enumerate(NODES, 1):
-        site.pillar["nodes"][name]["addresses"]["third"] = address("third", number)
-    site.pillar["layouts"]["nominal"]["links"] = {n: {"network": network} for n, network in wanted.items()}
-    return site
+@pytest.fixture
+def edited(plain_world):
+    def build(running, wanted, **more):
+        world = plain_world(NODES, running, **more)
+        for number, name in enumerate(NODES, 1):
+            world.pillar["nodes"][name]["addresses"]["third"] = address("third", number)
+        world.pillar["layouts"]["nominal"]["links"] = {
+            n: {"network": network} for n, network in wanted.items()
+        }
+        return world
+
+    return build
 
 
-def failed_over():
-    """A site after a planned failover, and the cluster that its nodes report."""
-    site = edited(ONE, ONE)
-    backend = SimulatedCluster(build_request(load_config(site.pillar), "degraded"), site.sim)
-    failover.run_failover(backend.request, backend, ProgressScreen(lambda text: None, backend.elapsed), "")
-    return site, backend.gather()[0]
+@pytest.fixture
+def failed_over(edited):
+    """A world after a planned failover."""
+    world = edited(ONE, ONE)
+    assert world.run("corosync.failover", "degraded")["retcode"] == 0
+    return world
 
 
 @pytest.mark.parametrize(
@@ -43,21 +47,20 @@ def failed_over():
         (BOTH, {0: "vrack", 1: "third"}, format_message("edit/move", link=1, old="public", new="third")),
     ],
 )
-def test_status_and_plan_name_the_edit_and_apply_ends_it(running, wanted, change):
-    site = edited(running, wanted)
-    verdict = site.verdict()
+def test_status_and_plan_name_the_edit_and_apply_ends_it(edited, running, wanted, change):
+    world = edited(running, wanted)
+    verdict = world.ask_status()
     assert (verdict["kind"], verdict["ok"], verdict["command"]) == ("pillar-changed", False, APPLY)
     assert change in verdict["text"]
-    request = build_request(load_config(site.pillar))
-    planned = checks.report_plan(request, SimulatedCluster(request, site.sim))
+    planned = world.run("corosync.plan")
     assert planned["next"] == [format_message("next-do-it", command=f"{APPLY} nominal")]
-    play(site, verdict["command"])
-    assert site.verdict()["kind"] == "healthy"
+    world.follow(verdict["command"])
+    assert world.ask_status()["kind"] == "healthy"
 
 
-def test_apply_has_the_short_screen():
-    site = edited(ONE, BOTH)
-    backend = SimulatedCluster(build_request(load_config(site.pillar)), site.sim)
+def test_apply_has_the_short_screen(edited):
+    world = edited(ONE, BOTH)
+    backend = SimulatedCluster(build_request(load_config(world.pillar)), world.sim)
     written = []
     report = change_links(backend.request, backend, ProgressScreen(written.append, backend.elapsed))
     assert (report["result"], report["verdict"]["kind"]) == ("reached", "healthy")
@@ -66,28 +69,28 @@ def test_apply_has_the_short_screen():
     assert lines[-1].split()[0] == "pve3"
 
 
-def test_a_link_that_is_down_and_was_removed_need_not_be_repaired():
-    site = edited(BOTH, ONE, dead={"public"})
-    assert site.verdict()["command"] == APPLY
-    play(site, APPLY)
-    assert site.verdict()["kind"] == "healthy"
+def test_a_link_that_is_down_and_was_removed_need_not_be_repaired(edited):
+    world = edited(BOTH, ONE, dead={"public"})
+    assert world.ask_status()["command"] == APPLY
+    world.follow(APPLY)
+    assert world.ask_status()["kind"] == "healthy"
 
 
-def test_an_outage_comes_before_an_edit():
-    site = edited(ONE, BOTH, dead={"vrack"})
-    assert site.verdict()["kind"] == "no-quorum"
+def test_an_outage_comes_before_an_edit(edited):
+    world = edited(ONE, BOTH, dead={"vrack"})
+    assert world.ask_status()["kind"] == "no-quorum"
 
 
-def test_a_failback_is_still_a_failback_after_an_edit():
-    site, observed = failed_over()
-    site.pillar["layouts"]["nominal"]["links"][1] = {"network": "third"}
-    assert site.verdict(observed)["command"] == "salt-run corosync.failback"
+def test_a_failback_is_still_a_failback_after_an_edit(failed_over):
+    world = failed_over
+    world.pillar["layouts"]["nominal"]["links"][1] = {"network": "third"}
+    assert world.ask_status()["command"] == "salt-run corosync.failback"
 
 
-def test_an_edit_of_the_failover_layout_keeps_the_cluster_there():
-    site, observed = failed_over()
-    site.pillar["layouts"]["degraded"]["links"][2] = {"network": "third"}
-    assert site.verdict(observed)["command"] == f"{APPLY} degraded"
+def test_an_edit_of_the_failover_layout_keeps_the_cluster_there(failed_over):
+    world = failed_over
+    world.pillar["layouts"]["degraded"]["links"][2] = {"network": "third"}
+    assert world.ask_status()["command"] == f"{APPLY} degraded"
 
 
 @pytest.mark.parametrize(
@@ -99,11 +102,11 @@ def test_an_edit_of_the_failover_layout_keeps_the_cluster_there():
         ({}, {("vrack", "pve1", "pve2")}, [(0, "vrack"), (1, "public")]),
     ],
 )
-def test_status_marks_the_link_with_the_traffic(options, dead, traffic):
-    site = edited(BOTH, BOTH, dead=dead)
-    for daemon in site.sim.daemons.values():
+def test_status_marks_the_link_with_the_traffic(edited, options, dead, traffic):
+    world = edited(BOTH, BOTH, dead=dead)
+    for daemon in world.sim.daemons.values():
         daemon.options = options
-    report = site.status()
+    report = world.run("corosync.status")
     assert [(row["link"], row["network"]) for row in report["traffic"]] == traffic
     links = [format_message("traffic/link", link=link, network=network) for link, network in traffic]
     assert format_message("traffic", links=links) in render.format_report(report | {"do": "status"})

@@ -11,7 +11,6 @@ from pve_corosync.tools import datacenter
 
 from tests.support import golden
 from tests.support.clusters import as_cluster
-from tests.support.random_outages import Site, play
 from tests.support.rules_world import PUBLIC, VRACK, conf, facts, observed, pillar
 
 NOW = 1_800_000_000.0
@@ -182,12 +181,12 @@ def test_a_test_that_failed_is_the_verdict_until_one_passes():
     )
 
 
-def test_a_link_that_proxmox_wrote_shows_its_latency_once_the_recommendation_is_followed():
-    site = Site(["pve1", "pve2"])
-    assert "latency-hidden" in [item["code"] for item in site.status()["findings"]]
-    site.pillar["layouts"]["nominal"]["links"][0]["ping_precision"] = 64
-    assert play(site, site.verdict()["command"])["result"] == "reached"
-    report = site.status()
+def test_a_link_that_proxmox_wrote_shows_its_latency_once_the_recommendation_is_followed(plain_world):
+    world = plain_world(["pve1", "pve2"])
+    assert "latency-hidden" in [item["code"] for item in world.run("corosync.status")["findings"]]
+    world.pillar["layouts"]["nominal"]["links"][0]["ping_precision"] = 64
+    assert world.follow(world.ask_status()["command"])["result"] == "reached"
+    report = world.run("corosync.status")
     assert report["verdict"]["kind"] == "healthy"
     assert "latency-hidden" not in [item["code"] for item in report["findings"]]
 

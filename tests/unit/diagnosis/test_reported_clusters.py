@@ -3,15 +3,13 @@
 import pytest
 from pve_corosync.diagnosis import status
 from pve_corosync.findings import errors
-from pve_corosync.members import reboot
 from pve_corosync.messages import format_message
 from pve_corosync.pillar.config import load_config, parse_pillar
-from pve_corosync.plan.request import build_request
 
-from tests.support import random_outages, reported, rules_world, simulation
+from tests.support import reported, rules_world, simulation
 from tests.support.adoption import adopted
 from tests.support.clusters import as_cluster, plan_to
-from tests.support.simulated_cluster import SimulatedCluster
+from tests.support.incidents.outages import boot
 
 THREE = ["pve1", "pve2", "pve3"]
 
@@ -24,55 +22,50 @@ def verdict(given, seen):
 
 
 @pytest.fixture
-def site():
-    return random_outages.Site(THREE)
+def world(plain_world):
+    return plain_world(THREE)
 
 
-def against_reboot(site, node):
-    request = build_request(load_config(site.pillar))
-    backend = SimulatedCluster(request, site.sim)
-    return {
-        item["code"]
-        for item in reboot.report_readiness(request, backend, backend.gather()[0], [node])["findings"]
-    }
+def against_reboot(world, node):
+    return {item["code"] for item in world.run("corosync.ready", node)["findings"]}
 
 
-def type_what_status_names(site):
-    random_outages.play(site, site.verdict()["command"])
+def type_what_status_names(world):
+    world.follow(world.ask_status()["command"])
 
 
 @pytest.mark.parametrize("rebooted", [False, True])
-def test_one_node_with_another_cipher_in_its_file(site, rebooted):
+def test_one_node_with_another_cipher_in_its_file(world, rebooted):
     """corosync#666: ``crypto_cipher: none`` wins over ``secauth: on``, and the others drop its packets."""
-    daemon = site.sim.daemons["pve3"]
+    daemon = world.sim.daemons["pve3"]
     daemon.local = daemon.local.replace("  secauth", "  crypto_cipher: none\n  crypto_hash: none\n  secauth")
-    assert site.verdict()["kind"] == "next-start"
-    assert against_reboot(site, "pve3") == {"reboot-start"}
+    assert world.ask_status()["kind"] == "next-start"
+    assert against_reboot(world, "pve3") == {"reboot-start"}
     if rebooted:
-        random_outages.boot(site.sim, "pve3")
+        boot(world.sim, "pve3")
         daemon.crypt = "none"
-        assert site.verdict()["command"] == "salt pve3.site.example corosync.apply rejoin=True"
-    type_what_status_names(site)
-    assert site.sim.partitions() == [THREE]
-    assert against_reboot(site, "pve3") == set()
+        assert world.ask_status()["command"] == "salt pve3.site.example corosync.apply rejoin=True"
+    type_what_status_names(world)
+    assert world.sim.partitions() == [THREE]
+    assert against_reboot(world, "pve3") == set()
 
 
 @pytest.mark.parametrize("wanted", ["nominal", "moved"])
 @pytest.mark.parametrize("rebooted", [0, 1, 2])
-def test_new_addresses_that_the_daemons_refused_to_reload(site, wanted, rebooted):
+def test_new_addresses_that_the_daemons_refused_to_reload(world, wanted, rebooted):
     """The owner goes on, and reboots the nodes one by one."""
-    site.pillar["layouts"]["moved"] = {"links": {0: {"network": "public"}}, "primary": "public"}
-    site.pillar["layout"] = wanted
-    for daemon in site.sim.daemons.values():
+    world.pillar["layouts"]["moved"] = {"links": {0: {"network": "public"}}, "primary": "public"}
+    world.pillar["layout"] = wanted
+    for daemon in world.sim.daemons.values():
         daemon.local = daemon.cluster = simulation.conf({0: "public"}, THREE, 6)
-    site.sim.change(THREE)
-    assert site.verdict()["kind"] == "next-start"
+    world.sim.change(THREE)
+    assert world.ask_status()["kind"] == "next-start"
     for name in THREE[:rebooted]:
-        assert "reboot-start" in against_reboot(site, name)
-        random_outages.boot(site.sim, name)
-    type_what_status_names(site)
-    assert site.sim.partitions() == [THREE]
-    assert all(daemon.runs_its_file() for daemon in site.sim.daemons.values())
+        assert "reboot-start" in against_reboot(world, name)
+        boot(world.sim, name)
+    type_what_status_names(world)
+    assert world.sim.partitions() == [THREE]
+    assert all(daemon.runs_its_file() for daemon in world.sim.daemons.values())
 
 
 # ---- a cluster is adopted, and then a network fails --------------------------------------------------------

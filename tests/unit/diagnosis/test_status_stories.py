@@ -3,7 +3,7 @@
 from pve_corosync.messages import format_message
 
 from tests.support import simulation
-from tests.support.random_outages import Site, boot, majority, play
+from tests.support.incidents.outages import boot, majority
 
 THREE = ["pve1", "pve2", "pve3"]
 TWO = THREE[:2]
@@ -12,127 +12,129 @@ FAILED_OVER = {0: "public", 1: "vrack"}
 REJOIN = "salt pve3.site.example corosync.apply rejoin=True"
 
 
-def with_third_network(site):
+def with_third_network(world):
     """Give the pillar the layout ``spare`` on one more network."""
-    for number, name in enumerate(site.nodes, 1):
-        site.pillar["nodes"][name]["addresses"]["third"] = simulation.address("third", number)
-    site.pillar["layouts"]["spare"] = {"links": {0: {"network": "third"}}, "primary": "third"}
-    return site
+    for number, name in enumerate(world.sim.daemons, 1):
+        world.pillar["nodes"][name]["addresses"]["third"] = simulation.address("third", number)
+    world.pillar["layouts"]["spare"] = {"links": {0: {"network": "third"}}, "primary": "third"}
+    return world
 
 
-def mistype(site, name, network):
+def mistype(world, name, network):
     """Give a node an address in the pillar that it does not have."""
     address = simulation.address(network, 99)
-    site.pillar["nodes"][name]["addresses"][network] = address
+    world.pillar["nodes"][name]["addresses"][network] = address
     return address
 
 
-def test_a_node_that_was_off_during_a_failover_comes_back_by_the_command_named_then():
+def test_a_node_that_was_off_during_a_failover_comes_back_by_the_command_named_then(plain_world):
     """corosync#828: with its older file, its Corosync joins and ends in the same moment."""
-    site = Site(THREE, dead={"vrack"})
-    site.sim.harm("pve3", "it is off")
-    night = site.verdict()
+    world = plain_world(THREE, dead={"vrack"})
+    world.sim.harm("pve3", "it is off")
+    night = world.ask_status()
     assert night["command"] == "salt-run corosync.failover skip=pve3"
     assert night["also"] == [format_message("failover/later", nodes=["pve3"]), f"  {REJOIN}"]
-    play(site, night["command"])
-    files = [site.sim.daemons[name].local for name in TWO]
+    world.follow(night["command"])
+    files = [world.sim.daemons[name].local for name in TWO]
 
-    site.sim.dead.clear()
-    site.sim.silent.clear()
-    boot(site.sim, "pve3")
-    assert site.sim.partitions() == [TWO] and not site.sim.daemons["pve3"].runs
-    assert site.verdict()["command"] == REJOIN
-    play(site, REJOIN)
-    assert majority(site.sim) == THREE
-    assert [site.sim.daemons[name].local for name in TWO] == files
+    world.sim.dead.clear()
+    world.sim.silent.clear()
+    boot(world.sim, "pve3")
+    assert world.sim.partitions() == [TWO] and not world.sim.daemons["pve3"].runs
+    assert world.ask_status()["command"] == REJOIN
+    world.follow(REJOIN)
+    assert majority(world.sim) == THREE
+    assert [world.sim.daemons[name].local for name in TWO] == files
 
 
-def test_no_failover_is_named_if_both_links_of_one_node_are_down():
+def test_no_failover_is_named_if_both_links_of_one_node_are_down(plain_world):
     """osm-fr/infrastructure#357: pve3 has lost one card, then the other network fails for all."""
-    site = Site(THREE, BOTH, dead={"public", ("vrack", "pve1", "pve3"), ("vrack", "pve2", "pve3")})
-    verdict = site.verdict()
-    assert majority(site.sim) == TWO
+    world = plain_world(THREE, BOTH, dead={"public", ("vrack", "pve1", "pve3"), ("vrack", "pve2", "pve3")})
+    verdict = world.ask_status()
+    assert majority(world.sim) == TWO
     assert (verdict["kind"], verdict["command"], verdict["also"]) == ("cut-off", "", [])
     assert verdict["text"].endswith(format_message("repair/one", networks=["public", "vrack"]))
 
 
-def test_the_majority_gets_its_names_back_if_both_links_of_one_node_are_down():
-    site = Site(THREE, FAILED_OVER, dead={"public", ("vrack", "pve1", "pve3"), ("vrack", "pve2", "pve3")})
-    verdict = site.verdict()
+def test_the_majority_gets_its_names_back_if_both_links_of_one_node_are_down(plain_world):
+    world = plain_world(
+        THREE, FAILED_OVER, dead={"public", ("vrack", "pve1", "pve3"), ("vrack", "pve2", "pve3")}
+    )
+    verdict = world.ask_status()
     assert (verdict["kind"], verdict["command"]) == ("cut-off", "salt-run corosync.failback skip=pve3")
-    assert play(site, verdict["command"])["retcode"] == 0
-    assert majority(site.sim) == TWO
+    assert world.follow(verdict["command"])["retcode"] == 0
+    assert majority(world.sim) == TWO
 
 
-def test_no_start_is_named_that_the_node_would_refuse():
+def test_no_start_is_named_that_the_node_would_refuse(plain_world):
     """pve4 cannot ask pve3 for its file, and the master can. Nobody has quorum to lose."""
     nodes = [*THREE, "pve4"]
     dead = {("vrack", "pve3", other) for other in nodes} | {("public", "pve3", "pve4")}
     dead |= {("public", "pve1", other) for other in nodes}
-    site = Site(nodes, FAILED_OVER, dead=dead)
-    site.sim.harm("pve4", "corosync has failed")
-    assert play(site, "salt pve4.site.example corosync.apply rejoin=True")["result"] == "refused"
-    play(site, site.verdict()["command"])
-    assert majority(site.sim) == ["pve1", "pve2", "pve4"]
+    world = plain_world(nodes, FAILED_OVER, dead=dead)
+    world.sim.harm("pve4", "corosync has failed")
+    assert world.follow("salt pve4.site.example corosync.apply rejoin=True")["result"] == "refused"
+    world.follow(world.ask_status()["command"])
+    assert majority(world.sim) == ["pve1", "pve2", "pve4"]
 
 
-def test_a_console_names_the_master_for_a_start_that_the_node_would_refuse():
+def test_a_console_names_the_master_for_a_start_that_the_node_would_refuse(plain_world):
     """pve3 is off, and not in the pillar: pve2 cannot know that it has no newer file."""
-    site = Site(THREE)
-    del site.pillar["nodes"]["pve3"]
-    site.sim.unknown = frozenset({"pve3"})
-    site.sim.harm("pve3", "it is off")
-    site.sim.harm("pve2", "corosync is stopped")
-    command = site.status_on("pve1")["command"]
-    assert command == site.verdict()["command"]
-    play(site, command)
-    assert majority(site.sim) == TWO
+    world = plain_world(THREE)
+    del world.pillar["nodes"]["pve3"]
+    world.sim.unknown = frozenset({"pve3"})
+    world.sim.harm("pve3", "it is off")
+    world.sim.harm("pve2", "corosync is stopped")
+    command = world.ask_status("pve1")["command"]
+    assert command == world.ask_status()["command"]
+    world.follow(command)
+    assert majority(world.sim) == TWO
 
 
-def test_the_cause_is_what_was_seen_if_no_link_is_down():
+def test_the_cause_is_what_was_seen_if_no_link_is_down(plain_world):
     """Nobody knows why the nodes form no membership."""
-    site = Site(TWO)
-    seen = site.sim.observed()
-    for nodeid, facts in enumerate(seen["nodes"].values(), 1):
+    world = plain_world(TWO)
+    for nodeid, name in enumerate(TWO, 1):
+        facts = world.nodes.returns["corosync.facts", name] = world.nodes.report_facts(name)
         facts["quorum"] |= {"quorate": False, "members": [nodeid], "total": 1}
     cause = format_message("votes", votes="1 of 2 votes")
-    assert site.verdict(seen)["text"].startswith(format_message("lost", cluster="prod", cause=cause))
+    assert world.ask_status()["text"].startswith(format_message("lost", cluster="prod", cause=cause))
 
 
-def test_each_layout_that_is_ruled_out_has_its_reason():
-    site = with_third_network(Site(TWO, dead={"vrack"}))
-    public = mistype(site, "pve2", "public")
-    third = mistype(site, "pve1", "third")
-    verdict = site.verdict()
+def test_each_layout_that_is_ruled_out_has_its_reason(plain_world):
+    world = with_third_network(plain_world(TWO, dead={"vrack"}))
+    public = mistype(world, "pve2", "public")
+    third = mistype(world, "pve1", "third")
+    verdict = world.ask_status()
     assert public in verdict["text"] and "corosync:nodes:pve2:addresses:public" in verdict["also"][0]
     assert third in verdict["also"][1] and "corosync:nodes:pve1:addresses:third" in verdict["also"][2]
 
 
-def test_with_quorum_a_derived_layout_replaces_one_with_a_wrong_address():
-    site = with_third_network(Site(TWO, BOTH, dead={"vrack"}))
-    del site.pillar["layouts"]["degraded"]
-    site.pillar["layouts"]["nominal"]["links"][1] = {"network": "public"}
-    assert site.verdict()["command"] == "salt-run corosync.failover spare"
-    mistype(site, "pve2", "third")
-    assert site.verdict()["command"] == "salt-run corosync.failover avoid-vrack-via-public"
+def test_with_quorum_a_derived_layout_replaces_one_with_a_wrong_address(plain_world):
+    world = with_third_network(plain_world(TWO, BOTH, dead={"vrack"}))
+    del world.pillar["layouts"]["degraded"]
+    world.pillar["layouts"]["nominal"]["links"][1] = {"network": "public"}
+    assert world.ask_status()["command"] == "salt-run corosync.failover spare"
+    mistype(world, "pve2", "third")
+    assert world.ask_status()["command"] == "salt-run corosync.failover avoid-vrack-via-public"
 
 
-def test_after_a_failover_the_next_failure_is_played_too():
-    site = Site(TWO, FAILED_OVER)
-    coming = site.verdict()["next"]
+def test_after_a_failover_the_next_failure_is_played_too(plain_world):
+    world = plain_world(TWO, FAILED_OVER)
+    coming = world.ask_status()["next"]
     assert (coming["ok"], coming["network"], coming["layout"]) == (True, "public", "nominal")
-    site.sim.dead.add("vrack")
-    coming = site.verdict()["next"]
+    world.sim.dead.add("vrack")
+    coming = world.ask_status()["next"]
     assert (coming["ok"], coming["network"], coming["lost"]) == (None, "public", TWO)
 
 
-def test_no_failback_is_named_that_would_be_refused():
+def test_no_failback_is_named_that_would_be_refused(plain_world):
     """The failure of public is no reason to say so: there is another layout for that."""
-    site = with_third_network(Site(TWO, {0: "public"}))
-    del site.pillar["layouts"]["degraded"]["links"][1]
-    assert site.verdict()["command"] == "salt-run corosync.failback"
-    vrack = mistype(site, "pve2", "vrack")
-    assert play(site, "salt-run corosync.failback")["result"] == "refused"
-    verdict = site.verdict()
+    world = with_third_network(plain_world(TWO, {0: "public"}))
+    del world.pillar["layouts"]["degraded"]["links"][1]
+    assert world.ask_status()["command"] == "salt-run corosync.failback"
+    vrack = mistype(world, "pve2", "vrack")
+    assert world.follow("salt-run corosync.failback")["result"] == "refused"
+    verdict = world.ask_status()
     assert (verdict["kind"], verdict["ok"], verdict["command"]) == ("away", True, "")
     assert vrack in verdict["text"] and "corosync:nodes:pve2:addresses:vrack" in verdict["also"][0]

@@ -11,8 +11,8 @@ from pve_corosync.messages import format_message
 from pve_corosync.plan import planner
 
 from tests.support.clusters import as_cluster
+from tests.support.incidents.outages import boot
 from tests.support.masterless_request import NODES, request
-from tests.support.random_outages import boot
 from tests.support.simulated_cluster import SimulatedCluster, pillar, run
 from tests.support.simulated_daemon import read
 from tests.support.simulation import Sim, address, conf

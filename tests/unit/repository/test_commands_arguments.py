@@ -23,8 +23,8 @@ from pve_corosync.render import wrapping
 from salt.utils import args as salt_args
 
 from tests.support import printed_commands as sources
+from tests.support.incidents.outages import Outage
 from tests.support.public_functions import ALONE, functions
-from tests.support.random_outages import Outage
 
 #: stands for what a text puts in.
 VALUE = "VALUE"

@@ -1,13 +1,14 @@
 """If a majority can be connected, status names a command that does it; if not, it promises nothing.
 
-``random_outages`` makes random clusters in an outage and finds by brute force what is possible: neither
+``incidents/outages.py`` makes random clusters in an outage and finds by brute force what is possible: neither
 planner nor search take part in that. Then each command that status names is played. An outage has a number,
 which is its seed: ``PLAN_CASES=100000`` looks at more of them, ``PLAN_FIRST=4711 PLAN_CASES=3`` at one.
 """
 
 import pytest
 
-from tests.support.random_outages import Outage, Site, majority, play, possible, seeds, wrong_answers
+from tests.support.incidents.outages import Outage, majority, possible, seeds, wrong_answers
+from tests.support.incidents.world import open_world
 from tests.support.simulated_cluster import TwoSides
 
 PARTS = 4  # pytest items, for two processors
@@ -17,11 +18,16 @@ MOST = 4
 
 def fault(outage):
     """What is wrong with the commands that status names, "" if nothing is."""
+    with open_world(outage.sim, outage.pillar) as world:
+        return _follow_status(world, outage)
+
+
+def _follow_status(world, outage):
     sim, had = outage.sim, majority(outage.sim)
     reload, start = possible(outage), possible(outage, starts=True)
     told = []
     while len(told) < MOST:
-        verdict = outage.verdict(outage.ping_networks())
+        verdict = world.ask_status()
         command = verdict["command"]
         outage.told.append(f"{verdict['text']} $ {command}")
         if not command or command in told:
@@ -31,7 +37,7 @@ def fault(outage):
         told.append(command)
         stopped = {name for name, daemon in sim.daemons.items() if not daemon.runs}
         try:
-            report = play(outage, command)
+            report = world.follow(command)
         except TwoSides:
             return "two sides have quorum"
         if not set(had) <= set(majority(sim)):
@@ -67,14 +73,14 @@ def _promised(told, had, command, now):
 @pytest.mark.slow
 @pytest.mark.parametrize("part", range(PARTS))
 def test_the_command_that_status_names_brings_the_quorum_back(part):
-    wrong = wrong_answers(map(Outage, seeds(part, PARTS, share=3)), fault)
+    wrong = wrong_answers(map(Outage, seeds(part, PARTS, share=6)), fault)
     assert not wrong, wrong
 
 
-def test_the_oracle_sees_what_a_failover_can_do():
+def test_the_oracle_sees_what_a_failover_can_do(plain_world):
     """A majority over the public network, and none without it, or with too few nodes that can take part."""
-    outage = Site(["pve1", "pve2", "pve3"], dead={"vrack"})
-    assert majority(outage.sim) == [] and possible(outage) == outage.nodes
+    outage = plain_world(["pve1", "pve2", "pve3"], dead={"vrack"})
+    assert majority(outage.sim) == [] and possible(outage) == outage.running
     outage.sim.daemons["pve2"].full = True
     assert possible(outage) == ["pve1", "pve3"]
     outage.sim.daemons["pve3"].runs = False
@@ -87,4 +93,5 @@ def test_a_node_is_not_started_that_would_take_the_place_of_another():
     """pve1 and pve4 share no network that works: only one of them can be a member beside the others."""
     outage = Outage(6100)
     assert [outage.sim.daemons["pve1"].runs, len(majority(outage.sim))] == [False, 3]
-    assert "corosync.apply" not in outage.verdict()["command"]
+    with open_world(outage.sim, outage.pillar) as world:
+        assert "corosync.apply" not in world.ask_status()["command"]

@@ -11,7 +11,8 @@ import random
 import pytest
 
 from tests.support import simulation
-from tests.support.random_outages import Outage, Site, boot, majority, play, possible, seeds, wrong_answers
+from tests.support.incidents.outages import Outage, boot, majority, possible, seeds, wrong_answers
+from tests.support.incidents.world import open_world
 from tests.support.simulated_cluster import TwoSides, member, pillar
 
 PARTS = 2  # pytest items, for two processors
@@ -69,6 +70,9 @@ class Game(Outage):
     def _dead(self):
         return super()._dead() if self.rng.random() < 0.6 else set()
 
+    def status(self):
+        return self.world.run("corosync.status")
+
     # ---- what happens
 
     def happens(self, what, subject):
@@ -91,7 +95,7 @@ class Game(Outage):
         """Type what was named for a skipped node, also if it has come back by itself."""
         self.told.append(f"$ {command}")
         ran = {name: self.sim.daemons[name].version for name in majority(self.sim)}
-        play(self, command)
+        self.world.follow(command)
         self.sim.settle()
         if any(self.sim.daemons[name].version != version for name, version in ran.items()):
             raise Harm("all are changed for the sake of one")
@@ -101,7 +105,7 @@ class Game(Outage):
         known = [name for name in self.nodes if name not in self.sim.unknown]
         there = [name for name in known if not self.sim.daemons[name].off]
         own = self.rng.choice(there) if there and self.rng.random() < 0.25 else ""
-        report = {"verdict": self.status_on(own), "findings": []} if own else self.status()
+        report = {"verdict": self.world.ask_status(own), "findings": []} if own else self.status()
         verdict = report["verdict"]
         shown = [line.strip() for line in verdict["also"] if line.startswith("  ")]
         command = verdict["command"] or (shown or [""])[0]
@@ -119,7 +123,7 @@ class Game(Outage):
         near = self._near(had)
         try:
             everywhere = "degraded=True" in command
-            play(self, command, verdict.get("on") or ([own] if own and not everywhere else None))
+            self.world.follow(command, verdict.get("on") or ([own] if own and not everywhere else None))
         except TwoSides:
             raise Harm("two sides have quorum") from None
         self.sim.settle()
@@ -156,6 +160,10 @@ class Game(Outage):
 
     def play(self):
         """Play to the end; return what is wrong, "" if nothing is."""
+        with open_world(self.sim, self.pillar) as self.world:
+            return self._play_events()
+
+    def _play_events(self):
         try:
             for event in self.events:
                 if self.rng.random() < 0.6:
@@ -181,21 +189,23 @@ class Game(Outage):
             if item["code"] == "node-not-in-pillar" and item["remedy"] in report["verdict"]["also"]:
                 name = item["data"]["node"]
                 self.pillar["nodes"][name] = member(name, self.sim.daemons[name].number)
+                self.world.node_of[simulation.minion(name)] = name
                 self.sim.unknown = frozenset()
                 self.sim.silent.discard(name)
                 return True
         return False
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("part", range(PARTS))
 def test_no_command_on_the_screen_makes_a_cluster_worse(part):
-    wrong = wrong_answers(map(Game, seeds(part, PARTS, share=15)), Game.play)
+    wrong = wrong_answers(map(Game, seeds(part, PARTS, share=25)), Game.play)
     assert not wrong, wrong
 
 
-def test_a_console_names_no_node_that_has_not_joined():
-    game = Site(["pve1", "pve2"], dead={"vrack"})
+def test_a_console_names_no_node_that_has_not_joined(plain_world):
+    game = plain_world(["pve1", "pve2"], dead={"vrack"})
     game.pillar = pillar(["pve1", "pve2", "pve3"])
-    play(game, "salt-call --local corosync.apply degraded degraded=True", ["pve1"])
-    verdict = game.status_on("pve1")
+    game.follow("salt-call --local corosync.apply degraded degraded=True", ["pve1"])
+    verdict = game.ask_status("pve1")
     assert (verdict["kind"], verdict["on"]) == ("waiting", ["pve2"]), verdict["text"]

@@ -1,4 +1,6 @@
-"""Random clusters in an outage, what could be done for them by brute force, and a player of printed commands.
+"""Random clusters in an outage for a ``World``, and what could be done for them by brute force.
+
+Unlike a sequence, an outage is one moment, and has faults of daemons, keys, disks and files too.
 
 Nothing here asks the planner or the search: :func:`possible` looks at the daemons and networks of the model
 themselves. An outage has a number, which is its seed.
@@ -9,21 +11,13 @@ import contextlib
 import itertools
 import os
 import random
-import shlex
-from dataclasses import replace
-
-from pve_corosync import commands
-from pve_corosync.diagnosis import status, verdict
-from pve_corosync.masterless import local_step as share
-from pve_corosync.masterless import node_request
-from pve_corosync.pillar.config import load_config, parse_pillar
-from pve_corosync.plan.request import build_request
-from pve_corosync.run import ping
+import re
 
 from tests.support import simulated_daemon, simulation
-from tests.support.clusters import as_cluster
-from tests.support.simulated_cluster import SimulatedCluster, member, pillar, run
-from tests.support.simulation import find_targets, minion
+from tests.support.simulated_cluster import member, pillar
+
+#: the commands that can change a cluster; the others only ask.
+CHANGING = re.compile(r"^salt.* (corosync\.(apply|failover|failback|restart)|service\.\w+)\b")
 
 
 def _comment(text):
@@ -65,39 +59,7 @@ def edit_all(sim, what, reload):
 # ---- an outage ---------------------------------------------------------------------------------------------
 
 
-class Site:
-    """A simulated cluster, ``sim``, and its ``pillar``; ``more`` is for ``simulation.Sim``."""
-
-    def __init__(self, nodes, links=None, **more):
-        self.nodes = list(nodes)
-        self.pillar = pillar(nodes)
-        self.sim = simulation.Sim(links or {0: "vrack"}, nodes, **more)
-
-    def status(self, observed=None):
-        """What ``corosync.status`` says."""
-        return status.build_status("prod", parse_pillar(self.pillar), as_cluster(observed or self.sim), [])
-
-    def verdict(self, observed=None):
-        return self.status(observed)["verdict"]
-
-    def ping_networks(self):
-        """The cluster with the pings that ``corosync.status`` asks for."""
-        request = build_request(load_config(self.pillar))
-        backend = SimulatedCluster(request, self.sim)
-        return ping.add_pings(request, backend, backend.gather()[0])
-
-    def status_on(self, name):
-        """The verdict of ``corosync.status`` on a node's own console."""
-        request = node_request.build_node_request(self.pillar, minion(name), name)
-        observed = SimulatedCluster(request, self.sim).gather()[0]
-        findings = status.compare_layouts(
-            request.config.layouts, request.layout.name, observed, request.skip
-        )[1]
-        turn = share.diagnose_pending_nodes(request, observed)
-        return turn or verdict.of_request(request, observed, findings, on_node=request.console)
-
-
-class Outage(Site):
+class Outage:
     """A random cluster; what is wrong with it is in ``faults``, what status said of it in ``told``."""
 
     def __init__(self, number):
@@ -215,10 +177,11 @@ def possible(outage, starts=False):
     Each node of it answers, takes a file and a reload, and has the key of the others; every two are connected
     by a network that a layout adds, or that they run.
 
+    :param outage: or a ``World``.
     :param starts: stopped daemons may be started, too.
     """
     sim, best = outage.sim, []
-    able = [name for name in outage.nodes if _able(sim, name, starts)]
+    able = [name for name in sim.daemons if _able(sim, name, starts)]
     for layout in outage.pillar["layouts"].values():
         nets = {link["network"] for link in layout["links"].values()}
         for size in range(1, len(able) + 1):
@@ -260,50 +223,6 @@ def _common(sim, pair):
     return one & two
 
 
-# ---- what a command does -----------------------------------------------------------------------------------
-
-
-def play(outage, command, consoles=None):
-    """Do what a command does on the model; return the report of a run, None if it begins none.
-
-    :param consoles: the nodes on which it is typed, if it is one for a console; default all that it does
-        not skip.
-    """
-    words, pillar_ = shlex.split(command), outage.pillar
-    if words[-2].startswith("service."):
-        for name in find_targets(words[-3], outage.pillar["nodes"]) if words[0] == "salt" else consoles:
-            _service(outage.sim, name, words[-2].removeprefix("service."), words[-1])
-        return None
-    if words[0] == "salt-run":
-        what, more = (
-            words[1].removeprefix("corosync."),
-            dict(word.split("=", 1) for word in words if "=" in word),
-        )
-        if what not in ("apply", "failover", "failback", "restart"):
-            return None
-        layout = next((word for word in words[2:] if "=" not in word), None)
-        layout = layout or (commands.FAILOVER if what == "failover" else None)
-        lists = {name: more[name].split(",") for name in ("skip", "force") if name in more}
-        strategy = "restart" if what == "restart" else more.get("strategy", "live")
-        request = build_request(load_config(pillar_), layout, strategy=strategy, **lists)
-        request = replace(request, restart_all=what == "restart")
-        return _run(outage, request)
-    if "corosync.apply" not in words:
-        return None
-    layout = next((word for word in words[words.index("corosync.apply") + 1 :] if "=" not in word), None)
-    target = words[words.index("corosync.apply") - 1]
-    skip = [name for word in words if word.startswith("skip=") for name in word[5:].split(",")]
-    report = {}
-    for name in find_targets(target, pillar_["nodes"]) if words[0] == "salt" else consoles or outage.nodes:
-        if name in (*outage.sim.unknown, *skip) or outage.sim.daemons[name].off:
-            continue
-        backend = SimulatedCluster(
-            node_request.build_node_request(pillar_, minion(name), name, layout, skip), outage.sim
-        )
-        report = run(backend, degraded="degraded=True" in words, rejoin="rejoin=True" in words)
-    return report
-
-
 def boot(sim, name):
     """Switch a node on, or start its services anew: Corosync has the file that is there."""
     daemon = sim.daemons[name]
@@ -311,24 +230,3 @@ def boot(sim, name):
     if daemon.key is not None:
         with contextlib.suppress(simulated_daemon.Unreadable):
             daemon.start(daemon.local)
-
-
-def _service(sim, name, does, unit):
-    """Stop or restart Corosync, or start /etc/pve, which starts a stopped Corosync, too."""
-    daemon = sim.daemons[name]
-    if does == "stop":
-        daemon.runs, daemon.unit = False, "inactive"
-        return
-    if unit == "pve-cluster":
-        daemon.mounted = True
-    if unit == "corosync" or not daemon.runs and daemon.unit != "active":
-        boot(sim, name)
-
-
-def _run(outage, request):
-    sim = outage.sim
-    sim.skipped = set(request.skip)
-    try:
-        return run(SimulatedCluster(request, sim))
-    finally:
-        sim.skipped = set()
