@@ -27,7 +27,8 @@ if TYPE_CHECKING:
 #: a node that completes no write for this many seconds is stalled.
 STALL_S = 10.0
 
-#: runs on each node. Writes have a thread of their own, because they can hang for minutes.
+#: runs on each node. Writes have a thread of their own, because they can hang for minutes. They go
+#: into a subfolder: a file in the bare mount point would keep pmxcfs from starting.
 SAMPLER = """
 import json, os, re, socket, subprocess, threading, time
 
@@ -36,7 +37,7 @@ def report(*row):
 
 def write():
     try:
-        with open(f"/etc/pve/.lab-stability-{socket.gethostname()}", "wb") as file:
+        with open(f"/etc/pve/priv/.lab-stability-{socket.gethostname()}", "wb") as file:
             file.write(os.urandom(4096).hex().encode())
     except OSError:
         return
