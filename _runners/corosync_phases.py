@@ -42,9 +42,9 @@ def probe(
     """
     Rehearse a failover: test on all nodes what a layout needs. Nothing is changed.
 
-    The test takes a few seconds. It covers the UDP port of each new link in both directions, with latency
-    and path MTU. It also has Corosync check the new files, and tries SSH over the layout's primary
-    network, as replication would. For a blocked port, the report shows the firewall rule to add.
+    The test takes a few seconds. It covers the UDP port of each new link in both directions, with latency,
+    packet loss and path MTU. It also has Corosync check the new files, and tries SSH over the layout's
+    primary network, as replication would. For a blocked port, the report shows the firewall rule to add.
 
     Status, fleet and metrics show the latest result. To run it every night, see monitoring.md in the
     manual.

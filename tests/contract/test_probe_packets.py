@@ -122,6 +122,9 @@ def test_a_peer_that_is_absent_costs_no_more_than_the_time_given(net):
         "latency_us": None,
         "mtu": None,
         "answers": 0,
+        "sent": 0,
+        "lost": 0,
+        "limit": None,
     }
 
 

@@ -223,3 +223,30 @@ def a_dead_link_beside_two_living_ones(goal, world):
     goal["links"] |= {1: {"network": "public", "addresses": two(PUBLIC), "options": {}}}
     goal["links"] |= {2: {"network": "storage", "addresses": third, "options": {}}}
     world["nodes"]["pve2"]["links"]["pve1"][0]["connected"] = False
+
+
+def lose_packets(world, address, lost=0, limit=None):
+    world["nodes"]["pve1"]["bursts"] = {address: {"sent": 100, "lost": lost, "limit": limit}}
+
+
+@breaks("warning network-unstable", data={"network": "vrack", "loss_percent": 20})
+def loss_on_the_link_that_runs(goal, world):
+    lose_packets(world, VRACK["pve2"], lost=36)
+
+
+@breaks("warning network-unstable", data={"network": "vrack", "largest_packet": 1400})
+def black_hole_below_the_mtu_of_the_link(goal, world):
+    lose_packets(world, VRACK["pve2"], limit=1400)
+
+
+@breaks()
+def smaller_mtu_that_the_link_has_found(goal, world):
+    lose_packets(world, VRACK["pve2"], limit=1400)
+    for node, peer in (("pve1", "pve2"), ("pve2", "pve1")):
+        world["nodes"][node]["links"][peer][0]["mtu"] = 1301
+
+
+@breaks("error network-unstable", data={"network": "public", "largest_packet": 1000})
+def black_hole_on_a_new_link(goal, world):
+    goal["links"][1] = {"network": "public", "addresses": two(PUBLIC), "options": {}}
+    lose_packets(world, PUBLIC["pve2"], limit=1000)

@@ -24,6 +24,7 @@ import itertools
 import json
 
 from pve_corosync.api.settings import parse_settings
+from pve_corosync.cluster import compat
 from pve_corosync.cluster.node import Node
 from pve_corosync.cluster.step_outcome import make_outcome
 from pve_corosync.commands import Console
@@ -45,6 +46,8 @@ from tests.support.simulated_members import NO_HA, MemberFunctions
 NODES = ("pve1", "pve2")
 SETTINGS = parse_settings(None)
 ARMED = NO_HA | {"armed": True, "configured": True}
+#: the error of a step whose reload or write did not get through Totem.
+STALLED = "CS_ERR_TRY_AGAIN"
 #: functions that end with an error on a node without /etc/pve.
 OF_ETC_PVE = {
     *("pve_node.migration_network", "pve_node.data_network"),
@@ -354,6 +357,7 @@ class SimulatedCluster(FollowupFunctions, MemberFunctions):
         daemon = self.sim.daemons[name]
         voted = any(name in group and self.sim.quorate(group) for group in self.sim.partitions())
         missing = ["quorate"] * (quorate and not voted) + ["writable"] * (writable and not voted)
+        missing += ["writable"] * (writable and voted and self.sim.write_seconds(name) > deadline)
         missing += ["version"] * (version not in (None, daemon.version) or not daemon.runs)
         for number, peers in (connected or {}).items():
             missing += [f"link {number} to {peer}" for peer in peers if number not in self.sim.up(name, peer)]
@@ -429,7 +433,15 @@ class SimulatedCluster(FollowupFunctions, MemberFunctions):
             outcome["seen"] = {"file_version": step["version"]}
         else:
             # the model takes a step as a whole: at the first node that comes to it
-            if not any((n, step["number"], phase) in self.kept for n in self.sim.daemons):
+            earlier = [
+                self.kept[key] for n in self.sim.daemons if (key := (n, step["number"], phase)) in self.kept
+            ]
+            has_begun = any(row["error"] != STALLED for row in earlier)
+            if not has_begun and step["act"] != "restart" and not self.send_through_totem(name, step):
+                if step["act"] == "local":
+                    self.sim.daemons[name].local = step["conf"]
+                return outcome | {"error": STALLED, "code": compat.TIMED_OUT}
+            if not has_begun:
                 self.sim.take(Step.read(step))
                 dies = self.cuts.pop(step["number"], ())
                 self.sim.dead |= {dies} if isinstance(dies, str) else set(dies)
@@ -448,10 +460,19 @@ class SimulatedCluster(FollowupFunctions, MemberFunctions):
                 },
             }
             outcome["seconds"] = {"quorate": 0.1, "total": 0.2}
+            if step["wait"]["writable"] and not self.send_through_totem(name, step):
+                outcome["seen"]["writable"] = False
+                return outcome | {"error": "not seen", "code": compat.TIMED_OUT, "missing": ["writable"]}
             if step["wait"]["writable"]:
                 outcome["seconds"]["writable"] = 0.2
         outcome["ok"] = True
         return outcome
+
+    def send_through_totem(self, name, step):
+        """Wait for a reload or a write of a node; return whether it got through in the step's time."""
+        seconds = self.sim.write_seconds(name)
+        self.clock += min(seconds, step["deadline_s"])
+        return seconds <= step["deadline_s"]
 
     def corosync_outcome(self, name, txn, number, phase, wait=0):
         return self.kept.get((name, number, phase))
@@ -502,6 +523,7 @@ class SimulatedCluster(FollowupFunctions, MemberFunctions):
             for peer in set(link["addresses"]) - {name}:
                 here, there = (peer, name) in arrives, (name, peer) in arrives
                 row = {"in": here, "out": here and there, "latency_us": 300, "mtu": 1500, "answers": 3}
-                peers[peer] = row
+                burst = self.sim.burst(network, name, peer) if row["out"] else {"sent": 0, "lost": 0}
+                peers[peer] = row | burst | {"mtu": burst.get("limit") or 1500}
             found[key] = {"busy": "", "peers": peers, "seconds": 0.3 if arrives == ways else 4.0}
         return {"links": found}

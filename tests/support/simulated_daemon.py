@@ -132,6 +132,10 @@ class Daemon:
         """Transport of one link."""
         return self.options.get(number, {}).get("knet_transport", "udp")
 
+    def priority(self, number):
+        """Of links with the same one, knet sends on the lowest number."""
+        return int(self.options.get(number, {}).get("knet_link_priority", 1)) or 1
+
     def ping_timers(self):
         """``{link: (interval, timeout)}`` that it runs."""
         return {n: read_ping_timers(self.options.get(n, {}), len(self.votes)) for n in self.links}

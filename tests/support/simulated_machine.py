@@ -189,6 +189,10 @@ class Machine:
             return state | {"ok": True, "files": texts, "errors": {}}
         if not state["writable"]:
             raise etc_pve_client.NoAnswer("/etc/pve: Permission denied", errno=errno.EACCES)
+        seconds = self.sim.write_seconds(self.name)
+        self.backend.sleep(min(seconds, timeout))
+        if seconds > timeout:
+            raise etc_pve_client.NoAnswer("/etc/pve hangs", late=True)
         if request["do"] == "replace":
             old, new = (
                 None if data is None else base64.b64decode(data).decode("latin-1")

@@ -12,9 +12,14 @@ quorum is a majority of the votes of the nodelist that the daemons run, unless t
 the local file. A reload reads the cluster's key again: without one it is refused, and with another one the
 node no longer understands its peers (exec/totemconfig.c totem_reread_crypto_config). A link goes down for a
 moment if a reload makes its ping interval reach its old timeout (tests/contract/test_ping_timers.py).
+
+A link that loses packets, or drops large ones, stays connected and keeps quorum. knet sends on the preferred
+one all the same. Then writes take 16 s if a sound link is there for the moments when the other is down;
+otherwise, and in a black hole, no write or reload gets through (measured on 3.1.9).
 """
 
 import itertools
+import math
 
 from pve_corosync.cluster.external_servers import describe_servers
 from pve_corosync.pillar.layout import Layout, Link, Member
@@ -44,6 +49,8 @@ totem {{
 """
 #: by the clock of every node
 NOW = 1763900000.0
+#: the seconds that a write takes if the preferred of two links loses packets.
+STALL_S = 16
 NETS = {"vrack": "10.66.0.{}", "public": "198.51.100.{}", "third": "192.0.2.{}"}
 
 
@@ -133,6 +140,12 @@ class Sim:
     routed: frozenset = frozenset()
     #: the number of the membership, in the ring id.
     ring = 0x1E
+    #: ``{(network, node or None): percent}`` and ``{network: bytes}``, of ``lose`` and ``drop_large``.
+    losses: dict = {}
+    size_limits: dict = {}
+    #: ``(network, node)`` where a node drops Corosync's packets, and networks whose firewall drops ICMP.
+    muted: frozenset = frozenset()
+    no_echo: frozenset = frozenset()
 
     def __init__(self, links, nodes, dead=(), version=5, options=None, silent=(), votes=None):
         text = conf(links, nodes, version, options, votes)
@@ -173,6 +186,51 @@ class Sim:
             return False
         return not {net, (net, one, two), (net, two, one)} & self.dead
 
+    def lose(self, net, percent, node=None):
+        """Have a network, or the cable of one node, lose packets in both directions."""
+        self.losses = self.losses | {(net, node): percent}
+
+    def drop_large(self, net, size=1000):
+        self.size_limits = self.size_limits | {net: size}
+
+    def repair(self, net):
+        """End every fault of a network."""
+        self.dead = {row for row in self.dead if net not in (row, row[0])}
+        self.losses = {key: percent for key, percent in self.losses.items() if key[0] != net}
+        self.size_limits = {key: size for key, size in self.size_limits.items() if key != net}
+
+    def loss(self, net, one, two):
+        """The percentage of the packets from one node to another that are lost."""
+        return max(self.losses.get((net, node), 0) for node in (None, one, two))
+
+    def is_sound(self, net, one, two):
+        """Whether a network carries between two nodes, well enough for Totem."""
+        return self.alive(net, one, two) and self.loss(net, one, two) < 5 and net not in self.size_limits
+
+    def burst(self, net, one, two):
+        """What a hundred packets there and back show."""
+        lost = round(100 * (1 - (1 - self.loss(net, one, two) / 100) ** 2))
+        return {"sent": 100, "lost": lost, "limit": self.size_limits.get(net)}
+
+    def write_seconds(self, name):
+        """How long a write or a reload takes in the membership of a node; infinite if it hangs."""
+        seconds = 0
+        group = self.find_partition(name) if self.losses or self.size_limits else ()
+        for one, two in itertools.permutations(group, 2):
+            daemon = self.daemons[one]
+            numbers = sorted(self.up(one, two), key=lambda n: (-daemon.priority(n), n))
+            nets = [self.nets[daemon.links[n][one]] for n in numbers]
+            sound = [self.is_sound(net, one, two) for net in nets]
+            if not sound[0]:
+                seconds = max(
+                    seconds, STALL_S if any(sound) and nets[0] not in self.size_limits else math.inf
+                )
+        return seconds
+
+    def is_disturbed(self, name):
+        """Whether the writes of a node stall or hang."""
+        return self.write_seconds(name) > 0
+
     def address(self, net, name):
         return self.renumbered.get((net, name)) or address(net, self.daemons[name].number)
 
@@ -209,6 +267,7 @@ class Sim:
                 ends[0] == ends[1]
                 and None not in ends[0]
                 and all(self.alive(self.nets[end], one, two) for end in ends[0])
+                and not any((self.nets[ends[0][0]], name) in self.muted for name in (one, two))
             ):
                 found.add(n)
         return found
@@ -467,6 +526,12 @@ class Sim:
             },
             "addresses": self.addresses(name),
             "guards_moves": True,
+            "bursts": {
+                self.address(net, peer): self.burst(net, name, peer)
+                for net in NETS
+                for peer, daemon in self.daemons.items()
+                if peer != name and not daemon.off and net not in self.no_echo and self.alive(net, name, peer)
+            },
             "portless": sorted(map(self.interface, self.portless)),
             "names": {n: [ip] for n, ip in (self.names() if me.hosts is None else me.hosts).items()},
             "next_boot": next_boot(name, {"vmbr0": [self.address(net, name) for net in NETS]}) | me.next_boot,

@@ -1,7 +1,8 @@
-"""The one view of the networks: for each network and pair of nodes up, down or not known. Pure.
+"""The one view of the networks: for each network and pair of nodes up, unstable, down or not known. Pure.
 
-A link that both nodes run decides. Without one, pings and carriers do (``cluster/paths.py``). What nothing
-shows is not known: it never counts as up, and raises no alarm.
+A path that loses packets is unstable (``cluster/quality.py``), whatever its link says at the moment.
+Otherwise a link that both nodes run decides. Without one, pings and carriers do (``cluster/paths.py``). What
+nothing shows is not known: it never counts as up, and raises no alarm.
 """
 
 from __future__ import annotations
@@ -12,10 +13,11 @@ from collections.abc import Collection, Mapping
 from functools import cached_property
 from typing import Any
 
-from pve_corosync.cluster import paths, response_schemas
+from pve_corosync.cluster import paths, response_schemas, substitutes
 from pve_corosync.cluster.active_layout import list_regained_networks
 from pve_corosync.cluster.cluster import Cluster, Pair, in_order
 from pve_corosync.cluster.network_usage import Usage, find_usage
+from pve_corosync.cluster.quality import Quality, combine, list_disturbing_paths, measure_path
 from pve_corosync.cluster.topology import Topology
 
 
@@ -23,6 +25,7 @@ class NetworkState(enum.Enum):
     """Whether a network connects some nodes."""
 
     UP = "up"
+    UNSTABLE = "unstable"
     DOWN = "down"
     UNKNOWN = "unknown"
 
@@ -53,22 +56,24 @@ class NetworkView:
         }
 
     def state(self, network: str, nodes: Collection[str] | None = None) -> NetworkState:
-        """Return UP if a network connects every two of the nodes, DOWN if it fails between any two.
+        """Return UP if a network connects every two of the nodes, else its worst state between any two.
 
         :param nodes: by default, all that have an address on it.
         """
         pairs = self.pairs.get(network, {})
         wanted = pairs if nodes is None else itertools.combinations(sorted(nodes), 2)
         states = {pairs.get(pair, NetworkState.UNKNOWN) for pair in wanted}
-        if NetworkState.DOWN in states:
-            return NetworkState.DOWN
+        for state in (NetworkState.DOWN, NetworkState.UNSTABLE):
+            if state in states:
+                return state
         return NetworkState.UP if states == {NetworkState.UP} else NetworkState.UNKNOWN
 
     def is_up(self, network: str, nodes: Collection[str] | None = None) -> bool:
         return self.state(network, nodes) is NetworkState.UP
 
     def is_down(self, network: str, nodes: Collection[str] | None = None) -> bool:
-        return self.state(network, nodes) is NetworkState.DOWN
+        """Return whether a network is in :attr:`down` between any two of the nodes."""
+        return any(nodes is None or {*pair} <= {*nodes} for pair in self.down.get(network, ()))
 
     def are_apart(self, one: str, two: str) -> bool:
         """Return whether every network that two nodes share is down between them."""
@@ -79,24 +84,97 @@ class NetworkView:
         """Return whether a node is known to reach no other node on a network."""
         return {state for pair, state in self.pairs[network].items() if node in pair} == {NetworkState.DOWN}
 
+    def is_unstable_at(self, network: str, node: str) -> bool:
+        """Return whether a node loses packets on a network, and not merely to a peer with a bad cable."""
+        pairs = self.unstable.get(network, [])
+        culprits = set(pairs[0]).intersection(*pairs) if pairs else set()
+        return node in culprits or (not culprits and any(node in pair for pair in pairs))
+
+    @cached_property
+    def cut(self) -> dict[str, list[Pair]]:
+        """``{network: pairs that it does not connect}``, whether it is in use or not."""
+        return self._select_pairs(NetworkState.DOWN)
+
+    @cached_property
+    def unstable(self) -> dict[str, list[Pair]]:
+        """``{network: pairs between which it loses packets}``, whether it is in use or not."""
+        return self._select_pairs(NetworkState.UNSTABLE)
+
+    @cached_property
+    def disturbing(self) -> dict[str, list[Pair]]:
+        """The part of :attr:`unstable` that stalls writes and reloads, because Corosync sends on it."""
+        in_use = list_disturbing_paths(self.cluster)
+        preferred = {
+            name: [pair for pair in pairs if self.get_ends(name, pair) in in_use]
+            for name, pairs in self.unstable.items()
+        }
+        return {name: pairs for name, pairs in preferred.items() if pairs}
+
     @cached_property
     def down(self) -> dict[str, list[Pair]]:
-        """``{network: pairs that it does not connect}``, whether it is in use or not."""
-        down = {
-            name: [pair for pair, state in pairs.items() if state is NetworkState.DOWN]
-            for name, pairs in self.pairs.items()
-        }
-        return {name: pairs for name, pairs in down.items() if pairs}
+        """``{network: pairs}`` to stay away from: :attr:`cut`, and :attr:`unstable` if another is better."""
+        down = dict(self.cut)
+        for name, pairs in self.unstable.items():
+            if name in down or any(self._is_better(other, name) for other in self.cluster.layout.networks):
+                down[name] = sorted([*down.get(name, ()), *pairs])
+        return down
 
     @cached_property
     def failed(self) -> dict[str, list[Pair]]:
-        """The part of :attr:`down` that is missed: by a link that is not optional, or by another user."""
-        failed = self.rename(self.topology.dead())
+        """The part of :attr:`down` that is missed: by a link that is not optional, or by another user.
+
+        An unstable link is missed only if Corosync sends on it.
+        """
+        failed = self.select_cut(self.topology.dead())
         for name, pairs in self.down.items():
             usage = self.usage[name]
-            if usage.has_movable_users or usage.ceph or self._are_servers_cut_off(usage):
+            is_used = usage.has_movable_users or usage.ceph or self._are_servers_cut_off(usage)
+            if is_used or name in self.disturbing:
                 failed[name] = pairs
         return failed
+
+    def measure(self, network: str, pair: Pair) -> Quality | None:
+        """Return the quality of a network between two nodes; None if nothing has measured it."""
+        return measure_path(self.cluster, self.get_ends(network, pair))
+
+    def quality(self, network: str) -> Quality:
+        """Return the quality of a network where it is unstable; no loss if that is nowhere."""
+        pairs = self.unstable.get(network, ())
+        return combine(filter(None, (self.measure(network, pair) for pair in pairs)))
+
+    def get_ends(self, network: str, pair: Pair) -> dict[str, str]:
+        """Return ``{node: address}`` of two nodes on a network."""
+        return _get_ends(self.usage[network], pair)
+
+    def select_cut(self, by_link: dict[str, list[Pair]]) -> dict[str, list[Pair]]:
+        """Return :meth:`rename` of a result of ``Topology.dead``, without the links that are unstable."""
+        cut = {
+            name: [pair for pair in pairs if pair not in self.unstable.get(name, ())]
+            for name, pairs in self.rename(by_link).items()
+        }
+        return {name: pairs for name, pairs in cut.items() if pairs}
+
+    def _select_pairs(self, wanted: NetworkState) -> dict[str, list[Pair]]:
+        selected = {
+            name: [pair for pair, state in pairs.items() if state is wanted]
+            for name, pairs in self.pairs.items()
+        }
+        return {name: pairs for name, pairs in selected.items() if pairs}
+
+    def _is_better(self, other: str, network: str) -> bool:
+        """Return whether it is worth leaving an unstable network for another.
+
+        Half the loss is well beyond the scatter of a burst, so two equal networks never swap. An untested one
+        is worth a try only for a cluster that is on the unstable one.
+        """
+        state = self.state(other, self.cluster.members)
+        if other == network or state is NetworkState.DOWN:
+            return False
+        if state is NetworkState.UNKNOWN and not any(self.measure(other, pair) for pair in self.pairs[other]):
+            is_complete = self.usage[other].addresses.keys() >= self.cluster.members.keys()
+            is_used = self.usage[network].connects_nodes
+            return is_complete and is_used and substitutes.can_replace(self.cluster, other, network)
+        return 2 * self.quality(other).severity < self.quality(network).severity
 
     def _are_servers_cut_off(self, usage: Usage) -> bool:
         """Return whether a network that is down between the nodes is down toward its servers, too.
@@ -146,6 +224,8 @@ class NetworkView:
 
     def _judge_pair(self, usage: Usage, pair: Pair) -> NetworkState:
         ends = _get_ends(usage, pair)
+        if (measured := measure_path(self.cluster, ends)) and measured.is_unstable:
+            return NetworkState.UNSTABLE
         is_up = self.linked[usage.network].get(pair)
         if is_up is None:
             is_up = paths.check_path(self.cluster, ends)

@@ -226,6 +226,8 @@ SERVERS = {
 }
 #: as ``corosync.ping`` returns it.
 PINGS = {text: maybe(flag)}
+#: the bursts in what ``pve_probe.links`` returns.
+EXCHANGED = {"links!": {text: {"peers": {text: {"sent lost limit": COUNT}}}}}
 #: facts as ``corosync.facts`` returns them; what could not be read is None there.
 _FACTS = {
     "node minion pillar refused disk disk_folder gateway": text,
@@ -255,6 +257,7 @@ _FACTS = {
     "datacenter": {text: {text: text}},
     "replaced": [text],
     "pings": PINGS,
+    "bursts": {text: {"sent! lost!": COUNT, "limit!": maybe(COUNT)}},
     "undo": {"txn!": text, "since!": number, "undo!": [ENTRY]},
     "back": {"txn! layout!": text, "due!": number},
     "servers": SERVERS,
@@ -301,6 +304,7 @@ EXIT = {
         "problems!": [{"code! text!": text}],
     },
     "storages": {text: flag},
+    "write_hangs": flag,
     "services error": text,
 }
 #: as ``corosync.fleet_facts`` returns it in brief.

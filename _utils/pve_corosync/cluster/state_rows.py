@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection
 
 from pve_corosync.addresses import canonical
-from pve_corosync.cluster import absent_members, reach, substitutes
+from pve_corosync.cluster import absent_members, quality, reach, substitutes
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.node import Node
 
@@ -20,6 +20,7 @@ def has_unhealthy_node(state: list[dict], skip: Collection[str] = ()) -> bool:
 def list_node_states(cluster: Cluster) -> list[dict]:
     """Return one row a node that says what the cluster is in now; None is what could not be read."""
     refusals = cluster.refusals
+    disturbed = set[str]().union(*quality.list_disturbing_paths(cluster))
     rows = []
     for name in sorted([*cluster.answered, *cluster.without_facts]):
         node = cluster.node(name)
@@ -37,6 +38,10 @@ def list_node_states(cluster: Cluster) -> list[dict]:
             "local": node.copies["local"].version,
             "cluster_file": node.copies["cluster_file"].version,
         }
+        # the token passes through every member, so one bad path stalls the writes of all
+        is_disturbed = any(cluster.node(other).nodeid in node.members for other in disturbed)
+        if row["writable"] and (is_disturbed or not node.writable):
+            row |= {"writable": False, "stalls": True}
         rows.append(row | ({"error": refusals[name].text} if name in refusals else {}))
     return rows
 
@@ -55,8 +60,9 @@ def list_network_states(cluster: Cluster) -> dict[str, dict[str, str]]:
 
     The state is ``up`` or ``DOWN`` if links use the network, ``ready`` if they could, ``NO ADDRESS`` if the
     node lacks its own there, ``?`` if it did not report its addresses, ``-`` if the pillar has none.
-    Without a link it is ``DOWN`` if it reaches no other node, ``NO PORT`` on a bridge without one. An absent
-    node has a row only if its peers see a network down toward it.
+    Without a link it is ``DOWN`` if it reaches no other node, ``NO PORT`` on a bridge without one. With or
+    without a link it is ``UNSTABLE`` if the node loses packets there. An absent node has a row only if its
+    peers see a network down toward it.
 
     :param cluster: seen from a layout.
     """
@@ -66,7 +72,9 @@ def list_network_states(cluster: Cluster) -> dict[str, dict[str, str]]:
         for network, addresses in cluster.layout.networks.items():
             address = canonical(addresses.get(name, ""))
             numbers = {number for number, rows in node.running.items() if rows.get(name) == address}
-            if numbers:
+            if view.is_unstable_at(network, name):
+                state = "UNSTABLE"
+            elif numbers:
                 state = _judge_links(cluster, node, numbers)
             elif not address:
                 state = "-"

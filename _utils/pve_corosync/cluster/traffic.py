@@ -20,14 +20,15 @@ def find_traffic_links(cluster: Cluster) -> list[dict[str, object]]:
     networks: dict[int, str] = {}
     for node in cluster.members.values():
         for peer in node.links:
-            for number in _choose_links(node, peer):
+            for number in choose_links(node, [number for number, up in node.links[peer].items() if up]):
                 addresses = {n: a for n, a in node.running[number].items() if n in cluster.layout.nodes}
                 networks.setdefault(number, effective_layout.name_network(cluster.layout, addresses))
     return [{"link": number, "network": network} for number, network in sorted(networks.items())]
 
 
-def _choose_links(node: Node, peer: str) -> list[int]:
-    connected = [number for number, up in node.links[peer].items() if up and number in node.running]
+def choose_links(node: Node, numbers: list[int]) -> list[int]:
+    """Return the links that a node sends on while these are connected to a peer."""
+    connected = [number for number in numbers if number in node.running]
     if not connected or node.conf.totem.get("link_mode", "passive") != "passive":
         return connected
     return [min(connected, key=lambda number: (-_get_priority(node, number), number))]

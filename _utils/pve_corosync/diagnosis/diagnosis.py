@@ -27,6 +27,7 @@ from pve_corosync.pillar.layout import Layout
 from pve_corosync.pillar.link_options import FastPing
 from pve_corosync.plan.request import Request
 from pve_corosync.report import PastRun
+from pve_corosync.rules.networks import describe_instability
 from pve_corosync.texts import lasting, on_purpose
 
 
@@ -147,7 +148,7 @@ class Diagnosis:
     @cached_property
     def failed_networks(self) -> dict[str, list[Pair]]:
         """``{network: pairs}`` of the networks that are down and in use, by a link or by anything else."""
-        failed = self.networks.rename(self.down_networks)
+        failed = self.networks.select_cut(self.down_networks)
         for network, pairs in self.networks.failed.items():
             failed[network] = list(dict.fromkeys([*failed.get(network, ()), *pairs]))
         return failed
@@ -187,7 +188,12 @@ class Diagnosis:
         return sorted([*self.list_inquorate(), *excluded])
 
     def is_split(self) -> bool:
-        """Return whether a node lacks quorum, or two have no link left: quorum is lost some seconds later."""
+        """Return whether a node lacks quorum, or two have no link left: quorum is lost some seconds later.
+
+        Quorum over an unstable network is worth as little, if there is a better one.
+        """
+        if self.networks.disturbing.keys() & self.failed_networks.keys():
+            return True
         links = [
             numbers for pair, numbers in self.topology.connected.items() if {*pair}.isdisjoint(self.skip)
         ]
@@ -211,9 +217,15 @@ class Diagnosis:
         :param down: ``{network: pairs}``; by default those that are in use.
         """
         by_pairs: dict[tuple[Pair, ...], list[str]] = {}
-        for network, pairs in (self.failed_networks if down is None else down).items():
-            by_pairs.setdefault(tuple(sorted(pairs)), []).append(network)
-        return [self._describe_down_pairs(networks, pairs) for pairs, networks in by_pairs.items()]
+        unstable = self.networks.unstable
+        down = self.networks.disturbing | self.failed_networks if down is None else down
+        for network, pairs in down.items():
+            if cut := sorted({*pairs}.difference(unstable.get(network, ()))):
+                by_pairs.setdefault(tuple(cut), []).append(network)
+        return [
+            *(self._describe_down_pairs(networks, pairs) for pairs, networks in by_pairs.items()),
+            *(describe_instability(self.networks, network) for network in down if network in unstable),
+        ]
 
     def _describe_down_pairs(self, networks: list[str], pairs: tuple[Pair, ...]) -> str:
         nodes = sorted(set[str]().union(*pairs))
@@ -237,7 +249,8 @@ class Diagnosis:
 
     def list_up_networks(self) -> list[str]:
         """Return the networks that are up between all nodes that have a link on them."""
-        return [network for network in self.topology.alive() if network not in self.down_networks]
+        impaired = {*self.down_networks, *self.networks.unstable}
+        return [network for network in self.topology.alive() if network not in impaired]
 
     def describe_uptime(self, networks: list[str]) -> str:
         """Describe the minimum uptime of these networks; "" unless every node's beacon reports it."""

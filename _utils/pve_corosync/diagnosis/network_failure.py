@@ -1,4 +1,4 @@
-"""Diagnosis of a network that is down while all nodes have quorum. Pure."""
+"""Diagnosis of a network that is down or unstable while all nodes have quorum. Pure."""
 
 from __future__ import annotations
 
@@ -16,6 +16,21 @@ from pve_corosync.diagnosis.diagnosis import Command, Conclusion, Diagnosis
 from pve_corosync.messages import format_message
 
 KIND = "dead-link"
+#: Corosync sends on an unstable network.
+UNSTABLE = "unstable"
+
+
+def diagnose_stalled_writes(diagnosis: Diagnosis) -> Conclusion | None:
+    """Diagnose an unstable network that Corosync sends on, with the failover if another one is better."""
+    networks = [*diagnosis.networks.disturbing]
+    if not networks:
+        return None
+    cause = "; ".join(diagnosis.describe_down_networks())
+    headline = diagnosis.format_message("unstable", place=diagnosis.describe_active_layout(), cause=cause)
+    if diagnosis.failed_networks.keys().isdisjoint(networks):
+        return Conclusion(UNSTABLE, f"{headline} {format_message('unstable/repair', networks=networks)}")
+    text, command = outage.advise(diagnosis)
+    return Conclusion(UNSTABLE, f"{headline} {text}", command)
 
 
 def diagnose_absent_member(diagnosis: Diagnosis) -> Conclusion | None:
@@ -59,7 +74,7 @@ def diagnose_stranded_traffic(diagnosis: Diagnosis) -> Conclusion | None:
         return repair and repair.with_notes(outage.describe_other_repairs(obstacles))
     notes = _describe_unanswered(diagnosis)
     fields = _describe_failure(diagnosis, diagnosis.failed_networks)
-    if links := [*diagnosis.down_networks]:
+    if links := _list_down_links(diagnosis):
         notes.append(format_message("dead-link/repair", networks=fields["networks"], links=links))
         text = diagnosis.format_message("dead-link/move", **fields, users=_list_services(diagnosis, busy))
     else:
@@ -73,8 +88,10 @@ def diagnose_failed_network(diagnosis: Diagnosis) -> Conclusion | None:
     """Diagnose a network that only a repair brings back: one that is in use, or that the failback needs."""
     view = diagnosis.networks
     awaited = {name: pairs for name, pairs in view.down.items() if name in view.left}
-    down = awaited | diagnosis.failed_networks
-    if not down or (not diagnosis.failed_networks and _has_other_obstacle(diagnosis)):
+    # names or data traffic stay on an unstable network if no other is better
+    endured = {name: pairs for name, pairs in view.unstable.items() if view.usage[name].has_movable_users}
+    down = awaited | endured | diagnosis.failed_networks
+    if not down or (not (endured or diagnosis.failed_networks) and _has_other_obstacle(diagnosis)):
         return None
     return _advise_repair(diagnosis, down)
 
@@ -90,7 +107,11 @@ def _advise_repair(diagnosis: Diagnosis, down: dict[str, list[Pair]]) -> Conclus
 def _has_other_obstacle(diagnosis: Diagnosis) -> bool:
     """Return whether the failback is refused for more than a network that is down, as for a wrong address."""
     obstacles = outage.list_obstacles(diagnosis, diagnosis.search_to(diagnosis.wanted))
-    return any(item["code"] != "primary-dead" for item in obstacles)
+    return any(item["code"] not in ("primary-dead", "network-unstable") for item in obstacles)
+
+
+def _list_down_links(diagnosis: Diagnosis) -> list[str]:
+    return [*diagnosis.networks.select_cut(diagnosis.down_networks)]
 
 
 def _describe_unanswered(diagnosis: Diagnosis) -> list[str]:
@@ -100,16 +121,16 @@ def _describe_unanswered(diagnosis: Diagnosis) -> list[str]:
 def _describe_repair(diagnosis: Diagnosis, down: dict[str, list[Pair]]) -> str:
     """Return the sentences that say what is down, and what to repair."""
     fields = _describe_failure(diagnosis, down)
-    if users := _list_services(diagnosis, down):
+    if users := _list_services(diagnosis, diagnosis.networks.select_cut(down)):
         fields["cause"] = format_message("unreachable-network/cause", down=fields["cause"], users=users)
-    if links := [*diagnosis.down_networks]:
+    if links := _list_down_links(diagnosis):
         return diagnosis.format_message("dead-link", **fields, links=links)
     return diagnosis.format_message("unreachable-network", **fields)
 
 
 def _describe_failure(diagnosis: Diagnosis, down: dict[str, list[Pair]]) -> dict[str, Any]:
     """Return the fields of the messages about networks that are down."""
-    has_single_link = any(len(links) < 2 for links in diagnosis.topology.connected.values())
+    has_single_link = any(len(links) == 1 for links in diagnosis.topology.connected.values())
     return {
         "place": diagnosis.describe_active_layout(),
         "cause": "; ".join(diagnosis.describe_down_networks(down)),

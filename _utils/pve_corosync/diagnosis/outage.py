@@ -61,7 +61,7 @@ def diagnose_lost_quorum(diagnosis: Diagnosis) -> Conclusion | None:
     unknown = 2 * len(diagnosis.unreachable) > len(diagnosis.layout.nodes)
     fields = {"cause": _describe_cause(diagnosis), "seen": list(diagnosis.nodes)}
     headline = diagnosis.format_message("lost/seen" if unknown else "lost", **fields)
-    text, command = _advise(diagnosis)
+    text, command = advise(diagnosis)
     return Conclusion("no-quorum", f"{headline} {text}", command)
 
 
@@ -71,11 +71,11 @@ def diagnose_partial_quorum(diagnosis: Diagnosis) -> Conclusion | None:
     if not lost:
         return None
     fields = {"lost": lost, "have": diagnosis.with_quorum, "cause": _describe_cause(diagnosis)}
-    text, command = _advise(diagnosis)
+    text, command = advise(diagnosis)
     return Conclusion("cut-off", f"{diagnosis.format_message('cut-off', **fields)} {text}", command)
 
 
-def _advise(diagnosis: Diagnosis) -> tuple[str, Command]:
+def advise(diagnosis: Diagnosis) -> tuple[str, Command]:
     """Return the advice and the command that restore quorum."""
     advice = advise_failover(diagnosis)
     failover = advice.failover
@@ -89,7 +89,8 @@ def _advise(diagnosis: Diagnosis) -> tuple[str, Command]:
         return _advise_start(diagnosis)
     command = diagnosis.layout_command(failover.layout, skip=failover.skip, start=not is_live)
     networks = diagnosis.list_networks(failover.layout)
-    networks = [network for network in networks if network not in diagnosis.down_networks] or networks
+    impaired = {*diagnosis.down_networks, *diagnosis.networks.disturbing}
+    networks = [network for network in networks if network not in impaired] or networks
     text = format_message("failover" if is_live else "failover/start", networks=networks)
     if advice.need == "traffic":
         text = format_message("failover/traffic", networks=list(advice.down))

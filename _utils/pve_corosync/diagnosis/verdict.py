@@ -48,7 +48,7 @@ from pve_corosync.verification.acceptance import check_layout
 #: kinds with which the operator need not act.
 WELL = ("away", "healthy", "no-failover", "unverified")
 #: where nothing but the failover matters.
-DIRE = "unreachable no-code no-facts other-code fresh stopped halves no-quorum cut-off".split()
+DIRE = "unreachable no-code no-facts other-code fresh stopped halves no-quorum cut-off unstable".split()
 #: quorum, and no writable /etc/pve.
 READ_ONLY = "read-only"
 
@@ -491,6 +491,7 @@ RULES = (
     hangs,
     outage.diagnose_lost_quorum,
     outage.diagnose_partial_quorum,
+    network_failure.diagnose_stalled_writes,
     read_only,
     ha_released,
     network_failure.diagnose_absent_member,

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
+from pve_corosync.adapters import salt_module as shell
 from pve_corosync.api.errors import RunError
 from pve_corosync.cluster import state_rows
 from pve_corosync.cluster.cluster import Cluster
@@ -15,6 +16,7 @@ from pve_corosync.masterless import backend, local_step
 from pve_corosync.masterless.minion import LocalMinion
 from pve_corosync.pillar import reader
 from pve_corosync.report import Report, add_failure_finding
+from pve_corosync.run import exchange
 
 
 def build_status(minion: LocalMinion, pillar: Any = None) -> Report:
@@ -30,7 +32,11 @@ def build_status(minion: LocalMinion, pillar: Any = None) -> Report:
     try:
         effective_pillar, warnings = minion.load_pillar(pillar)
         request = minion.build_request(effective_pillar, facts["node"]).with_findings(warnings)
-        observed, findings = backend.Sight(request, minion.functions).gather(facts)
+        local = backend.LocalBackend(
+            request, minion.functions, (shell.CommandExecutionError,), f"status-{facts['time']}"
+        )
+        observed, findings = local.sight.gather(facts)
+        observed = exchange.measure_doubtful(local, observed, observed.toward(request.layout, request.skip))
         wanted = request.layout.name
         skip = request.skip
         in_force, differences = compare_layouts(request.config.layouts, wanted, observed, skip)

@@ -10,6 +10,10 @@ down | {networks:and} {networks:is|are} down between {nodes:and}
 down/node | {networks:and} {networks:is|are} down on {node}
 down/from | {networks:and} {networks:is|are} down between {node} and the other nodes
 down/pairs | {networks:and} {networks:is|are} down between {pairs}
+unstable/loss | {network} loses about {percent} % of its packets{place}
+unstable/size | {network} drops packets above {size:,} bytes{place}
+unstable/node |  to and from {node}
+unstable/pairs |  between {pairs}
 stopped | Corosync does not run on {nodes:and}
 hangs | Corosync hangs on {nodes:and}
 other-version | {nodes:and} {nodes:runs|run} version {version} of corosync.conf, the others version {theirs}
@@ -108,6 +112,8 @@ read-only/hangs | {cluster} has quorum, but /etc/pve hangs on {nodes:and}. Check
 read-only/off | {cluster} has quorum, but /etc/pve is not mounted on {nodes:and}. Start its service:
 
 read-only | {cluster} has quorum, but /etc/pve is not writable on {nodes:and}. That can take some seconds after a loss of quorum; if it lasts, check its service:
+unstable | {cluster} has quorum{place}, but writes stall: {cause}.
+unstable/repair | No other network is better: repair {networks:and}.
 dead-link | {cluster} has quorum{place}, but {cause}{risk}. Repair {networks:and}; {links:the link comes|the links come} back by {links:itself|themselves}.
 dead-link/risk | ; some nodes have only one link left
 dead-link/home | {sentence} Then fail back:

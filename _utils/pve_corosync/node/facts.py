@@ -67,6 +67,11 @@ def gather_facts(minion: str | None, timeout: float = daemon.TIMEOUT, quick: boo
     return report
 
 
+def list_linked_networks() -> list[dict[str, str]]:
+    """Return ``{node: address}`` of each link in the local file."""
+    return [*Node("", {"local": {"text": read_local_conf()}}).configured.values()]
+
+
 def is_watchdog_open() -> bool:
     """Return whether HA holds this node's watchdog open, which resets it 60 s after quorum is lost.
 

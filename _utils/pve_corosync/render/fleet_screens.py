@@ -18,6 +18,7 @@ MAX_DETAILED = 5
 #: table labels for verdict kinds; other kinds are shown unchanged.
 KIND_LABELS = {
     "no-quorum": "NO QUORUM",
+    "unstable": "UNSTABLE",
     "cut-off": "CUT OFF",
     "halves": "SPLIT BRAIN",
     "unreachable": "NO ANSWER",

@@ -37,7 +37,9 @@ def format_state_table(state: Sequence[dict], networks: dict[str, dict[str, str]
             cells |= {"runs": f"{known['runtime']}{reload_note}", "local": known["local"]}
             cells["cluster"] = known["cluster_file"]
         cells |= {
-            "/etc/pve": format_flag(row["writable"], "writable", "READ-ONLY"),
+            "/etc/pve": format_flag(
+                row["writable"], "writable", "STALLS" if row.get("stalls") else "READ-ONLY"
+            ),
             "HA": format_flag(row["ha"], "armed", "-"),
         }
         if not row["answers"]:

@@ -132,8 +132,11 @@ def format_probe_table(results: Iterable[dict]) -> list[str]:
         mtu = min((test["mtu"] for test in tests if test["mtu"]), default="-")
         latency_text = "-" if latency is None else f"{latency / 1000:.1f} ms"
         number, network = key.split()[:2]
-        rows.append((number, network, port, directions, latency_text, mtu))
-    return format_table(("link", "network", "UDP", "directions", "latency", "MTU"), rows)
+        losses = [test["loss_percent"] for test in tests if test.get("loss_percent") is not None]
+        rows.append(
+            (number, network, port, directions, latency_text, f"{max(losses)} %" if losses else "-", mtu)
+        )
+    return format_table(("link", "network", "UDP", "directions", "latency", "loss", "MTU"), rows)
 
 
 def label_check(row: ChecklistItem) -> str:

@@ -7,11 +7,12 @@ from collections.abc import Callable, Collection, Iterable, Iterator
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.findings import Finding, check_force, errors, ordered
 from pve_corosync.messages import format_message
-from pve_corosync.rules import conf_copies, links, next_boot, nodes, settings, totem, votes
+from pve_corosync.rules import conf_copies, links, networks, next_boot, nodes, settings, totem, votes
 
 RULES = (
     *nodes.RULES,
     *links.RULES,
+    networks.check_stability,
     *conf_copies.RULES,
     *totem.RULES,
     *settings.RULES,

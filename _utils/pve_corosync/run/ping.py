@@ -4,12 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Collection
 
-from pve_corosync.cluster import reach
+from pve_corosync.cluster import quality, reach
 from pve_corosync.cluster.active_layout import list_regained_networks
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.findings import Finding
 from pve_corosync.plan.request import Request
 from pve_corosync.rules.broken_pillar import is_pillar_broken
+from pve_corosync.run import exchange
 from pve_corosync.run.backend import RunBackend
 
 #: seconds to wait for the nodes; each gives up its pings long before.
@@ -21,7 +22,8 @@ def ping_networks(backend: RunBackend, cluster: Cluster) -> Cluster:
 
     :param cluster: seen from the active layout.
     """
-    return reach.record_pings(cluster, _collect_answers(backend, cluster, None))
+    pinged = reach.record_pings(cluster, _collect_answers(backend, cluster, None))
+    return exchange.measure_doubtful(backend, pinged, pinged)
 
 
 def add_pings(
@@ -29,10 +31,14 @@ def add_pings(
 ) -> Cluster:
     """Return what :func:`ping_networks` does for a request; the same object if nothing was pinged.
 
-    :param networks: ping only these. A network that is up answers at once, one that is down takes 0.6 s.
+    :param networks: ping only these, and measure no loss. A network that is up answers at once, one that is
+        down takes 0.6 s.
     """
     cluster = observed.toward(request.layout, request.skip)
-    return reach.record_pings(observed, _collect_answers(backend, cluster, networks))
+    observed = reach.record_pings(observed, _collect_answers(backend, cluster, networks))
+    if networks is not None:
+        return observed
+    return exchange.measure_doubtful(backend, observed, observed.toward(request.layout, request.skip))
 
 
 def add_pings_for_rules(
@@ -41,8 +47,9 @@ def add_pings_for_rules(
     """Add the pings that decide whether a run is refused.
 
     A failback needs the networks that were left. A pillar that does not compile is used only in an outage.
+    Lost echoes refuse nothing before an exchange has confirmed them.
     """
-    if list_regained_networks(observed.toward(request.layout)):
+    if list_regained_networks(observed.toward(request.layout)) or quality.has_losses(observed):
         return add_pings(request, backend, observed)
     if is_pillar_broken(findings) and all(node.quorate for node in observed.answered.values()):
         return add_pings(request, backend, observed)
@@ -89,9 +96,9 @@ def check_abandoned(request: Request, backend: RunBackend, observed: Cluster) ->
 
 
 def add_outage_pings(request: Request, backend: RunBackend, observed: Cluster) -> Cluster:
-    """Return :func:`add_pings` if a node lacks quorum: a run that fails then names a failover."""
+    """Return :func:`add_pings` if a node lacks quorum or echoes were lost, for the verdict on a run."""
     is_outage = any(node.lost_quorum for node in observed.answered.values())
-    return add_pings(request, backend, observed) if is_outage else observed
+    return add_pings(request, backend, observed) if is_outage or quality.has_losses(observed) else observed
 
 
 def _collect_answers(backend: RunBackend, cluster: Cluster, networks: Collection[str] | None) -> dict:

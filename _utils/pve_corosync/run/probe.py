@@ -20,12 +20,15 @@ from pve_corosync import addresses as ip
 from pve_corosync import commands
 from pve_corosync.cluster import reach
 from pve_corosync.cluster.cluster import Cluster, in_order
+from pve_corosync.cluster.quality import LOW_MTU, Quality, estimate_loss
 from pve_corosync.cluster.step_outcome import StepOutcome
 from pve_corosync.findings import Finding, errors, found, ordered
 from pve_corosync.messages import format_message
 from pve_corosync.pillar import link_options
 from pve_corosync.pillar.layout import Layout
 from pve_corosync.plan.plan import Plan, Step
+from pve_corosync.rules.networks import check_stability
+from pve_corosync.run.exchange import read_burst, record_exchange
 from pve_corosync.run.planning import plan_request
 from pve_corosync.run.run import Run
 from pve_corosync.tools.packets import WINDOW
@@ -33,8 +36,6 @@ from pve_corosync.verification import quorum_history
 
 #: seconds for which two nodes must have tested at the same time before silence means a filter.
 OVERLAP = 1.0
-#: below this an IPv6 packet does not fit, and a tunnel on the way is likely broken.
-LOW_MTU = 1280
 #: seconds in which Corosync notices that a node is gone whose link is down (token and consensus).
 NOTICE_S = 10.0
 
@@ -64,6 +65,7 @@ class Way:
     arrives: bool | None = None
     latency_us: int | None = None
     mtu: int | None = None
+    loss_percent: int | None = None
 
     @property
     def pair(self) -> tuple[str, str]:
@@ -71,7 +73,8 @@ class Way:
 
     def to_dict(self) -> dict[str, Any]:
         about = {"link": self.key, "port": self.link.port, "from": self.source, "to": self.target}
-        return about | {"arrives": self.arrives, "latency_us": self.latency_us, "mtu": self.mtu}
+        measured = {"latency_us": self.latency_us, "mtu": self.mtu, "loss_percent": self.loss_percent}
+        return about | {"arrives": self.arrives} | measured
 
 
 def rule_to_add(node: str, minion: str, source: str, port: int) -> str:
@@ -193,13 +196,25 @@ def judge(links: dict[str, LinkTest], cluster: Cluster, results: dict, heard: di
     return {"findings": ordered(findings), "ways": rows, "untested": untested, "summary": _summary(by_link)}
 
 
+def judge_stability(run: Run, links: dict[str, LinkTest], observed: Cluster, results: dict) -> list[Finding]:
+    """Return the findings on unstable networks, with the bursts of a test.
+
+    :param results: as for :func:`judge`.
+    """
+    for key, link in links.items():
+        observed = record_exchange(observed, link.addresses, results.get(key) or {})
+    return [*check_stability(run.request.view(observed))]
+
+
 def _ways(key: str, link: LinkTest, results: dict, apart: list[list[str]]) -> Iterator[Way]:
     peers = {node: (results.get(node) or {}).get("peers") or {} for node in link.addresses}
     for one, two in permutations(sorted(link.addresses), 2):
         sent = peers[one].get(two)
         got = peers[two].get(one)
         if sent and got and sorted((one, two)) not in apart:
-            yield Way(key, link, one, two, got["in"], sent["latency_us"], sent["mtu"])
+            bursts = [*filter(None, map(read_burst, (sent, got)))]
+            loss = Quality(estimate_loss(bursts)).percent if bursts else None
+            yield Way(key, link, one, two, got["in"], sent["latency_us"], sent["mtu"], loss)
         else:
             yield Way(key, link, one, two)
 
@@ -381,6 +396,7 @@ def before(run: Run, plan: Plan, observed: Cluster) -> tuple[list[Finding], Clus
     if errors(verdict["findings"], request.force):
         later = run.until(NOTICE_S, lambda: run.backend.gather()[0], noticed)
         verdict = judge(links, later, *tested)
+    verdict["findings"] += errors(judge_stability(run, links, later or observed, tested[0]))
     summary = verdict["summary"]
     run.backend.write_journal("probed", summary=summary, ways=verdict["ways"])
     run.backend.report_progress(summary)

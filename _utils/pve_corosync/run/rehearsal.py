@@ -19,7 +19,7 @@ from pve_corosync.results import Result
 from pve_corosync.run.backend import MasterBackend
 from pve_corosync.run.followup_phases import Phase, phase
 from pve_corosync.run.planning import plan_request
-from pve_corosync.run.probe import LinkTest, alive, dead, fresh, judge, measure
+from pve_corosync.run.probe import LinkTest, alive, dead, fresh, judge, judge_stability, measure
 from pve_corosync.run.ssh_ports import ask_ssh_ports
 
 Row = TypeVar("Row")
@@ -149,11 +149,14 @@ def _is_active(request: Request, observed: Cluster) -> bool:
 def _test_ports(run: Phase, links: dict[str, LinkTest], observed: Cluster) -> Result:
     if not links:
         return "done"
-    tested = judge(links, observed, *measure(run, links, format_message("test-links", count=len(links))))
-    has_problems = run.add_problems([*tested["findings"], *alive(links, tested["ways"])])
+    results, heard = measure(run, links, format_message("test-links", count=len(links)))
+    tested = judge(links, observed, results, heard)
+    unstable = judge_stability(run, links, observed, results)
+    has_problems = run.add_problems([*tested["findings"], *unstable, *alive(links, tested["ways"])])
     run.report["ways"] = tested["ways"]
     run.report["untested"] = tested["untested"]
-    return run.ends("failed" if tested["untested"] or has_problems else "done", tested["summary"])
+    summary = next((item["text"] for item in errors(unstable, run.request.force)), tested["summary"])
+    return run.ends("failed" if tested["untested"] or has_problems else "done", summary)
 
 
 def _test_nodes(run: Phase, plan: Plan, observed: Cluster) -> Result:

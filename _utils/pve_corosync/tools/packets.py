@@ -1,8 +1,8 @@
 """The UDP protocol that tests a link's port: one node's state machine, without sockets or clock.
 
 All nodes run it at the same time, with the link's port as source and destination, as knet does. It measures
-reachability in both directions, latency and MTU. ``_modules/pve_probe.py`` has the sockets and the clock. A
-packet consists of the magic, :class:`Packet` and padding.
+reachability in both directions, latency, loss and MTU. ``_modules/pve_probe.py`` has the sockets and the
+clock. A packet consists of the magic, :class:`Packet` and padding.
 """
 
 from __future__ import annotations
@@ -24,6 +24,10 @@ _HEADER = struct.Struct("!4sBBHI8sQ")
 PING_EVERY = 0.1
 MTU_EVERY = 0.3
 MTU_ROUNDS = 3
+#: the packets that measure the loss, how many are sent together, and the minimum seconds between two batches.
+BURST = 100
+BATCH = 20
+BATCH_EVERY = 0.01
 #: the maximum seconds that a node listens and probes. The nodes share no clock and start when the master's
 #: call arrives, so this is much longer than the exchange, which ends once all nodes have their results.
 WINDOW = 4.0
@@ -44,7 +48,7 @@ class Packet(NamedTuple):
 
     kind: int
     flags: int
-    unused: int
+    counted: int  #: 1 in a packet of the burst
     size: int  #: the size sent (probe) or received (echo)
     mark: bytes  #: the run's token
     clock: int  #: the prober's clock
@@ -72,6 +76,20 @@ class Peer:
     rounds: int = 0  #: the number of MTU probe rounds
     done: bool = False  #: it has sent ``DONE``
     round_trips: list[float] = field(default_factory=list)  #: round-trip times in microseconds
+    batches: list[int] = field(default_factory=list)  #: the clock of each batch of the burst
+    returned: int = 0  #: the echoes of the burst
+    #: the clock of the newest ping that was answered. Packets are answered in order, so an earlier one
+    #: without an echo is lost, however busy the peer is.
+    settled: int = -1
+
+    def count_settled(self) -> int:
+        """Return how many packets of the burst are answered or known to be lost."""
+        return max(self.returned, BATCH * sum(clock <= self.settled for clock in self.batches))
+
+    def is_due(self) -> bool:
+        """Return whether the burst goes on: it is not complete, and no batch is under way."""
+        sent = BATCH * len(self.batches)
+        return self.answered and self.count_settled() == sent < BURST
 
 
 class Session:
@@ -83,12 +101,17 @@ class Session:
         self.headers = (20 if version == 4 else 40) + 8
         self.mtu_sizes = sorted({size for size in SIZES if size < mtu} | {mtu}, reverse=True)
         self.peers = {name: Peer() for name in peers}
-        self.next_ping = self.next_mtu = 0
+        self.next_ping = self.next_mtu = self.next_batch = 0
         self.complete_since: int | None = None
 
     def take_due_packets(self, now: int) -> list[tuple[str, bytes]]:
         """Return the packets that are due now."""
         packets = []
+        due = [name for name, peer in self.peers.items() if peer.is_due()]
+        if due and now >= self.next_batch:
+            self.next_batch = now + int(BATCH_EVERY * 1e9)
+            for name in due:
+                packets += [(name, data) for data in self._build_batch(now, name)]
         if now >= self.next_ping:
             self.next_ping = now + int(PING_EVERY * 1e9)
             packets += [(name, self._build_probe(now, name)) for name in self.peers]
@@ -106,7 +129,8 @@ class Session:
 
     def get_next_due(self) -> int:
         """Return the time of the next packet that is due."""
-        return min(self.next_ping, self.next_mtu)
+        has_batch = any(peer.is_due() for peer in self.peers.values())
+        return min(self.next_ping, self.next_mtu, self.next_batch if has_batch else self.next_ping)
 
     def receive(self, now: int, name: str, data: bytes) -> bytes | None:
         """Process a packet from a peer; return the reply to send, or None."""
@@ -123,7 +147,10 @@ class Session:
             self.next_mtu = now  # the path works: probe the MTU at once
         peer.answered = True
         peer.mtu = max(peer.mtu, packet.size)
-        if packet.size < SIZES[-1]:
+        if packet.counted:
+            peer.returned += 1
+        elif packet.size < SIZES[-1]:
+            peer.settled = max(peer.settled, packet.clock)
             peer.round_trips.append(max(0, now - packet.clock) / 1000)
         return None
 
@@ -137,11 +164,12 @@ class Session:
 
     def get_results(self) -> dict:
         """Return ``{peer: {"in": bool, "out": bool, "latency_us": int|None, "mtu": int|None, "answers":
-        int}}``.
+        int, "sent": int, "lost": int, "limit": int|None}}``.
 
         ``in``: its packets arrived here; ``out``: ours arrived there and the answers came back;
         ``latency_us``: median of the round trips, as knet counts latency; ``mtu``: the largest IP packet, not
-        fragmented, that arrived there.
+        fragmented, that arrived there; ``sent`` and ``lost``: the packets of the burst, and those without an
+        echo; ``limit``: the largest size that arrived, if the interface's never did.
         """
         return {
             name: {
@@ -150,16 +178,27 @@ class Session:
                 "latency_us": round(statistics.median(peer.round_trips)) if peer.round_trips else None,
                 "mtu": peer.mtu if peer.mtu >= SIZES[-1] else None,
                 "answers": len(peer.round_trips),
+                "sent": peer.count_settled(),
+                "lost": peer.count_settled() - peer.returned,
+                "limit": peer.mtu if peer.rounds >= MTU_ROUNDS and peer.mtu < self.mtu_sizes[0] else None,
             }
             for name, peer in self.peers.items()
         }
 
-    def _build_probe(self, now: int, name: str, size: int = 0) -> bytes:
-        packet = Packet(PROBE, self._get_flags(self.peers[name]), 0, size, self.mark, now)
+    def _build_batch(self, now: int, name: str) -> list[bytes]:
+        """Return a batch in which every fourth packet is large, and the pings that settle it."""
+        peer = self.peers[name]
+        peer.batches.append(now)
+        sizes = [0, 0, 0, peer.mtu] * (BATCH // 4)
+        batch = [self._build_probe(now, name, size, counted=1) for size in sizes]
+        return batch + [self._build_probe(now, name)] * 3
+
+    def _build_probe(self, now: int, name: str, size: int = 0, counted: int = 0) -> bytes:
+        packet = Packet(PROBE, self._get_flags(self.peers[name]), counted, size, self.mark, now)
         return packet.pack(max(0, size - self.headers))
 
     def _has_mtu(self, peer: Peer) -> bool:
         return peer.mtu >= self.mtu_sizes[0] or peer.rounds >= MTU_ROUNDS
 
     def _get_flags(self, peer: Peer) -> int:
-        return DONE if peer.arrived and peer.answered and self._has_mtu(peer) else 0
+        return DONE if peer.arrived and peer.count_settled() >= BURST and self._has_mtu(peer) else 0

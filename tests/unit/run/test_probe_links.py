@@ -96,9 +96,9 @@ def test_three_nodes_have_six_ways_a_link():
     assert len(verdict["ways"]) == 12
     assert [f["data"]["nodes"] for f in verdict["findings"]] == [["pve3", "pve1"]]
     lines = tables.format_probe_table(verdict["ways"])
-    assert lines[0].split() == ["link", "network", "UDP", "directions", "latency", "MTU"]
-    assert lines[2].split() == ["0", "public", "5405", "CLOSED", "pve3->pve1", "0.3", "ms", "1500"]
-    assert lines[3].split() == ["1", "vrack", "5406", "open", "both", "ways", "0.3", "ms", "1500"]
+    assert lines[0].split() == ["link", "network", "UDP", "directions", "latency", "loss", "MTU"]
+    assert lines[2].split() == ["0", "public", "5405", "CLOSED", "pve3->pve1", "0.3", "ms", "-", "1500"]
+    assert lines[3].split() == ["1", "vrack", "5406", "open", "both", "ways", "0.3", "ms", "-", "1500"]
 
 
 def silence(links, *seconds):

@@ -1,0 +1,117 @@
+"""What bursts of packets show of the path between two addresses: its loss and its size limit. Pure."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass
+
+from pve_corosync.cluster import traffic
+from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.cluster.node import Burst
+from pve_corosync.tools.packets import SIZES
+
+#: the share of lost packets from which a path is unstable. Totem resends a lost token only after 0.7 s, and
+#: a write needs it to go round several times.
+UNSTABLE_LOSS = 0.04
+#: the smallest MTU of IPv6. No working network drops packets of this size, and ssh hangs on one that does.
+LOW_MTU = 1280
+#: bytes that knet's packets have at least beyond the ``mtu`` of its statistics, with the IP and UDP headers.
+KNET_OVERHEAD = 46
+
+
+@dataclass(frozen=True)
+class Quality:
+    """The measured quality of a path."""
+
+    loss: float = 0.0  #: the share of packets that are lost, as the mean of both directions
+    limit: int | None = None  #: the largest size that passes, if larger packets are in use and get lost
+
+    @property
+    def is_unstable(self) -> bool:
+        return self.limit is not None or self.loss >= UNSTABLE_LOSS
+
+    @property
+    def severity(self) -> float:
+        """0 for a stable path, up to 1 for one on which every write hangs."""
+        return 1.0 if self.limit else self.loss if self.is_unstable else 0.0
+
+    @property
+    def percent(self) -> int:
+        """The loss, rounded to what a burst can tell."""
+        return round(self.loss * 100) if self.loss < 0.1 else 5 * round(self.loss * 20)
+
+
+def measure_path(cluster: Cluster, ends: Mapping[str, str]) -> Quality | None:
+    """Return the quality of a path; None if no burst was answered on it.
+
+    :param ends: ``{node: address}`` of the two nodes.
+    """
+    bursts = list_bursts(cluster, ends)
+    if not bursts:
+        return None
+    limit = min((row["limit"] for row in bursts if row["limit"]), default=None)
+    if limit and limit >= LOW_MTU and not _is_exceeded_by_link(cluster, ends, limit):
+        limit = None  # a tunnel or a smaller MTU, to which knet and TCP adapt
+    return Quality(estimate_loss(bursts), limit)
+
+
+def list_disturbing_paths(cluster: Cluster) -> list[dict[str, str]]:
+    """Return ``{node: address}`` of the unstable paths that Corosync sends on.
+
+    One whose link is down counts, because knet returns to the preferred link whenever it is up for a moment.
+    """
+    paths = []
+    for node in cluster.answered.values() if has_losses(cluster) else ():
+        for peer in filter(cluster.answered.__contains__, node.links):
+            unstable = {}
+            for number, addresses in node.running.items():
+                ends = {name: addresses.get(name, "") for name in (node.name, peer)}
+                is_shared = ends.items() <= cluster.node(peer).running.get(number, {}).items()
+                if is_shared and (measure_path(cluster, ends) or Quality()).is_unstable:
+                    unstable[number] = ends
+            connected = [number for number, is_up in node.links[peer].items() if is_up]
+            chosen = traffic.choose_links(node, [*connected, *unstable])
+            paths += [unstable[number] for number in chosen if number in unstable]
+    return paths
+
+
+def has_losses(cluster: Cluster) -> bool:
+    """Return whether any burst has lost a packet."""
+    return any(
+        row["lost"] or row["limit"] for node in cluster.answered.values() for row in node.bursts.values()
+    )
+
+
+def list_bursts(cluster: Cluster, ends: Mapping[str, str]) -> list[Burst]:
+    """Return the results of both ends; only those of a UDP exchange if there was one."""
+    first, second = ends
+    rows = [cluster.node(first).bursts.get(ends[second]), cluster.node(second).bursts.get(ends[first])]
+    bursts = [row for row in rows if row and row["sent"]]
+    return [row for row in bursts if row.get("udp")] or bursts
+
+
+def estimate_loss(bursts: Iterable[Burst]) -> float:
+    """Return the loss in one direction, from packets that had to get there and back."""
+    rows = list(bursts)
+    returned = 1 - sum(row["lost"] for row in rows) / sum(row["sent"] for row in rows)
+    return 1 - math.sqrt(max(0.0, returned))
+
+
+def combine(qualities: Iterable[Quality]) -> Quality:
+    """Return the mean loss and the lowest limit of some paths."""
+    rows = list(qualities)
+    limit = min((row.limit for row in rows if row.limit), default=None)
+    return Quality(sum(row.loss for row in rows) / (len(rows) or 1), limit)
+
+
+def _is_exceeded_by_link(cluster: Cluster, ends: Mapping[str, str], limit: int) -> bool:
+    """Return whether knet sends packets of a size that was lost. It finds a new MTU only after minutes."""
+    lost_size = min((size for size in SIZES if size > limit), default=limit + 1)
+    for name, peer in (ends, reversed([*ends])):
+        node = cluster.node(name)
+        for number, row in node.measured.get(peer, {}).items():
+            is_on_path = node.running.get(number, {}).get(peer) == ends[peer]
+            if is_on_path and (row.get("mtu") or 0) + KNET_OVERHEAD >= lost_size:
+                return True
+    return False

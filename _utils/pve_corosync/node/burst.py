@@ -1,0 +1,169 @@
+"""Measure packet loss to the other nodes with a burst of ICMP echoes (RFC 792, RFC 4443).
+
+The peer's kernel answers, so a busy node loses none, and a peer needs neither this project nor a call. A
+sound path takes milliseconds. ARP would pass a firewall, but switches shut down a port that sends much of it.
+Where echoes are filtered, ``run/exchange.py`` measures instead.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import select
+import socket
+import struct
+import time
+from collections.abc import Callable, Iterable, Sequence
+from concurrent.futures import ThreadPoolExecutor
+
+from pve_corosync import addresses as ip
+from pve_corosync.cluster.node import Burst
+from pve_corosync.tools.packets import SIZES
+
+#: bytes of a small packet, with its IP header.
+SMALL = 100
+#: the echoes that find out whether a peer answers at all, and the seconds between two of them.
+GREETINGS = 12
+GREETING_S = 0.006
+#: the groups of three small packets and a large one: at first, and if any of those was lost.
+QUICK_GROUPS = 10
+FULL_GROUPS = 25
+#: the packets of each size that look for the largest one that passes.
+SIZE_TRIES = 4
+#: seconds between two packets of the full burst, and to wait for the last replies.
+PAUSE_S = 0.002
+LINGER_S = 0.1
+#: if this many packets at the end get no reply, the path was cut, or a filter limits the rate of echoes.
+TAIL = 24
+
+#: Linux's socket options that Python does not name (socket(7), ip(7), ipv6(7)).
+SO_RCVBUFFORCE = 33
+IP_MTU = 14
+IPV6_MTU = 24
+#: room for all replies while this process waits for a processor.
+BUFFER = 4 << 20
+_HEADER = struct.Struct("!BBH2sH")
+
+
+def start_bursts(name: str, networks: Iterable[dict[str, str]]) -> Callable[[], dict[str, Burst]]:
+    """Start a burst to each other node; return the function that waits for ``{address: result}``.
+
+    An address that does not answer is left out.
+
+    :param name: this node. :param networks: ``{node: address}`` of each.
+    """
+    sources = {}
+    for addresses in networks:
+        own = addresses.get(name, "")
+        peers = [address for peer, address in addresses.items() if peer != name]
+        sources |= {address: own for address in peers if ip.parse(own) and ip.parse(address)}
+    pool = ThreadPoolExecutor(len(sources) or 1)
+    futures = {address: pool.submit(_measure_path, own, address) for address, own in sources.items()}
+    pool.shutdown(wait=False)
+    return lambda: {address: row for address, future in futures.items() if (row := future.result())}
+
+
+def _measure_path(source: str, peer: str) -> Burst | None:
+    with contextlib.suppress(OSError), contextlib.closing(Echo(source, peer)) as echo:
+        return measure(echo.send, echo.read_mtu()) if echo.greet() else None
+    return None  # no such address, no route, or no permission
+
+
+def measure(send: Callable[[Sequence[int], float], list[bool]], mtu: int) -> Burst | None:
+    """Return the loss and the size limit of a path that has answered; None if it stops answering.
+
+    Only the full burst counts if the quick one loses packets, so a single blip is no loss.
+
+    :param send: sends packets of some sizes with a pause between them, and returns which were answered.
+    """
+    limit = None
+    sizes = [SMALL, SMALL, SMALL, mtu] * QUICK_GROUPS
+    answered = send(sizes, 0)
+    if not any(answered[3::4]):
+        ladder = [size for size in (mtu, *SIZES, SMALL) if size <= mtu] * SIZE_TRIES
+        largest = max((size for size, is_back in zip(ladder, send(ladder, 0)) if is_back), default=None)
+        if largest is None:
+            return None
+        limit = largest if largest < mtu else None
+        answered = [is_back for size, is_back in zip(sizes, answered) if size <= largest]
+    if not all(answered):
+        answered = send([SMALL, SMALL, SMALL, limit or mtu] * FULL_GROUPS, PAUSE_S)
+    if not any(answered[-TAIL:]):
+        return None
+    return {"sent": len(answered), "lost": answered.count(False), "limit": limit}
+
+
+class Echo:
+    """Echo requests from one address to another."""
+
+    def __init__(self, source: str, peer: str) -> None:
+        self.is_ipv4 = ip.family(source) == "ipv4"
+        self.identifier = os.urandom(2)
+        self.sent = 0
+        self.answered: set[int] = set()
+        if self.is_ipv4:
+            self.sock = socket.socket(socket.AF_INET, socket.SOCK_RAW, socket.IPPROTO_ICMP)
+        else:
+            self.sock = socket.socket(socket.AF_INET6, socket.SOCK_RAW, socket.IPPROTO_ICMPV6)
+        try:
+            self.sock.setblocking(False)
+            self.sock.bind((source, 0))
+            self.sock.connect((peer, 0))
+        except OSError:
+            self.sock.close()
+            raise
+        enlarge_buffer(self.sock)
+
+    def close(self) -> None:
+        self.sock.close()
+
+    def read_mtu(self) -> int:
+        """Return the largest packet that the kernel sends in one piece."""
+        option = (socket.IPPROTO_IP, IP_MTU) if self.is_ipv4 else (socket.IPPROTO_IPV6, IPV6_MTU)
+        return min(self.sock.getsockopt(*option), SIZES[0])
+
+    def greet(self) -> bool:
+        """Return whether the peer answers. Silence costs less time than the facts' other queries."""
+        for _attempt in range(GREETINGS):
+            self._request(SMALL)
+            self._receive(GREETING_S, lambda: bool(self.answered))
+            if self.answered:
+                return True
+        return False
+
+    def send(self, sizes: Sequence[int], pause_s: float) -> list[bool]:
+        """Send a packet of each size, and return which were answered."""
+        numbers = range(self.sent, self.sent + len(sizes))
+        for size in sizes:
+            self._request(size)
+            if pause_s:
+                time.sleep(pause_s)
+        self._receive(LINGER_S, lambda: self.answered.issuperset(numbers))
+        return [number in self.answered for number in numbers]
+
+    def _request(self, size: int) -> None:
+        kind, ip_header = (8, 20) if self.is_ipv4 else (128, 40)
+        # The padding is zeros, so the checksum is that of the header. For IPv6 the kernel computes it.
+        checksum = -((kind << 8) + int.from_bytes(self.identifier, "big") + self.sent) % 0xFFFF
+        header = _HEADER.pack(kind, 0, checksum, self.identifier, self.sent)
+        self.sent += 1
+        select.select([], [self.sock], [], LINGER_S)  # a full send buffer is no loss
+        with contextlib.suppress(OSError):
+            self.sock.send(header.ljust(size - ip_header, b"\0"))
+
+    def _receive(self, seconds: float, is_complete: Callable[[], bool]) -> None:
+        """Read replies for some time. Those that have arrived count however late this process reads them."""
+        end = time.monotonic() + seconds
+        while not is_complete() and select.select([self.sock], [], [], max(0, end - time.monotonic()))[0]:
+            with contextlib.suppress(OSError, struct.error):  # an ICMP error, or a stranger's packet
+                data = self.sock.recv(128)
+                offset = (data[0] & 0xF) * 4 if self.is_ipv4 else 0
+                kind, _code, _checksum, identifier, number = _HEADER.unpack_from(data, offset)
+                if kind == (0 if self.is_ipv4 else 129) and identifier == self.identifier:
+                    self.answered.add(number)
+
+
+def enlarge_buffer(sock: socket.socket) -> None:
+    """Give a socket :data:`BUFFER`, which only root may do."""
+    with contextlib.suppress(PermissionError):
+        sock.setsockopt(socket.SOL_SOCKET, SO_RCVBUFFORCE, BUFFER)

@@ -1,0 +1,63 @@
+"""The rule about unstable networks."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from pve_corosync.cluster import quality, reach
+from pve_corosync.cluster.active_layout import list_regained_networks
+from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.findings import Finding, found
+from pve_corosync.messages import format_message
+from pve_corosync.texts import parse_integer
+
+CODE = "network-unstable"
+
+
+def check_stability(cluster: Cluster) -> Iterator[Finding]:
+    """A cluster that works does not move onto an unstable network. Any other instability is a warning."""
+    if not quality.has_losses(cluster):
+        return
+    view = reach.view_networks(cluster)
+    is_working = all(node.quorate for node in cluster.members.values()) and not view.failed
+    for network, pairs in view.unstable.items():
+        measured = view.quality(network)
+        data = {"network": network, "pairs": [list(pair) for pair in pairs]}
+        data |= {"loss_percent": measured.percent, "largest_packet": measured.limit}
+        words = {"fault": describe_instability(view, network), "layout": cluster.layout.name}
+        if is_working and _is_entered(view, network):
+            yield found(CODE, "entered", words=words, **data)
+        else:
+            yield found(CODE, severity="warning", words=words, **data)
+
+
+def describe_instability(view: reach.NetworkView, network: str) -> str:
+    """Describe an unstable network, with its figure and the place."""
+    pairs = view.unstable[network]
+    common = set(pairs[0]).intersection(*pairs)
+    others = [pair for pair in view.pairs[network] if common.isdisjoint(pair)]
+    if len(pairs) == len(view.pairs[network]):
+        place = ""
+    elif len(common) == 1 and any(view.measure(network, pair) for pair in others):
+        place = format_message("unstable/node", node=common.pop())
+    else:  # a console measures only its own paths
+        place = format_message("unstable/pairs", pairs=["-".join(pair) for pair in pairs])
+    measured = view.quality(network)
+    key = "unstable/size" if measured.limit else "unstable/loss"
+    return format_message(key, network=network, place=place, percent=measured.percent, size=measured.limit)
+
+
+def _is_entered(view: reach.NetworkView, network: str) -> bool:
+    """Return whether the layout relies on a network for something that does not use it now."""
+    layout = view.cluster.layout
+    usage = view.usage[network]
+    if network in list_regained_networks(view.cluster) or (network == layout.primary and not usage.names):
+        return True
+    if not set(layout.abandoned_addresses).isdisjoint(usage.addresses.values()):
+        return False
+    links = view.cluster.links
+    priorities = {n: parse_integer(link.options.get("knet_link_priority")) or 1 for n, link in links.items()}
+    preferred = min(links, key=lambda number: (-priorities[number], number))
+    if links[preferred].network == network and network not in view.disturbing:
+        return True
+    return not usage.links and any(link.network == network and not link.optional for link in links.values())

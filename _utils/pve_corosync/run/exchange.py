@@ -1,0 +1,94 @@
+"""Measure networks with UDP packets between the nodes, where ICMP echoes have not shown them to be stable.
+
+A firewall may drop echoes or limit their rate, so neither silence nor loss proves anything. In the exchange
+both ends send from the same port, as knet does, which passes a stateful firewall.
+"""
+
+from __future__ import annotations
+
+import zlib
+from collections.abc import Mapping
+from typing import Any
+
+from pve_corosync.cluster import quality, reach, response_schemas
+from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.cluster.node import Burst
+from pve_corosync.run.backend import RunBackend
+from pve_corosync.tools import packets
+
+#: the ports above Corosync's, which a link may need at any moment. Commands that run together use different
+#: ones.
+PORTS = range(5413, 5445)
+#: seconds that a node waits for the others, and that the master waits beyond that.
+WINDOW_S = 2.0
+GRACE_S = 2.0
+
+
+def list_doubtful(view: reach.NetworkView) -> list[str]:
+    """Return the networks that connect some two nodes, and that no burst has shown to be stable there."""
+    cluster = view.cluster
+
+    def is_doubtful(ends: dict[str, str]) -> bool:
+        if not any(cluster.node(name).sends_bursts for name in ends):
+            return False
+        measured = quality.measure_path(cluster, ends)
+        is_final = any(row.get("udp") for row in quality.list_bursts(cluster, ends))
+        return not is_final and (measured is None or measured.is_unstable)
+
+    connected = (reach.NetworkState.UP, reach.NetworkState.UNSTABLE)
+    return [
+        name
+        for name, pairs in view.pairs.items()
+        if any(state in connected and is_doubtful(view.get_ends(name, pair)) for pair, state in pairs.items())
+    ]
+
+
+def measure_doubtful(backend: RunBackend, observed: Cluster, seen: Cluster) -> Cluster:
+    """Return the cluster with an exchange on each doubtful network; the same object if there is none.
+
+    :param seen: the same cluster, seen from a layout.
+    """
+    nodes = seen.members
+    if not any(node.sends_bursts for node in nodes.values()):
+        return observed
+    view = reach.view_networks(seen)
+    networks = {
+        name: {node: address for node, address in view.usage[name].addresses.items() if node in nodes}
+        for name in list_doubtful(view)
+    }
+    if not networks:
+        return observed
+    first = zlib.crc32(backend.jid.encode())
+    links = {
+        name: {"port": PORTS[(first + index) % len(PORTS)], "addresses": addresses}
+        for index, (name, addresses) in enumerate(networks.items())
+    }
+    call = {"txn": backend.jid or "status", "links": links, "seconds": WINDOW_S}
+    responses = backend.call_nodes([*nodes], "pve_probe.links", call, WINDOW_S + GRACE_S)
+    for node, response in responses.items():
+        answer, _error = response_schemas.checked(response.get("return"), response_schemas.EXCHANGED)
+        for name, result in (answer["links"] if answer else {}).items():
+            observed = record_exchange(observed, networks.get(name, {}), {node: result})
+    return observed
+
+
+def record_exchange(cluster: Cluster, addresses: Mapping[str, str], results: Mapping[str, Any]) -> Cluster:
+    """Return the cluster with the bursts of an exchange on one network.
+
+    :param results: ``{node: what pve_probe.links returned for that network there}``.
+    """
+    nodes = []
+    for name, result in results.items():
+        peers = (result or {}).get("peers") or {}
+        bursts = {addresses[peer]: read_burst(row) for peer, row in peers.items() if peer in addresses}
+        bursts = {address: burst for address, burst in bursts.items() if burst}
+        if bursts and (node := cluster.answered.get(name)):
+            nodes.append(node.with_facts(bursts=node.bursts | bursts))
+    return cluster.with_nodes(*nodes) if nodes else cluster
+
+
+def read_burst(row: Mapping[str, Any]) -> Burst | None:
+    """Return the burst in a node's result for one peer; None if it is too short, or an older release's."""
+    if (row.get("sent") or 0) < packets.BURST // 2:
+        return None
+    return {"sent": row["sent"], "lost": row.get("lost") or 0, "limit": row.get("limit"), "udp": True}

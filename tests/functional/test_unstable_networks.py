@@ -1,0 +1,188 @@
+"""Networks that lose packets or drop large ones: what status says, and where a run refuses to go."""
+
+import contextlib
+
+import pytest
+
+pytest.importorskip("salt")
+
+from tests.support.incidents.sequence import Sequence
+from tests.support.incidents.world import build_world
+
+STATUS = "salt-run corosync.status"
+FAILBACK = "salt-run corosync.failback"
+FAULTS = {
+    "all cables": lambda sim, network: sim.lose(network, 20),
+    "one cable": lambda sim, network: sim.lose(network, 20, "pve2"),
+    "black hole": lambda sim, network: sim.drop_large(network),
+}
+with_each_fault = pytest.mark.parametrize("fault", FAULTS)
+with_and_without_firewall = pytest.mark.parametrize("firewall", [False, True], ids=["echoes", "firewall"])
+
+
+@contextlib.contextmanager
+def open_site(design="guide", pillar="generated", firewall=False):
+    with build_world(Sequence(design, 3, pillar)) as world:
+        world.sim.no_echo = frozenset(world.design.networks if firewall else ())
+        yield world
+
+
+def run(world, line):
+    return world.type(line, ["pve1"])[0]
+
+
+def list_unstable(report):
+    return [item for item in report["findings"] if item["code"] == "network-unstable"]
+
+
+def fail_over_and_repair(world, network):
+    world.sim.dead.add(network)
+    world.settle()
+    assert run(world, "salt-run corosync.failover")["retcode"] == 0
+    world.sim.repair(network)
+    world.settle()
+
+
+@with_each_fault
+@with_and_without_firewall
+@pytest.mark.parametrize("line", [STATUS, "salt-call corosync.status"])
+def test_the_first_status_has_the_figure_the_place_and_the_failover(fault, firewall, line):
+    with open_site(firewall=firewall) as world:
+        FAULTS[fault](world.sim, "private")
+        report = run(world, line)
+    (finding,) = list_unstable(report)
+    size = 1000 if fault == "black hole" else None
+    assert (finding["data"]["loss_percent"], finding["data"]["largest_packet"]) == (0 if size else 20, size)
+    assert (["pve1", "pve3"] in finding["data"]["pairs"]) == (fault != "one cable")
+    verdict = report["verdict"]
+    assert (verdict["kind"], report["retcode"]) == ("unstable", 1)
+    assert finding["text"] in verdict["text"]
+    assert ("corosync.failover" if line == STATUS else "degraded=True") in verdict["command"]
+    assert [(row["quorate"], row["writable"]) for row in report["state"]] == [(True, False)] * 3
+    marked = [name for name, row in report["networks"].items() if row["private"] == "UNSTABLE"]
+    assert marked == (["pve2"] if fault == "one cable" else ["pve1", "pve2", "pve3"])
+
+
+@with_and_without_firewall
+@pytest.mark.parametrize("percent", [0, 1])
+def test_a_sound_network_raises_no_alarm(firewall, percent):
+    with open_site(firewall=firewall) as world:
+        world.sim.lose("private", percent)
+        report = run(world, STATUS)
+    assert (report["verdict"]["kind"], report["retcode"], list_unstable(report)) == ("healthy", 0, [])
+
+
+@with_each_fault
+@pytest.mark.parametrize("design, network", [("recommended", "ring1"), ("guide", "public")])
+def test_a_backup_link_or_a_spare_network_is_only_a_warning(fault, design, network):
+    with open_site(design) as world:
+        FAULTS[fault](world.sim, network)
+        report = run(world, STATUS)
+    assert [item["severity"] for item in list_unstable(report)] == ["warning"]
+    assert all(row["writable"] for row in report["state"])
+    assert report["verdict"]["kind"] == "healthy"
+
+
+def test_the_preferred_of_two_links_is_left():
+    with open_site("recommended") as world:
+        world.sim.lose("ring0", 30)
+        assert run(world, STATUS)["verdict"]["kind"] == "unstable"
+        assert run(world, "salt-run corosync.failover")["layout"] == "avoid-ring0"
+
+
+def test_migration_leaves_an_unstable_network_without_a_link():
+    with open_site("recommended") as world:
+        world.sim.lose("bulk", 20)
+        assert run(world, run(world, STATUS)["verdict"]["command"])["layout"] == "avoid-bulk"
+
+
+@pytest.mark.parametrize("percent, is_left", [(5, True), (15, False), (20, False), (40, False)])
+def test_only_a_clearly_better_network_is_worth_a_failover(percent, is_left):
+    with open_site() as world:
+        world.sim.lose("private", 20)
+        world.sim.lose("public", percent)
+        verdict = run(world, STATUS)["verdict"]
+    assert (verdict["kind"], bool(verdict["command"])) == ("unstable", is_left)
+
+
+@pytest.mark.parametrize("lossy, stable", [("lan", "cable"), ("cable", "lan")])
+def test_a_stable_substitute_is_preferred(lossy, stable):
+    with open_site("recommended, replication apart", "bare") as world:
+        world.sim.dead |= {"ring0", "ring1", "bulk"}
+        world.sim.lose(lossy, 20)
+        world.settle()
+        report = run(world, "salt-run corosync.failover")
+        assert report["retcode"] == 0
+        assert not world.sim.is_disturbed("pve1")
+        assert world.sim.nets[world.sim.daemons["pve1"].published] == stable
+
+
+def test_an_unstable_substitute_is_better_than_none():
+    with open_site() as world:
+        world.sim.dead.add("private")
+        world.sim.lose("public", 10)
+        world.settle()
+        assert "corosync.failover" in run(world, STATUS)["verdict"]["command"]
+        run(world, "salt-run corosync.failover")
+        assert world.sim.has_quorum("pve1")
+
+
+@with_each_fault
+@with_and_without_firewall
+@pytest.mark.parametrize("design, network", [("guide", "private"), ("recommended", "bulk")])
+def test_a_failback_waits_for_the_real_repair(fault, firewall, design, network):
+    with open_site(design, firewall=firewall) as world:
+        fail_over_and_repair(world, network)
+        FAULTS[fault](world.sim, network)
+        assert run(world, STATUS)["verdict"]["after_repair"] == [network]
+        version = world.sim.daemons["pve1"].version
+        report = run(world, FAILBACK)
+        errors = [item["code"] for item in report["findings"] if item["severity"] == "error"]
+        assert (report["result"], errors) == ("refused", ["network-unstable"])
+        assert world.sim.daemons["pve1"].version == version
+        world.sim.repair(network)
+        assert run(world, FAILBACK)["retcode"] == 0
+
+
+@with_and_without_firewall
+def test_a_failback_from_a_console_is_refused_too(firewall):
+    with open_site(firewall=firewall) as world:
+        fail_over_and_repair(world, "private")
+        world.sim.lose("private", 20, "pve2")
+        report = run(world, "salt-call corosync.apply nominal names=True")
+    assert (report["result"], len(list_unstable(report))) == ("refused", 1)
+
+
+@with_and_without_firewall
+def test_a_new_link_on_an_unstable_network_needs_force(firewall):
+    with open_site(firewall=firewall) as world:
+        world.pillar["layouts"]["nominal"]["links"][1] = {"network": "public"}
+        world.sim.lose("public", 20)
+        assert run(world, "salt-run corosync.apply")["result"] == "refused"
+        report = run(world, "salt-run corosync.apply force=network-unstable")
+        assert (report["result"], [*world.sim.daemons["pve1"].links]) == ("reached", [0, 1])
+
+
+@with_and_without_firewall
+def test_the_probe_reports_loss_and_packet_size(firewall):
+    with open_site(firewall=firewall) as world:
+        world.sim.lose("public", 20)
+        world.sim.drop_large("public", 1200)
+        report = run(world, "salt-run corosync.probe degraded")
+    ways = [way for way in report["ways"] if "public" in way["link"]]
+    assert {(way["loss_percent"], way["mtu"]) for way in ways} == {(20, 1200)}
+    assert (report["retcode"], [item["severity"] for item in list_unstable(report)]) == (1, ["error"])
+
+
+def test_a_firewall_that_limits_echoes_is_no_loss(monkeypatch):
+    with open_site() as world:
+        report_facts = world.nodes.report_facts
+
+        def limit_echoes(name):
+            facts = report_facts(name)
+            return facts | {"bursts": {at: row | {"lost": 60} for at, row in facts["bursts"].items()}}
+
+        fail_over_and_repair(world, "private")
+        monkeypatch.setattr(world.nodes, "report_facts", limit_echoes)
+        assert run(world, FAILBACK)["retcode"] == 0
+        assert run(world, STATUS)["verdict"]["kind"] == "healthy"
