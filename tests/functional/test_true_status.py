@@ -4,6 +4,7 @@ import contextlib
 
 import pytest
 from pve_corosync import render
+from pve_corosync.messages import format_message
 
 from tests.support import simulation
 from tests.support.incidents.player import Player
@@ -63,6 +64,21 @@ def test_the_console_of_a_member_without_its_lan_ends_the_outage(play, site):
 def test_a_failback_waits_for_the_card_of_a_skipped_member(play):
     player = play("minimum/3/generated: pve2 loses lan, the network of its minion; operator")
     assert ask_status(player, "skip=pve2")["verdict"]["after_repair"] == ["lan"]
+    versions = [daemon.version for daemon in player.world.sim.daemons.values()]
+    report = player.world.type("salt-run corosync.failback skip=pve2")[0]
+    assert report["result"] == "refused" and "primary-dead" in [item["code"] for item in report["findings"]]
+    assert [daemon.version for daemon in player.world.sim.daemons.values()] == versions
+
+
+def test_a_run_that_is_refused_after_the_links_does_not_say_that_nothing_changed(play):
+    player = play("guide/3/generated: private fails; operator; private returns")
+    publish = player.world.publish
+    refusal = {"return": "ERROR: /etc/hosts is read-only", "retcode": 1, "success": False}
+    player.world.publish = lambda ids, function, *more: (
+        dict.fromkeys(ids, refusal) if function == "pve_node.names" else publish(ids, function, *more)
+    )
+    report = player.world.type("salt-run corosync.failback")[0]
+    assert report["summary"] == format_message("refused-later", phases=[report["phases"][0]["phase"]])
 
 
 def test_a_member_whose_minion_has_stopped_is_no_outage_of_a_network(play):

@@ -171,7 +171,7 @@ def test_three_consoles_end_the_loss_of_both_rings_and_the_lan(recommended):
 @pytest.mark.nightly
 def test_the_console_moves_the_names_of_a_node_that_has_lost_the_network_of_the_master(guide):
     lab = guide
-    nominal = {"links": {0: {"network": "public"}, 1: {"network": "vrack"}}, "primary": "public"}
+    nominal = {"links": {1: {"network": "public"}}, "primary": "public"}
     set_pillar(lab, {"corosync": {"layouts": {"nominal": nominal}}})
     assert run(lab, "corosync.failback")[0] == 0
     lab.lose_packets("public", 100, node="pve2")  # its card hangs, and keeps the carrier

@@ -15,7 +15,8 @@ from pve_corosync.cluster.reach import NetworkView
 def find_faults(view: NetworkView) -> dict[str, list[Pair]]:
     """Return ``{network: pairs}`` of the networks that are needed, and down only toward such members."""
     topology = view.topology
-    needed = {*view.left, *(link.network for link in topology.layout.links.values() if not link.optional)}
+    linked = [link.network for link in topology.layout.links.values() if not link.optional]
+    needed = {*view.left, *linked, topology.layout.primary}
     faults: dict[str, list[Pair]] = {}
     for name, usage in view.usage.items():
         if name in view.down or not (name in needed or usage.has_movable_users or usage.ceph):

@@ -35,6 +35,7 @@ layout-is-reached | the layout is active
 no-way-back | no rollback is possible; nothing was changed
 died-before | a network went down before anything was changed
 unsaved | a node could not save its /etc/pve; nothing was changed
+refused-later | refused, but the changes of the earlier {phases:phase|phases} ({phases}) stay
 node-refused | a node refused; nothing was changed
 stopped-in-step | stopped in step {number} of {count}
 stopped-in-step/quorum | quorum is back; stopped in step {number} of {count}

@@ -19,6 +19,7 @@ from pve_corosync.diagnosis import verdict
 from pve_corosync.diagnosis.advice import advise_failover
 from pve_corosync.diagnosis.diagnosis import Diagnosis, diagnose_request
 from pve_corosync.findings import Finding, ordered
+from pve_corosync.messages import format_message
 from pve_corosync.plan import phases
 from pve_corosync.plan.request import Request
 from pve_corosync.render import progress
@@ -245,6 +246,11 @@ class Phases:
         if backend.quorum_after_s:
             seconds["quorum"] = backend.quorum_after_s
         summaries = [_summarize_phase(function, row) for function, row in self.reports.items()]
+        changed = [row["phase"] for row in summaries if row["changed"]]
+        if (
+            failed and changed and decisive["result"] == "refused"
+        ):  # its own summary says that nothing changed
+            report["summary"] = format_message("refused-later", phases=changed)
         result = results.combine_phases([(row["phase"], row["result"]) for row in summaries])
         return report | {
             "jid": backend.jid,
