@@ -160,3 +160,27 @@ def test_a_network_does_not_replace_a_column_of_its_name(play, name):
     player.world.pillar["layouts"]["nominal"]["links"][0]["network"] = name
     rows = [line.split() for line in render.format_report(ask_status(player), 150)]
     assert ["pve1", "active", "yes", "3/3", "writable", "-", "up", "up"] in rows
+
+
+def test_a_stopped_minion_does_not_hide_the_dead_migration_network_of_its_node(play):
+    player = play("recommended/3/generated: the minion of pve3 stops; bulk fails on pve3")
+    report = ask_status(player)
+    assert (report["verdict"]["on"], report["networks"]["pve3"]["bulk"]) == (["pve3"], "DOWN")
+    player.world.type(report["verdict"]["command"], ["pve3"])
+    player.happen("the minion of pve3 starts")
+    player.happen("expect working")
+
+
+def test_the_fleet_does_not_call_a_cluster_healthy_whose_skipped_member_has_lost_a_link(play):
+    player = play("recommended/4/generated: the pillar skips pve4; ring1 fails on pve4")
+    (row,) = player.world.type("salt-run corosync.fleet")[0]["clusters"]
+    assert (row["kind"], row["ok"], row["command"]) == ("dead-link", False, "")
+
+
+def test_a_planned_failover_is_not_ok_while_a_storage_is_inactive(play):
+    player = play("guide/3/generated: failover degraded until=4h")
+    assert ask_status(player)["retcode"] == 0
+    player.world.sim.storage_cfg = NAS.format(simulation.address("private", 50))
+    report_storages(player, lambda name: {"storages": {"nas": False}})
+    report = ask_status(player)
+    assert report["retcode"] == 1 and "nas" in report["verdict"]["also"][0]

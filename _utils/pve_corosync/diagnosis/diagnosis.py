@@ -5,7 +5,7 @@ from __future__ import annotations
 import shlex
 import time
 from collections.abc import Iterable, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from functools import cached_property
 from typing import Any
 
@@ -40,9 +40,9 @@ class Command:
     failover: dict[str, Any] | None = None  #: the pillar of ``orch.failover``, if it is a failover
     notes: Sequence[str] = ()  #: what to do if there is no line, or if it does not help
 
-    def format_note(self, title: str) -> list[str]:
-        """Return the lines that show it below another verdict."""
-        return [title, f"  {self.line}"]
+    def format_note(self, key: str, **data: Any) -> list[str]:
+        """Return the lines that show it below another verdict, after a message."""
+        return [format_message(key, **data), f"  {self.line}"]
 
 
 @dataclass(frozen=True)
@@ -55,9 +55,6 @@ class Conclusion:
     notes: Sequence[str] = ()
     after_repair: Sequence[str] = ()  #: the networks whose repair the command must wait for
 
-    def with_notes(self, notes: Iterable[str]) -> Conclusion:
-        return replace(self, notes=[*notes, *self.notes])
-
 
 def summarize_findings(findings: list[Finding]) -> str:
     """Return the text of the first finding, and how many more there are."""
@@ -66,14 +63,10 @@ def summarize_findings(findings: list[Finding]) -> str:
     return format_message("more", text=text, count=others) if others else text
 
 
-def list_remedy(item: Finding) -> list[str]:
-    """Return the remedy of a finding that has no command."""
-    return [item["remedy"]] if item["remedy"] and not item.get("command") else []
-
-
 def pick_command(findings: list[Finding]) -> Command:
-    """Return the first finding's command, or else its remedy."""
-    return Command(findings[0].get("command", ""), notes=list_remedy(findings[0]))
+    """Return the first finding's command, or else its remedy as a note."""
+    line, remedy = findings[0].get("command", ""), findings[0]["remedy"]
+    return Command(line, notes=[remedy] if remedy and not line else [])
 
 
 class Diagnosis:
@@ -169,6 +162,12 @@ class Diagnosis:
         """Format a message about this cluster."""
         quorum = format_message("quorum" if self.quorate else "quorum/none")
         return format_message(key, **{"cluster": self.name, "quorum": quorum} | data)
+
+    def conclude(
+        self, kind: str, key: str, command: Command = Command(), notes: Sequence[str] = (), /, **data: Any
+    ) -> Conclusion:
+        """Return a conclusion whose text is a message about this cluster."""
+        return Conclusion(kind, self.format_message(key, **data), command, notes)
 
     def list_nodes(self, *kinds: Presence) -> list[str]:
         """Return the nodes whose presence is one of these."""

@@ -45,5 +45,5 @@ def describe_maintenance(diagnosis: Diagnosis) -> list[str]:
             lines.append(format_message("reboot/maintenance", node=name, run=last["jid"]))
             continue
         command = diagnosis.node_command(quorate[:1], f"ha_manager.maintenance {name} enable=False")
-        lines += command.format_note(format_message("ha/maintenance", node=name))
+        lines += command.format_note("ha/maintenance", node=name)
     return lines

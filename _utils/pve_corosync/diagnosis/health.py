@@ -9,7 +9,7 @@ from collections.abc import Iterator
 
 from pve_corosync import commands
 from pve_corosync.cluster.reach import NetworkState
-from pve_corosync.diagnosis.diagnosis import Conclusion, Diagnosis
+from pve_corosync.diagnosis.diagnosis import Command, Conclusion, Diagnosis
 from pve_corosync.messages import format_message
 from pve_corosync.verification.storages import check_storages
 
@@ -65,7 +65,7 @@ def conclude(diagnosis: Diagnosis) -> Conclusion:
     if objections := list_objections(diagnosis):
         facts, faults = zip(*objections)
         if not diagnosis.active_layouts and not diagnosis.on_node:
-            notes += [format_message("health/compare"), f"  {commands.command('plan', skip=diagnosis.skip)}"]
+            notes += Command(commands.command("plan", skip=diagnosis.skip)).format_note("health/compare")
         text = diagnosis.format_message("wrong", why="; ".join(facts))
         return Conclusion("wrong" if any(faults) else "unverified", text, notes=notes)
     cluster = diagnosis.topology.cluster

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import itertools
 from collections.abc import Iterable
+from dataclasses import replace
 from typing import Any
 
 from pve_corosync.cluster import absent_members
@@ -70,8 +71,8 @@ def diagnose_stranded_traffic(diagnosis: Diagnosis) -> Conclusion | None:
     failover = advise_failover(diagnosis).failover
     if not failover.layout:
         repair = diagnose_failed_network(diagnosis)
-        obstacles = outage.group_obstacles(diagnosis, failover)
-        return repair and repair.with_notes(outage.describe_other_repairs(obstacles))
+        others = outage.describe_other_repairs(outage.group_obstacles(diagnosis, failover))
+        return repair and replace(repair, notes=[*others, *repair.notes])
     notes = _describe_unanswered(diagnosis)
     fields = _describe_failure(diagnosis, diagnosis.failed_networks)
     if links := _list_down_links(diagnosis):

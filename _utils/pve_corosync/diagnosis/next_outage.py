@@ -225,7 +225,6 @@ def diagnose_blocked_failover(diagnosis: Diagnosis) -> Conclusion | None:
         return None
     fields = {"place": diagnosis.describe_active_layout(), "why": describe_outage(diagnosis, outage)}
     if outage.obstacles or not outage.failover:
-        text = diagnosis.format_message("no-failover", **fields)
-        return Conclusion("no-failover", text, pick_command([*outage.obstacles]))
+        return diagnosis.conclude("no-failover", "no-failover", pick_command([*outage.obstacles]), **fields)
     command = Command(commands.command("probe", outage.failover.layout))
-    return Conclusion("no-failover", diagnosis.format_message("no-failover/test", **fields), command)
+    return diagnosis.conclude("no-failover", "no-failover/test", command, **fields)

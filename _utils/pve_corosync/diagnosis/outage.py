@@ -15,7 +15,6 @@ from pve_corosync.diagnosis.diagnosis import (
     Command,
     Conclusion,
     Diagnosis,
-    list_remedy,
     pick_command,
     summarize_findings,
 )
@@ -35,7 +34,7 @@ def diagnose_mixed_clusters(diagnosis: Diagnosis) -> Conclusion | None:
     groups = components(nodes, lambda one, two: two in nodes[one].nodelist or one in nodes[two].nodelist)
     if len(groups) < 2 or not all(node.quorate for node in nodes.values()):
         return None
-    return Conclusion("wrong", diagnosis.format_message("two", groups=groups))
+    return diagnosis.conclude("wrong", "two", groups=groups)
 
 
 def diagnose_split_brain(diagnosis: Diagnosis) -> Conclusion | None:
@@ -102,10 +101,8 @@ def advise(diagnosis: Diagnosis) -> tuple[str, Command]:
         text = format_message("failover/without", way=text, price=skipped)
     notes = []
     if unreachable := [node for node in failover.skip_reasons if node not in diagnosis.nodes]:
-        title = format_message(
-            "failover/later-there" if diagnosis.on_node else "failover/later", nodes=unreachable
-        )
-        notes = diagnosis.node_command(unreachable, commands.REJOIN).format_note(title)
+        key = "failover/later-there" if diagnosis.on_node else "failover/later"
+        notes = diagnosis.node_command(unreachable, commands.REJOIN).format_note(key, nodes=unreachable)
     if not diagnosis.on_node:
         skipped = [node for node in failover.skip_reasons if node in diagnosis.nodes]
         if broken := [node for node in skipped if not diagnosis.nodes[node].fresh]:
@@ -117,7 +114,7 @@ def advise(diagnosis: Diagnosis) -> tuple[str, Command]:
         command = diagnosis.masterless_command(failover.layout, failover.skip)
         if not diagnosis.on_node.over_ssh:  # a salt-ssh user has no minions to orchestrate
             on_master = commands.to_layout(failover.layout, diagnosis.wanted, not is_live, skip=failover.skip)
-            notes += Command(on_master).format_note(format_message("failover/master"))
+            notes += Command(on_master).format_note("failover/master")
     return f"{text}:", replace(command, notes=notes)
 
 
@@ -256,7 +253,7 @@ def describe_other_repairs(blocking: dict[str, list[Finding]]) -> list[str]:
     lines = []
     for layout, findings in blocking.items():
         lines.append(format_message("blocked/or", layout=layout, why=summarize_findings(findings)))
-        lines += list_remedy(findings[0])
+        lines += pick_command(findings).notes
     return lines
 
 

@@ -29,11 +29,10 @@ def diagnose_unfinished_run(diagnosis: Diagnosis) -> Conclusion | None:
     if _is_to_layout(run) and run["layout"] != diagnosis.wanted:
         failback = failover_choice.try_layout(diagnosis, diagnosis.wanted)
         if failback.complete:
-            title = format_message("run/home", layout=diagnosis.wanted)
-            notes = diagnosis.layout_command(diagnosis.wanted, skip=failback.skip).format_note(title)
+            home = diagnosis.layout_command(diagnosis.wanted, skip=failback.skip)
+            notes = home.format_note("run/home", layout=diagnosis.wanted)
     notes += [format_message("run/show", show=_build_journal_command(run)), *diagnosis.list_side_notes()]
-    text = diagnosis.format_message("run", ended=_describe_run(diagnosis, run))
-    return Conclusion("last-run", text, command, notes)
+    return diagnosis.conclude("last-run", "run", command, notes, ended=_describe_run(diagnosis, run))
 
 
 def diagnose_unfinished_failback(diagnosis: Diagnosis) -> Conclusion | None:
@@ -56,7 +55,7 @@ def describe_unfinished_run(diagnosis: Diagnosis) -> list[str]:
     is_calm = diagnosis.topology.whole and not diagnosis.failed_networks
     can_resume = run["result"] == "interrupted" and is_calm
     if can_resume and (command := _build_resume_command(diagnosis, run)):
-        notes += command.format_note(format_message("run/again"))
+        notes += command.format_note("run/again")
     return notes
 
 

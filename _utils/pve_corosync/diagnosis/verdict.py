@@ -30,7 +30,6 @@ from pve_corosync.diagnosis.diagnosis import (
     Conclusion,
     Diagnosis,
     diagnose_request,
-    list_remedy,
     pick_command,
     summarize_findings,
 )
@@ -80,9 +79,11 @@ def judge(case: Diagnosis) -> Verdict:
     conclusion = next(filter(None, (rule(case) for rule in RULES)), None) or health.conclude(case)
     kind, command = conclusion.kind, conclusion.command
     notes = [*ha_notes.describe_reset(case.nodes), *command.notes, *conclusion.notes]
+    faults = [fact for fact, is_fault in health.list_objections(case) if is_fault] if kind in WELL else []
+    notes += [format_message("besides", what=fact) for fact in faults if case.active_layouts]
     answer: Verdict = {
         "kind": kind,
-        "ok": kind in WELL and not any(is_fault for _fact, is_fault in health.list_objections(case)),
+        "ok": kind in WELL and not faults,
         "text": conclusion.text,
         "command": command.line,
         "also": notes + _list_side_notes(case, conclusion),
@@ -106,7 +107,7 @@ def _list_side_notes(case: Diagnosis, conclusion: Conclusion) -> list[str]:
     notes = []
     if kind not in ("fresh", "busy") and (installed := case.list_nodes(Presence.FRESH)):
         join = Command(commands.command("rebuild", installed[0]))
-        notes += join.format_note(format_message("fresh/later", node=installed[0]))
+        notes += join.format_note("fresh/later", node=installed[0])
     if case.quorate and kind not in DIRE:
         notes += ha_notes.describe_maintenance(case)
     if case.quorate and kind not in (*DIRE, READ_ONLY):
@@ -120,7 +121,7 @@ def _list_side_notes(case: Diagnosis, conclusion: Conclusion) -> list[str]:
     if case.without_code and not _is_sync(case, conclusion.command):
         install = f" {format_message('code/installed')}" if commands.IS_PACKAGE else ""
         notes += case.sync_command().format_note(
-            f"{format_message('unheard/code', nodes=case.without_code)}.{install}"
+            "unheard/code-note", nodes=case.without_code, install=install
         )
     if case.planned_text and kind != "away":
         notes.append(format_message("on-purpose/besides", planned=case.planned_text))
@@ -163,9 +164,8 @@ def of_pillar(name: str, state: list[dict], broken: list[Finding]) -> Verdict:
     quorum = format_message("quorum" if any(quorate) else "quorum/none" if quorate else "quorum/unknown")
     key = "pillar/none" if broken[0]["code"] == "pillar-none" else "pillar"
     text = format_message(key, cluster=name, quorum=quorum, why=summarize_findings(broken))
-    command = broken[0].get("command", "")
-    also = list_remedy(broken[0])
-    return {"kind": "pillar", "ok": False, "text": text, "command": command, "also": also}
+    command = pick_command(broken)
+    return {"kind": "pillar", "ok": False, "text": text, "command": command.line, "also": [*command.notes]}
 
 
 def unreachable(case: Diagnosis) -> Conclusion | None:
@@ -177,10 +177,8 @@ def unreachable(case: Diagnosis) -> Conclusion | None:
     if refusing := case.list_nodes(Presence.REFUSES):
         return Conclusion("no-facts", text, case.node_command(refusing, "corosync.facts"))
     over_ssh = Console("", tuple((node, case.layout.minion(node)) for node in case.members))
-    notes = Command(over_ssh.command("corosync.status", case.members)).format_note(
-        format_message("unreachable/ssh")
-    )
-    notes += Command(Console().command("corosync.status")).format_note(format_message("unreachable/console"))
+    notes = Command(over_ssh.command("corosync.status", case.members)).format_note("unreachable/ssh")
+    notes += Command(Console().command("corosync.status")).format_note("unreachable/console")
     text = case.format_message("unreachable", nodes=case.members)
     return Conclusion("unreachable", text, case.node_command(case.members, "test.ping"), notes)
 
@@ -206,9 +204,7 @@ def upgrade(case: Diagnosis) -> Conclusion | None:
     nodes = case.list_nodes(Presence.UPGRADES)
     if not nodes:
         return None
-    return Conclusion(
-        "upgrade", case.format_message("upgrade", nodes=nodes), Command(commands.command("status"))
-    )
+    return case.conclude("upgrade", "upgrade", Command(commands.command("status")), nodes=nodes)
 
 
 def silence(case: Diagnosis) -> Conclusion | None:
@@ -241,7 +237,7 @@ def busy(case: Diagnosis) -> Conclusion | None:
     here = any(row["jid"] == run["txn"] for row in case.past_runs)
     follow = f"salt-run corosync.journal {run['txn']}" if here else "salt-run corosync.journal"
     since = case.format_since(run.get("since") or run.get("begun_at"))
-    return Conclusion("busy", case.format_message("busy", run=run["txn"], since=since), Command(follow))
+    return case.conclude("busy", "busy", Command(follow), run=run["txn"], since=since)
 
 
 def at_work(observed: Cluster, past: Collection[PastRun]) -> dict[str, Any] | None:
@@ -261,14 +257,12 @@ def fresh(case: Diagnosis) -> Conclusion | None:
     if fresh == case.members:
         address = next(iter(case.layout.links.values())).addresses[fresh[0]]
         create = f"cmd.run 'pvecm create {case.name} --link0 {address}'"
-        return Conclusion(
-            "fresh", case.format_message("fresh/all", **about), case.node_command(fresh[:1], create)
-        )
+        return case.conclude("fresh", "fresh/all", case.node_command(fresh[:1], create), **about)
     if case.on_node:
-        return Conclusion("fresh", case.format_message("fresh/here", **about), join)
+        return case.conclude("fresh", "fresh/here", join, **about)
     if not case.quorate and (case.down_networks or case.unreachable or case.stopped_on or case.hung):
         return None  # quorum comes first
-    return Conclusion("fresh", case.format_message("fresh", **about), join, case.list_side_notes())
+    return case.conclude("fresh", "fresh", join, case.list_side_notes(), **about)
 
 
 def rejoining(case: Diagnosis) -> Conclusion | None:
@@ -298,7 +292,7 @@ def identity(case: Diagnosis) -> Conclusion | None:
     other = min(items, key=lambda item: IDENTITY.index(item["code"]), default=None)
     if not (other and case.quorate) or set(case.list_inquorate()) - {other["data"].get("node")}:
         return None  # the quorum comes first
-    return Conclusion("wrong", case.format_message("wrong", why=other["text"]), pick_command([other]))
+    return case.conclude("wrong", "wrong", pick_command([other]), why=other["text"])
 
 
 def read_only(case: Diagnosis) -> Conclusion | None:
@@ -306,16 +300,12 @@ def read_only(case: Diagnosis) -> Conclusion | None:
     bad = [name for name in case.members if name in case.nodes and not case.nodes[name].writable]
     hung = [name for name in bad if pve.hangs(case.nodes[name].pmxcfs)]
     off = [name for name in bad if name not in hung and not case.nodes[name].mounted]
-    if hung:
-        text = case.format_message("read-only/hangs", nodes=hung)
-        return Conclusion(READ_ONLY, text, case.node_command(hung, "pve_node.units pve-cluster"))
-    if off:  # its start would start corosync, too, with whatever file is there
-        text = case.format_message("read-only/off", nodes=off)
-        return Conclusion(READ_ONLY, text, case.node_command(off, "service.start pve-cluster"))
-    if bad:
-        text = case.format_message("read-only", nodes=bad)
-        return Conclusion(READ_ONLY, text, case.node_command(bad, "pve_node.units pve-cluster"))
-    return None
+    if not bad:
+        return None
+    key = "read-only/hangs" if hung else "read-only/off" if off else "read-only"
+    call = "service.start pve-cluster" if off and not hung else "pve_node.units pve-cluster"
+    nodes = hung or off or bad
+    return case.conclude(READ_ONLY, key, case.node_command(nodes, call), nodes=nodes)
 
 
 def broken_pillar(case: Diagnosis) -> Conclusion | None:
@@ -341,7 +331,7 @@ def unapplied_edit(case: Diagnosis) -> Conclusion | None:
         return None
     if down:
         about = {"changes": edit.describe(), "down": case.describe_down_networks(down), "networks": [*down]}
-        return Conclusion("pillar-changed", case.format_message("edit/down", **about))
+        return case.conclude("pillar-changed", "edit/down", **about)
     about = {"changes": edit.describe(), "layout": edit.layout, "network": case.layout.primary}
     named = "" if edit.layout == case.wanted else edit.layout
     key = "edit/names" if edit.moves_names else "edit/layout" if named else "edit"
@@ -349,10 +339,8 @@ def unapplied_edit(case: Diagnosis) -> Conclusion | None:
     if silent := sorted(case.networks.unanswered.intersection(needed)):
         text = case.format_message("edit/untested", **about, networks=silent)
         probe = Command(commands.command("probe", edit.layout, case.skip))
-        return Conclusion(
-            "pillar-changed", text, probe, command.format_note(format_message("edit/if-tested"))
-        )
-    return Conclusion("pillar-changed", case.format_message(key, **about), command)
+        return Conclusion("pillar-changed", text, probe, command.format_note("edit/if-tested"))
+    return case.conclude("pillar-changed", key, command, **about)
 
 
 def qdevice(case: Diagnosis) -> Conclusion | None:
@@ -382,13 +370,11 @@ def ha_released(case: Diagnosis) -> Conclusion | None:
     off = [name for name, node in case.nodes.items() if node.disarmed]
     last = case.past_runs[0] if case.past_runs else {}
     if off:
-        return Conclusion(
-            "ha-released", case.format_message("ha"), case.node_command(off[:1], "ha_manager.arm")
-        )
+        return case.conclude("ha-released", "ha", case.node_command(off[:1], "ha_manager.arm"))
     if "ha-not-in-service" not in (last.get("codes") or ()):
         return None
     look = case.node_command(list(case.nodes)[:1], "ha_manager.status")
-    return Conclusion("ha-released", case.format_message("ha/run", run=last["jid"]), look)
+    return case.conclude("ha-released", "ha/run", look, run=last["jid"])
 
 
 def next_start(case: Diagnosis) -> Conclusion | None:
@@ -411,7 +397,7 @@ def wrong(case: Diagnosis) -> Conclusion | None:
         command = pick_command(bad)
         if command.line == commands.command("move_primary", case.layout.name) and not _can_move_names(case):
             command = case.layout_command(case.layout.name)
-        return Conclusion("wrong", case.format_message("wrong", why=summarize_findings(bad)), command)
+        return case.conclude("wrong", "wrong", command, why=summarize_findings(bad))
     return None
 
 
@@ -435,13 +421,10 @@ def unchecked(case: Diagnosis) -> Conclusion | None:
         return None
     if [*bad] == [checklist.OPTIONS]:
         notes = [format_message("changed/what", what=bad[checklist.OPTIONS])]
-        return Conclusion(
-            "pillar-changed", case.format_message("changed"), case.apply_command(case.active_layout), notes
-        )
+        return case.conclude("pillar-changed", "changed", case.apply_command(case.active_layout), notes)
     text = case.format_message("open", why="; ".join(f"{item}: {seen}" for item, seen in bad.items()))
     if by_hand := repairs.find_manual_repairs(cluster, items):
-        text = case.format_message("wrong", why=summarize_findings(by_hand))
-        return Conclusion("wrong", text, pick_command(by_hand))
+        return case.conclude("wrong", "wrong", pick_command(by_hand), why=summarize_findings(by_hand))
     return Conclusion("wrong", text, case.layout_command(case.layout.name))
 
 
@@ -455,18 +438,23 @@ def away(case: Diagnosis) -> Conclusion | None:
     unseen = [network for network in networks if not case.networks.is_up(network)]
     if case.planned_text and case.active_layout:
         key = "on-purpose/unseen" if unseen else "on-purpose"
-        text = case.format_message(
-            key, layout=case.active_layout, planned=case.planned_text, networks=networks
+        return case.conclude(
+            "away", key, layout=case.active_layout, planned=case.planned_text, networks=networks
         )
-        return Conclusion("away", text)
     place = case.describe_active_layout() or format_message("place/none")
     if refusing := outage.list_obstacles(case, case.search_to(case.wanted)):
-        text = case.format_message(
-            "away/refused", place=place, layout=case.wanted, why=summarize_findings(refusing)
+        return case.conclude(
+            "away",
+            "away/refused",
+            pick_command(refusing),
+            place=place,
+            layout=case.wanted,
+            why=summarize_findings(refusing),
         )
-        return Conclusion("away", text, pick_command(refusing))
-    text = case.format_message(
+    return case.conclude(
+        "away",
         "away/unseen" if unseen else "away/some" if case.topology.absent else "away",
+        case.layout_command(case.wanted),
         between=[*case.topology.members],
         place=place,
         layout=case.wanted,
@@ -474,7 +462,6 @@ def away(case: Diagnosis) -> Conclusion | None:
         time=case.describe_uptime(networks),
         probe=commands.command("probe", case.wanted),
     )
-    return Conclusion("away", text, case.layout_command(case.wanted))
 
 
 #: the worst first: the first one that finds something makes the verdict.

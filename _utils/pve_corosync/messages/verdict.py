@@ -24,6 +24,7 @@ unheard/ssh | {nodes:and} {nodes:does|do} not answer over ssh
 unheard/off | {nodes:and} {nodes:does|do} not answer, and no link reaches {nodes:it|them}
 unheard/key | the master has no accepted key of {nodes:and}
 unheard/code | {nodes:and} {nodes:answers|answer} but {nodes:lacks|lack} the pve-corosync modules
+unheard/code-note | {nodes:and} {nodes:answers|answer} but {nodes:lacks|lack} the pve-corosync modules.{install}
 unheard/facts | {nodes:and} {nodes:responds|respond}, but {nodes:does|do} not report {nodes:its|their} state
 
 # who answers
