@@ -69,6 +69,15 @@ def test_an_edit_that_is_not_confirmed_is_undone(master, edit):
     assert {record["layout"] for record in master.site.backend.reached.values()} == {"nominal"}
 
 
+def test_a_rollback_restores_the_earlier_token(master):
+    master.site.pillar["token"] = 5000
+    assert master.run("apply")["result"] == "reached"
+    master.site.pillar["token"] = 8000
+    assert master.run("apply", confirm=120)["result"] == "reached"
+    master.let_confirmation_expire()
+    assert {token for _links, token, _running in read_configuration(master.site).values()} == {"5000"}
+
+
 def test_an_earlier_failover_is_not_the_target(master):
     assert [master.run(name)["retcode"] for name in ("failover", "failback")] == [0, 0]
     before = read_configuration(master.site)

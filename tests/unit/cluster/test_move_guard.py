@@ -64,6 +64,11 @@ def test_the_last_node_does_not_follow_the_others_onto_a_network_that_has_failed
     assert not make_guard([SPARE["pve3"]], names=SPARE, published=published).check_restart()
 
 
+def test_one_peer_that_answers_does_not_allow_a_restart_that_loses_another():
+    refusal = make_guard([SPARE["pve3"]], names=SPARE).check_restart()
+    assert SPARE["pve3"] in refusal and SPARE["pve2"] not in refusal
+
+
 def test_a_fresh_node_gets_its_names():
     assert not make_guard(SPARE.values(), names={"pve1": LAN["pve1"]}, published={}).check_names(SPARE)
 

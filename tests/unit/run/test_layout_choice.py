@@ -8,8 +8,8 @@ from pve_corosync.history import journal
 from pve_corosync.pillar.config import load_config
 from pve_corosync.pillar.reader import LayoutError
 from pve_corosync.plan.request import BEST_FAILOVER, build_request
-from pve_corosync.run import failover
-from pve_corosync.run.layout_choice import choose_layout
+from pve_corosync.run import failover, ping
+from pve_corosync.run.layout_choice import choose_layout, choose_next_layout
 
 from tests.support.network_designs import DESIGNS, Design, build_site
 from tests.support.simulated_cluster import step_calls
@@ -165,6 +165,27 @@ def test_a_network_that_fails_during_the_run_is_left_by_the_same_run(substitute)
         lines = [row | {"jid": "1", "cluster": "prod"} for row in site.backend.notes]
         past = journal.summarize_run(lines, has_ended=True)
         assert (past["result"], past["layout"]) == ("reached", report["layout"])
+
+
+@pytest.mark.parametrize(
+    ("faults", "advised", "is_taken"),
+    [
+        ({}, "failover", True),
+        ({"pve3": "it is off"}, "skip=pve3", False),
+        (dict.fromkeys(("pve1", "pve2", "pve3"), "corosync is stopped"), "restart", False),
+    ],
+    ids=["no price", "a node is off", "no daemon runs"],
+)
+def test_a_run_takes_no_second_layout_that_needs_skip_or_a_restart(faults, advised, is_taken):
+    """Both are the operator's call."""
+    with build_site(THIRD) as site:
+        site.sim.dead = {"private"}
+        for name, fault in faults.items():
+            site.sim.harm(name, fault)
+        assert advised in site.status()["verdict"]["command"]
+        request = build_request(load_config(site.pillar), "avoid-bulk")
+        observed = ping.add_pings(request, site.backend, site.backend.gather()[0])
+        assert bool(choose_next_layout(request, observed, has_failed=True)) == is_taken
 
 
 @pytest.mark.parametrize("step", [2, 3])
