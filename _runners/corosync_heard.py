@@ -1,5 +1,6 @@
 """
 What the reactor does with an event of the beacon ``corosync``: drop it, or start a look of its own process.
+It also posts notifications to the webhook.
 
 The reactor calls this in a thread of the master's own process, which keeps what it has imported until the
 master is restarted, and takes everything that runs in it along when it ends. So it only filters and starts,
@@ -19,6 +20,7 @@ import shutil
 import subprocess
 import sys
 import time
+from http import HTTPStatus
 from typing import TYPE_CHECKING, Any
 
 import salt.utils.minions
@@ -121,6 +123,44 @@ def event(minion: Any, kind: Any = "", wrong: Any = False) -> str:
     _mark_heard(minion)
     _start(str(minion))
     return "started"
+
+
+def notify(message: Any) -> str:
+    """
+    Internal: this project's own commands call it.
+
+    Post a notification to the address in the master's setting ``pve_corosync_webhook``.
+
+    The address is a credential. Salt puts a runner's arguments and its return into events and the job cache,
+    so it is in neither.
+
+    message
+        The mapping to send as JSON.
+
+    Returns ``sent``, or why not.
+
+    CLI Example:
+
+    .. code-block:: bash
+
+        salt-run corosync_heard.notify '{text: A test}'
+    """
+    from salt.utils import http  # the events of the watch do without it
+
+    if not (url := __opts__.get("pve_corosync_webhook")):
+        return "pve_corosync_webhook is not set"
+    request = {"data": json.dumps(message), "header_dict": {"Content-Type": "application/json"}}
+    try:
+        response = http.query(url, "POST", opts=__opts__, status=True, raise_error=False, **request)
+    except Exception as exc:  # its text may quote the address
+        problem = type(exc).__name__
+    else:
+        status = response.get("status")
+        if status and status < HTTPStatus.MULTIPLE_CHOICES:
+            return "sent"
+        problem = f"HTTP status {status}" if status else "no response"
+    log.warning("corosync: the webhook did not take a notification: %s", problem)
+    return f"not sent: {problem}"
 
 
 def _mark_heard(minion: str) -> None:

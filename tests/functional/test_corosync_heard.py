@@ -5,6 +5,7 @@ import http.server
 import importlib
 import json
 import os
+import socket
 import sys
 import threading
 import time
@@ -305,7 +306,7 @@ class Hook(http.server.BaseHTTPRequestHandler):
         """Nothing goes to standard error."""
 
 
-def test_a_webhook_is_told_what_the_watch_says(opts):
+def test_a_webhook_is_told_what_the_watch_says(opts, monkeypatch):
     server = http.server.HTTPServer(("127.0.0.1", 0), Hook)
     server.got = []
     thread = threading.Thread(target=server.serve_forever, daemon=True)
@@ -318,9 +319,9 @@ def test_a_webhook_is_told_what_the_watch_says(opts):
         opts["pve_corosync_webhook"] = f"http://127.0.0.1:{server.server_port}/hook"
         (call,) = rendered(opts, "webhook", tag, data).values()
         ((function, (row,)),) = call.items()
-        assert function == "runner.http.query"
-        words = {key: value for one in row["args"] for key, value in one.items()}
-        salt.loader.runner(opts)["http.query"](**words)
+        assert function == "runner.corosync_heard.notify" and "/hook" not in str(call)
+        monkeypatch.setattr(heard, "__opts__", opts, raising=False)
+        assert heard.notify(**row["args"][0]) == "sent"
     finally:
         server.shutdown()
         thread.join(patient(10))
@@ -328,6 +329,17 @@ def test_a_webhook_is_told_what_the_watch_says(opts):
     ((path, kind, body),) = server.got
     assert (path, kind) == ("/hook", "application/json")
     assert json.loads(body) == {"text": f"prod: {data['text']}", "tag": tag, "code": "watch-failover"}
+
+
+@pytest.mark.parametrize("url", ["http://127.0.0.1:{port}/Tr0ub4dor", "127.0.0.1:{port}/Tr0ub4dor"])
+def test_a_webhook_that_fails_is_logged_without_its_address(opts, monkeypatch, caplog, url):
+    with socket.socket() as closed:
+        closed.bind(("127.0.0.1", 0))
+        opts["pve_corosync_webhook"] = url.format(port=closed.getsockname()[1])
+        monkeypatch.setattr(heard, "__opts__", opts, raising=False)
+        answer = heard.notify({"text": "a test"})
+    logged = [row.getMessage() for row in caplog.records if row.levelname != "DEBUG"]
+    assert answer != "sent" and logged and "Tr0ub4dor" not in str([answer, logged])
 
 
 def test_a_webhook_gets_nothing_that_a_minion_made_up(opts):
@@ -355,8 +367,8 @@ def test_a_webhook_is_told_what_to_type(opts):
     }
     tag = "corosync/prod/watch/watch-home-ready"
     (call,) = rendered(opts, "webhook", tag, salt_master.signed(opts, data, tag, data["text"])).values()
-    words = {key: value for one in call["runner.http.query"][0]["args"] for key, value in one.items()}
-    assert json.loads(words["data"])["text"] == f"prod: {data['text']} -> {data['remedy']}"
+    (words,) = call["runner.corosync_heard.notify"][0]["args"]
+    assert words["message"]["text"] == f"prod: {data['text']} -> {data['remedy']}"
 
 
 def test_the_look_is_started_outside_of_the_master(opts, monkeypatch):
