@@ -24,6 +24,7 @@ import difflib
 import json
 import logging
 import os
+import shlex
 import sys
 from typing import TYPE_CHECKING, Annotated
 
@@ -266,9 +267,21 @@ def _master() -> dict:
     (``SyncClientMixin.mminion``), which takes 10 s where DNS is dead, and loads every runner that there is.
     What it does besides, events and the job cache, the orchestration has and the journal does.
     """
-    if "master_job_cache" in __opts__:
+    # the environments of an orchestration's command line are not those of the nodes' pillars
+    if "master_job_cache" in __opts__ and not _list_environments():
         return __opts__
+    if "master_job_cache" in __opts__:
+        configured = salt.config.master_config(__opts__["conf_file"])
+        return dict(__opts__.items()) | {key: configured.get(key) for key in ("saltenv", "pillarenv")}
     return salt.config.master_config(os.path.join(os.path.dirname(__opts__["conf_file"]), "master"))
+
+
+def _list_environments() -> list[str]:
+    """Return ``saltenv=`` and ``pillarenv=`` as far as this orchestration's differ from Salt's defaults."""
+    defaults = {"saltenv": "base", "pillarenv": None}
+    return [
+        f"{key}={__opts__[key]}" for key, value in defaults.items() if __opts__.get(key) not in (None, value)
+    ]
 
 
 def _run(orchestration: str, given: dict, test: bool) -> dict:
@@ -277,7 +290,8 @@ def _run(orchestration: str, given: dict, test: bool) -> dict:
     own = f"orch.{orchestration}"
     typed = (globals().get("__low__") or {}).get("__sls__")
     # orch.… may be the user's own file: this one was started by its full name then
-    command = f"salt-run state.orchestrate {typed if typed == f'corosync.{own}' else own}"
+    name = typed if typed == f"corosync.{own}" else own
+    command = shlex.join(["salt-run", "state.orchestrate", name, *_list_environments()])
     if given:
         command += (
             f" pillar={commands.quote_json(json.loads(json.dumps(given, sort_keys=True, default=str)))}"
@@ -292,7 +306,8 @@ def _given() -> dict:
     if "corosync_run.given" not in __context__:
         # with the pillar that is compiled already in it, the options would give the operator's keys again
         opts = {key: value for key, value in __opts__.items() if key != "pillar"}
-        compiled = salt.pillar.get_pillar(opts, dict(__grains__), opts["id"], pillarenv=opts.get("pillarenv"))
+        environments = {key: opts.get(key) for key in ("saltenv", "pillarenv")}
+        compiled = salt.pillar.get_pillar(opts, dict(__grains__), opts["id"], **environments)
         own = compiled.compile_pillar()
         merged = dict(__pillar__)
         __context__["corosync_run.given"] = {

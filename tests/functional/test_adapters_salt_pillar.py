@@ -66,13 +66,52 @@ def test_the_errors_of_a_pillar_are_told(runner, tmp_path, caplog):
     assert not [row for row in caplog.records if row.exc_info], "no traceback on the terminal"
 
 
-def test_minions_whose_grains_the_master_lacks_are_named(runner):
+@pytest.mark.parametrize(
+    "value",
+    [
+        "!Tr0ub4dor",
+        "!Tr0ub4dor!x y",
+        "*Tr0ub4dor",
+        "{{Tr0ub4dor}}",
+        "{{ a Tr0ub4dor }}",
+        "a{% Tr0ub4dor %}",
+        "{{ grains['x']['Tr0ub4dor'] }}",
+        "{{ raise('Tr0ub4dor') }}",
+        "{{ '{{Tr0ub4dor}}' }}",
+        "!!int Tr0ub4dor",
+        "{Tr0ub4dor: 1, Tr0ub4dor: 2}",
+    ],
+)
+def test_an_error_quotes_nothing_from_the_file(runner, tmp_path, caplog, value):
+    (tmp_path / "exact.sls").write_text(f"user: admin\npassword: {value}\n")
+    (error,) = salt_pillar.compiled(runner.opts, "pve1")["_errors"]
+    assert "'exact'" in error and "Tr0ub" not in error
+    assert "line 2" in error or value.startswith("!!")  # Python's own error has no line
+    assert not [row for row in caplog.records if row.levelname != "DEBUG" and "Tr0ub" in row.getMessage()]
+
+
+@pytest.mark.parametrize(
+    "environments, expected",
+    [({}, {"base", "dev"}), ({"pillarenv": "base"}, {"base"}), ({"pillarenv": "dev"}, {"dev"})],
+)
+def test_the_pillar_is_that_of_the_minions_environment(runner, tmp_path, environments, expected):
+    roots = {name: [str(tmp_path / name)] for name in ("base", "dev")}
+    for name in roots:
+        (tmp_path / name).mkdir()
+        (tmp_path / name / "top.sls").write_text(json.dumps({name: {"*": ["own"]}}))
+        (tmp_path / name / "own.sls").write_text(name + ": {{ grains['id'] }} {{ grains['os'] }}")
+    opts = dict(runner.opts.items()) | {"pillar_roots": roots, "pillar": {"of an orchestration": 1}}
+    pillar = salt_pillar.compiled(opts, "pve1", {"os": "Debian"}, **environments)
+    assert pillar == dict.fromkeys(expected, "pve1 Debian")
+
+
+def test_grains_are_read_from_the_masters_cache(runner):
     """Salt 3008 reads other folders of its cache than 3006: after an upgrade it knows none."""
-    assert salt_pillar.without_grains(runner.opts, ["pve1", "pve2"]) == ["pve1", "pve2"]
+    assert not salt_pillar.read_grains(runner.opts, "pve1")
     cache = salt.cache.factory(runner.opts)
     cache.store("grains", "pve1", {"os": "Debian"})  # as 3008 does, and 3006:
     cache.store("minions/pve1", "data", {"grains": {"os": "Debian"}, "pillar": {}})
-    assert salt_pillar.without_grains(runner.opts, ["pve1", "pve2"]) == ["pve2"]
+    assert salt_pillar.read_grains(runner.opts, "pve1") == {"os": "Debian"}
 
 
 @pytest.mark.parametrize("backends, loaded", [(["roots"], False), (["roots", "git"], True)])

@@ -22,14 +22,15 @@ MISSING = "Specified SLS 'corosync.nodes' in environment 'base' is not available
 def test_a_line_that_the_text_lacks_is_added():
     text = "Rendering SLS 'a' failed, render error:\nmapping values are not allowed in this context"
     assert salt_pillar.render_error(text, 3).endswith("not allowed in this context, line 3")
-    assert salt_pillar.render_error(COLON, 3).endswith("not allowed here; line 3")
+    assert salt_pillar.render_error(COLON, 3).endswith("not allowed here, line 3")
 
 
 @pytest.mark.parametrize(
     ("text", "said"),
     [
         (INDENT, "Rendering SLS 'corosync' failed: did not find expected key, line 10, column 4"),
-        (COLON, "Rendering SLS 'corosync' failed: Mapping values are not allowed here; line 3"),
+        (COLON, "Rendering SLS 'corosync' failed: Mapping values are not allowed here, line 3"),
+        ("Failed to load ext_pillar vault: https://u:secret@vault", "Failed to load ext_pillar vault"),
         (MISSING, MISSING),
         ("Rendering SLS 'a' failed, render error:\n", "Rendering SLS 'a' failed"),
         ("", ""),

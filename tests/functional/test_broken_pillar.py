@@ -92,9 +92,69 @@ def test_a_network_whose_state_is_not_known_is_no_outage(outdated):
     assert outdated.run("failover", "avoid-public")["result"] == "refused"
 
 
-def test_the_operator_can_override_the_error(master):
-    master.break_pillar(compiled=master.site.pillar)
+@pytest.mark.parametrize("is_unrelated", [True, False])
+def test_the_operator_can_override_the_error(master, is_unrelated):
+    master.break_pillar(compiled=is_unrelated and master.site.pillar)
     assert master.run("failover", "degraded", force="pillar-render")["result"] == "reached"
+
+
+def test_an_error_that_leaves_the_key_unchanged_is_only_a_warning(master):
+    master.break_pillar(compiled=master.site.pillar)
+    for command in (("status",), ("plan",), ("failover", "degraded"), ("failback",), ("restart", "nominal")):
+        report = master.run(*command)
+        assert report["retcode"] == 0 and "pillar-render" in list_codes(report, "warning"), command
+
+
+def test_the_key_must_equal_the_copy_of_every_node(master):
+    old = add_link(master)
+    master.node_pillars["pve3"] = old
+    master.break_pillar(compiled=old)
+    assert master.run("apply")["result"] == "refused"
+
+
+def test_a_failover_is_finished_although_the_outage_is_over(master):
+    master.site.sim.dead = {"private"}
+    assert master.run("apply", "degraded")["result"] == "reached"
+    master.site.sim.dead = set()
+    master.break_pillar()
+    assert master.run("failover", "degraded")["result"] == "reached"
+    assert master.run("failback")["result"] == "refused"
+
+
+@pytest.fixture
+def drafted(master):
+    """A master that compiles a pillar with link 1, which the nodes do not get."""
+    master.other_pillars = dict.fromkeys(master.site.nodes, copy.deepcopy(master.site.pillar))
+    master.site.pillar["layouts"]["nominal"]["links"][1] = {"network": "public"}
+    return master
+
+
+def test_a_planned_change_is_refused_if_refreshed_nodes_have_another_pillar(drafted):
+    before = drafted.site.state()
+    report = drafted.run("apply")
+    assert (report["result"], report["retcode"]) == ("refused", 1)
+    (item,) = [item for item in report["findings"] if item["severity"] == "error"]
+    assert (item["code"], item["data"]["keys"]) == ("pillar-conflict", ["corosync:layouts:nominal:links:1"])
+    assert drafted.site.state() == before
+    assert drafted.run("apply", force="pillar-conflict")["result"] == "reached"
+
+
+def test_another_pillar_on_the_nodes_stops_no_failover_in_an_outage(drafted):
+    drafted.site.sim.dead = {"private"}
+    assert drafted.run("failover", "degraded")["result"] == "reached"
+    assert drafted.run("failover", "degraded")["retcode"] == 0
+
+
+def test_a_node_without_a_pillar_is_only_a_warning(master):
+    master.other_pillars = {"pve2": None}
+    add_link(master)
+
+
+def test_a_refused_edit_does_not_reach_the_nodes(master):
+    master.site.pillar["layouts"]["nominal"]["links"][1] = {"network": "public"}
+    master.site.pillar["nodes"]["pve2"]["addresses"]["public"] = "203.0.113.77"
+    assert master.run("apply")["result"] == "refused"
+    assert master.site.pillar not in master.node_pillars.values()
 
 
 @pytest.mark.parametrize(
@@ -144,8 +204,8 @@ def test_no_refresh_comes_before_the_last_step_of_a_failover(master):
     assert "corosync.step" not in calls[calls.index("saltutil.refresh_pillar") :]
 
 
-def test_a_preview_neither_refreshes_nor_asks_for_it(master):
+def test_a_preview_shows_that_the_nodes_differ_and_does_not_refresh_them(master):
     master.site.pillar["layouts"]["nominal"]["links"][1] = {"network": "public"}
     report = master.run("apply", test=True)
-    assert report["result"] == "test" and "pillar-differs" not in list_codes(report, "warning")
+    assert report["result"] == "test" and "pillar-differs" in list_codes(report, "warning")
     assert master.site.pillar not in master.node_pillars.values()

@@ -27,6 +27,8 @@ class SimulatedMaster:
         self.broken_pillar = None
         #: ``{node: its copy of the pillar}``
         self.node_pillars = {name: copy.deepcopy(site.pillar) for name in site.nodes}
+        #: ``{node: the pillar that Salt gives it}``, if that is not the one that the master compiles.
+        self.other_pillars = {}
         self.context = {}
         self._jids = itertools.count(20261218000000000001)
         self._master = None
@@ -105,7 +107,7 @@ class SimulatedMaster:
     def _answer(self, function, node):
         if function == "saltutil.refresh_pillar":
             assert not self.broken_pillar, "the node would lose its pillar"
-            self.node_pillars[node.name] = copy.deepcopy(self.site.pillar)
+            self.node_pillars[node.name] = copy.deepcopy(self.other_pillars.get(node.name, self.site.pillar))
             return True
         pillar = self.node_pillars[node.name]
         if function == "corosync.fleet_facts":

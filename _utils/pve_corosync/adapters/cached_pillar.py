@@ -9,7 +9,7 @@ from pve_corosync.adapters import salt_module
 from pve_corosync.cluster import conf_copies
 from pve_corosync.cluster.node import Node
 from pve_corosync.node import daemon, facts, last_pillar
-from pve_corosync.pillar import last_good, reader
+from pve_corosync.pillar import reader
 from pve_corosync.pillar.config import load_config
 from pve_corosync.pillar.digest import compute_digest
 
@@ -17,14 +17,16 @@ log = logging.getLogger(__name__)
 
 
 def describe_pillar(own_pillar: dict) -> dict:
-    """Return ``{"node", "cluster", "pillar", "since"}``, with the last good pillar if compilation broke it.
+    """Return ``{"node", "cluster", "pillar", "since", "is_good"}``.
+
+    The last good pillar replaces one that did not compile; without such a copy ``is_good`` is False.
 
     :param own_pillar: ``__pillar__``.
     """
     text = facts.read_local_conf()
     cached = last_pillar.load()
     pillar = salt_module.pillar(own_pillar)
-    if own_pillar.get("_errors") and last_good.should_replace(cached.get("pillar"), pillar):
+    if own_pillar.get("_errors") and cached:
         pillar = cached["pillar"]
     is_cached = pillar is not None and compute_digest(pillar) == cached.get("digest")
     return {
@@ -32,6 +34,7 @@ def describe_pillar(own_pillar: dict) -> dict:
         "cluster": conf_copies.read(text)[0].cluster_name if text else None,
         "pillar": pillar,
         "since": cached["since"] if is_cached else None,
+        "is_good": is_cached or not own_pillar.get("_errors"),
     }
 
 

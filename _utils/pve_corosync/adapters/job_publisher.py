@@ -45,6 +45,8 @@ AGAIN_S = 3.0
 SLOW_S = 30.0
 #: functions whose caller asks again by itself.
 POLLED = ("corosync.outcome", "corosync.step")
+#: functions whose caller can do with the answers of some minions, and so waits for no slow one.
+SAMPLED = ("config.option", "grains.items")
 #: an answer is not waited for any more after two times in a row in which the minion said no, or four in which
 #: it said nothing: what each of them counts, and how much is too much.
 DENIAL = 2
@@ -110,7 +112,7 @@ class JobPublisher:
             if not call.publish(ids):
                 return {}
             # the wait begins now: a master that is overloaded takes its time to publish
-            patience = 0.0 if fun in POLLED else max(SLOW_S, float(self.opts.get("timeout") or 0))
+            patience = 0.0 if fun in POLLED + SAMPLED else max(SLOW_S, float(self.opts.get("timeout") or 0))
             deadline = Deadline(wait, patience)
             liveness = LivenessCheck(call, min(ALIVE_S, wait / 2) if patience > wait else ALIVE_S, on_silence)
             pending = set(ids)
@@ -120,7 +122,8 @@ class JobPublisher:
                 if connecting and time.monotonic() >= call.repeat_at:
                     call.publish(missing)
                 left = deadline.seconds_left()
-                if fun in READS:  # what a call to do something has done is asked for otherwise
+                # what a call to do something has done is asked for otherwise
+                if fun in READS or (fun in SAMPLED and not events):
                     left = max(left, connecting)
                 if left <= 0:
                     if deadline.is_patient() and liveness.find_slow(missing):

@@ -28,9 +28,10 @@ log = logging.getLogger(__name__)
 
 FILE = "index.json"
 FLEET = "fleet.json"
+ENVIRONMENTS = "environments.json"
 FORMAT = 1
 #: file: the key of what is kept in it.
-KEYS = {FILE: "minions", FLEET: "clusters"}
+KEYS = {FILE: "minions", FLEET: "clusters", ENVIRONMENTS: "minions"}
 #: a folder's name may have 255 bytes; a longer one ends in a digest.
 NAME_MAX = 200
 
@@ -157,7 +158,7 @@ class _Lookup:
     def claims(self, minions: Iterable[str]) -> Claims:
         """Compile the pillars of minions, and return which clusters they are of."""
         claims: Claims = {}
-        for minion in minions:
+        for minion in self.master.collect_inputs(minions):
             if (name := self._pillar(minion)[0]) is not None:
                 claims.setdefault(name, []).append(minion)
         return claims
@@ -178,11 +179,28 @@ class _Lookup:
             lost = [minion for minion in self.broken if self.pillars[minion][0] is None]
             raise RunError([item, *self.unrendered(lost)])
         name = wanted or next(iter(claims))
-        own = self._undisputed(name, claims[name], bool(proven))
-        members = reader.map_minions(own).values()
-        concerned = [minion for minion in self.broken if minion in members or self.pillars[minion][0] == name]
-        self.findings += self.unrendered(concerned, _severity(own))
+        source = self._undisputed(name, claims[name], bool(proven))
+        own = self._pillar(source)[1]
+        self.findings += self._check_render_errors(source, own)
         return name, own
+
+    def _check_render_errors(self, source: str, own: dict) -> list[Finding]:
+        """Return the findings on the broken pillars of a cluster's nodes; other minions do not count.
+
+        :param source: the minion whose pillar is used. :param own: its key ``corosync``.
+        """
+        members = {source, *reader.map_minions(own).values()}
+        for minion in self.broken.keys() - members - self.last.keys():
+            self.known.setdefault(minion, None)  # it is offline, and the next command must not wait for it
+        concerned = self._prefer_grains([source, *members.intersection(self.broken)])
+        copies = [row for minion, row in self.last.items() if minion in members]
+        is_unrelated = source not in self.used and last_good.is_intact(own, copies)
+        return self.unrendered(self.broken.keys() & concerned, _severity(own), is_unrelated)
+
+    def _prefer_grains(self, minions: list[str]) -> list[str]:
+        """Return the minions whose grains are known, or all if there is none: other pillars are guesses."""
+        guessed = self.master.without_grains(minions)
+        return [minion for minion in minions if minion not in guessed] or minions
 
     def _not_one(self, known: list[str], wanted: str | None) -> Finding | None:
         """Return the finding on no cluster, several, or not the wanted one; None if there is one to take."""
@@ -200,7 +218,8 @@ class _Lookup:
         claims: Claims = {}
         names = {name for name in self.known.values() if name is not None}
         for name in sorted(names) if wanted is None else [wanted]:
-            for minion in [minion for minion in self.keys if self.known.get(minion) == name]:
+            indexed = [minion for minion in self.keys if self.known.get(minion) == name]
+            for minion in self.master.collect_inputs(indexed, one_is_enough=True):
                 cluster, own = self._pillar(minion)
                 if cluster == name and minion in reader.map_minions(own).values():
                     claims[name] = [minion]
@@ -236,6 +255,9 @@ class _Lookup:
 
         All nodes of its cluster are asked at once, by the index; one may have missed the last change.
         """
+        is_no_node = not parse_pillar(compiled).errors and minion not in reader.map_minions(compiled).values()
+        if is_no_node or self.master.without_grains([minion]):  # it has just failed to report them
+            return compiled
         if minion not in self.asked:
             alike = [other for other in self.keys if self.known.get(other) == self.known.get(minion)]
             self.asked |= set(alike)
@@ -259,43 +281,49 @@ class _Lookup:
             self.pillars |= {node["minion"]: (name, own) for node in nodes.values()}
         return {name: [node["minion"] for node in nodes.values()] for name, nodes in clusters.items()}
 
-    def _undisputed(self, name: str, minions: list[str], proven: bool) -> dict:
-        """Return the pillar of a cluster; where pillars of one name have other nodes, the one that most of
-        the minions named in them have.
+    def _undisputed(self, name: str, minions: list[str], proven: bool) -> str:
+        """Return a minion with the pillar of a cluster; where pillars of one name have other nodes, with the
+        one that most of the minions named in them have.
 
         :param proven: the index had the cluster, so that one pillar is enough where nobody disputes it.
         :raises RunError: as many have one as have another.
         """
         claims: dict[Nodes, list[str]] = {}
-        for minion in minions:
+        for minion in self._prefer_grains(minions):
             claims.setdefault(self._nodes(minion), []).append(minion)
         if len(claims) > 1 or not proven:
             named: set[str] = set()
             for nodes in claims:
                 named.update(dict(nodes).values())
-            for minion in sorted(named.intersection(self.keys) - set(minions)):
-                if self._pillar(minion)[0] == name:
+            others = self.claims(sorted(named.intersection(self.keys) - set(minions))).get(name, [])
+            for minion in self._prefer_grains(minions + others):
+                if minion in others:
                     claims.setdefault(self._nodes(minion), []).append(minion)
         # a minion that has the pillar and is no node of it is ignored
         votes = {
             nodes: [minion for minion in have if minion in dict(nodes).values()]
             for nodes, have in claims.items()
         }
-        first, *others = sorted(claims, key=lambda nodes: -len(votes[nodes]))
-        if others:
-            if len(votes[first]) == len(votes[others[0]]):
+        first, *rivals = sorted(claims, key=lambda nodes: -len(votes[nodes]))
+        if rivals:
+            if len(votes[first]) == len(votes[rivals[0]]):
                 raise RunError(_disputed(name, claims, ""))
             self.findings.append(_disputed(name, claims, votes[first][0]))
-        for nodes in others:
+        for nodes in rivals:
             for minion in claims[nodes]:
                 self.known.pop(minion, None)  # so that every look sees the dispute
-        return self._pillar((votes[first] or claims[first])[0])[1]
+        return (votes[first] or claims[first])[0]
 
     def _nodes(self, minion: str) -> Nodes:
         return tuple(sorted(reader.map_minions(self._pillar(minion)[1]).items()))
 
-    def unrendered(self, minions: Iterable[str], severity: str = "error") -> list[Finding]:
-        """Return the findings on broken pillars; minions with the same error are one finding."""
+    def unrendered(
+        self, minions: Iterable[str], severity: str = "error", is_unrelated: bool = False
+    ) -> list[Finding]:
+        """Return the findings on broken pillars; minions with the same error are one finding.
+
+        :param is_unrelated: the errors have left the key ``corosync`` as it was.
+        """
         same: dict[str, list[str]] = {}
         for minion in sorted(minions):
             same.setdefault(self.broken[minion], []).append(minion)
@@ -303,9 +331,11 @@ class _Lookup:
         return [
             found(
                 "pillar-render",
+                "unrelated" if is_unrelated else "no-grains" if self.master.without_grains(have) else "",
                 severity=severity,
                 words={"error": text, "used": next(filter(None, map(since.get, have)), "")},
                 minions=have,
+                unrelated=is_unrelated,
             )
             for text, have in same.items()
         ]

@@ -21,8 +21,8 @@ from pve_corosync.messages import format_message
 from pve_corosync.node import files
 from pve_corosync.pillar import reader
 from pve_corosync.pillar.config import ClusterConfig, ParsedPillar, parse_pillar
+from pve_corosync.plan.broken_pillar import has_render_error
 from pve_corosync.plan.request import Request, build_request
-from pve_corosync.rules.broken_pillar import is_pillar_broken
 
 
 class ManagedCluster(MasterRunBackend):
@@ -107,7 +107,7 @@ class ManagedCluster(MasterRunBackend):
         nodes = cluster.answered
         self.is_admitted |= bool(nodes) and not errors(findings)
         self.reported = {name: node.facts.keys() for name, node in nodes.items()}
-        if not is_pillar_broken(self.findings):  # a refresh would take the nodes' good copy from their memory
+        if not has_render_error(self.findings):  # a refresh would take the nodes' good copy from their memory
             findings += sync_state.check_pillar(self.minions, nodes, self.pillar, self.skip)
         return cluster, findings + self.findings
 

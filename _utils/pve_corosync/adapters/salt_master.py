@@ -24,7 +24,7 @@ import salt.utils.jid
 import salt.utils.minions
 import salt.utils.network
 from pve_corosync import addresses, commands, render
-from pve_corosync.adapters import master, notices, salt_caller, salt_pillar, terminal
+from pve_corosync.adapters import master, notices, pillar_inputs, salt_caller, salt_pillar, terminal
 from pve_corosync.api import exit_codes
 from pve_corosync.api.errors import RunError, refuse_unknown
 from pve_corosync.api.public_function import PublicFunction
@@ -65,12 +65,23 @@ def of(runner: dict) -> master.Master:
         with salt.utils.event.get_master_event(opts, opts["sock_dir"], listen=False) as bus:
             bus.fire_event(signed(opts, data, tag, chooser.compose(data, tag)), tag)
 
-    return master.Master(
+    def publish(*args: Any, **options: Any) -> dict[str, dict]:
+        with contextlib.suppress(SaltClientError):  # journals and reports need no running master
+            return built.publish(*args, **options)
+        return {}
+
+    def compile_pillar(minion: str) -> dict:
+        inputs.collect([minion])
+        return salt_pillar.compiled(
+            opts, minion, inputs.get_grains(minion), **inputs.get_environments(minion)
+        )
+
+    built = master.Master(
         opts,
         client=Client(opts),
         bus=lambda: salt.utils.event.get_event("master", sock_dir=opts["sock_dir"], opts=opts, listen=True),
         accepted=lambda target, kind: _accepted(opts, target, kind),
-        pillar=lambda minion: salt_pillar.compiled(opts, minion),
+        pillar=compile_pillar,
         fire=fire,
         jid=str(orchestrated.get("jid") or runner.get("__jid__") or salt.utils.jid.gen_jid(opts)),
         # whoever started this process, if that is a command of its own: one of many clusters is
@@ -78,10 +89,16 @@ def of(runner: dict) -> master.Master:
         command=orchestrated.get("command") or "",
         code=node_files.code(runner["__file__"]),
         new_jid=lambda: salt.utils.jid.gen_jid(opts),
-        without_grains=lambda minions: salt_pillar.without_grains(opts, minions),
+        collect_inputs=lambda minions, one_is_enough=False: inputs.collect(minions, one_is_enough),
+        without_grains=lambda minions: [minion for minion in minions if not inputs.get_grains(minion)],
         served=Served(opts).findings,
         reached=lambda minions: _reached(opts, minions),
     )
+    read_grains = functools.partial(salt_pillar.read_grains, opts)
+    inputs = pillar_inputs.PillarInputs(
+        publish, read_grains, built.state_dir(), pillar_inputs.has_environments(opts)
+    )
+    return built
 
 
 def signed(opts: dict, data: dict, tag: str, notice: str = "") -> dict:

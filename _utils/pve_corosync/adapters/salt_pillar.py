@@ -1,4 +1,4 @@
-"""The pillar of a node: for a call there; and compiled on the master, as ``pillar.show_pillar`` does, at the
+"""The pillar of a node: for a call there; and compiled on the master, as for the minion itself, at the
 same cost whatever the length of the top file.
 
 For every line of ``top.sls`` Salt makes new loaders (3006) or goes through all options again (3008): 2.6 s
@@ -35,10 +35,20 @@ _GIT_WORKS: dict[str, bool] = {}
 FOLLOWS = ("pillar-none", "pillar-missing")
 
 
-def compiled(opts: dict, minion: str) -> dict:
+def compiled(
+    opts: dict,
+    minion: str,
+    grains: dict | None = None,
+    saltenv: str | None = None,
+    pillarenv: str | None = None,
+) -> dict:
     """Return the pillar of a minion, with ``_errors`` in it if parts of it could not be compiled: which file,
-    what, and in which line."""
-    pillar = salt.pillar.Pillar(_telling(opts), _grains(opts, minion) or {"fqdn": minion}, minion, "base")
+    what, and in which line.
+
+    :param grains, saltenv, pillarenv: the minion's; see ``adapters.pillar_inputs``.
+    """
+    grains = (grains or {"fqdn": minion}) | {"id": minion}
+    pillar = salt.pillar.Pillar(_telling(opts), grains, minion, saltenv, pillarenv=pillarenv)
     slow = pillar.matchers[MATCHER]
 
     def matches(match: Any, data: list, nodegroups: Any = None) -> bool:
@@ -52,23 +62,18 @@ def compiled(opts: dict, minion: str) -> dict:
         return errors.in_lines(pillar.compile_pillar())
 
 
-def without_grains(opts: dict, minions: list[str]) -> list[str]:
-    """Return the minions whose grains the master does not know: lines of the top file that go by grains give
-    them nothing.
-
-    So it is with all of them after an upgrade of the master to Salt 3008, which reads other banks of the
-    cache (salt/utils/minions.py get_minion_data), and always with ``minion_data_cache: False``.
-    """
-    return [minion for minion in minions if not _grains(opts, minion)]
-
-
 def addresses_of(opts: dict, minion: str) -> set[str]:
     """Return the addresses of a minion's machine, as far as the master has its grains."""
-    grains = _grains(opts, minion) or {}
+    grains = read_grains(opts, minion) or {}
     return {*(grains.get("ipv4") or ()), *(grains.get("ipv6") or ())}
 
 
-def _grains(opts: dict, minion: str) -> dict | None:
+def read_grains(opts: dict, minion: str) -> dict | None:
+    """Return a minion's grains from the master's cache.
+
+    It has none after an upgrade of the master to Salt 3008, which reads other banks of the cache
+    (salt/utils/minions.py get_minion_data), and never with ``minion_data_cache: False``.
+    """
     return salt.utils.minions.get_minion_data(minion, opts)[1]
 
 
@@ -98,26 +103,28 @@ def broken(opts: dict, grains: dict, own: dict, findings: list[Finding]) -> list
     :param opts, grains: of the minion, ``__opts__`` and ``__grains__``. :param own: ``__pillar__``.
     :param findings: what is wrong with the key ``corosync``; it is likely to be in such a file.
     """
-    texts = own.get("_errors") or []
+    texts = [render_error(str(text)) for text in own.get("_errors") or ()]
     case = "of-node"
     words = {"minion": opts["id"]}
     if texts and opts["file_client"] == "local":
         # Salt has left the lines to the log of a master, and there is none
         how = _telling(opts)
-        how.pop("pillar", None)  # what is compiled already would stand in for what is broken
-        pillar = salt.pillar.get_pillar(how, grains, opts["id"])
+        pillar = salt.pillar.get_pillar(how, grains, opts["id"], opts.get("saltenv"))
         with _Errors() as errors:
             again = errors.in_lines(pillar.compile_pillar())
         texts = again.get("_errors") or texts
         case = "local"
-        words = {"folder": opts["pillar_roots"]["base"][0]}
+        roots = opts["pillar_roots"]
+        words = {"folder": next(iter(roots.get(opts.get("pillarenv") or "base") or ()), "pillar_roots")}
     failed = [found("pillar-render", case, words=words | {"error": text}) for text in dict.fromkeys(texts)]
     return failed + [item for item in findings if not failed or item["code"] not in FOLLOWS]
 
 
 def _telling(opts: dict) -> dict:
-    """Return options with which Salt says in which line a file is wrong."""
-    return without_git(opts) | {"pillar_safe_render_error": False}
+    """Return options with which Salt says in which line a file is wrong, and starts from an empty pillar."""
+    copy = without_git(opts) | {"pillar_safe_render_error": False}
+    copy.pop("pillar", None)  # a node's own, or that of an orchestration
+    return copy
 
 
 def without_git(opts: dict) -> dict:
@@ -184,22 +191,36 @@ class _Errors(logging.Filter):
         return pillar | {"_errors": errors} if errors else pillar
 
 
-#: a place as PyYAML names it, under the sentence on it.
+#: a place as PyYAML names it, under the sentence on it; and as Jinja and JSON do, in that sentence.
 _MARK = re.compile(r'([^\n]+)\n +in "[^"\n]*", (line \d+, column \d+)')
+_LINE = re.compile(r"[;:] (line \d+)(?: column \d+ \(char \d+\))?$")
+#: the fixed words with which YAML, Jinja and JSON begin a message. What they quote from the file follows.
+_KIND = re.compile(
+    r"(?:could not|did not|found|expect(?:ed|ing)|(?:block )?(?:mapping|sequence)|jinja)(?: [a-z-]+\b)*", re.I
+)
+#: Salt's errors that end in the text of an arbitrary exception.
+_WRAPPED = re.compile(r"(Failed to (?:load ext_pillar|decrypt pillar key) \S+): .*", re.S)
 
 
 def render_error(text: str, line: int | None = None) -> str:
-    """Return which file it is, what is wrong, and in which line; a line itself may hold a secret, and is not
-    in it.
+    """Return the file, the kind of the error and the line, and nothing from the file: it may be a secret.
 
     :param text: an entry of ``_errors`` of a pillar, compiled with ``pillar_safe_render_error: False``
         (salt/pillar render_pstate).
     :param line: where it is, if the text does not say so: Salt drops it if libyaml reads the file.
     """
+    if wrapped := _WRAPPED.fullmatch(text):
+        return wrapped[1]
     file, _, error = text.partition(", render error:\n")
-    marks = _MARK.findall(error)
-    if marks:  # the last one is the place itself, those before it say what was being read
-        error = ", ".join(marks[-1])
-    first = (error.splitlines() or [""])[0].strip()
-    place = f", line {line}" if line and f"line {line}" not in first else ""
-    return f"{file}: {first}{place}" if first else file
+    if marks := _MARK.findall(error):  # the last one is the place itself; others say what was being read
+        sentence, place = marks[-1]
+    else:
+        sentence = error.partition("\n")[0].strip()
+        named = _LINE.search(sentence)
+        place = named[1] if named else f"line {line}" if line else ""
+    known = _KIND.match(sentence)
+    kind = known[0] if known else ""
+    if kind == "Jinja variable":
+        kind += " is undefined"
+    details = ", ".join(filter(None, (kind, place)))
+    return f"{file}: {details}" if details else file

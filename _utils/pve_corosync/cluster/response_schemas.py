@@ -308,7 +308,12 @@ EXIT = {
     "services error": text,
 }
 #: as ``corosync.fleet_facts`` returns it in brief.
-LAST_PILLAR = {"node! cluster!": maybe(text), "pillar!": maybe(plain), "since!": maybe(number)}
+LAST_PILLAR = {
+    "node! cluster!": maybe(text),
+    "pillar!": maybe(plain),
+    "since!": maybe(number),
+    "is_good": flag,
+}
 #: as ``corosync.stage`` returns it.
 STAGED = {"ok!": flag, "checks": [{"ok!": flag, "text code": text}], "back": text, "look": LOOK}
 #: what a step of a plan does.

@@ -13,15 +13,15 @@ from pve_corosync.cluster.run_locks import drop_dead_locks
 from pve_corosync.findings import Finding, found
 from pve_corosync.history import journal
 from pve_corosync.messages import format_message
+from pve_corosync.plan.broken_pillar import list_pillar_errors
 from pve_corosync.plan.plan import Step
 from pve_corosync.plan.request import Request
 from pve_corosync.plan.writer import choose_writer
 from pve_corosync.report import ChecklistItem, DoneRow, Report, normalize_report
 from pve_corosync.results import Result
-from pve_corosync.rules.broken_pillar import list_pillar_errors
 from pve_corosync.run.backend import MasterBackend
 from pve_corosync.run.checks import add_exit_facts
-from pve_corosync.run.pillar_refresh import refresh_pillars
+from pve_corosync.run.pillar_refresh import find_conflict
 from pve_corosync.run.planning import select_active_layout
 from pve_corosync.run.run import Run, texts_by_node
 from pve_corosync.verification import checklist
@@ -89,7 +89,9 @@ class Procedure(Run):
         cluster, held, dead = drop_dead_locks(observed, self.backend.finished_runs)
         self.add_findings(*dead, *(item for item in findings if item["code"] == "run-dead"))
         if not test and cluster.with_quorum:
-            refresh_pillars(self, findings)
+            self.add_findings(*(item for item in findings if item["code"] == "pillar-differs"))
+            if self.refused(conflict := find_conflict(self)):
+                stop_on_findings(conflict)
         if not held or test:
             return cluster
         stop_on_findings(self.take_over(held))

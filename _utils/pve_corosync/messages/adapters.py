@@ -38,6 +38,9 @@ no-grains/more | {text}; the master has no grains of {minions} and {count} more
 refresh-grains | if the pillar depends on grains: salt {target} saltutil.refresh_grains; otherwise {remedy}
 pillar-render | the pillar of {minions} does not compile: {error}{used}
     -> correct it; salt-run pillar.show_pillar {minions[0]}
+pillar-render/unrelated | the pillar of {minions} does not compile, but its key `corosync` is unchanged: {error}
+pillar-render/no-grains | the pillar of {minions} may need grains; the master has none, and {minions:and} did not answer: {error}
+    -> salt {minions[0]} test.ping; then run this command again
 pillar-render/of-node | the pillar does not compile: {error}
     -> on the master: salt-run pillar.show_pillar {minion}
 pillar-render/local | the pillar does not compile: {error}

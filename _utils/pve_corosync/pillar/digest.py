@@ -22,6 +22,20 @@ def compute_digest(pillar: object) -> str:
     return hashlib.sha256(text.encode("utf-8", "surrogatepass")).hexdigest()[:DIGITS]
 
 
+def list_differences(own: object, other: object, path: str = "corosync") -> list[tuple[str, str]]:
+    """Return ``(key, kind)`` for each difference of two pillars, and no values.
+
+    The kind is ``own`` or ``other`` for a key that only that pillar has, else ``value``.
+    """
+    if not (isinstance(own, dict) and isinstance(other, dict)):
+        return [] if _sort_keys(own) == _sort_keys(other) else [(path, "value")]
+    ours, theirs = ({str(key): value for key, value in side.items()} for side in (own, other))
+    rows = [(f"{path}:{key}", "own" if key in ours else "other") for key in ours.keys() ^ theirs.keys()]
+    for key in ours.keys() & theirs.keys():
+        rows += list_differences(ours[key], theirs[key], f"{path}:{key}")
+    return sorted(rows)
+
+
 def _sort_keys(value: object) -> object:
     if isinstance(value, dict):
         return sorted(((str(key), _sort_keys(item)) for key, item in value.items()), key=lambda row: row[0])

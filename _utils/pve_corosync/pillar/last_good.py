@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 import time
+from collections.abc import Iterable
 from typing import Any
 
 from pve_corosync.findings import Finding, found
 from pve_corosync.messages import format_message
 from pve_corosync.pillar.config import parse_pillar
+from pve_corosync.pillar.digest import compute_digest
 from pve_corosync.texts import lasting
 
 
@@ -22,6 +24,17 @@ def should_replace(last: Any, compiled: Any) -> bool:
         return True
     parts = ((last, compiled), *((last.get(key) or {}, compiled[key]) for key in ("nodes", "layouts")))
     return any(set(map(str, before)) - set(map(str, now)) for before, now in parts)
+
+
+def is_intact(compiled: Any, copies: Iterable[dict]) -> bool:
+    """Return whether a compile error has left the key untouched: it is valid, and equals all good copies.
+
+    :param copies: the nodes' answers, as ``cached_pillar.describe_pillar`` makes them. Up to 0.5.0 they lack
+        ``is_good``, and only a pillar with a date is known to have compiled.
+    """
+    good = [row["pillar"] for row in copies if row["pillar"] and row.get("is_good", row["since"] is not None)]
+    digests = {compute_digest(pillar) for pillar in good}
+    return digests == {compute_digest(compiled)} and not parse_pillar(compiled).errors
 
 
 def describe_fallback(since: float | None) -> str:

@@ -26,7 +26,7 @@ from pve_corosync.run.backend import Observation, RunBackend
 from pve_corosync.run.ha_guard import HaGuard
 from pve_corosync.run.layout_run import LayoutRun
 from pve_corosync.run.link_ports import open_link_ports
-from pve_corosync.run.pillar_refresh import refresh_pillars
+from pve_corosync.run.pillar_refresh import check_before_change, refresh_pillars
 from pve_corosync.run.request_commands import format_command
 from pve_corosync.run.rollback import Rollback, build_rollback_request, describe_target
 from pve_corosync.run.run import texts_by_node
@@ -73,7 +73,7 @@ def attempt(run: LayoutRun, rollback: Rollback, findings: list[Finding]) -> Resu
     run.observed = ping.add_pings_for_rules(run.request, run.backend, run.observed, findings)
     run.observed = ping.check_substitutes(run.request, run.backend, run.observed)
     plan = run.record_plan(findings)
-    if not plan:
+    if not plan or (not run.touched and run.refused(check_before_change(run, run.observed))):
         run.report_disarmed_ha(run.observed)
         return "refused"
     if not plan.steps:
@@ -81,7 +81,7 @@ def attempt(run: LayoutRun, rollback: Rollback, findings: list[Finding]) -> Resu
         if not _arm_inherited_ha(run):
             return "failed"
         if run.observed.with_quorum:
-            run.observed = refresh_pillars(run, findings) or run.observed
+            run.observed = refresh_pillars(run) or run.observed
         return run.verify(already=True)
     unarmed = rollback.check_target(plan)
     if errors(unarmed):
@@ -97,7 +97,7 @@ def attempt(run: LayoutRun, rollback: Rollback, findings: list[Finding]) -> Resu
     older = []
     if not failed:
         older = _update_skipped(run, plan.steps[-1])
-        refresh_pillars(run, findings)
+        refresh_pillars(run)
     run.report_quorum_loss()
     result = "failed" if failed else run.verify()
     run.add_findings(*merge.lost(), *unarmed, *without_rollback)

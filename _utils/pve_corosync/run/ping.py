@@ -8,8 +8,8 @@ from pve_corosync.cluster import quality, reach
 from pve_corosync.cluster.active_layout import list_regained_networks
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.findings import Finding
+from pve_corosync.plan.broken_pillar import is_pillar_broken
 from pve_corosync.plan.request import Request
-from pve_corosync.rules.broken_pillar import is_pillar_broken
 from pve_corosync.run import exchange
 from pve_corosync.run.backend import RunBackend
 

@@ -11,9 +11,9 @@ from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.findings import Finding, found, ordered
 from pve_corosync.pillar.layout import choose_reference_layout
 from pve_corosync.plan import planner
+from pve_corosync.plan.broken_pillar import grade_findings
 from pve_corosync.plan.plan import Plan
 from pve_corosync.plan.request import Request
-from pve_corosync.rules.broken_pillar import grade_findings
 
 
 def plan_request(request: Request, observed: Cluster, findings: Iterable[Finding] = ()) -> Plan:
@@ -25,7 +25,7 @@ def plan_request(request: Request, observed: Cluster, findings: Iterable[Finding
     """
     cluster = observed.toward(request.layout, request.skip, request.strategy)
     plan = planner.plan(cluster, request.force, request.config.fast_ping, request.restart_all)
-    plan.findings = ordered([*grade_findings(findings, cluster), *plan.findings])
+    plan.findings = ordered([*grade_findings(findings, request, observed), *plan.findings])
     return plan
 
 

@@ -32,6 +32,9 @@ class Master:
         self.compiled.append(minion)
         return self.pillars[minion]
 
+    def collect_inputs(self, minions, one_is_enough=False):
+        return sorted(minions, key=lambda minion: minion in self.bare)
+
     def without_grains(self, minions):
         return sorted(self.bare & set(minions))
 
@@ -318,6 +321,24 @@ def test_a_node_without_a_pillar_is_told_where_another_has_it(prod):
     prod.give(whole("pve1", "pve2"), "pve2")
     prod.give(BROKEN, "pve1")
     assert told(prod) == [("warning", unrendered("pve1"))]
+
+
+@pytest.mark.parametrize("has_grains", [True, False])
+@pytest.mark.parametrize("left", [{}, whole("pve1", "pve2")], ids=["no key", "key"])
+def test_a_retired_minion_causes_no_finding_and_no_second_wait(prod, left, has_grains):
+    prod.give(whole("pve1", "pve2"), "pve1", "pve2")
+    prod.give(left | BROKEN, "pve0")
+    prod.bare = set() if has_grains else {"pve0"}
+    assert prod.find() == PROD
+    prod.asked.clear()
+    assert prod.find() == PROD and not prod.asked
+
+
+def test_an_offline_node_without_grains_yields_to_a_node_that_has_them(prod):
+    prod.give(pillar("prod", "pve1") | BROKEN, "pve1")
+    prod.give(whole("pve1", "pve2"), "pve2")
+    prod.bare = {"pve1"}
+    assert prod.find() == prod.find() == PROD
 
 
 def test_a_broken_pillar_of_somebody_else_is_not_told(prod):

@@ -1,0 +1,120 @@
+"""What a minion sends with its request for the pillar: its grains, ``saltenv`` and ``pillarenv``.
+
+The master needs all three to compile the pillar that the minion gets (``_pillar`` in salt/master.py). It
+caches grains, unless ``minion_data_cache`` is off, and never the environments. So the minions are asked for
+what the master lacks, with Salt's own functions: a new node has no others. A master with one pillar
+environment and cached grains asks nothing.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable
+from typing import Any
+
+from pve_corosync.adapters import lookup
+from pve_corosync.cluster import response_schemas
+
+ENVIRONMENTS = ("saltenv", "pillarenv")
+_FORM = {"saltenv! pillarenv!": response_schemas.maybe(response_schemas.text)}
+_OPTIONS = {"value": "[ps]*env", "wildcard": True, "omit_grains": True, "omit_pillar": True}
+#: seconds for the first answer.
+WAIT_S = 5.0
+#: seconds for the next answer if all minions are needed, and if one is enough.
+GRACE_S = 1.0
+SHORT_GRACE_S = 0.2
+
+
+def has_environments(opts: dict) -> bool:
+    """Return whether a minion's pillar on this master can depend on its ``saltenv`` or ``pillarenv``."""
+    return bool(opts.get("ext_pillar")) or set(opts.get("pillar_roots") or ()) != {"base"}
+
+
+class PillarInputs:
+    """The grains and environments of minions, for one command.
+
+    :param publish: as ``JobPublisher.publish``.
+    :param read_grains: returns a minion's grains from the master's cache.
+    :param asks_environments: see :func:`has_environments`.
+    """
+
+    def __init__(
+        self,
+        publish: Callable[..., dict[str, dict]],
+        read_grains: Callable[[str], dict | None],
+        state_dir: str,
+        asks_environments: bool,
+    ):
+        self.publish = publish
+        self.read_grains = read_grains
+        self.state_dir = state_dir
+        self.asks_environments = asks_environments
+        #: ``{minion: its environments}`` as reported now, and as reported to earlier commands
+        self.reported: dict[str, dict] = {}
+        stored = lookup.get(state_dir, lookup.ENVIRONMENTS) if asks_environments else {}
+        self.stored = {name: row for name, row in stored.items() if _parse_environments(row)}
+        self.grains: dict[str, dict] = {}
+        self.offline: set[str] = set()
+
+    def collect(self, minions: Iterable[str], one_is_enough: bool = False) -> list[str]:
+        """Ask minions for what the master lacks; return them, those with complete inputs first.
+
+        :param one_is_enough: they are of one cluster, so wait only for the one that is most likely to answer.
+        """
+        minions = sorted(minions, key=self._rank)
+        if self.asks_environments:
+            self._collect_environments(minions, one_is_enough)
+            minions.sort(key=self._rank)
+        if not (one_is_enough and minions and self.get_grains(minions[0])):
+            lacking = [minion for minion in minions if not self.get_grains(minion)]
+            self.grains |= self._ask(lacking, "grains.items", {}, one_is_enough)
+        return sorted(minions, key=self._rank)
+
+    def get_grains(self, minion: str) -> dict:
+        """Return a minion's grains; empty if neither the cache nor the minion has supplied them."""
+        if minion not in self.grains:
+            self.grains[minion] = self.read_grains(minion) or {}
+        return self.grains[minion]
+
+    def get_environments(self, minion: str) -> dict[str, str | None]:
+        """Return ``saltenv`` and ``pillarenv`` of a minion.
+
+        An offline minion has those that it reported last, or else those that all others agree on.
+        """
+        known = self.stored | self.reported
+        others = list(self.reported.values() or known.values())
+        is_unanimous = others and all(row == others[0] for row in others)
+        return known.get(minion) or (others[0] if is_unanimous else dict.fromkeys(ENVIRONMENTS))
+
+    def _rank(self, minion: str) -> tuple[bool, ...]:
+        lacks_grains = not self.get_grains(minion)
+        return minion in self.offline, minion not in self.reported, lacks_grains, minion not in self.stored
+
+    def _collect_environments(self, minions: list[str], one_is_enough: bool) -> None:
+        if one_is_enough and not self.reported.keys().isdisjoint(minions):
+            return
+        lacking = [minion for minion in minions if minion not in self.reported]
+        answers = self._ask(lacking, "config.option", _OPTIONS, one_is_enough)
+        self.reported |= {name: row for name, value in answers.items() if (row := _parse_environments(value))}
+        stored = self.stored | self.reported
+        if one_is_enough and answers and lacking[0] in self.offline:
+            stored.pop(lacking[0], None)  # the next command waits for another one
+        if stored != self.stored:
+            lookup.put(self.state_dir, lookup.ENVIRONMENTS, stored)
+
+    def _ask(self, minions: list[str], function: str, kwarg: dict, one_is_enough: bool) -> dict[str, dict]:
+        """Return the minions' answers; a minion that was waited for in vain is not asked again."""
+        minions = [minion for minion in minions if minion not in self.offline]
+        if not minions:
+            return {}
+        optional = minions[1:] if one_is_enough else []
+        grace = SHORT_GRACE_S if one_is_enough else GRACE_S
+        events = self.publish(minions, function, kwarg, WAIT_S, optional=optional, grace=grace)
+        returns = {name: event.get("return") for name, event in events.items()}
+        answers = {name: value for name, value in returns.items() if value and isinstance(value, dict)}
+        self.offline |= set(minions) - set(answers) - set(optional if answers else ())
+        return answers
+
+
+def _parse_environments(options: Any) -> dict | None:
+    row = {key: options.get(key) for key in ENVIRONMENTS} if isinstance(options, dict) else None
+    return None if row is None or response_schemas.checked(row, _FORM)[1] else row

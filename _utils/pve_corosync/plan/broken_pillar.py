@@ -1,0 +1,72 @@
+"""A pillar that is in doubt changes nothing, unless a failover needs it. Pure.
+
+It is in doubt if it does not compile: what is left of it, or a node's old copy, may lack the latest edit, and
+a run would undo that edit. It is also in doubt if the nodes get another one than the master compiles: their
+next highstate would undo the run.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from pve_corosync.cluster import reach
+from pve_corosync.cluster.active_layout import find_active_layouts
+from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.cluster.pinned_layout import find_newest_record
+from pve_corosync.findings import Finding
+from pve_corosync.plan.request import Request
+
+CODE = "pillar-render"
+
+
+def has_render_error(findings: Iterable[Finding]) -> bool:
+    """Return whether any file of the pillar does not compile."""
+    return any(item["code"] == CODE for item in findings)
+
+
+def is_pillar_broken(findings: Iterable[Finding]) -> bool:
+    """Return whether a file does not compile that may have held a part of the key ``corosync``."""
+    return bool(list_pillar_errors(findings))
+
+
+def list_pillar_errors(findings: Iterable[Finding]) -> list[Finding]:
+    """Return the findings on a broken pillar, as errors."""
+    return [item | {"severity": "error"} for item in findings if _is_blocking(item)]
+
+
+def grade_findings(findings: Iterable[Finding], request: Request, observed: Cluster) -> list[Finding]:
+    """Return the findings with a broken pillar as an error, unless the run cannot wait."""
+    findings = list(findings)
+    if not is_pillar_broken(findings) or is_urgent(request, observed):
+        return findings
+    return [*list_pillar_errors(findings), *(item for item in findings if not _is_blocking(item))]
+
+
+def is_urgent(request: Request, observed: Cluster) -> bool:
+    """Return whether a run is needed in an outage, or finishes a failover."""
+    return _is_outage(observed.toward(request.layout, request.skip)) or _has_failover_begun(request, observed)
+
+
+def _has_failover_begun(request: Request, observed: Cluster) -> bool:
+    """Return whether the requested failover has its links, or a run has stopped between two layouts."""
+    config = request.config
+    if request.layout.name == config.default_layout:
+        return False
+    if active := find_active_layouts(observed, config.layouts):
+        return request.layout.name in active
+    record = find_newest_record(config, observed)
+    return not record or any(
+        node.version != record.version for node in observed.answered.values() if node.runs
+    )
+
+
+def _is_outage(cluster: Cluster) -> bool:
+    """Return whether a node lacks quorum, or names, migration or replication use a network that is down."""
+    view = reach.view_networks(cluster)
+    if not cluster.with_quorum or not view.topology.joined:
+        return True
+    return any(view.usage[name].has_movable_users for name in view.down)
+
+
+def _is_blocking(item: Finding) -> bool:
+    return item["code"] == CODE and not item["data"].get("unrelated")
