@@ -1,11 +1,17 @@
 """Networks that lose packets or drop large ones: what status says, and where a run refuses to go."""
 
 import contextlib
+import math
+import re
 
 import pytest
 
 pytest.importorskip("salt")
 
+from pve_corosync import messages
+from pve_corosync.render.screen_blocks import format_findings
+
+from tests.support import simulation
 from tests.support.incidents.sequence import Sequence
 from tests.support.incidents.world import build_world
 
@@ -186,3 +192,33 @@ def test_a_firewall_that_limits_echoes_is_no_loss(monkeypatch):
         monkeypatch.setattr(world.nodes, "report_facts", limit_echoes)
         assert run(world, FAILBACK)["retcode"] == 0
         assert run(world, STATUS)["verdict"]["kind"] == "healthy"
+
+
+def test_writes_that_hang_on_a_sound_network_are_not_writable():
+    """Totem can stay stuck after the repair, with quorum and the mode bits of a writable /etc/pve."""
+    with open_site() as world:
+        world.sim.write_seconds = lambda name: math.inf
+        report = run(world, STATUS)
+    assert (report["verdict"]["kind"], report["retcode"]) == ("read-only", 1)
+    assert [(row["writable"], row["stalls"]) for row in report["state"]] == [(False, True)] * 3
+
+
+def test_a_reload_that_got_through_nowhere_is_one_warning():
+    with open_site() as world:
+        world.sim.lose("private", 20)
+        for daemon in world.sim.daemons.values():
+            daemon.local = simulation.conf({0: "private", 2: "public"}, world.running, 6)
+        report = run(world, STATUS)
+    assert len(report["findings"]) == 14
+    shown = re.findall(r"(?m)^WARNING ([\w-]+)", "\n".join(format_findings(report)))
+    assert shown == ["network-unstable", "copies-differ", "runtime-version"]
+
+
+def test_a_link_that_is_down_is_not_the_last_one_left(monkeypatch):
+    """Quorum outlasts the only link by some seconds."""
+    monkeypatch.setitem(messages.MESSAGES, "dead-link/risk", ("LAST LINK", ""))
+    with open_site() as world:
+        world.sim.dead.add("private")
+        world.sim._groups = lambda: [world.running]
+        verdict = run(world, STATUS)["verdict"]
+    assert "LAST LINK" not in verdict["text"] and "corosync.failover" in verdict["command"]

@@ -24,7 +24,7 @@ FIREWALL = """table inet strict {
 @pytest.fixture(params=[False, True], ids=["echoes", "firewall"])
 def site(booted_three, request):
     lab = booted_three
-    lab.reset()
+    lab.reset(force=True)  # Totem can stay stuck after packet loss
     lab.wait_minions()
     for node in lab.nodes if request.param else ():
         lab.exec(node, ["nft", "-f", "-"], stdin=FIREWALL, check=True)
@@ -44,11 +44,6 @@ def ask_status(lab, console=None):
     return report, [item["data"] for item in report["findings"] if item["code"] == "network-unstable"]
 
 
-def recover(lab):
-    heal(lab)
-    wait_for(lambda: ask_status(lab)[0]["verdict"]["kind"] == "healthy", 90, what="a healthy status")
-
-
 def test_status_sees_each_fault_and_its_end(site):
     report, unstable = ask_status(site)
     assert (report["verdict"]["kind"], unstable) == ("healthy", [])
@@ -58,7 +53,8 @@ def test_status_sees_each_fault_and_its_end(site):
     assert (data["network"], data["largest_packet"]) == ("vrack", 1000)
     assert not any(row["writable"] for row in report["state"])
     assert "corosync.failover" in report["verdict"]["command"]
-    recover(site)
+    heal(site)
+    wait_for(lambda: ask_status(site)[0]["verdict"]["kind"] == "healthy", 90, what="a healthy status")
 
     site.lose_packets("vrack", 20, "pve2")
     report, (data,) = ask_status(site)
@@ -70,11 +66,14 @@ def test_status_sees_each_fault_and_its_end(site):
         report, (data,) = ask_status(site, console)
         assert data["network"] == "vrack" and 10 <= data["loss_percent"] <= 35
         assert report["retcode"] and report["verdict"]["command"]
-    recover(site)
 
 
 def test_no_run_moves_onto_a_network_that_loses_packets(site):
-    site.lose_packets("public", 15, "pve2")
+    for _ in range(5):  # however busy the machine is, a sound network loses nothing
+        for facts in site.call("pve*", "corosync.facts", check=True).values():
+            assert not any(row["lost"] or row["limit"] for row in facts["bursts"].values()), facts["bursts"]
+
+    site.lose_packets("public", 15, "pve2")  # it has no link
     code, report = run(site, "corosync.probe", "degraded")
     assert code and "network-unstable" in codes(report)
     assert max(way["loss_percent"] or 0 for way in report["ways"]) >= 5

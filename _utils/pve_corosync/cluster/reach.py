@@ -10,7 +10,7 @@ from __future__ import annotations
 import enum
 import itertools
 from collections.abc import Collection, Mapping
-from functools import cached_property
+from functools import cached_property, lru_cache
 from typing import Any
 
 from pve_corosync.cluster import paths, response_schemas, substitutes
@@ -247,8 +247,9 @@ def _get_ends(usage: Usage, pair: Pair) -> dict[str, str]:
     return {node: usage.addresses[node] for node in pair}
 
 
+@lru_cache(maxsize=4)
 def view_networks(cluster: Cluster) -> NetworkView:
-    """Return the view of the networks.
+    """Return the view of the networks. The rules ask for that of one cluster many times.
 
     :param cluster: seen from any layout of the pillar, best from the active one.
     """

@@ -40,7 +40,7 @@ def list_node_states(cluster: Cluster) -> list[dict]:
         }
         # the token passes through every member, so one bad path stalls the writes of all
         is_disturbed = any(cluster.node(other).nodeid in node.members for other in disturbed)
-        if row["writable"] and (is_disturbed or not node.writable):
+        if row["writable"] and (is_disturbed or node.write_hangs):
             row |= {"writable": False, "stalls": True}
         rows.append(row | ({"error": refusals[name].text} if name in refusals else {}))
     return rows

@@ -110,6 +110,7 @@ advice/none | no network is down
 
 # with quorum
 read-only/hangs | {cluster} has quorum, but /etc/pve hangs on {nodes:and}. Check its service:
+read-only/stalls | {cluster} has quorum, but writes to /etc/pve hang on {nodes:and}. Corosync can stay stuck after packet loss, and then repeats "Retransmit List". Read the logs:
 read-only/off | {cluster} has quorum, but /etc/pve is not mounted on {nodes:and}. Start its service:
 
 read-only | {cluster} has quorum, but /etc/pve is not writable on {nodes:and}. That can take some seconds after a loss of quorum; if it lasts, check its service:
@@ -194,5 +195,6 @@ ended/restart | to restart Corosync
 pillar | {cluster} {quorum}, and its pillar is wrong, so nothing can be planned: {why}.
 pillar/broken | {cluster} {quorum}, but {why}.
 pillar/none | {cluster} {quorum}, and it has no pillar `corosync`, so nothing can be planned.
+likewise | {text} ({count} more like this, about {nodes:and})
 more | {text} (and {count} more)
 """  # noqa: E501

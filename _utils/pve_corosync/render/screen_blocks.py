@@ -7,6 +7,7 @@ from collections.abc import Iterable, Mapping, Sequence
 
 from pve_corosync import commands
 from pve_corosync.findings import SEVERITIES, VERDICTS, errors, refusal
+from pve_corosync.render.merged_findings import merge_findings
 from pve_corosync.render.progress import format_overrides
 from pve_corosync.render.status_tables import format_matrix_table, format_state_table
 from pve_corosync.render.tables import format_checklist_table
@@ -96,7 +97,7 @@ def format_findings(report: Report, severities: Sequence[str] = SEVERITIES) -> B
     """Render the findings, each with its remedy below it."""
     covered = _find_covered_codes(report)
     lines = []
-    for item in report.get("findings", []):
+    for item in merge_findings(report.get("findings", []), [row["node"] for row in report.get("state", ())]):
         is_error = item["severity"] == "error"
         if item["severity"] not in severities or (item["code"] in covered and not is_error):
             continue

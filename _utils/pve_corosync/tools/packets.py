@@ -8,7 +8,6 @@ clock. A packet consists of the magic, :class:`Packet` and padding.
 from __future__ import annotations
 
 import hashlib
-import statistics
 import struct
 from collections.abc import Iterable
 from dataclasses import dataclass, field
@@ -31,8 +30,10 @@ BATCH_EVERY = 0.01
 #: the maximum seconds that a node listens and probes. The nodes share no clock and start when the master's
 #: call arrives, so this is much longer than the exchange, which ends once all nodes have their results.
 WINDOW = 4.0
-#: seconds to keep replying and probing after completion, for a peer that started later.
+#: seconds to keep replying and probing after completion, in case the last flag was lost; and on a path that
+#: has lost nothing.
 LINGER = 0.15
+BRIEF_LINGER = 0.01
 #: IP packet sizes that are common on real links; the interface's own MTU is tried as well.
 SIZES: tuple[int, ...] = (9000, 8950, 8000, 4000, 2000, 1500, 1492, 1480, 1476, 1460, 1450, 1440, 1430, 1420)
 SIZES += (1412, 1400, 1390, 1380, 1360, 1340, 1320, 1300, 1280, 1200, 1100, 1000, 800, 576)
@@ -92,6 +93,11 @@ class Peer:
         return self.answered and self.count_settled() == sent < BURST
 
 
+def _find_median(values: list[float]) -> int | None:
+    """Return the median; importing ``statistics`` would cost each ``corosync.facts`` more than its burst."""
+    return round(sorted(values)[len(values) // 2]) if values else None
+
+
 class Session:
     """One node's side of the exchange; ``now`` is a clock in nanoseconds, packets are ``(peer, bytes)``."""
 
@@ -102,7 +108,7 @@ class Session:
         self.mtu_sizes = sorted({size for size in SIZES if size < mtu} | {mtu}, reverse=True)
         self.peers = {name: Peer() for name in peers}
         self.next_ping = self.next_mtu = self.next_batch = 0
-        self.complete_since: int | None = None
+        self.ends_at: int | None = None
 
     def take_due_packets(self, now: int) -> list[tuple[str, bytes]]:
         """Return the packets that are due now."""
@@ -130,7 +136,8 @@ class Session:
     def get_next_due(self) -> int:
         """Return the time of the next packet that is due."""
         has_batch = any(peer.is_due() for peer in self.peers.values())
-        return min(self.next_ping, self.next_mtu, self.next_batch if has_batch else self.next_ping)
+        times = [self.next_ping, self.next_mtu, self.next_batch if has_batch else None, self.ends_at]
+        return min(time for time in times if time is not None)
 
     def receive(self, now: int, name: str, data: bytes) -> bytes | None:
         """Process a packet from a peer; return the reply to send, or None."""
@@ -138,10 +145,17 @@ class Session:
         peer = self.peers.get(name)
         if packet is None or peer is None:
             return None
+        before = peer.arrived, self._get_flags(peer)
+        reply = self._process(now, peer, packet, len(data))
+        if before != (peer.arrived, self._get_flags(peer)):
+            self.next_ping = now  # the peer has just begun, or waits for our flag
+        return reply
+
+    def _process(self, now: int, peer: Peer, packet: Packet, length: int) -> bytes | None:
         peer.done = peer.done or bool(packet.flags & DONE)
         if packet.kind == PROBE:
             peer.arrived = True
-            size = len(data) + self.headers
+            size = length + self.headers
             return packet._replace(kind=ECHO, flags=self._get_flags(peer), size=size).pack()
         if not peer.answered:
             self.next_mtu = now  # the path works: probe the MTU at once
@@ -157,10 +171,11 @@ class Session:
     def is_finished(self, now: int) -> bool:
         """Return whether this node and all peers are done, and the linger time has passed."""
         if not all(self._get_flags(peer) and peer.done for peer in self.peers.values()):
-            self.complete_since = None
+            self.ends_at = None
             return False
-        self.complete_since = self.complete_since or now
-        return now >= self.complete_since + int(LINGER * 1e9)
+        has_lost = any(peer.returned < BURST for peer in self.peers.values())
+        self.ends_at = self.ends_at or now + int((LINGER if has_lost else BRIEF_LINGER) * 1e9)
+        return now >= self.ends_at
 
     def get_results(self) -> dict:
         """Return ``{peer: {"in": bool, "out": bool, "latency_us": int|None, "mtu": int|None, "answers":
@@ -175,7 +190,7 @@ class Session:
             name: {
                 "in": peer.arrived,
                 "out": peer.answered,
-                "latency_us": round(statistics.median(peer.round_trips)) if peer.round_trips else None,
+                "latency_us": _find_median(peer.round_trips),
                 "mtu": peer.mtu if peer.mtu >= SIZES[-1] else None,
                 "answers": len(peer.round_trips),
                 "sent": peer.count_settled(),

@@ -32,7 +32,7 @@ def exchange(passes=lambda data: True, is_asleep=lambda now: False):
 def test_the_burst_costs_a_sound_path_no_time():
     result, milliseconds = exchange()
     assert (result["sent"], result["lost"], result["limit"], result["mtu"]) == (100, 0, None, 1500)
-    assert milliseconds < 300
+    assert milliseconds < 100
 
 
 def test_a_busy_peer_loses_nothing():
