@@ -50,6 +50,15 @@ KNOWN = {
         cable fails; operator; cable returns; operator; expect restored""",
     "a member loses the network of the master": """minimum/3/generated:
         pve2 loses lan, the network of its minion; operator; the master is cut off; expect working""",
+    "the console of such a member skips a node that is off": """recommended/3/old:
+        pve2 goes off; bulk fails; pve1 loses lan, the network of its minion""",
+    "the names must leave a network while such a member lacks another": """recommended/3/generated:
+        pve3 loses lan, the network of its minion; operator; bulk fails on pve2""",
+    "a member without a minion stands in the way of a failover": """home lab/3/generated:
+        the minion of pve3 stops; lan fails on pve2""",
+    "a skipped member stands in the way of a failover": """home lab/4/generated:
+        the pillar skips pve4; lan fails on pve2""",
+    "the only network is renumbered before any run": "guide/2/bare: pve1 goes off; renumber private",
     "two networks fail together": """guide, migration network/3/generated:
         private fails; bulk fails; failover; expect working""",
     "degraded would not end the outage": """home lab/3/generated: cable fails; failover; expect working""",

@@ -11,6 +11,7 @@ import itertools
 from dataclasses import dataclass, replace
 from typing import Literal
 
+from pve_corosync.cluster import absent_members
 from pve_corosync.cluster.active_layout import find_active_layouts
 from pve_corosync.diagnosis import failover_choice
 from pve_corosync.diagnosis.diagnosis import Diagnosis
@@ -62,7 +63,12 @@ def _advise_all(diagnosis: Diagnosis) -> Advice:
         return Advice("quorum", down, failover_choice.choose_failover(diagnosis, first))
     # what is down only toward a node that does not answer needs a failover from that node's console
     if failover_choice.has_traffic_on(diagnosis, diagnosis.networks.failed):
-        return Advice("traffic", down, failover_choice.choose_move(diagnosis, down))
+        # the nodes refuse to move their names out of the reach of an absent member
+        faults = absent_members.find_faults(diagnosis.networks)
+        failover = failover_choice.choose_move(diagnosis, [*down, *faults])
+        if faults and not failover.layout:
+            failover = failover_choice.choose_move(diagnosis, down)
+        return Advice("traffic", down, failover)
     return Advice("", down)
 
 

@@ -40,27 +40,34 @@ def diagnose_absent_member(diagnosis: Diagnosis) -> Conclusion | None:
     A failover without that node would move all the others and leave it stranded. Its console can move all.
     """
     faults = absent_members.find_faults(diagnosis.networks)
-    if not faults or failover_choice.has_traffic_on(diagnosis, diagnosis.networks.failed):
-        return None
     down = diagnosis.networks.failed | faults
     silent = [
         node
         for node in diagnosis.unanswered
         if any(node in pair for pair in itertools.chain(*faults.values()))
     ]
-    if not silent or not failover_choice.has_traffic_on(diagnosis, faults):
-        return _advise_repair(diagnosis, down)
+    is_stranded = failover_choice.has_traffic_on(diagnosis, diagnosis.networks.failed)
+    if not silent or not failover_choice.has_traffic_on(diagnosis, down):
+        return _advise_repair(diagnosis, down) if faults and not is_stranded else None
     # on the console, that node takes part with its vote
-    layout = failover_choice.choose_move(diagnosis.without(silent), down, ["skip-no-quorum"]).layout
-    function = f"{call('apply', layout, diagnosis.skip)} degraded=True" if layout else "corosync.status"
-    fields = {
+    failover = failover_choice.choose_move(diagnosis.without(silent), down, ["skip-no-quorum"])
+    if is_stranded and not failover.layout:
+        return None
+    skip = [
+        node
+        for node in failover.skip
+        if node in diagnosis.skip or node not in diagnosis.topology.unseen_members
+    ]
+    function = (
+        f"{call('apply', failover.layout, skip)} degraded=True" if failover.layout else "corosync.status"
+    )
+    key = "dead-link/console" if failover.layout else "dead-link/ask"
+    fields = _describe_failure(diagnosis, down) | {
         "users": _list_services(diagnosis, down),
         "node": silent[0],
-        **_describe_failure(diagnosis, down),
     }
-    text = diagnosis.format_message("dead-link/console" if layout else "dead-link/ask", **fields)
     command = Command(Console().command(function), silent[:1])
-    return Conclusion(KIND, text, command, _describe_unanswered(diagnosis))
+    return diagnosis.conclude(KIND, key, command, _describe_unanswered(diagnosis), **fields)
 
 
 def diagnose_stranded_traffic(diagnosis: Diagnosis) -> Conclusion | None:

@@ -208,7 +208,11 @@ def _advise_on_unreachable(diagnosis: Diagnosis) -> tuple[str, Command]:
         key = "blocked/runs-all" if diagnosis.on_node else "blocked/runs"
         notes = [format_message(key, nodes=diagnosis.unreachable)]
         return format_message("blocked/off", nodes=unknown), Command(notes=notes)
-    return format_message("blocked/member", nodes=running), diagnosis.ping_command(running)
+    console = Command(commands.Console().command("corosync.status"))
+    notes = [] if diagnosis.on_node else console.format_note("blocked/console", nodes=running)
+    return format_message("blocked/member", nodes=running), replace(
+        diagnosis.ping_command(running), notes=notes
+    )
 
 
 def _advise_repair(diagnosis: Diagnosis) -> str:

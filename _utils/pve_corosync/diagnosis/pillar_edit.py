@@ -44,7 +44,7 @@ def find_pillar_edit(config: ClusterConfig, observed: Cluster, skip: Iterable[st
     """Return the edit that has not been applied yet; None if a layout is active, or a node lacks quorum.
 
     If links and names both differ, and no run has recorded this layout on the nodes, someone may have failed
-    over by hand. That is no edit.
+    over by hand to a network of the pillar. That is no edit.
     """
     layouts = config.layouts
     if find_active_layouts(observed, layouts):
@@ -58,7 +58,8 @@ def find_pillar_edit(config: ClusterConfig, observed: Cluster, skip: Iterable[st
     changes = _find_link_changes(cluster)
     moves_names = bool(phases.movers(cluster))
     record = pinned_layout.find_newest_record(config, observed)
-    if not changes or (moves_names and not (record and record.layout == pinned)):
+    is_renumbered = any(change.old and change.old not in cluster.layout.networks for change in changes)
+    if not changes or (moves_names and not is_renumbered and not (record and record.layout == pinned)):
         return None
     return PillarEdit(pinned, changes, moves_names)
 

@@ -97,6 +97,7 @@ blocked/code | Give {nodes:and} the code first:
 blocked/key | Accept its key first:
 blocked/off | Look at the console of {nodes:and}. If {nodes:it|one} is off, boot it before you change anything.
 blocked/member | Corosync runs on {nodes:and}, so do not reboot {nodes:it|them}. Make {nodes:it|them} answer again:
+blocked/console | Or go on from {nodes:its console|their consoles}:
 blocked/runs | If {nodes:it|one} runs, type there: salt-call --local corosync.status
 blocked/runs-all | If all nodes run, and only ssh between them fails: see "Master cut off" in runbook.md in the manual.
 repair | No layout helps now: repair {networks:and}.
@@ -121,8 +122,8 @@ dead-link/risk | ; some nodes have only one link left
 dead-link/home | {sentence} Then fail back:
 dead-link/until-then | {sentence} Until then, fail over:
 dead-link/move | {cluster} has quorum{place}, but {cause}, which stops {users:and}{risk}. Fail over:
-dead-link/console | {cluster} has quorum{place}, but {cause}, which stops {users:and} there. Fail over from the console of {node}:
-dead-link/ask | {cluster} has quorum{place}, but {cause}, which stops {users:and} there. Repair {networks:and}, or check from the console of {node}:
+dead-link/console | {cluster} has quorum{place}, but {cause}, which stops {users:and}. Fail over from the console of {node}:
+dead-link/ask | {cluster} has quorum{place}, but {cause}, which stops {users:and}. Repair {networks:and}, or check from the console of {node}:
 dead-link/repair | Repair {networks:and}; {links:the link comes|the links come} back by {links:itself|themselves}.
 besides | Besides, {what}.
 arbiter | {cluster} has quorum ({votes}), but the arbiter{host} gives no vote. Check it:

@@ -11,6 +11,8 @@ EVENTS = {
     r"the minion of (\w+) (stops|starts)": "switch_minion",
     r"the pillar skips (no node|\w+)": "skip_node",
 }
+#: the errors whose remedy is to remove a node from ``skip``.
+SKIP_OBSTACLES = ("skip-between",)
 #: the share of the sequences that have such an event.
 SHARE = 0.4
 
@@ -27,6 +29,18 @@ class Absences:
 
     def skip_node(self, node):
         self.world.pillar["skip"] = [] if node == "no node" else [node]
+
+    def remove_obstacle(self):
+        """Do what the master's last screen asks in an outage that an absent member prolongs.
+
+        Returns the consoles on which to go on; None stands for the master.
+        """
+        report = self.reports[0]
+        if any(item["code"] in SKIP_OBSTACLES for item in report["findings"]):
+            self.skip_node("no node")
+            return [None]
+        is_sent_away = "  salt-call --local corosync.status" in report.get("verdict", {}).get("also", ())
+        return self.world.running if is_sent_away and self.world.present else []
 
     def end_absences(self):
         self.world.stopped_minions.clear()

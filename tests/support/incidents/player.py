@@ -221,7 +221,12 @@ class Player(absences.Absences):
 
     def _ask_status(self):
         """Return ``(command, consoles)`` that status names: on the master, else on the first console."""
-        for console in [None] if self.world.has_master else self.world.running:
+        if not self.world.has_master:
+            return self._ask_status_on(self.world.running)
+        return self._ask_status_on([None]) or self._ask_status_on(self.remove_obstacle())
+
+    def _ask_status_on(self, consoles):
+        for console in consoles:
             line = "salt-call --local corosync.status" if console else "salt-run corosync.status"
             verdict = self._type(line, [console])[0].get("verdict") or {}
             if verdict.get("kind") == "busy":

@@ -81,7 +81,7 @@ class Judge:
         running = self.world.present
         majority = len(self.sim.daemons) // 2 + 1
         quorate = list_quorate(self.sim)
-        if len(running) >= majority and (networks := self.list_connecting(running)):
+        if len(running) >= majority and (networks := self.list_connecting(self.world.running)):
             if lacking := [name for name in running if name not in quorate]:
                 raise BrokenRule("quorum", f"none on {', '.join(lacking)}, though {networks[0]} connects all")
         for group in () if quorate else itertools.combinations(running, majority):
