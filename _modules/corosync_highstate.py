@@ -1,5 +1,5 @@
 """
-Highstate's check on a node that nothing needs to change, without asking the other nodes.
+Highstate's checks on a node: whether anything needs to change, and whether to fail back.
 
 Part of the execution module ``corosync``.
 
@@ -16,10 +16,11 @@ renew(globals())
 
 from pve_corosync.adapters import salt_module as shell
 from pve_corosync.adapters.salt_module import public
-from pve_corosync.api.arguments import Data, Flag, Name
+from pve_corosync.api.arguments import Data, Flag, Name, SomeNames
 from pve_corosync.api.public_function import internal
-from pve_corosync.highstate import noop_check
+from pve_corosync.highstate import auto_failback, noop_check
 from pve_corosync.masterless.minion import LocalMinion
+from salt.exceptions import CommandExecutionError, SaltInvocationError
 
 if TYPE_CHECKING:
     from pve_corosync.adapters.salt_globals import __grains__, __opts__, __pillar__, __salt__
@@ -73,3 +74,16 @@ def keep_proof(note: Data) -> None:
     :param note: The note that ``corosync.proved`` returned before that check.
     """
     noop_check.save_note(note)
+
+
+@internal
+@public
+def failback_due(skip: SomeNames | None = None) -> auto_failback.FailbackDecision:
+    """Return whether highstate fails back now, as ``failback: auto`` in the pillar asks. Nothing is changed.
+
+    :param skip: Nodes to skip.
+
+    Returns ``{"due": bool, "waits_for": reason, "text": the same in words}``.
+    """
+    minion = LocalMinion(__salt__, __opts__, __grains__, __pillar__)
+    return auto_failback.decide_failback(minion, skip or (), (CommandExecutionError, SaltInvocationError))

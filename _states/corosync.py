@@ -60,10 +60,10 @@ def ring_layout(
     changes to each file. If this node can see by itself that nothing needs to change, it asks no other
     node. See highstate.md in the manual.
 
-    Highstate does not undo a failover. To fail back, use ``corosync.failback``, ``orch.nominal`` or the
-    watch with ``home: auto``. Changing ``corosync:layout`` in the pillar also ends a failover, and so
-    does ``home`` or ``layout`` in this state. These two arguments do not end a failover planned with
-    ``until``.
+    By default, highstate does not undo a failover. With ``corosync:failback: auto`` in the pillar, it
+    fails back once the networks are stable, and succeeds meanwhile. ``home`` or ``layout`` in this state
+    fail back at once, or fail. None of the three ends a failover planned with ``until``; changing
+    ``corosync:layout`` in the pillar does.
 
     name
         The ID of the state. It has no effect.
@@ -91,7 +91,8 @@ def ring_layout(
     rebuild
         Seconds that a reinstalled node waits for the master to join it to the cluster. The node sends the
         event ``corosync/<cluster>/rebuild/<node>``, which ``reactor/rebuild.sls`` handles, and gives up
-        if the master does not respond within 60 s. With 0, no event is sent.
+        if the master does not respond within 60 s. With 0, no event is sent. The state fails unless the
+        master reports a successful rebuild.
 
     home
         Fail back to the pillar's layout.

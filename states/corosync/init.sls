@@ -1,5 +1,5 @@
 # Everything that a node needs, in this order: packages, firewall, quorum device, links, authkey, node names and
-# certificate. corosync.watch and corosync.metrics are optional, and not included.
+# certificate. corosync.minion, corosync.watch and corosync.metrics are optional, and not included.
 include:
   - corosync.packages
   - corosync.firewall

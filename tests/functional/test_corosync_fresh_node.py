@@ -16,6 +16,8 @@ from lab.patience import patient
 
 pytestmark = pytest.mark.slow
 
+OLD_KEY = "salt pve2 pvecm.drop_key SHA256:abc"
+
 
 def test_a_fresh_node_is_told_how_to_join(pair):
     reinstalled(pair)
@@ -73,9 +75,9 @@ def test_a_fresh_node_asks_the_master_and_goes_on_when_it_has_joined(pair):
 
 @pytest.mark.parametrize(("end", "wait"), [("rebuilt", 60), ("failed", 60), (None, 3)])
 def test_a_node_that_is_quorate_waits_for_the_end_of_the_masters_work(pair, end, wait):
-    """It goes on then in any case: what is not right is its own highstate's. A master may die meanwhile."""
+    """The state succeeds only if that work does, and shows its report. A master may die meanwhile."""
     reinstalled(pair)
-    later = threading.Timer(4, lambda: pair.call("corosync.hear_rebuild", end, "") if end else None)
+    later = threading.Timer(4, lambda: pair.call("corosync.hear_rebuild", end, OLD_KEY) if end else None)
 
     def begin():
         pair.call("corosync.hear_rebuild", "begun")
@@ -85,7 +87,8 @@ def test_a_node_that_is_quorate_waits_for_the_end_of_the_masters_work(pair, end,
     ret = asked(pair, begin, rebuild=wait)[1]
     assert pair.call("corosync.rebuild_heard")["result"] == (end or "begun")
     later.join()
-    assert ret["result"] is True and set(ret["changes"]) == {"rebuild"}, ret
+    assert ret["result"] is (end == "rebuilt") and set(ret["changes"]) == {"rebuild"}, ret
+    assert (OLD_KEY if end else "salt-run corosync.rebuild pve1") in ret["comment"]
 
 
 def test_a_node_wants_to_be_rebuilt_only_if_it_asked_lately_and_only_once(pair):

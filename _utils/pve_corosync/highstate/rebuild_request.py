@@ -4,21 +4,38 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable, Mapping
+from dataclasses import dataclass, field
 
+from pve_corosync import commands
 from pve_corosync.cluster.node import Node
+from pve_corosync.messages import format_message
+from pve_corosync.render.state_comments import wrap_comment
 from pve_corosync.report import Report
 
 #: seconds after which an unanswered request is sent again.
 RESEND_S = 15.0
 #: seconds for the master's first response: its reactor starts a runner, which looks up the pillar.
 RESPONSE_TIMEOUT_S = 60
-CHECK_REACTOR = "is its reactor configured (highstate.md in the manual)?"
+CHECK_REACTOR = "is its reactor configured (install.md in the manual)?"
+#: the master's responses that end a rebuild well.
+SUCCESSES = ("rebuilt", "already")
+
+
+@dataclass(frozen=True)
+class RebuildOutcome:
+    """What became of a request, for the state's result."""
+
+    comment: str = ""
+    changes: dict = field(default_factory=dict)  #: empty unless the node has joined, or would join
+    is_complete: bool = False  #: the node has joined, and no work of the master has failed or is pending
 
 
 def request_rebuild(
     functions: Mapping[str, Callable], report: Report, timeout: float, test: bool
-) -> tuple[dict, str]:
-    """Ask the master to join this node if it is freshly installed; return the state's changes and comment.
+) -> RebuildOutcome:
+    """Ask the master to join this node if it is freshly installed, and wait for the end of its work.
+
+    The comment has the master's report, with its warnings: the operator may see no other screen.
 
     :param functions: ``__salt__``.
     :param report: of ``corosync.apply`` on this node.
@@ -26,13 +43,14 @@ def request_rebuild(
     """
     not_member = next((item for item in report["findings"] if item["code"] == "alone-not-member"), None)
     if not_member is None or not timeout:
-        return {}, ""
+        return RebuildOutcome()
     cluster = report["cluster"]
     node = not_member["data"]["node"]
     tag = f"corosync/{cluster}/rebuild/{node}"
     changes = {"rebuild": {"old": "in no cluster", "new": f"member of {cluster}"}}
     if test:
-        return changes, f"{node} is freshly installed; the master would be asked by the event {tag}"
+        text = f"{node} is freshly installed; the master would be asked by the event {tag}"
+        return RebuildOutcome(wrap_comment(text), changes)
     sent_at = time.time()
 
     def send_request() -> bool:
@@ -40,41 +58,54 @@ def request_rebuild(
         return functions["event.send"](tag, data)
 
     if not send_request():
-        return {}, f"{node} is freshly installed, and there is no master to bring it back"
-    comment = f"the master was asked by the event {tag}"
-    if error := _wait_for_join(functions, node, sent_at, timeout, send_request):
-        return {}, f"{comment}, and {error}"
-    return changes, f"{comment}, and {node} has joined"
+        text = f"{node} is freshly installed, and there is no master to bring it back"
+        return RebuildOutcome(wrap_comment(text))
+    has_joined, response = _wait_for_master(functions, node, sent_at, timeout, send_request)
+    result = response["result"] if response else ""
+    is_complete = has_joined and result in ("", *SUCCESSES)  # without a response, an operator has rebuilt it
+    if is_complete:
+        outcome = f"{node} has joined"
+    elif result not in ("", "begun"):
+        outcome = f"it says: {result}"
+    elif has_joined:
+        outcome = format_message("rebuild-request/unfinished", node=node, seconds=timeout)
+    elif result or timeout <= RESPONSE_TIMEOUT_S:
+        outcome = f"{node} did not join within {timeout:g} s: {CHECK_REACTOR}"
+        outcome += " salt-run corosync.journal shows what it did"
+    else:
+        outcome = f"nothing answered within {RESPONSE_TIMEOUT_S} s: {CHECK_REACTOR}"
+    lines = [wrap_comment(f"the master was asked by the event {tag}, and {outcome}")]
+    if response and response["text"]:
+        lines.append(response["text"])
+    elif has_joined and not is_complete:
+        lines += [format_message("rebuild-request/resume"), f"  {commands.command('rebuild', node)}"]
+    return RebuildOutcome("\n".join(lines), changes if has_joined else {}, is_complete)
 
 
-def _wait_for_join(
+def _wait_for_master(
     functions: Mapping[str, Callable], name: str, sent_at: float, timeout: float, resend: Callable[[], bool]
-) -> str:
-    """Wait until this node is a member and the master has finished with it; return the error, or "".
+) -> tuple[bool, dict | None]:
+    """Wait until the master has finished; return whether this node is a member, and the last response.
 
     Quorum alone is not enough: the node first has it while ``pvecm add`` is still working on its keys.
 
     :param resend: repeats the request while there is no response, because a flood of events can drop one.
     """
     started = last_sent = time.monotonic()
-    has_joined = False
-    while (elapsed := time.monotonic() - started) < timeout:
+    while True:
+        response = functions["corosync.rebuild_heard"](sent_at)
         node = Node(name, functions["corosync.facts"]())
         has_joined = node.quorate and node.writable
-        response = functions["corosync.rebuild_heard"](sent_at)
-        if has_joined and (not response or response["result"] != "begun"):
-            return ""
-        if response and response["result"] in ("failed", "refused"):
-            return f"it says: {response['result']}\n{response['text']}"
-        if not response and elapsed >= RESPONSE_TIMEOUT_S:
-            return f"nothing answered within {RESPONSE_TIMEOUT_S} s: {CHECK_REACTOR}"
+        elapsed = time.monotonic() - started
+        if not response:
+            is_over = has_joined or elapsed >= RESPONSE_TIMEOUT_S
+        elif response["result"] in SUCCESSES:
+            is_over = has_joined
+        else:
+            is_over = response["result"] != "begun"
+        if is_over or elapsed >= timeout:
+            return has_joined, response
         if not response and time.monotonic() - last_sent >= RESEND_S:
             last_sent = time.monotonic()
             resend()
         time.sleep(2.0)
-    if has_joined:
-        return ""
-    return (
-        f"{name} did not join within {timeout:g} s: {CHECK_REACTOR}"
-        " salt-run corosync.journal shows what it did"
-    )

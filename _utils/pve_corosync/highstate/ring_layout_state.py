@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from typing import Any
 
+from pve_corosync.highstate.auto_failback import FailbackDecision
 from pve_corosync.highstate.rebuild_request import request_rebuild
 from pve_corosync.messages import format_message
 from pve_corosync.render import state_comments
@@ -27,27 +28,59 @@ def enforce_layout(
     proof = None
     if not options["degraded"] and not options["skip"]:
         proof = functions["corosync.proved"](layout, hold=True, home=options["home"])
-    if proof and not proof["unproved"]:
-        text = f"already active (config_version {proof['version']})"
-        return {"comment": "\n".join([*state_comments.format_pinned_layout(proof["away"]), text])}
+    is_proved = proof and not proof["unproved"]
     # a failover that is written as a state pins its layout, like any other failover
     options = options | {"hold": not (layout and options["degraded"]), "names": False}
+    waiting = ""
+    may_be_pinned = not (proof and is_proved) or proof["away"]
+    if may_be_pinned and not (layout or options["home"] or options["degraded"]):
+        failback, waiting = _try_failback(functions, options, test)
+        if failback:
+            return _build_result(failback, test)
+    if proof and is_proved:
+        text = f"already active (config_version {proof['version']})"
+        return {"comment": _join(*state_comments.format_pinned_layout(proof["away"]), waiting, text)}
     report: Report = functions["corosync.apply"](layout, test=test, **options)
     if proof and report["result"] == "already" and not test:
         functions["corosync.keep_proof"](proof["note"])
-    rebuild_changes, rebuild_comment = request_rebuild(functions, report, rebuild_timeout, test)
-    if rebuild_changes and not test:
+    rebuild = request_rebuild(functions, report, rebuild_timeout, test)
+    if rebuild.changes and (test or not rebuild.is_complete):
+        return {"changes": rebuild.changes, "result": None if test else False, "comment": rebuild.comment}
+    if rebuild.changes:
         report = functions["corosync.apply"](layout, **options)
-    comments = [
-        state_comments.wrap_comment(rebuild_comment),
-        "" if rebuild_changes and test else state_comments.format_comment(report),
-    ]
-    would_change = test and (rebuild_changes or report["result"] == "test")
-    return {
-        "changes": rebuild_changes | _describe_changes(report),
-        "result": None if would_change else report["result"] in ("already", "reached"),
-        "comment": "\n".join(filter(None, comments)),
+    result = _build_result(report, test)
+    return result | {
+        "changes": rebuild.changes | result["changes"],
+        "comment": _join(rebuild.comment, result["comment"], waiting),
     }
+
+
+def _try_failback(
+    functions: Mapping[str, Callable], options: dict[str, Any], test: bool
+) -> tuple[Report | None, str]:
+    """Fail back if the pillar's ``failback: auto`` allows it now; return the report, or else why it waits."""
+    decision: FailbackDecision = functions["corosync.failback_due"](options["skip"])
+    if not decision["due"]:
+        return None, state_comments.wrap_comment(decision["text"])
+    report: Report = functions["corosync.apply"](None, test=test, **options | {"home": True})
+    if report["result"] != "refused":
+        return report, ""
+    why = [item["text"] for item in report["findings"] if item["severity"] == "error"]
+    return None, state_comments.wrap_comment(format_message("auto-failback/refused", why=why))
+
+
+def _build_result(report: Report, test: bool) -> dict[str, Any]:
+    """Return the state's result for a report of ``corosync.apply``."""
+    would_change = test and report["result"] == "test"
+    return {
+        "changes": _describe_changes(report),
+        "result": None if would_change else report["result"] in ("already", "reached"),
+        "comment": state_comments.format_comment(report),
+    }
+
+
+def _join(*parts: str) -> str:
+    return "\n".join(filter(None, parts))
 
 
 def _describe_changes(report: Report) -> dict:
@@ -64,14 +97,4 @@ def _describe_changes(report: Report) -> dict:
         done = report.get("done") or ()
         steps = [row["text"] for row in done if row["ok"]]
         steps += [f"{row['text']} (failed)" for row in done if diffs and not row["ok"]]
-    return {key: value for key, value in (("steps", steps), ("diff", _drop_repeats(diffs))) if value}
-
-
-def _drop_repeats(diffs: dict[str, str]) -> dict[str, str]:
-    """Return the diffs, with a reference in place of each that repeats an earlier one below its header."""
-    first_places: dict[str, str] = {}
-    shown = {}
-    for place, diff in diffs.items():
-        first = first_places.setdefault(diff.partition("\n@@")[2] or diff, place)
-        shown[place] = diff if first == place else format_message("same-diff", place=first)
-    return shown
+    return {key: value for key, value in (("steps", steps), ("diff", diffs)) if value}

@@ -96,7 +96,6 @@ item-is | {item}: {seen}
 nodes-allowed | ; allowed: {nodes}
 
 # why one node cannot prove that there is nothing to do
-same-diff | the same as for {place}
 unproved-name | this node is {name}, not {own}
 unproved-name/none | this node has no name, not {own}
 unproved-stopped | Corosync does not run, or does not report its state

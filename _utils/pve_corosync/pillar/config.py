@@ -46,6 +46,7 @@ class ClusterConfig:
     networks: dict[str, dict[str, str]]  #: ``{network: {node: IP}}``
     layouts: Layouts
     default_layout: str  #: the pillar's ``layout``: the target of a failback
+    failback: Literal["ask", "auto"]  #: whether highstate ends a failover
     skip: tuple[str, ...]  #: nodes that every command skips
     fast_ping: FastPing
     firewall: FirewallPolicy
@@ -146,6 +147,7 @@ def _build_config(
         networks=shared.networks,
         layouts=Layouts(layouts, values["layout"]),
         default_layout=values["layout"],
+        failback=values["failback"],
         skip=tuple(values["skip"]),
         fast_ping=values["fast_ping"],
         firewall=FirewallPolicy(**values["firewall"]),

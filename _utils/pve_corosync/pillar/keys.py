@@ -21,6 +21,7 @@ cluster_name | cluster_name | | needed | the name in `totem { cluster_name }`; a
 nodes | nodes | | needed | see below
 layouts | layouts | | needed | see below
 layout | layout | | needed | the one that `corosync.failback` goes to, and that highstate holds unless a [failover](highstate.md#after-a-failover) moved the cluster
+failback | choice | ask auto | `ask` | `auto`: [highstate](highstate.md#after-a-failover) fails back once the networks are stable; `ask`: it names the command
 skip | skip | | `[]` | nodes that every command goes on without; highstate does not start their Corosync
 fast_ping | fast_ping | | `{ping_interval: 200, ping_timeout: 400}` | timers in ms of temporary links; `{}`: those of the layout
 firewall | firewall | | `{}` | see below

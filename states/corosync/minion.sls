@@ -1,0 +1,17 @@
+# Let the minion keep its results while the master is unreachable, and reconnect in 3 s instead of 20 s.
+/etc/salt/minion.d/reconnect.conf:
+  file.managed:
+    - makedirs: true
+    - contents: |
+        return_retry_tries: 30
+        cache_jobs: True
+        recon_default: 500
+        recon_max: 1000
+
+# The restart would kill this job, so a unit of its own waits for the end of the job's process, the shell's parent.
+restart the minion after this job:
+  cmd.run:
+    - name: >-
+        systemd-run --quiet --collect sh -c "tail --pid=$PPID -f /dev/null; systemctl try-restart salt-minion"
+    - onchanges:
+      - file: /etc/salt/minion.d/reconnect.conf
