@@ -14,6 +14,7 @@ the outcome again.
 .. versionadded:: 0.1.0
 """
 
+import json
 import logging
 import time
 from typing import TYPE_CHECKING
@@ -27,11 +28,11 @@ from pve_corosync.adapters.salt_module import public
 from pve_corosync.api.arguments import Data, Flag, Name, Number, Rows, Seconds, Text
 from pve_corosync.api.public_function import internal
 from pve_corosync.cluster.step_outcome import StepOutcome, StillRunning
-from pve_corosync.node import daemon, files, runs, systemd_timer
+from pve_corosync.node import daemon, files, link_block, runs, systemd_timer
 from pve_corosync.node import stage as staging
 from pve_corosync.node import step as step_executor
 from pve_corosync.node.runs import Phase, Txn, Txns
-from salt.exceptions import CommandExecutionError
+from salt.exceptions import CommandExecutionError, SaltInvocationError
 
 if TYPE_CHECKING:
     from pve_corosync.adapters.salt_globals import __salt__
@@ -302,17 +303,37 @@ def step(txn: Txn, step: Data, writer: Text = "", phase: Phase = "") -> StepOutc
     :param step: The step from the plan: ``number``, ``act``, ``version``, ``conf``, ``wait``, ``deadline_s``,
         ``remove``. ``act`` is ``local`` (write the local file, reload the partition), ``cluster`` (the writer
         replaces the cluster file, pmxcfs distributes and reloads), ``publish`` (the writer copies the local
-        files' content to the cluster file, nothing reloads) or ``restart``.
+        files' content to the cluster file, nothing reloads) or ``restart``. With ``block``, unstable links
+        are blocked if the reload has no effect. With ``trial``, test writes follow the step.
     :param writer: The corosync name of the node that writes the cluster file.
     :param phase: For ``restart``: ``files`` only writes the local file, ``restart`` restarts corosync. It may
         also be given in the step.
 
     Returns ``{"node", "txn", "number", "act", "ok", "error", "seen", "missing", "notes", "backups", "log",
     "started", "seconds", "without_quorum_s"}``; ``seconds`` counts from the start of this call. A failure
-    may have a ``code``: ``timed-out`` or ``file-edited``. A repeated call for the same step only returns the
-    stored outcome. Raises CommandExecutionError, before anything is written, if the run is not staged here.
+    may have a ``code``: ``timed-out``, ``file-edited`` or ``writes-stalled``. A repeated call for the same
+    step only returns the stored outcome. Raises CommandExecutionError, before anything is written, if the run
+    is not staged here.
     """
     return step_executor.execute_step(txn, step, writer, phase)
+
+
+@internal
+@public
+def abandon_links(request: Text) -> dict:
+    """Block links for 30 s, when a node whose writes stall on them asks by ssh.
+
+    :param request: ``ends``, the ``trial`` or ``block`` of a step, as JSON in hexadecimal digits: no shell on
+        the way reads anything into them.
+
+    Returns ``{"blocked": bool}``. Nothing is blocked unless other links connect this node with every peer.
+    """
+    try:
+        ends = json.loads(bytes.fromhex(request))["ends"]
+        name = daemon.find_own_name(files.read_text(files.path(files.LOCAL_CONF)))
+        return {"blocked": link_block.abandon(ends, name)}
+    except (ValueError, KeyError, TypeError, AttributeError) as exc:
+        raise SaltInvocationError(f"request: no links and sockets: {exc!r}") from None
 
 
 @internal

@@ -26,12 +26,13 @@ import json
 from pve_corosync.api.settings import parse_settings
 from pve_corosync.cluster import compat
 from pve_corosync.cluster.node import Node
-from pve_corosync.cluster.step_outcome import make_outcome
+from pve_corosync.cluster.step_outcome import WRITES_STALLED, make_outcome
 from pve_corosync.commands import Console
 from pve_corosync.highstate.enforced_layout_run import HighstateRun
 from pve_corosync.masterless import node_request, node_run
 from pve_corosync.masterless.apply import apply_on_node
-from pve_corosync.node import data_network, ping, runs
+from pve_corosync.node import data_network, link_block, ping, runs
+from pve_corosync.node import step as step_executor
 from pve_corosync.pillar.config import load_config
 from pve_corosync.plan.plan import Step
 from pve_corosync.plan.request import build_request, list_participants
@@ -123,6 +124,7 @@ class SimulatedCluster(FollowupFunctions, MemberFunctions):
         # what nodes keep
         self.txn, self.kept = None, {}  # the outcomes of a run's steps
         self.locks = set()
+        self.blocks, self.blocked_until = [], 0  # (node, links) of each block so far; the last one's end
         self.is_cluster_locked = False  # by a run on a node
         self.ready = {}  # the rollback that a node keeps ready
         self.undo = {}  # what is to be undone
@@ -199,6 +201,8 @@ class SimulatedCluster(FollowupFunctions, MemberFunctions):
 
     def wake(self):
         """Have nodes do what they do by themselves: come back from a reboot, load a file late."""
+        if self.blocked_until <= self.clock:
+            self.lift_blocks()
         for name in [name for name, back in self.away.items() if back <= self.clock]:
             del self.away[name]
             daemon = self.sim.daemons[name]
@@ -437,12 +441,15 @@ class SimulatedCluster(FollowupFunctions, MemberFunctions):
                 self.kept[key] for n in self.sim.daemons if (key := (n, step["number"], phase)) in self.kept
             ]
             has_begun = any(row["error"] != STALLED for row in earlier)
+            if not has_begun and step.get("block"):
+                self.block_unstable_links(step)
             if not has_begun and step["act"] != "restart" and not self.send_through_totem(name, step):
                 if step["act"] == "local":
                     self.sim.daemons[name].local = step["conf"]
                 return outcome | {"error": STALLED, "code": compat.TIMED_OUT}
             if not has_begun:
                 self.sim.take(Step.read(step))
+                self.lift_blocks()
                 dies = self.cuts.pop(step["number"], ())
                 self.sim.dead |= {dies} if isinstance(dies, str) else set(dies)
                 quorate = [group for group in self.sim.partitions() if self.sim.quorate(group)]
@@ -460,6 +467,12 @@ class SimulatedCluster(FollowupFunctions, MemberFunctions):
                 },
             }
             outcome["seconds"] = {"quorate": 0.1, "total": 0.2}
+            if step.get("trial"):
+                if self.sim.write_seconds(name) > step_executor.TRIAL_S:
+                    self.clock += step_executor.TRIAL_S
+                    self.block(name, step["trial"], link_block.ABANDONED_S)
+                    return outcome | {"error": "the test writes hang", "code": WRITES_STALLED}
+                outcome["seconds"]["trial"] = 0.2
             if step["wait"]["writable"] and not self.send_through_totem(name, step):
                 outcome["seen"]["writable"] = False
                 return outcome | {"error": "not seen", "code": compat.TIMED_OUT, "missing": ["writable"]}
@@ -468,11 +481,34 @@ class SimulatedCluster(FollowupFunctions, MemberFunctions):
         outcome["ok"] = True
         return outcome
 
+    def block_unstable_links(self, step):
+        """Have the nodes block in their order, until a reload gets through; a new membership takes 8 s."""
+        after_s = step["block"]["after_s"]
+        for delay in sorted(set(after_s.values())):
+            if any(map(self.sim.is_disturbed, after_s)):
+                self.clock += delay + 8
+                for node in [node for node in after_s if after_s[node] == delay]:
+                    self.block(node, step["block"], step["deadline_s"])
+
+    def block(self, name, ends, seconds):
+        muted = {(self.sim.nets[address], name) for address, _port in ends["sockets"][name]}
+        self.sim.muted = self.sim.muted | muted
+        self.blocks.append((name, ends["links"]))
+        self.blocked_until = self.clock + seconds
+
+    def lift_blocks(self):
+        if self.blocked_until:
+            self.sim.muted, self.blocked_until = frozenset(), 0
+
     def send_through_totem(self, name, step):
         """Wait for a reload or a write of a node; return whether it got through in the step's time."""
         seconds = self.sim.write_seconds(name)
         self.clock += min(seconds, step["deadline_s"])
         return seconds <= step["deadline_s"]
+
+    def corosync_abandon_links(self, name, request=None, ends=None):
+        self.block(name, ends or json.loads(bytes.fromhex(request))["ends"], link_block.ABANDONED_S)
+        return {"blocked": True}
 
     def corosync_outcome(self, name, txn, number, phase, wait=0):
         return self.kept.get((name, number, phase))

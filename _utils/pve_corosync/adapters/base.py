@@ -13,8 +13,8 @@ import threading
 import time
 from collections.abc import Callable, Iterator
 
+from pve_corosync.cluster.busy_daemon import is_unresponsive, presume_busy_daemons
 from pve_corosync.cluster.cluster import Cluster
-from pve_corosync.cluster.node import Node
 from pve_corosync.render import progress
 
 #: how long a check is retried, in seconds. A membership change takes 4 to 10 s if the quorum device's
@@ -30,18 +30,18 @@ def gather_until_settled(gather: Callable[[], tuple[Cluster, list]]) -> tuple[Cl
     was too slow once may succeed now.
     """
     deadline = time.monotonic() + SETTLE_S
-    cluster, findings = gather()
-    while any(map(_is_unresponsive, cluster.answered.values())):
-        time.sleep(PAUSE_S)
+
+    def check() -> tuple[Cluster, list]:
         cluster, findings = gather()
+        return presume_busy_daemons(cluster), findings
+
+    cluster, findings = check()
+    while any(map(is_unresponsive, cluster.answered.values())):
+        time.sleep(PAUSE_S)
+        cluster, findings = check()
         if time.monotonic() >= deadline:
             break
     return cluster, findings
-
-
-def _is_unresponsive(node: Node) -> bool:
-    """Return whether a node's daemon is active but did not report its configuration or its quorum."""
-    return node.state == "active" and not (node.runs and node.tells_quorum)
 
 
 class BaseBackend:

@@ -12,6 +12,9 @@ from typing import TypedDict, cast
 from pve_corosync.cluster import response_schemas
 from pve_corosync.texts import clean
 
+#: the code of a step whose test writes did not get through.
+WRITES_STALLED = "writes-stalled"
+
 
 class ObservedState(TypedDict, total=False):
     """The state of a node at the end of a step or a wait. A key is absent if it was not checked."""
@@ -25,7 +28,7 @@ class ObservedState(TypedDict, total=False):
 
 
 class _OptionalKeys(TypedDict, total=False):
-    code: str  #: the cause of ``error``, if a decision depends on it: ``timed-out`` or ``file-edited``
+    code: str  #: the cause of ``error``, if it matters: ``timed-out``, ``file-edited`` or ``writes-stalled``
     delivery_s: float  #: added by the caller: the elapsed time minus the work on the node
     # only from a node that executed the step:
     txn: str

@@ -16,6 +16,7 @@ from pve_corosync.diagnosis.diagnosis import Diagnosis
 from pve_corosync.diagnosis.failover_search import Failover, Reason
 from pve_corosync.pillar import derived_layouts
 from pve_corosync.pillar.layout import Layout
+from pve_corosync.pillar.link_options import rank_links
 from pve_corosync.tools import datacenter
 
 
@@ -138,7 +139,13 @@ class _Choice:
         return self.is_sufficient(layout) and self.has_sound_link(layout) and not self._is_excessive(layout)
 
     def has_sound_link(self, layout: Layout) -> bool:
-        """Return whether, between any two nodes, a layout has a link on a network that has failed no test."""
+        """Return whether, between any two nodes, a layout has a link on a network that has failed no test.
+
+        That is no use if Corosync prefers an unstable one.
+        """
+        preferred = layout.links[rank_links({n: link.options for n, link in layout.links.items()})[0]].network
+        if preferred in self.networks.unstable and preferred in self.networks.down:
+            return False
         networks = {link.network for link in layout.links.values()} - self.networks.unanswered
         return all(
             any(pair not in self.networks.down.get(name, ()) for name in networks)

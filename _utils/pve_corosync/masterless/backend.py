@@ -221,6 +221,8 @@ class LocalBackend(base.BaseBackend):
             )
         if function == "corosync.follow_layout":
             return self.sight.peers.salt_all(nodes, function, kwarg | {"pillar": self.pillar}, wait)
+        if function == "corosync.abandon_links":
+            return self.sight.peers.salt_all(nodes, function, kwarg, wait)
         if function == "corosync.ping":  # a peer would first have to start its Salt
             return {own: self._here(function, kwarg)}
         if own in nodes:

@@ -1,8 +1,8 @@
 """A layout change from one node whose Corosync is running.
 
 With quorum, the node makes the change for all nodes through the cluster file, with the same parts as a
-master's run (``run.layout_run``). Without quorum, or with nodes cut off, a degraded run first executes this
-node's local step (:mod:`.local_step`) and waits for the others to do theirs.
+master's run (``run.layout_run``). Without quorum, with nodes cut off, or on an unstable network, a degraded
+run first executes this node's local step (:mod:`.local_step`) and waits for the others to do theirs.
 """
 
 from __future__ import annotations
@@ -12,7 +12,12 @@ from collections.abc import Sequence
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.diagnosis import verdict
 from pve_corosync.findings import Finding, errors, found
-from pve_corosync.masterless.local_step import LocalStep, plan_local_step, plan_quorate_step
+from pve_corosync.masterless.local_step import (
+    LocalStep,
+    find_local_escape,
+    plan_local_step,
+    plan_quorate_step,
+)
 from pve_corosync.masterless.node_checklist import report_checklist
 from pve_corosync.masterless.node_planning import (
     add_advised_skips,
@@ -23,15 +28,20 @@ from pve_corosync.masterless.node_planning import (
 from pve_corosync.masterless.node_request import NodeRequest
 from pve_corosync.masterless.node_run import LockHeld, NameScope, NodeRun, build_single_step_plan
 from pve_corosync.messages import format_message
-from pve_corosync.plan.plan import Plan
+from pve_corosync.plan.plan import LinkEnds, Plan
 from pve_corosync.results import Result
 from pve_corosync.run import ping
+from pve_corosync.run.apply import BACK
 from pve_corosync.run.layout_run import NOT_GATHERED, make_not_reached_finding
 from pve_corosync.run.plan_report import describe_plan, describe_steps
 from pve_corosync.run.request_commands import format_command, format_master_command
+from pve_corosync.run.rollback import Rollback, build_rollback_request
 from pve_corosync.run.split_brain import Merge
 from pve_corosync.verification import checklist
 from pve_corosync.verification.acceptance import check_layout
+
+#: seconds for the peers to block a link, and again for the writes to resume.
+ABANDON_S = 10.0
 
 
 def change_layout(run: NodeRun, findings: list[Finding], started: bool = False) -> Result:
@@ -39,7 +49,9 @@ def change_layout(run: NodeRun, findings: list[Finding], started: bool = False) 
 
     :param started: this run has just started the node's Corosync.
     """
-    if run.local_node.quorate:
+    if run.local_node.quorate and not (
+        run.degraded and find_local_escape(run.request, run.observed).disturbed
+    ):
         return _change_with_quorum(run, findings)
     if run.degraded:
         local_step = plan_local_step(run.request, run.observed)
@@ -88,7 +100,9 @@ def _change_with_quorum(run: NodeRun, findings: list[Finding]) -> Result:
             run.observed = ping.check_abandoned(run.request, run.backend, run.observed)
             local_step = _plan_quorate_step(run, run.make_plan(findings))
             if not local_step:
-                return _plan_and_execute(run, findings)
+                result = _plan_and_execute(run, findings)
+                _roll_back_if_stalled(run)
+                return result
             if run.is_step_refused(local_step.findings):
                 return "refused"
             failed = _execute_local_step(run, local_step)
@@ -127,6 +141,31 @@ def _plan_and_execute(run: NodeRun, findings: list[Finding]) -> Result:
     if failed:
         _report_failure(run, failed)
     return result
+
+
+def _roll_back_if_stalled(run: NodeRun) -> None:
+    """Return to the previous links if writes hung on the new one. The cluster's lock is still held."""
+    rollback = Rollback(run)
+    if not rollback.has_stalled or not rollback.target:
+        return
+    _have_peers_abandon(run, run.rounds[-1].step.trial)
+    run.wait_for(writable=True, deadline=ABANDON_S)
+    way = NodeRun(build_rollback_request(run.request, rollback.target), run.backend)
+    way.jid = f"{run.jid}{BACK}"
+    rollback.carry_out(rollback.target, way, lambda: _attempt_rollback(way))
+
+
+def _attempt_rollback(way: NodeRun) -> Result:
+    """Roll back through the cluster file: the unstable link is blocked, so its loss does not count."""
+    findings = way.refresh_facts()
+    way.observed = way.observed.with_nodes(way.local_node.with_facts(bursts={}))
+    return _plan_and_execute(way, findings)
+
+
+def _have_peers_abandon(run: NodeRun, ends: LinkEnds | None) -> None:
+    """Have the other nodes block links, too: nothing gets through Totem while two of them still use one."""
+    peers = [name for name in run.request.nodes if name != run.node_name]
+    run.ask(peers, "corosync.abandon_links", {"ends": ends}, ABANDON_S)
 
 
 def _end_incomplete(run: NodeRun) -> Result:
@@ -229,6 +268,8 @@ def _execute_local_step(run: NodeRun, local_step: LocalStep) -> list[Finding]:
     run.touched = True
     run.before = run.observed if run.before is NOT_GATHERED else run.before
     run.report["steps"] = describe_steps([local_step.step])
+    if local_step.step.block and local_step.has_spare_link:  # its own block would not isolate this node
+        _have_peers_abandon(run, local_step.step.block)
     plan = build_single_step_plan(run, local_step.step)
     return _stage_and_execute(run, plan, local_step.step.nodes, Merge(run, local_step.findings))
 

@@ -28,11 +28,14 @@ from pve_corosync.masterless.node_request import NodeRequest
 from pve_corosync.messages import format_message
 from pve_corosync.pillar.layout import Layout
 from pve_corosync.plan import planner, steps
+from pve_corosync.plan.escape import Escape, find_escape
 from pve_corosync.plan.plan import Plan, Step, Wait
 from pve_corosync.report import Verdict
 
 #: findings that an operator expects when a node is told to proceed without its peers.
 EXPECTED_CODES = ("node-skipped", "skip-no-quorum", "quorum-not-expected")
+#: findings that come only from planning as if the unstable networks were cut.
+PRETENDED_CODES = ("no-quorum", "absent-member")
 
 
 @dataclass(frozen=True)
@@ -44,6 +47,7 @@ class LocalStep:
     summary: str
     diffs: dict[str, str]
     cut_off: list[str]  #: the nodes that must run their own step
+    has_spare_link: bool = False  #: a stable link connects this node with every peer
 
 
 def plan_local_step(request: NodeRequest, observed: Cluster) -> LocalStep:
@@ -58,17 +62,24 @@ def plan_local_step(request: NodeRequest, observed: Cluster) -> LocalStep:
     name = request.node_name
     local_node = nodes.pop(name)
     others = [other for other in request.layout.nodes if other != name]
+    escape = find_local_escape(request, observed)
+    alone = _cut_unstable_links(local_node, escape) if escape.disturbed else local_node
     plan = planner.plan(
-        Cluster({name: local_node}, tuple(others)).toward(request.layout, others),
+        Cluster({name: alone}, tuple(others)).toward(request.layout, others),
         force=[*request.force, "skip-no-quorum", "pve-not-mounted", "pve-hung"],
         fast=request.config.fast_ping,
+        escape=escape,
     )
-    findings = [item for item in plan.findings if item["code"] not in (*EXPECTED_CODES, "nothing-to-add")]
+    expected = (*EXPECTED_CODES, "nothing-to-add", *(PRETENDED_CODES if escape.disturbed else ()))
+    findings = [item for item in plan.findings if item["code"] not in expected]
     findings += _check_substitutes(request, observed, plan)
     local_view = Cluster({name: local_node.with_facts(cluster_file=None)})
     if errors(findings, request.force):
         return _build_local_step("own-part", None, findings, list(request.peers), local_view)
     step = plan.steps[0] if plan.steps else None
+    block = step.block if step else None
+    if step and escape.disturbed and not (step.add or step.change):  # it prefers the substitute already
+        step = None
     files = list_local_files(nodes)
     highest_version = max((file.version for file in files), default=0)
     if highest_version > plan.from_version:
@@ -86,8 +97,29 @@ def plan_local_step(request: NodeRequest, observed: Cluster) -> LocalStep:
             doc.set_version(highest_version + 1)
             step = replace(step, version=highest_version + 1, conf=doc.text)
     if step:
-        step = replace(step, number=1, act="local", nodes=[name], writers=[name], wait=Wait())
-    return _build_local_step("own-part", step, findings, list(request.peers), local_view)
+        step = replace(step, number=1, act="local", nodes=[name], writers=[name], wait=Wait(), block=block)
+    local_step = _build_local_step("own-part", step, findings, list(request.peers), local_view)
+    return replace(
+        local_step, has_spare_link=all(any(alone.links.get(peer, {}).values()) for peer in request.peers)
+    )
+
+
+def find_local_escape(request: NodeRequest, observed: Cluster) -> Escape:
+    """Return the unstable networks that keep a change from passing through the cluster file, if any.
+
+    Each node must then do a local step, as without quorum. It cannot count on another node's block.
+    """
+    escape = find_escape(Topology(planner.aimed(request.view(observed))))
+    return replace(escape, suspects=[request.node_name]) if escape.disturbed else Escape()
+
+
+def _cut_unstable_links(node: Node, escape: Escape) -> Node:
+    """Return a node as it is after a clean cut of the unstable networks: its step must be the same."""
+    unstable = escape.addresses
+    own = node.nodelist[node.name]
+    sound = [number for number in own["addresses"] if node.address(own, number) not in unstable]
+    links = {peer: {n for n in sound if up.get(n)} for peer, up in node.links.items()}
+    return node.left_with(links, [node.nodeid or 0], 0)
 
 
 def _check_substitutes(request: NodeRequest, observed: Cluster, plan: Plan) -> list[Finding]:

@@ -74,6 +74,9 @@ stage-failed/silent | {node} does not answer; nothing was written on any node
 file-edited | {node}: {why}; nothing was written on any node
     -> correct it, then try again
 file-edited/in-step | step {number} ({step}): {node}: {why}
+writes-stalled | step {number} ({step}): {node}: {why}
+    -> repair the network; {salt-run:corosync.probe} measures it
+writes-stalled/in-step |
 step-unanswered | step {number} ({step}): no result from {node}
     -> check that {node} runs and reaches the master
 step-failed | step {number} ({step}): {node}: {why}

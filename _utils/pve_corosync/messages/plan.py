@@ -12,6 +12,8 @@ step/add-quick | add link {link} on {network} (fast ping)
 step/remove | remove link {link} ({network})
 step/options | set the options of link {links}
 step/timeout-first | set the options of link {links} (ping timeout first)
+step/prefer | prefer link {link} ({network})
+step/trial | test {network} with writes
 step/set | set {key} to {value}
 step/unset | remove {key}
 step/device | set the quorum device
@@ -22,6 +24,7 @@ step/rolling | copy layout {layout} to every node, then restart Corosync node by
 cost | no loss expected
 cost/outage | nothing more is lost
 cost/alone | no loss: these nodes are connected to no other node yet
+cost/block | {networks:and} may be blocked for Corosync until the step is done
 cost/publish | no loss expected: the content is the same, nothing is reloaded
 cost/add | a new link connects within about {seconds:.1f} s
 cost/remove | all nodes keep a link that the step does not change
@@ -69,6 +72,8 @@ restart-outage/rolling | Corosync restarts node by node; after each restart, quo
     -> without strategy=restart the layout is reached without an outage, if that is possible
 restart-outage/together | Corosync restarts on all nodes at once; quorum is back after about {quorum_s} s, /etc/pve after about {pve_s} s
     -> without strategy=restart the layout is reached without an outage, if that is possible
+link-block | if Corosync takes no reload over {networks:and}, the nodes drop its packets there until step {number} is done, for at most {seconds} s; this can cost a node its quorum for about {loss_s:.0f} s
+link-block/spare | if Corosync takes no reload over {networks:and}, the nodes drop its packets there until step {number} is done, for at most {seconds} s; the other links keep the quorum
 absent-member | {node} is skipped, but its Corosync is connected: it gets the changes made through /etc/pve, and only the other nodes confirm its links
     -> make its minion answer: salt {minion} test.ping
 absent-member/unreached | {node} is skipped, and the changes made through /etc/pve do not reach it

@@ -17,9 +17,11 @@ halves-lost | {node} lost files when the /etc/pve of {survivor} replaced its own
     -> on {node}: ls -R {folder}/pve shows the old files; copy back what you need, one file at a time
 file-older | {nodes:and} {nodes:has|have} an older corosync.conf, with which Corosync ends when it meets the others
     -> once {nodes:it is|they are} back: {again}
-went-back | {lost:and} lost quorum, so the run was rolled back to {target}
+why-back | {lost:and} lost quorum
+why-back/writes | writes hung on the new link
+went-back | {cause}, so the run was rolled back to {target}
     -> see why: {again}
-back-failed | {lost:and} lost quorum, and the rollback to {target} failed: {why}
+back-failed | {cause}, and the rollback to {target} failed: {why}
     -> try again: {again}
 back-failed/edited |
     -> undo the edit in the pillar, then: {again}
@@ -40,7 +42,7 @@ node-refused | a node refused; nothing was changed
 stopped-in-step | stopped in step {number} of {count}
 stopped-in-step/quorum | quorum is back; stopped in step {number} of {count}
 also-went-back | {summary}; rolled back to {target}
-way-back-failed | {lost:and} lost quorum, and the rollback to {target} failed
+way-back-failed | {cause}, and the rollback to {target} failed
 steps-done-not-true | all steps are done, but some checks failed
 unchanged-not-true | nothing was changed, but some checks failed
 reached-already | already active (config_version {version}), nothing was changed
@@ -183,7 +185,7 @@ step-begins/some | step {number}/{count} {act} on {nodes}: {text} (waits for {wa
 round-of-step | {text} ({phase})
 write-file | write the new file, without a reload
 step-done-late | step {number} is done after all
-going-back | {lost:and} lost quorum: rolling back to {target}
+going-back | {cause}: rolling back to {target}
 to-confirm | rolling back to {target} in {seconds:g} s, unless you type: {command}
 ports-opened | open the firewall for the links on {networks:and}
 refreshing-pillar | refreshing the pillar of {nodes:and}

@@ -83,12 +83,12 @@ def read_unit_state() -> dict:
     }
 
 
-def find_own_name(text: str | None) -> str:
+def find_own_name(text: str | None, timeout: float = TIMEOUT) -> str:
     """Return this node's name, from the running daemon or else from its entry in a configuration.
 
     :param text: the content of that configuration.
     """
-    results = query("cmap", "addresses")
+    results = query("cmap", "addresses", timeout=timeout)
     known = node_facts.known_nodes(node_facts.described(text, "", []))
     addresses = parse_output(corosync.ip_addresses, results["addresses"])
     return node_facts.own_name(parse_runtime(results), known, addresses, files.host())

@@ -6,14 +6,26 @@ reports on this node only.
 
 from __future__ import annotations
 
+import contextlib
 import logging
 import os
 import time
+from collections.abc import Iterator
 
 from pve_corosync import conf
 from pve_corosync.cluster.compat import TIMED_OUT
-from pve_corosync.cluster.step_outcome import StepOutcome, make_outcome
-from pve_corosync.node import cluster_file, daemon, files, runs, subprocesses, syslog, systemd_timer
+from pve_corosync.cluster.step_outcome import WRITES_STALLED, StepOutcome, make_outcome
+from pve_corosync.node import (
+    cluster_file,
+    daemon,
+    etc_pve_client,
+    files,
+    link_block,
+    runs,
+    subprocesses,
+    syslog,
+    systemd_timer,
+)
 from pve_corosync.node.wait import MAX_DEADLINE, wait
 from pve_corosync.tools.corosync import OutputError
 
@@ -26,6 +38,15 @@ RELOAD_OVERDUE = 2.5
 #: the outcome reports this. The runner polls for the outcome for 33 s after the deadline (``api``:
 #: step_margin, outcome_patience); the final checks and the journal of a failed step take up to 14 s of that.
 GRACE_S = 15.0
+#: seconds for a new link to connect, before a step that may block links counts as stuck.
+CONNECT_S = 1.5
+BUSY_DAEMON_S = 0.5
+#: the test writes over a link that takes over the traffic, and the seconds for all of them. Each lost token
+#: costs almost a second, and a sound link loses none.
+TRIAL_WRITES = {"do": "write_samples", "count": 6, "size": 8192}
+TRIAL_S = 10.0
+#: seconds for knet to notice a blocked link, so that the rollback finds it down.
+RECOVERY_S = 5.0
 
 
 def execute_step(txn: str, step: dict, writer: str, phase: str) -> StepOutcome:
@@ -64,6 +85,21 @@ def _require_stage(txn: str, data: bytes) -> set[str]:
         return set(run["checked"])
 
 
+def _write_samples() -> str:
+    """Make the test writes of a trial; return why they did not get through, "" if they did."""
+    end = time.monotonic() + TRIAL_S
+    while True:
+        try:
+            etc_pve_client.ask(TRIAL_WRITES, max(1.0, end - time.monotonic()))
+        except etc_pve_client.NoAnswer as exc:
+            if time.monotonic() >= end:
+                reason = "" if exc.late else f" ({exc})"
+                return f"the test writes to /etc/pve did not get through within {TRIAL_S:g} s{reason}"
+            time.sleep(0.5)  # pmxcfs may be joining its group again
+        else:
+            return ""
+
+
 class StepExecutor:
     """The execution of one step, with its clock and its outcome so far."""
 
@@ -79,7 +115,8 @@ class StepExecutor:
         self.path = files.path(files.LOCAL_CONF)
         self.start = time.monotonic()
         self.end = self.start + budget
-        self.node = daemon.find_own_name(step["conf"])
+        # a daemon on an unstable network may not answer; the file and the addresses name the node, too
+        self.node = daemon.find_own_name(step["conf"], BUSY_DAEMON_S if step.get("block") else daemon.TIMEOUT)
         self.is_writer = bool(writer) and writer == self.node
         self.outcome = make_outcome(self.node, int(step["number"]), step["act"], phase, txn)
         self.outcome["started"] = time.time()
@@ -102,6 +139,10 @@ class StepExecutor:
             if code := getattr(exc, "code", None):
                 result["code"] = code
             self.fail(files.why(exc))
+        finally:
+            link_block.lift()
+        if self.step.get("trial") and "version" in result["seconds"]:
+            self.try_links(self.step["trial"])
         if result["missing"] and not result["error"]:
             result["code"] = TIMED_OUT
             # masters of earlier releases compare the start of this text
@@ -122,6 +163,9 @@ class StepExecutor:
     def run_local(self) -> None:
         """Write the local file, reload this partition, and wait. A refused file is rolled back."""
         before = self.write_local()
+        if self.step.get("block") and self.reload_or_block(self.step["block"]):
+            self.wait()
+            return
         refusals, text = self.reload_until_running()
         if refusals is None:
             self.wait()
@@ -152,7 +196,8 @@ class StepExecutor:
                 self.outcome["notes"].append(text)
                 overdue = float("inf")
             time.sleep(0.1)
-        self.wait()
+        # a link on trial does not connect any more once a peer has blocked it
+        self.wait(TRIAL_S if self.step.get("trial") else MAX_DEADLINE)
         if not self.outcome["missing"] and files.read(self.path) != self.data:
             text = "does not hold the bytes of the cluster file: see journalctl -u pve-cluster"
             self.fail(f"{self.path} {text}")
@@ -217,6 +262,47 @@ class StepExecutor:
                 f"corosync is {state} after the restart. It exits when a peer announces a higher"
                 " config_version: compare the local files of all nodes, write the newest here, then start it"
             )
+
+    # -- links that lose packets
+
+    def reload_or_block(self, block: dict) -> bool:
+        """Reload, and block the unstable links if that has no effect in time; return whether it was taken.
+
+        Without these links the node forms a membership that works, if need be of itself.
+        """
+        end = time.monotonic() + min(block["after_s"][self.node], self.remaining())
+        answer = daemon.reload(timeout=end - time.monotonic())
+        if answer["refused"] or not answer["running"]:
+            return False
+        is_taken = answer["accepted"] and self.has_version()
+        patience = max(CONNECT_S, end - time.monotonic())
+        if not is_taken or not wait(connected=self.list_awaited_peers(), deadline=patience)["ok"]:
+            with self.noting_block_failure():
+                link_block.block(block["sockets"][self.node], self.remaining())
+                self.record_time("blocked")
+        return is_taken
+
+    def try_links(self, trial: dict) -> None:
+        """Test the links that have taken over the traffic with writes, and block them if these stall."""
+        error = _write_samples()
+        if not error:
+            if not self.outcome["missing"]:  # otherwise the writes may have taken another link
+                self.record_time("trial")
+            return
+        self.outcome["code"] = WRITES_STALLED
+        self.fail(error)
+        with self.noting_block_failure():
+            if link_block.abandon(trial, self.node):
+                self.record_time("blocked")
+                etc_pve_client.why_no_write(RECOVERY_S)
+
+    @contextlib.contextmanager
+    def noting_block_failure(self) -> Iterator[None]:
+        """Go on without the block if it fails, as where nft is not installed."""
+        try:
+            yield
+        except (OSError, files.Failed) as exc:
+            self.outcome["notes"].append(f"the links could not be blocked: {files.why(exc)}")
 
     # -- files
 
@@ -313,18 +399,15 @@ class StepExecutor:
         """Wait for the step's conditions that concern this node."""
         wanted = self.step.get("wait") or {}
         offset = self.elapsed()
-        connected = {}
-        for link, pairs in (wanted.get("connected") or {}).items():
-            connected[link] = [b if a == self.node else a for a, b in pairs if self.node in (a, b)]
         gone: list[int] = []
         if self.step["act"] != "publish":
             gone = self.step.get("remove") or []
         waited = wait(
             version=self.version,
-            connected=connected,
+            connected=self.list_awaited_peers(),
             gone=gone,
             quorate=bool(wanted.get("quorate")),
-            writable=bool(wanted.get("writable")),
+            writable=bool(wanted.get("writable")) and not self.step.get("trial"),
             deadline=max(0.0, min(limit, self.remaining())),
         )
         self.outcome["seen"] = waited["seen"]
@@ -332,6 +415,14 @@ class StepExecutor:
         self.outcome["without_quorum_s"] += waited["without_quorum_s"]
         for part, seconds in waited["seconds"].items():
             self.outcome["seconds"].setdefault(part, round(offset + seconds, 3))
+
+    def list_awaited_peers(self) -> dict[int, list[str]]:
+        """Return ``{link: peers}`` of the connections that the step waits for on this node."""
+        connected = (self.step.get("wait") or {}).get("connected") or {}
+        return {
+            link: [b if a == self.node else a for a, b in pairs if self.node in (a, b)]
+            for link, pairs in connected.items()
+        }
 
     def record_state(self) -> None:
         """Record the current state, without waiting."""

@@ -149,6 +149,19 @@ def port(number: int, options: dict) -> int:
     return DEFAULT_PORT + number if given is None else given
 
 
+def get_priority(options: Mapping[str, Any]) -> int:
+    """Return the priority of a link; Corosync turns 0, and none, into 1."""
+    return parse_integer(options.get(OPTIONS["priority"].conf)) or 1
+
+
+def rank_links(options: Mapping[int, Mapping[str, Any]]) -> list[int]:
+    """Return link numbers, the preferred one first: the highest priority, then the lowest number.
+
+    :param options: ``{link: {corosync.conf key: value}}``.
+    """
+    return sorted(options, key=lambda number: (-get_priority(options[number]), number))
+
+
 def shared_sockets(links: dict) -> list[tuple]:
     """Return the links that would bind one socket: ``[(first, link, port, node, address)]``, a link once.
 

@@ -3,12 +3,25 @@
 from __future__ import annotations
 
 from dataclasses import asdict, dataclass, field
-from typing import Any
+from typing import Any, TypedDict
 
 from pve_corosync.findings import Finding
 
 #: keys that are omitted from a serialised step (for a node, a report or the journal) if they are empty.
-OMITTED_IF_EMPTY = ("nodes", "writers", "mode", "starts_from")
+OMITTED_IF_EMPTY = ("nodes", "writers", "mode", "starts_from", "block", "trial")
+
+
+class LinkEnds(TypedDict):
+    """Some links, and the sockets at which each node receives their packets."""
+
+    links: list[int]
+    sockets: dict[str, list[list]]  #: ``{node: [[address, port]]}``
+
+
+class Block(LinkEnds):
+    """The links on unstable networks, which a node blocks if the step has no effect in time."""
+
+    after_s: dict[str, float]  #: ``{node: seconds that it waits for the effect first}``
 
 
 @dataclass(frozen=True)
@@ -40,6 +53,9 @@ class Step:
     writers: list[str] = field(default_factory=list)  #: nodes that can write the cluster file, best first
     mode: str = ""  #: for a restart: ``rolling`` or ``together``
     starts_from: list[str] = field(default_factory=list)  #: digests of the files it may replace
+    block: Block | None = None
+    #: the links that take over the traffic. They must carry test writes, or the nodes block them.
+    trial: LinkEnds | None = None
 
     @classmethod
     def read(cls, data: dict[str, Any]) -> Step:

@@ -12,12 +12,13 @@ from dataclasses import replace
 from typing import Any
 
 from pve_corosync import conf
-from pve_corosync.cluster.topology import Links, Topology, links_in
-from pve_corosync.conf.links import PRECISION, differing, document, goal_links, settings, signature
+from pve_corosync.cluster.topology import Addresses, Links, Topology, address_sets, links_in
+from pve_corosync.conf.links import PRECISION, differing, document, goal_links, port_of, settings, signature
 from pve_corosync.corosync_timers import PingTimers, compute_ping_timers, token_timeout
 from pve_corosync.messages import format_message
-from pve_corosync.pillar.link_options import FAST_PING, FastPing, to_conf
-from pve_corosync.plan.plan import Step, Wait
+from pve_corosync.pillar.link_options import FAST_PING, OPTIONS, FastPing, get_priority, rank_links, to_conf
+from pve_corosync.plan.escape import Escape
+from pve_corosync.plan.plan import LinkEnds, Step, Wait
 
 DEVICE = "quorum.device"
 PVE_DELAY_S = 1.0  # pmxcfs dcdb.c: the writer sleeps 1 s between the file and the reload
@@ -25,6 +26,9 @@ SHORTEST_DEADLINE_S = 20
 #: the same for a step that waits for /etc/pve: pmxcfs leaves its group when quorum is lost, and before
 #: pve-cluster 9.1.10 tries to join it every 6 s only; after a restart of corosync 7 to 17 s were measured.
 PVE_DEADLINE_S = 30
+#: how long a node with an unstable path tries a reload before it blocks the link.
+BLOCK_AFTER_S = 1.0
+PRIORITY = OPTIONS["priority"]
 #: ``{link: (addresses, options)}``
 Wanted = dict[int, tuple[dict[str, str], dict[str, str]]]
 
@@ -33,10 +37,16 @@ class Builder:
     """Builds the steps of one plan, one after the other, each from the document of the one before.
 
     :param fast: Options of the fast ping under their pillar names: None the default, ``{}`` none.
+    :param tries_links: A link that takes over the traffic of a healthy cluster must carry test writes, while
+        the network that carried it before still has a link.
     """
 
-    def __init__(self, view: Topology, base: conf.Document, fast: FastPing | None) -> None:
+    def __init__(
+        self, view: Topology, base: conf.Document, fast: FastPing | None, escape: Escape, tries_links: bool
+    ) -> None:
         self.view = view
+        self.escape = escape
+        self.tries_links = tries_links
         self.layout = view.layout
         self.doc = base
         #: 200 ms interval, 400 ms timeout: a link is up in 0.5 s instead of 2.2 s.
@@ -70,13 +80,22 @@ class Builder:
         :param nodes: Nodes that take part, where not all do.
         :param alone: No quorum is waited for: it cannot come without nodes that take no part.
         """
+        is_tried = self.tries_links and act == "cluster"
+        if is_tried:
+            self._hand_over(links)
+        carrier = self._find_carrier()
         before = [self.maps[node] for node in nodes or self.maps]
         added = sorted(n for n in links if any(n not in m for m in before))
         quick = [n for n in added if self.fast and fast and not any(n in m for m in before)]
         more = differing(self.doc, self.layout) if lasting and not nodes else {}
         old = self.doc
         wanted = self._wanted(links, lasting, quick, self._compute_token(more))
-        step = self._change(act, links, before, added, wanted, more)
+        ranked = wanted
+        if not lasting or links != self.view.goal:
+            left = self._list_left(links)
+            may_change = links if lasting or self.steps or self.escape.disturbed else added
+            ranked = _outrank(wanted, set(may_change) - left, left)
+        step = self._change(act, links, before, added, ranked, more)
         staying = [n for n in step.change if lasting and self.view.goal.get(n) == links[n]]
         is_timeout_first = any(wanted[n] != self.goal[n] for n in staying)
         # Whether all running nodes are expected to be in one quorate group.
@@ -94,6 +113,10 @@ class Builder:
         if nodes:  # the others keep theirs, so the next step starts from the same document
             self.doc = old
         self.maps.update({node: dict(links) for node in nodes or self.maps})
+        if self.escape.disturbed and not lasting and not nodes:
+            self._add_block(links, before)
+        if is_tried and carrier and self._find_carrier() not in (None, carrier):
+            self._add_trial(links)
 
     def publish(self, text: str | None = None) -> None:
         """Add the step that copies the local files to the cluster file."""
@@ -120,6 +143,97 @@ class Builder:
         wait = Wait(self._expected(links), quorate, writable)
         self._add(step, text=text, wait=wait, mode=mode, cost=cost)
         self.maps = {node: dict(links) for node in self.view.running}
+
+    # -- which link carries the traffic ----------------------------------------------------------------------
+
+    def _list_left(self, links: Links) -> set[int]:
+        """Return the links on networks that the layout leaves; never those on its preferred one."""
+        preferred = self.view.goal[_rank(self.goal)[0]].addresses
+        left = {*self.layout.abandoned_addresses, *self.escape.addresses} - {*preferred.of.values()}
+        return {n for n, sig in links.items() if left.issuperset(sig.addresses.of.values())}
+
+    def _list_working(self, links: Links) -> list[int]:
+        """Return the links that can connect all nodes."""
+        view = self.view
+        pairs = [*view.pairs, *view.watched]
+        return [
+            n for n, sig in links.items() if pairs and all(sig.addresses in view.carries[p] for p in pairs)
+        ]
+
+    def _get_common_links(self) -> Links:
+        first, *others = self.maps.values()
+        return {n: sig for n, sig in first.items() if all(links.get(n) == sig for links in others)}
+
+    def _find_carrier(self) -> Addresses | None:
+        """Return the addresses of the working link that Corosync prefers after the steps so far."""
+        links = self._get_common_links()
+        options = {n: link["options"] for n, link in self.doc.links().items()}
+        ranked = rank_links({n: options.get(n, {}) for n in self._list_working(links)})
+        return links[ranked[0]].addresses if ranked else None
+
+    def _hand_over(self, following: Links) -> None:
+        """Add a step that moves the traffic to a link that stays, if the next one removes its network."""
+        links = self._get_common_links()
+        carrier = self._find_carrier()
+        staying = [n for n in self._list_working(links) if following.get(n) == links[n]]
+        if (
+            carrier in (None, *address_sets(following))
+            or not staying
+            or any(m != links for m in self.maps.values())
+        ):
+            return
+        token = self._compute_token({})
+        heir = next(n for n in _rank(self._wanted(following, True, (), token)) if n in staying)
+        wanted = _outrank(self._wanted(links, False, (), token), {heir}, links.keys() - {heir})
+        step = self._change("cluster", links, [links], [], wanted, {})
+        text = format_message("step/prefer", link=heir, network=step.links[heir])
+        wait = Wait(self._expected(links, None, "cluster"), quorate=True, writable=True)
+        self._add(step, text=text, wait=wait, cost=format_message("cost"))
+        self.timers = [self._read_timers()]
+        self._add_trial(links)
+
+    def _add_trial(self, links: Links) -> None:
+        """Have the last step test the network that carries the traffic after it."""
+        carrier = self._find_carrier()
+        trial = self._describe_ends({n: sig for n, sig in links.items() if sig.addresses == carrier})
+        step = self.steps.pop()
+        text = format_message("step/trial", network=step.links[trial["links"][0]])
+        self._add(step, text=f"{step.text}; {text}", trial=trial)
+
+    def _add_block(self, links: Links, before: list[Links]) -> None:
+        """Let the last step block the unstable links, if its other links can connect all nodes."""
+        view = self.view
+        unstable = self.escape.addresses
+        blocked = {n: s for n, s in links_in(before) if unstable.issuperset(s.addresses.of.values())}
+        others = {n: sig for n, sig in links.items() if n not in blocked}
+        if not blocked or not others or view.apart(others):
+            return
+        # By then the block of the suspects has led to a new membership, which is all that the others need.
+        later_s = BLOCK_AFTER_S + math.ceil((view.cluster.token() + view.cluster.consensus()) / 1000) + 2
+        suspects = self.escape.suspects
+        after_s = {node: BLOCK_AFTER_S if node in suspects else later_s for node in view.running}
+        step = self.steps.pop()
+        connected = {n: pairs for n, pairs in step.wait.connected.items() if n not in blocked}
+        self._add(
+            step,
+            block={**self._describe_ends(blocked), "after_s": after_s},
+            wait=replace(step.wait, connected=connected),
+            deadline_s=step.deadline_s + math.ceil(max(after_s.values())),
+            cost=f"{step.cost}; {format_message('cost/block', networks=[*self.escape.disturbed])}",
+        )
+
+    def _describe_ends(self, links: Links) -> LinkEnds:
+        sockets = {
+            node: [
+                [at, port_of(n, sig)]
+                for n, sig in sorted(links.items())
+                if (at := sig.addresses.of.get(node))
+            ]
+            for node in (*self.view.running, *self.view.unseen_members)
+        }
+        return {"links": sorted(links), "sockets": sockets}
+
+    # -- documents and waits ---------------------------------------------------------------------------------
 
     def _change(
         self,
@@ -278,6 +392,26 @@ class Builder:
         if step.remove:
             parts += [format_message("cost/remove")]
         return "; ".join(parts)
+
+
+def _rank(wanted: Wanted) -> list[int]:
+    return rank_links({number: options for number, (_, options) in wanted.items()})
+
+
+def _outrank(wanted: Wanted, winners: Collection[int], losers: Collection[int]) -> Wanted:
+    """Return links with priorities by which Corosync prefers each winner to each loser.
+
+    The winners keep their order, as far as the range of priorities allows.
+    """
+    order = [number for number in _rank(wanted) if number in winners or number in losers]
+    if set(order[: len(winners)]) == set(winners):
+        return wanted
+    old = {number: get_priority(options) for number, (_, options) in wanted.items()}
+    new = {number: min(old[number], PRIORITY.high - 1) for number in losers}
+    raise_by = max(new.values()) + 1 - min(old[number] for number in winners)
+    new |= {number: min(old[number] + raise_by, PRIORITY.high) for number in winners}
+    changed = {number: {PRIORITY.conf: str(value)} for number, value in new.items() if value != old[number]}
+    return {number: (rows, options | changed.get(number, {})) for number, (rows, options) in wanted.items()}
 
 
 def _bridge_timers(before: list[PingTimers], options: dict[str, str], token: int) -> dict[str, str]:

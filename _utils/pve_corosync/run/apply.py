@@ -7,6 +7,7 @@ parts are in :mod:`.layout_run`.
 from __future__ import annotations
 
 from dataclasses import replace
+from functools import partial
 from typing import Any
 
 from pve_corosync import commands
@@ -14,21 +15,19 @@ from pve_corosync.api.settings import compute_facts_timeout
 from pve_corosync.cluster import pinned_layout
 from pve_corosync.cluster.node import Node
 from pve_corosync.cluster.response_schemas import FACTS, checked
-from pve_corosync.findings import Finding, errors, found
+from pve_corosync.findings import Finding, errors
 from pve_corosync.messages import format_message
 from pve_corosync.plan.plan import Plan, Step
 from pve_corosync.plan.request import Request
-from pve_corosync.plan.rollback_target import RollbackTarget
 from pve_corosync.report import Report
-from pve_corosync.results import Result, is_success
+from pve_corosync.results import Result
 from pve_corosync.run import ping, probe
 from pve_corosync.run.backend import Observation, RunBackend
 from pve_corosync.run.ha_guard import HaGuard
 from pve_corosync.run.layout_run import LayoutRun
 from pve_corosync.run.link_ports import open_link_ports
 from pve_corosync.run.pillar_refresh import check_before_change, refresh_pillars
-from pve_corosync.run.request_commands import format_command
-from pve_corosync.run.rollback import Rollback, build_rollback_request, describe_target
+from pve_corosync.run.rollback import Rollback, build_rollback_request
 from pve_corosync.run.run import texts_by_node
 from pve_corosync.run.split_brain import Merge
 
@@ -51,7 +50,7 @@ def apply(
 
     The nodes' locks are given back and the journal is closed whatever happens.
 
-    :param back: roll back where the run ends with less quorum than it began with.
+    :param back: roll back where the run ends with less quorum than it began with, or its writes stall.
     :param confirm: seconds in which the run is to be confirmed after its last step, or the nodes roll back.
     :param seen: what ``backend.gather`` returned a moment ago, if that is known: the first look is this.
     :param about: more for the first line of the journal.
@@ -60,10 +59,17 @@ def apply(
     rollback = Rollback(run, back, confirm)
     with run.recorded(**about):
         result = attempt(run, rollback, run.refresh_facts(seen))
-        if result == "failed" and run.has_lost_network():
+        if result == "failed" and not rollback.has_stalled and run.has_lost_network():
             result = _try_again(run, rollback)
-        if result == "failed" and rollback.target and (lost := rollback.find_lost_quorum()):
-            roll_back(run, rollback.target, lost)
+        if result == "failed" and rollback.is_due and rollback.target:
+            way = LayoutRun(
+                build_rollback_request(run.request, rollback.target),
+                backend,
+                f"{run.jid}{BACK}",
+                run.started_by,
+            )
+            rollback.carry_out(rollback.target, way, partial(_attempt_rollback, way, run.jid))
+            _report_next(run)
         run.result = result
     return run.final_report()
 
@@ -109,40 +115,10 @@ def attempt(run: LayoutRun, rollback: Rollback, findings: list[Finding]) -> Resu
     return result
 
 
-def roll_back(run: LayoutRun, target: RollbackTarget, lost: list[str]) -> None:
-    """Take the cluster to the configuration that the run came from, and report it.
-
-    The run has failed all the same: its layout is not reached.
-
-    :param lost: the nodes that lost their quorum in the run.
-    """
-    data: dict[str, Any] = {"layout": target.layout, "lost": lost}
-    words: dict[str, Any] = {"target": describe_target(target), "lost": lost}
-    run.backend.report_progress(format_message("going-back", **words))
-    run.backend.write_journal("going back", **data)
-    way = LayoutRun(
-        build_rollback_request(run.request, target), run.backend, f"{run.jid}{BACK}", run.started_by
-    )
-    way.by = run.by
-    way.previous_record = run.previous_record
-    own = frozenset({run.jid, f"{run.jid}{AGAIN}"})
-    result = attempt(way, Rollback(way, wanted=False), way.refresh_facts(own_ids=own))
-    kept = ("layout", "summary", "findings", "done", "steps", "path")
-    run.report["back"] = {key: way.report.get(key) for key in kept} | {"result": result}
-    run.observed = way.observed
-    run.still_disarmed = run.still_disarmed + way.still_disarmed
-    if way.staged:
-        run.report.pop("confirm", None)  # the nodes have given up the rollback that waited for it
-    if is_success(result):
-        run.report["summary"] = format_message("also-went-back", summary=run.report.get("summary"), **words)
-        item = found("went-back", words=words | {"again": format_command(run.request, "plan")}, **data)
-    else:
-        run.report["summary"] = format_message("way-back-failed", **words)
-        words |= {"why": way.report.get("summary")}
-        words |= {"again": commands.command("apply", target.layout, **way.request.options)}
-        item = found("back-failed", "" if target.is_in_pillar else "edited", words=words, **data)
-    run.add_findings(item, first=True)
-    _report_next(run)
+def _attempt_rollback(way: LayoutRun, jid: str) -> Result:
+    """Carry out the run that undoes the run with this ID."""
+    findings = way.refresh_facts(own_ids=frozenset({jid, f"{jid}{AGAIN}"}))
+    return attempt(way, Rollback(way, wanted=False), findings)
 
 
 # -- between two attempts ------------------------------------------------------------------------------------

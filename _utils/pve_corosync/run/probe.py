@@ -369,15 +369,17 @@ def measure(run: Run, links: dict[str, LinkTest], text: str = "") -> tuple[dict,
 
 def before(run: Run, plan: Plan, observed: Cluster) -> tuple[list[Finding], Cluster | None]:
     """Test the links that a plan adds, if all nodes see each other, or some have quorum to lose: a link that
-    connects a node with only a part of them breaks their membership.
+    connects a node with only a part of them breaks their membership. So does a block of the old links,
+    unless the new ones work.
 
     Returns the findings, and the facts gathered afterwards if something did not arrive: a network that has
     just died looks like a filter, until Corosync notices.
     """
     request = run.request
-    if plan.path != "planned" and not quorum_history.find_stably_quorate(observed, plan.partitions):
-        return [], None
     links = fresh(request.layout, observed, plan.steps, request.excluded)
+    if plan.path != "planned" and not quorum_history.find_stably_quorate(observed, plan.partitions):
+        added = {(n, step.links[n]) for step in plan.steps if step.block for n in step.add}
+        links = {key: link for key, link in links.items() if (link.link, link.network) in added}
     if not links:
         return [], None
     run.backend.report_progress(format_message("probing/new", count=len(links), links=links))

@@ -1,14 +1,15 @@
-"""Rollback of a run to the configuration that ran before, if the run costs quorum or is not confirmed.
+"""Rollback of a run to the configuration that ran before, if it costs quorum or writes, or is unconfirmed.
 
-The master rolls back if it can (:func:`.apply.roll_back`). The nodes prepare the rollback too, in case the
+The master rolls back if it can (:meth:`Rollback.carry_out`). The nodes prepare the rollback too, in case the
 master is lost or no confirmation arrives.
 """
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from dataclasses import replace
 from functools import cached_property
-from typing import Any
+from typing import Any, TypeVar
 
 from pve_corosync import commands
 from pve_corosync.cluster.ha import list_armed_nodes
@@ -20,19 +21,22 @@ from pve_corosync.plan.request import Request
 from pve_corosync.plan.rollback_target import RollbackTarget, find_rollback_target, is_running
 from pve_corosync.plan.rounds import compute_step_timeout
 from pve_corosync.report import Confirmation
+from pve_corosync.results import Result, is_success
 from pve_corosync.run.ha_guard import MEMBERS_S
 from pve_corosync.run.layout_run import LayoutRun, make_not_ready_finding
 from pve_corosync.run.request_commands import format_command
-from pve_corosync.verification import quorum_history
+from pve_corosync.verification import quorum_history, step_effects
 
 #: seconds beyond the runner's time limit for one step, after which a node considers the runner dead.
 RESERVE_S = 10.0
+
+AnyRequest = TypeVar("AnyRequest", bound=Request)
 
 
 class Rollback:
     """The rollback of one run; its properties are known once the run has its first plan.
 
-    :param wanted: roll back if nodes lose quorum in the run.
+    :param wanted: roll back if nodes lose quorum in the run, or its test writes stall.
     :param confirm: seconds allowed for confirmation after the last step; 0 if none is required.
     """
 
@@ -73,6 +77,53 @@ class Rollback:
         if not (self.wanted and run.touched):
             return []
         return quorum_history.find_quorum_losers(run.quorate_before, run.observed)
+
+    @property
+    def has_stalled(self) -> bool:
+        """Whether the run stopped because writes hung on the link that had taken over the traffic."""
+        return any(step_effects.has_stalled(done.failed) for done in self.run.rounds)
+
+    @property
+    def is_due(self) -> bool:
+        """Whether a run that has failed must be rolled back."""
+        return self.wanted and (self.has_stalled or bool(self.find_lost_quorum()))
+
+    def carry_out(self, target: RollbackTarget, way: LayoutRun, attempt: Callable[[], Result]) -> None:
+        """Take the cluster to the configuration that the run came from, and report it.
+
+        The run has failed all the same: its layout is not reached.
+
+        :param way: the run to the target. :param attempt: carries it out.
+        """
+        run = self.run
+        lost = self.find_lost_quorum()
+        data: dict[str, Any] = {"layout": target.layout, "lost": lost}
+        cause = (
+            format_message("why-back/writes") if self.has_stalled else format_message("why-back", lost=lost)
+        )
+        words: dict[str, Any] = {"target": describe_target(target), "cause": cause}
+        run.backend.report_progress(format_message("going-back", **words))
+        run.backend.write_journal("going back", **data)
+        way.by = run.by
+        way.previous_record = run.previous_record
+        result = attempt()
+        kept = ("layout", "summary", "findings", "done", "steps", "path")
+        run.report["back"] = {key: way.report.get(key) for key in kept} | {"result": result}
+        run.observed = way.observed
+        run.still_disarmed = run.still_disarmed + way.still_disarmed
+        if way.staged:
+            run.report.pop("confirm", None)  # the nodes have given up the rollback that waited for it
+        if is_success(result):
+            run.report["summary"] = format_message(
+                "also-went-back", summary=run.report.get("summary"), **words
+            )
+            item = found("went-back", words=words | {"again": format_command(run.request, "plan")}, **data)
+        else:
+            run.report["summary"] = format_message("way-back-failed", **words)
+            words |= {"why": way.report.get("summary")}
+            words |= {"again": commands.command("apply", target.layout, **way.request.options)}
+            item = found("back-failed", "" if target.is_in_pillar else "edited", words=words, **data)
+        run.add_findings(item, first=True)
 
     def describe_for_nodes(self, plan: Plan) -> dict[str, Any] | None:
         """Return the rollback for the nodes to prepare; None if there is no target."""
@@ -120,7 +171,7 @@ def describe_target(target: RollbackTarget) -> str:
     return target.layout if target.is_in_pillar else format_message("previous-links", layout=target.layout)
 
 
-def build_rollback_request(request: Request, target: RollbackTarget) -> Request:
+def build_rollback_request(request: AnyRequest, target: RollbackTarget) -> AnyRequest:
     """Return the request that undoes a run."""
     return replace(request, config=target.config).with_layout(target.layout)
 

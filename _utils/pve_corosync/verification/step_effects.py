@@ -11,6 +11,7 @@ from pve_corosync.cluster.node import Node
 from pve_corosync.cluster.response_schemas import STAGED, checked
 from pve_corosync.cluster.responses import extract_error, shorten_error
 from pve_corosync.cluster.step_outcome import (
+    WRITES_STALLED,
     ObservedState,
     StepError,
     StepOutcome,
@@ -23,7 +24,7 @@ from pve_corosync.pillar import link_options
 from pve_corosync.plan.plan import Step
 
 #: codes that a node may give for what it refused.
-NODE_CODES = ("file-edited",)
+NODE_CODES = ("file-edited", WRITES_STALLED)
 
 
 def list_missing_effects(name: str, step: Step, outcome: StepOutcome, phase: str = "") -> list[str]:
@@ -195,6 +196,16 @@ def is_only_late(failed: list[Finding], by_node: Mapping[str, StepOutcome]) -> b
     """Tell whether nodes failed in a step only because its time was over before they saw its effect."""
     rows = [by_node.get(item["data"].get("node", "")) for item in failed]
     return bool(failed) and all(row is not None and is_late(row) for row in rows)
+
+
+def is_tried(step: Step, by_node: Mapping[str, StepOutcome]) -> bool:
+    """Tell whether a step needs no test writes, or a node has made them. Facts cannot replace them."""
+    return not step.trial or any("trial" in outcome["seconds"] for outcome in by_node.values())
+
+
+def has_stalled(failed: Iterable[Finding]) -> bool:
+    """Tell whether a step failed because its test writes did not get through."""
+    return any(item["code"] == WRITES_STALLED for item in failed)
 
 
 def find_missing_links(failed: list[Finding]) -> set[int]:

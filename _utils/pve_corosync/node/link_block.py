@@ -1,0 +1,88 @@
+"""Dropping the packets that arrive on some of Corosync's links, so that knet finds these links down.
+
+knet keeps returning to a preferred link that loses packets, and a reload travels over that same link. Only a
+reload changes a link's priority: cmap does not (corosync 3.1.9 exec/totemconfig.c, totem_change_notify).
+
+The blocked sockets are elements of an nftables set. They have a timeout, so the kernel ends the block even if
+nothing else does. The table is our own: Proxmox VE's firewalls leave it alone, and none of their ``accept``
+rules overrules its ``drop`` (nft(8), base chains).
+"""
+
+from __future__ import annotations
+
+import ipaddress
+import logging
+import math
+from collections.abc import Iterable, Sequence
+
+from pve_corosync.node import files, subprocesses
+from pve_corosync.node.wait import wait
+
+log = logging.getLogger(__name__)
+
+TABLE = "inet pve_corosync_block"
+#: exists as long as the table may, so that a step without a block starts no process.
+MARK = f"{files.RUN_DIR}/block"
+#: how long a link on which writes stall stays blocked, unless the end of a step lifts that earlier.
+ABANDONED_S = 30.0
+NFT = ("nft", "-f", "-")
+NFT_TIMEOUT = 5.0
+REMOVAL = f"add table {TABLE}\ndelete table {TABLE}\n"
+#: ``{IP version: (nft's protocol, its type of address)}``
+FAMILIES = {4: ("ip", "ipv4_addr"), 6: ("ip6", "ipv6_addr")}
+
+
+def build_ruleset(sockets: Iterable[Sequence], seconds: float) -> str:
+    """Return the input for ``nft -f`` that replaces any block by one of these sockets.
+
+    :param sockets: ``(address, port)`` of this node's end of each link.
+    :raises ValueError: an address is no IP address, or a port is no number.
+    """
+    lines = [f"add table {TABLE}", f"add chain {TABLE} input {{ type filter hook input priority -20; }}"]
+    for protocol, kind in FAMILIES.values():
+        name = f"{protocol}_sockets"
+        lines += [
+            f"add set {TABLE} {name} {{ type {kind} . inet_service; flags timeout; }}",
+            f"add rule {TABLE} input meta l4proto {{ udp, sctp }} {protocol} daddr . th dport @{name} drop",
+        ]
+    for text, port in sockets:
+        address = ipaddress.ip_address(text.partition("%")[0])
+        element = f"{address} . {int(port)} timeout {math.ceil(seconds)}s"
+        lines.append(f"add element {TABLE} {FAMILIES[address.version][0]}_sockets {{ {element} }}")
+    return REMOVAL + "".join(f"{line}\n" for line in lines)
+
+
+def block(sockets: Iterable[Sequence], seconds: float) -> None:
+    """Drop what arrives at these sockets, until :func:`lift` or for so many seconds.
+
+    :raises files.Failed: nothing is blocked.
+    """
+    try:
+        ruleset = build_ruleset(sockets, max(1.0, seconds))
+    except ValueError as exc:
+        raise files.Failed(str(exc)) from None
+    files.replace(files.path(MARK), b"", durable=False)
+    subprocesses.output(NFT, NFT_TIMEOUT, ruleset.encode())
+    log.warning("Corosync's packets to %s are dropped for at most %.0f s", sockets, seconds)
+
+
+def abandon(ends: dict, node: str) -> bool:
+    """Block links on which writes stall, unless a peer has no other link; return whether it did.
+
+    :param ends: the ``trial`` or ``block`` of a step. :param node: this node's name.
+    :raises files.Failed: nothing is blocked.
+    """
+    connected = wait(deadline=0)["seen"]["connected"]
+    others = [peers for number, peers in connected.items() if number not in ends["links"]]
+    if not all(any(peers.get(peer) for peers in others) for peer in ends["sockets"].keys() - {node}):
+        return False
+    block(ends["sockets"][node], ABANDONED_S)
+    return True
+
+
+def lift() -> None:
+    """End the block, if there is one."""
+    if files.remove(files.path(MARK)):
+        result = subprocesses.run(NFT, NFT_TIMEOUT, REMOVAL.encode())
+        if result.rc != 0:
+            log.warning("the block of Corosync's packets is left to expire: nft: %s", result.complaint)

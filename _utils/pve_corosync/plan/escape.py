@@ -1,0 +1,62 @@
+"""How a plan leaves unstable networks. Pure.
+
+Such a network connects most of the time, so its links look as if a plan could rely on them. The planner
+treats it as down instead. If Corosync sends on it, no write and no reload may get through: the first step
+then goes into the local files, and may block the network's links (``node.link_block``).
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+
+from pve_corosync.cluster import reach
+from pve_corosync.cluster.busy_daemon import is_presumed
+from pve_corosync.cluster.topology import Addresses, Pair, Topology, address_sets
+from pve_corosync.pillar.link_options import rank_links
+
+
+@dataclass(frozen=True)
+class Escape:
+    """The unstable networks that a layout has a better link for."""
+
+    #: ``{pair: address sets}`` that the plan does not rely on.
+    paths: dict[Pair, set[Addresses]] = field(default_factory=dict)
+    #: ``{network: pairs}`` between which Corosync sends on an unstable network now.
+    disturbed: dict[str, list[Pair]] = field(default_factory=dict)
+    #: the nodes that block first: the one with the bad cable, or else all that are disturbed.
+    suspects: list[str] = field(default_factory=list)
+
+    @property
+    def addresses(self) -> set[str]:
+        """The nodes' addresses on these networks."""
+        return {address for sets in self.paths.values() for rows in sets for _, address in rows}
+
+
+def find_escape(topology: Topology) -> Escape:
+    """Return the unstable networks that the topology's layout leaves.
+
+    One that is unstable between some nodes is left by all: a measurement can miss a pair.
+    """
+    networks = reach.NetworkView(topology)
+    paths: dict[Pair, set[Addresses]] = {}
+    disturbed = {}
+    for network, unstable in networks.unstable.items():
+        own = networks.usage[network].addresses.items()
+        sets = {rows for rows in address_sets(topology.goal, *topology.current.values()) if own >= set(rows)}
+        leaving = [pair for pair in topology.pairs if _prefers_other_network(topology, pair, sets)]
+        for pair in leaving:
+            paths.setdefault(pair, set()).update(sets)
+        busy = [pair for pair in unstable if any(map(is_presumed, map(topology.cluster.node, pair)))]
+        if pairs := [pair for pair in leaving if pair in (*networks.disturbing.get(network, ()), *busy)]:
+            disturbed[network] = pairs
+    ends = [set(pair) for pairs in disturbed.values() for pair in pairs]
+    return Escape(paths, disturbed, sorted(set.intersection(*ends) or set.union(*ends)) if ends else [])
+
+
+def _prefers_other_network(topology: Topology, pair: Pair, unstable: set[Addresses]) -> bool:
+    """Return whether the layout's best link that can connect a pair is on none of these address sets."""
+    ranked = rank_links({number: link.options for number, link in topology.layout.links.items()})
+    usable = [
+        topology.goal[n].addresses for n in ranked if topology.goal[n].addresses in topology.carries[pair]
+    ]
+    return bool(usable) and usable[0] not in unstable

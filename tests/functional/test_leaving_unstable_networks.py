@@ -1,0 +1,177 @@
+"""A failover from a network that loses packets, and a failback whose writes hang."""
+
+import contextlib
+
+import pytest
+
+pytest.importorskip("salt")
+
+from pve_corosync import conf
+from pve_corosync.pillar.link_options import rank_links
+
+from tests.support.incidents.sequence import Sequence
+from tests.support.incidents.world import build_world
+
+FAILOVER = "salt-run corosync.failover"
+FAILBACK = "salt-run corosync.failback"
+CONSOLE = "salt-call --local corosync.apply degraded=True"
+FAULTS = {
+    "all cables": lambda sim, network: sim.lose(network, 30),
+    "one cable": lambda sim, network: sim.lose(network, 20, "pve2"),
+    "black hole": lambda sim, network: sim.drop_large(network),
+}
+with_each_fault = pytest.mark.parametrize("fault", FAULTS)
+#: a design with one link and one with two, and the network that Corosync prefers there.
+with_each_design = pytest.mark.parametrize(
+    ("design", "network"), [("guide", "private"), ("minimum", "ring0")]
+)
+
+
+@contextlib.contextmanager
+def open_site(design="guide", pillar="generated"):
+    with build_world(Sequence(design, 3, pillar)) as world:
+        world.steps = []  # those that the nodes were told to execute
+        execute = world.nodes.corosync_step
+
+        def record_step(name, txn, step, **call):
+            world.steps.append(step)
+            return execute(name, txn, step, **call)
+
+        world.nodes.corosync_step = record_step
+        yield world
+
+
+def run(world, line):
+    return world.type(line, ["pve1"])[0]
+
+
+def list_codes(report):
+    return [item["code"] for item in report["findings"]]
+
+
+def rank_networks(world, text):
+    """Return the networks of a file's links, the preferred one first."""
+    links = conf.parse(text).links()
+    ranked = rank_links({number: link["options"] for number, link in links.items()})
+    return [world.sim.nets[links[number]["addresses"]["pve1"]] for number in ranked]
+
+
+def is_stable(world):
+    sim = world.sim
+    return not sim.muted and all(sim.has_quorum(name) and not sim.is_disturbed(name) for name in sim.daemons)
+
+
+def fail_over_and_repair(world, network):
+    world.sim.dead.add(network)
+    world.settle()
+    assert run(world, FAILOVER if network == "private" else f"{FAILOVER} avoid-{network}")["retcode"] == 0
+    world.sim.repair(network)
+    world.settle()
+    world.steps.clear()
+
+
+@with_each_design
+@with_each_fault
+@pytest.mark.parametrize("pillar", ["generated", "old", "bare"])
+def test_the_plain_failover_ends_stable(design, network, fault, pillar):
+    with open_site(design, pillar) as world:
+        FAULTS[fault](world.sim, network)
+        assert run(world, FAILOVER)["retcode"] == 0
+        assert is_stable(world)
+        assert network not in [rank_networks(world, step["conf"])[0] for step in world.steps]
+
+
+@with_each_design
+@with_each_fault
+def test_the_consoles_end_stable(design, network, fault):
+    with open_site(design) as world:
+        FAULTS[fault](world.sim, network)
+        reports = world.type(CONSOLE, ["pve1", "pve2", "pve3"])
+        assert reports[-1]["retcode"] == 0 and is_stable(world)
+        assert len({daemon.local for daemon in world.sim.daemons.values()}) == 1
+
+
+def test_after_a_clean_cut_the_substitute_outranks_the_network_from_the_first_step_on():
+    with open_site() as world:
+        world.sim.dead.add("private")
+        world.settle()
+        assert run(world, FAILOVER)["retcode"] == 0
+        assert {rank_networks(world, step["conf"])[0] for step in world.steps} == {"public"}
+        assert not any("block" in step or "trial" in step for step in world.steps)
+
+
+def test_only_the_node_with_the_bad_cable_gives_up_its_quorum():
+    with open_site() as world:
+        FAULTS["one cable"](world.sim, "private")
+        run(world, FAILOVER)
+        assert world.nodes.blocks == [("pve2", [0])]
+
+
+def test_the_preview_shows_the_block_and_blocks_nothing():
+    with open_site() as world:
+        FAULTS["all cables"](world.sim, "private")
+        report = run(world, f"{FAILOVER} test=True")
+        (finding,) = (item for item in report["findings"] if item["code"] == "link-block")
+        assert finding["data"]["networks"] == ["private"] and report["steps"][0]["block"]["links"] == [0]
+        assert not world.nodes.blocks
+
+
+def test_nothing_is_blocked_if_a_firewall_drops_the_port_of_the_substitute():
+    with open_site() as world:
+        FAULTS["all cables"](world.sim, "private")
+        world.sim.blocked = set(range(5406, 5413))
+        report = run(world, FAILOVER)
+        assert report["retcode"] == 1 and "port-filtered" in list_codes(report)
+        assert not world.steps and not world.nodes.blocks
+
+
+def test_nothing_is_blocked_if_a_node_refuses_the_files():
+    with open_site() as world:
+        FAULTS["all cables"](world.sim, "private")
+        world.nodes.stage_says["pve3"] = "parse error"
+        assert run(world, FAILOVER)["retcode"] == 1
+        assert not world.steps and not world.nodes.blocks
+
+
+@with_each_design
+def test_a_failback_keeps_the_working_network_until_the_repaired_one_has_carried_writes(design, network):
+    with open_site(design) as world:
+        fail_over_and_repair(world, network)
+        working = rank_networks(world, world.sim.daemons["pve1"].local)[0]
+        assert run(world, FAILBACK)["retcode"] == 0
+        first = world.steps[0]
+        assert first["trial"] and rank_networks(world, first["conf"]) == [network, working]
+
+
+@with_each_design
+@pytest.mark.parametrize("fault", ["one cable", "black hole"])
+@pytest.mark.parametrize("line", [FAILBACK, "salt-call --local corosync.apply nominal names=True"])
+def test_a_failback_whose_writes_hang_is_rolled_back(design, network, fault, line):
+    with open_site(design) as world:
+        fail_over_and_repair(world, network)
+        before = conf.parse(world.sim.daemons["pve1"].local).links()
+        FAULTS[fault](world.sim, network)
+        report = run(world, f"{line} force=network-unstable")
+        assert report["retcode"] == 1 and "writes-stalled" in list_codes(report)
+        assert is_stable(world) and conf.parse(world.sim.daemons["pve1"].local).links() == before
+
+
+def test_a_network_that_begins_to_lose_packets_after_its_test_is_left_again():
+    with open_site() as world:
+        fail_over_and_repair(world, "private")
+        stage = world.nodes.corosync_stage
+
+        def stage_and_break(name, **call):
+            world.sim.drop_large("private")
+            return stage(name, **call)
+
+        world.nodes.corosync_stage = stage_and_break
+        report = run(world, FAILBACK)
+        assert {"writes-stalled", "went-back"} <= set(list_codes(report)) and is_stable(world)
+
+
+def test_the_test_writes_can_be_forced_away():
+    with open_site() as world:
+        fail_over_and_repair(world, "private")
+        assert run(world, f"{FAILBACK} force=writes-stalled")["retcode"] == 0
+        assert not any("trial" in step for step in world.steps)

@@ -1,0 +1,161 @@
+"""Leaving a network that loses packets, and not returning to it, on real daemons.
+
+The verdict comes from Corosync's memberships and from real writes (``lab.stability``), never from a report.
+"""
+
+import json
+import subprocess
+import time
+
+import pytest
+from links import addresses, files
+from phases import codes, run
+
+from lab.cluster import MASTER, wait_for
+from lab.consoles import type_in_turn
+from lab.network import address
+from lab.seed import MORE_PILLAR
+from lab.stability import StabilityMonitor
+
+nightly = pytest.mark.nightly
+
+#: how long a cluster must be stable, and how long a fault lasts before the operator types.
+STABLE_S = 60
+NOTICE_S = 8
+FAULTS = {
+    "20 % loss": lambda lab: lab.lose_packets("vrack", 20),
+    "30 % loss": lambda lab: lab.lose_packets("vrack", 30),
+    "40 % loss": lambda lab: lab.lose_packets("vrack", 40),
+    "one bad cable": lambda lab: lab.lose_packets("vrack", 20, "pve2"),
+    "large packets dropped": lambda lab: lab.drop_large_packets("vrack"),
+}
+
+
+@pytest.fixture
+def three(booted_three):
+    booted_three.write(MASTER, MORE_PILLAR, "{}")
+    booted_three.reset()
+    return booted_three
+
+
+def type_command(lab, *words):
+    done = lab.salt_run(*words, timeout=400)
+    print(f"$ salt-run {' '.join(words)}", done.stderr, done.stdout, sep="\n")
+    return done.returncode
+
+
+def begin_fault(lab, fault):
+    FAULTS[fault](lab)
+    time.sleep(NOTICE_S)
+
+
+def list_blocking_nodes(lab):
+    words = ["nft", "list", "table", "inet", "pve_corosync_block"]
+    return [node for node in lab.nodes if "expires" in lab.exec(node, words).stdout]
+
+
+def list_networks(lab):
+    """Return the networks of the links in the one file that all nodes have."""
+    links = sorted(addresses(lab).items())
+    return [net for _, ends in links for net in lab.networks if address("pve1", net) in ends]
+
+
+def check_failover(lab, fault, *words, stable_s=STABLE_S):
+    with StabilityMonitor(lab) as monitor:
+        begin_fault(lab, fault)
+        typed = time.time()
+        code = type_command(lab, *words)
+        assert monitor.observe(stable_s) == []
+        print(f"writes without a stall after {monitor.find_first_lasting_write(typed, 10) - typed:.1f} s")
+    assert code == 0 and not list_blocking_nodes(lab)
+
+
+def test_two_nodes_leave_a_network_that_loses_packets(lab):
+    check_failover(lab, "30 % loss", "corosync.failover", stable_s=15)
+    assert list_networks(lab) == ["public", "vrack"]
+
+
+@nightly
+@pytest.mark.main_release
+@pytest.mark.parametrize(
+    ("fault", "command"),
+    [
+        ("20 % loss", "corosync.failover"),
+        ("40 % loss", "state.orchestrate orch.failover"),
+        ("large packets dropped", "corosync.failover"),
+        ("one bad cable", "corosync.failover"),
+    ],
+)
+def test_a_failover_leaves_the_only_link(three, fault, command):
+    check_failover(three, fault, *command.split())
+
+
+@nightly
+@pytest.mark.main_release
+def test_a_failover_leaves_the_preferred_of_two_links(three):
+    backup = {"corosync": {"layouts": {"nominal": {"links": {1: {"network": "public"}}}}}}
+    three.write(MASTER, MORE_PILLAR, json.dumps(backup))
+    assert type_command(three, "corosync.apply") == 0
+    check_failover(three, "30 % loss", "corosync.failover")
+
+
+@nightly
+@pytest.mark.main_release
+def test_no_failback_to_an_unstable_network(three):
+    assert type_command(three, "corosync.failover") == 0
+    for fault in ("one bad cable", "large packets dropped"):
+        three.heal()
+        before = files(three)
+        with StabilityMonitor(three) as monitor:
+            begin_fault(three, fault)
+            code, report = run(three, "corosync.failback")
+            assert code == 1 and "network-unstable" in codes(report) and files(three) == before
+
+            for _ in range(5):  # no force helps at a moment when the link is down
+                code, report = run(three, "corosync.failback", "force=network-unstable")
+                if files(three) != before:
+                    break
+            assert monitor.observe(STABLE_S) == []
+        assert code == 1 and {"writes-stalled", "went-back"} <= set(codes(report, None)), report
+        assert list_networks(three) == ["public", "vrack"] and not list_blocking_nodes(three)
+
+    three.heal()
+    wait_for(lambda: all(map(three.connected, three.nodes)), 60, what="the link to come back")
+    assert type_command(three, "corosync.failback") == 0
+    assert list_networks(three) == ["vrack"]
+
+
+@nightly
+@pytest.mark.main_release
+def test_the_consoles_leave_a_network_that_loses_packets(three):
+    type_command(three, "corosync.status")  # the nodes keep their pillar
+    with StabilityMonitor(three) as monitor:
+        begin_fault(three, "30 % loss")
+        screens = type_in_turn(three, ["salt-call", "--local", "corosync.apply", "degraded=True"])
+        print(*(f"{node}: {screen}" for node, (_, screen) in screens.items()), sep="\n")
+        assert monitor.observe(STABLE_S) == []
+    assert list_networks(three) == ["public", "vrack"] and not list_blocking_nodes(three)
+
+
+@nightly
+@pytest.mark.main_release
+@pytest.mark.parametrize("kills_minions", [False, True], ids=["master", "master and minions"])
+def test_the_block_ends_if_the_run_is_killed(three, kills_minions):
+    with StabilityMonitor(three) as monitor:
+        begin_fault(three, "large packets dropped")
+        words = three.command(MASTER, ["salt-run", "corosync.failover"])
+        with subprocess.Popen(words, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL):
+            try:
+                wait_for(lambda: list_blocking_nodes(three) == three.nodes, 60, what="the block")
+            finally:
+                three.crash(MASTER)
+        for node in three.nodes if kills_minions else ():
+            three.exec(node, ["lab-reset", "minion"], check=True)
+        wait_for(lambda: not list_blocking_nodes(three), 60, what="the block to end")
+        if not kills_minions:  # the nodes have finished the step
+            assert monitor.observe(STABLE_S) == []
+        three.boot(MASTER)
+        three.wait_minions()
+        code = type_command(three, "corosync.failover")
+        assert monitor.observe(15) == []
+    assert code == 0 and list_networks(three) == ["public", "vrack"]
