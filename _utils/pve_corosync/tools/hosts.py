@@ -19,6 +19,7 @@ _DISABLED = "# pve-corosync: disabled until {name} is {address} again: "
 #: the end of a line that stands in for disabled ones.
 _ADDED = " # pve-corosync: added until {name} is {address} again"
 _ANY_DISABLED = re.compile(_DISABLED.format(name=r"(\S+)", address=r"(\S+)"))
+_ANY_ADDED = re.compile(_ADDED.format(name=r"\S+", address=r"\S+"))
 
 
 class HostsError(ValueError):
@@ -187,7 +188,10 @@ def _leave(lines: list[_Line], key: str, home: str, address: str) -> None:
     forms = _list_forms(main, key)
     holding = [line for line in lines if forms.keys() & set(line.keys())]
     arrived = _list_holding(lines, key, address)
-    is_plain = all(line.address == home and set(line.keys()) <= forms.keys() for line in main)
+    is_plain = all(
+        line.address == home and set(line.keys()) <= forms.keys() and not _ANY_ADDED.match(line.tail)
+        for line in main
+    )
     if is_plain and not arrived:
         for line in main:
             line.address = address
