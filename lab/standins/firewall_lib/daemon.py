@@ -59,7 +59,9 @@ def run_daemon() -> None:
 def print_status() -> None:
     """Print whether the firewall is on, runs, and has loaded what the files say."""
     runs = subprocess.run(["systemctl", "is-active", "-q", "pve-firewall"], check=False).returncode == 0
-    pending = runs and compile_table(detect_local_network()) != read(LOADED)
+    # the real program compares with iptables, which are empty while proxmox-firewall has the rules
+    is_foreign = is_enabled() and ruleset.uses_nftables(read_host_config())
+    pending = runs and (is_foreign or compile_table(detect_local_network()) != read(LOADED))
     state = f"{'enabled' if is_enabled() else 'disabled'}/{'running' if runs else 'stopped'}"
     print(f"Status: {state}{' (pending changes)' if pending else ''}")
 
@@ -92,6 +94,11 @@ def read_cluster_config() -> ruleset.Config:
     return ruleset.parse(read(PVE / "firewall/cluster.fw"))
 
 
+def read_host_config() -> ruleset.Config:
+    """Return this node's host.fw."""
+    return ruleset.parse(read(PVE / "local/host.fw"))
+
+
 def is_enabled() -> bool:
     """Return whether cluster.fw turns the firewall on."""
     return ruleset.get_option(read_cluster_config(), "enable", "0") == "1"
@@ -103,9 +110,9 @@ def read_own_address() -> str:
     return row.get("ip") or socket.gethostbyname(get_node())
 
 
-def detect_local_network() -> str | None:
+def detect_local_network(own: str = "") -> str | None:
     """Return the first route that contains the node's address (PVE/Firewall.pm local_network)."""
-    address = ipaddress.ip_address(read_own_address())
+    address = ipaddress.ip_address(own or read_own_address())
     routes = json.loads(subprocess.check_output(["ip", "-j", "route"]))
     subnets = (route["dst"] for route in routes if route["dst"] != "default")
     return next((subnet for subnet in subnets if address in ipaddress.ip_network(subnet)), None)
@@ -123,8 +130,11 @@ def list_corosync_pairs() -> list[tuple[str, str]]:
 def compile_table(local_network: str | None) -> str:
     """Return the table for the files as they are now."""
     cluster = read_cluster_config()
-    host = ruleset.parse(read(PVE / "local/host.fw"))
-    return ruleset.compile_table(cluster, host, local_network or "127.0.0.0/8", list_corosync_pairs())
+    host = read_host_config()
+    if ruleset.uses_nftables(host):  # proxmox-firewall resolves the name in each round
+        local_network = detect_local_network(socket.gethostbyname(get_node()))
+    rules = ruleset.list_rules(cluster, host, local_network or "127.0.0.0/8", list_corosync_pairs())
+    return ruleset.format_table(rules)
 
 
 def wait_for_minion() -> None:

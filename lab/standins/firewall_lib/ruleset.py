@@ -1,14 +1,49 @@
-"""The inbound host rules of PVE/Firewall.pm (enable_host_firewall), for IPv4, as a table of nftables."""
+"""The host rules of PVE/Firewall.pm (enable_host_firewall) for IPv4, and how proxmox-firewall differs."""
 
 from __future__ import annotations
 
+import ipaddress
+import itertools
 import re
+from dataclasses import dataclass
 
 TABLE = "ip pvefw"
-MANAGEMENT_PORTS = "{ 22, 3128, 5900-5999, 8006, 60000-60050 }"
+MANAGEMENT_PORTS = "22,3128,5900:5999,8006,60000:60050"
 MACROS = {"SSH": {"-p": "tcp", "-dport": "22"}, "Ping": {"-p": "icmp"}}
+ANY = "0.0.0.0/0"
 
 Config = dict[str, list[str]]
+
+
+@dataclass(frozen=True)
+class Rule:
+    """A rule for new connections; the first that matches decides."""
+
+    direction: str
+    action: str
+    source: str = ANY
+    dest: str = ANY
+    protocol: str = ""
+    dport: str = ""
+    sport: str = ""
+
+    def matches(self, source: str, dest: str, port: int) -> bool:
+        """Return whether it applies to a TCP connection from an ordinary client port."""
+        ranges = [part.split(":") for part in (self.dport or "0:65535").split(",")]
+        return (
+            self.protocol in ("", "tcp")
+            and not self.sport
+            and any(int(ends[0]) <= port <= int(ends[-1]) for ends in ranges)
+            and ipaddress.ip_address(source) in ipaddress.ip_network(self.source)
+            and ipaddress.ip_address(dest) in ipaddress.ip_network(self.dest)
+        )
+
+    def __str__(self) -> str:
+        words = [f"ip saddr {self.source} ip daddr {self.dest}"]
+        words += [f"meta l4proto {self.protocol}"] * bool(self.protocol)
+        for name, ports in (("sport", self.sport), ("dport", self.dport)):
+            words += [f"th {name} {{ {ports.replace(':', '-')} }}"] * bool(ports)
+        return " ".join([*words, self.action.lower()])
 
 
 def parse(text: str) -> Config:
@@ -34,23 +69,70 @@ def get_aliases(cluster: Config) -> dict[str, str]:
     return {line.split()[0].lower(): line.split()[1] for line in cluster.get("aliases", ())}
 
 
-def compile_table(cluster: Config, host: Config, local_network: str, corosync: list[tuple[str, str]]) -> str:
-    """Return the table, or "" if the firewall is off.
+def uses_nftables(host: Config) -> bool:
+    """Return whether proxmox-firewall loads the rules. The stand-in is a version before 1.2.0."""
+    return get_option(host, "nftables", "0") == "1"
+
+
+def list_rules(
+    cluster: Config, host: Config, local_network: str, corosync: list[tuple[str, str]]
+) -> list[Rule]:
+    """Return the rules in their order; none if the firewall is off.
 
     :param corosync: ``(peer's address, own address)`` of each link.
+    :raises ValueError: the files cannot be loaded.
     """
     if get_option(cluster, "enable", "0") != "1" or get_option(host, "enable", "1") != "1":
-        return ""
-    management = [*_expand(cluster, "+management"), get_aliases(cluster).get("local_network", local_network)]
-    rules = ['iifname "lo" accept', "ct state invalid drop", "ct state established,related accept"]
-    for line in [*host.get("rules", ()), *cluster.get("rules", ())]:
-        if line.startswith("IN "):
-            rules += _translate(cluster, line)
-    rules += [f"ip saddr {source} tcp dport {MANAGEMENT_PORTS} accept" for source in management]
-    rules += [f"ip saddr {peer} ip daddr {own} udp dport 5404-5405 accept" for peer, own in corosync]
-    rules.append(get_option(cluster, "policy_in", "DROP").lower())
-    body = "".join(f"    {rule}\n" for rule in rules)
-    return f"table {TABLE} {{\n  chain input {{\n    type filter hook input priority 0;\n{body}  }}\n}}\n"
+        return []
+    lines = [*host.get("rules", ()), *cluster.get("rules", ())]
+    own = [rule for line in lines if line.startswith(("IN ", "OUT ")) for rule in _translate(cluster, line)]
+    if uses_nftables(host):
+        _check_for_nftables(cluster, lines)
+        sources = _expand(cluster, "+management") if "ipset management" in cluster else [local_network]
+        rules = [*_accept_management(sources), Rule("IN", "ACCEPT", protocol="udp", dport="5405:5412"), *own]
+    else:
+        local_network = get_aliases(cluster).get("local_network", local_network)
+        rules = [*own, *_accept_management([*_expand(cluster, "+management"), local_network])]
+        rules.append(Rule("OUT", "ACCEPT", ANY, local_network, "tcp", "22,3128,5900:5999,8006"))
+        for peer, address in corosync:
+            rules.append(Rule("IN", "ACCEPT", peer, address, "udp", "5404:5405"))
+            rules.append(Rule("OUT", "ACCEPT", address, peer, "udp", "5404:5405"))
+    policies = {"IN": "DROP", "OUT": "ACCEPT"}
+    return rules + [
+        Rule(way, get_option(cluster, f"policy_{way.lower()}", policies[way])) for way in policies
+    ]
+
+
+def is_accepted(rules: list[Rule], direction: str, source: str, dest: str, port: int) -> bool:
+    """Return whether a new TCP connection passes, as ``pve-firewall simulate`` does."""
+    matching = (rule for rule in rules if rule.direction == direction and rule.matches(source, dest, port))
+    return next((rule.action == "ACCEPT" for rule in matching), True)
+
+
+def format_table(rules: list[Rule]) -> str:
+    """Return the rules as a table of nftables; "" without rules."""
+    chains = ""
+    for direction, hook, card in (("IN", "input", "iifname"), ("OUT", "output", "oifname")):
+        lines = [f'{card} "lo" accept', "ct state invalid drop", "ct state established,related accept"]
+        lines += [str(rule) for rule in rules if rule.direction == direction]
+        body = "".join(f"    {line}\n" for line in lines)
+        chains += f"  chain {hook} {{\n    type filter hook {hook} priority 0;\n{body}  }}\n"
+    return f"table {TABLE} {{\n{chains}}}\n" if rules else ""
+
+
+def _accept_management(sources: list[str]) -> list[Rule]:
+    return [Rule("IN", "ACCEPT", source, ANY, "tcp", MANAGEMENT_PORTS) for source in sources]
+
+
+def _check_for_nftables(cluster: Config, lines: list[str]) -> None:
+    """Refuse a set without its scope (types/ipset.rs), and one with overlapping entries."""
+    for line in lines:
+        if re.search(r" \+(?!dc/)", line):
+            raise ValueError(f"invalid IPSet name: {line}")
+    for name in (section.split()[1] for section in cluster if section.startswith("ipset ")):
+        for one, other in itertools.combinations(map(ipaddress.ip_network, _expand(cluster, f"+{name}")), 2):
+            if one.overlaps(other):
+                raise ValueError(f"conflicting intervals in {name}: {one} and {other}")
 
 
 def _expand(cluster: Config, source: str) -> list[str]:
@@ -62,18 +144,15 @@ def _expand(cluster: Config, source: str) -> list[str]:
     return [] if ":" in address else [address]
 
 
-def _translate(cluster: Config, line: str) -> list[str]:
-    """Return a rule in the language of nftables, once for each of its sources."""
-    _direction, action, *words = line.split()
+def _translate(cluster: Config, line: str) -> list[Rule]:
+    """Return the rules of a line, one for each source and destination."""
+    direction, action, *words = line.split()
     options = dict(zip(words[::2], words[1::2]))
     if macro := re.fullmatch(r"(\w+)\((\w+)\)", action):
         options |= MACROS[macro[1]]
         action = macro[2]
-    if unknown := options.keys() - {"-source", "-p", "-dport", "-sport", "-log"}:
+    if unknown := options.keys() - {"-source", "-dest", "-p", "-dport", "-sport", "-log"}:
         raise ValueError(f"the stand-in does not know {', '.join(sorted(unknown))}: {line}")
-    matches = [f"meta l4proto {options['-p']}"] if "-p" in options else []
-    for port in ("sport", "dport"):
-        if ports := options.get(f"-{port}"):
-            matches.append(f"th {port} {{ {ports.replace(':', '-')} }}")
-    sources = _expand(cluster, options["-source"]) if "-source" in options else ["0.0.0.0/0"]
-    return [" ".join([f"ip saddr {source}", *matches, action.lower()]) for source in sources]
+    ends = (_expand(cluster, options.get(key, ANY)) for key in ("-source", "-dest"))
+    matches = [options.get(key, "") for key in ("-p", "-dport", "-sport")]
+    return [Rule(direction, action, source, dest, *matches) for source, dest in itertools.product(*ends)]
