@@ -62,7 +62,7 @@ def primary(
     if held["changes"]:
         parts = {
             "hosts": "/etc/hosts",
-            "firewall": "the IP set management in cluster.fw",
+            "firewall": "the failover's entries in cluster.fw",
             "members": "the address in /etc/pve/.members (pve-cluster restarts)",
             "datacenter": "the network of replication and migration in datacenter.cfg",
             "services": "the addresses or the certificate that services hold on to",

@@ -67,6 +67,7 @@ def test_a_known_link_does_not_wait_for_changes_that_are_pending_for_ever(node):
     node.file("etc/pve/nodes/pve1/host.fw", "[OPTIONS]\nnftables: 1\n")
     node.tool("pve-firewall", 'touch "$WORLD/root/asked"')
     assert node.salt["pve_firewall.admit"](NETWORKS, [5405]) == {"changed": False}
+    assert not apply(node)["changed"]
     assert not (node.root / "asked").exists()
 
 

@@ -402,7 +402,8 @@ def test_no_file_is_left_behind(node):
 def test_the_firewall_keeps_the_subnet_that_it_reports_until_it_is_reloaded_at_home(node):
     cluster_fw = node.file("etc/pve/firewall/cluster.fw", "[OPTIONS]\nenable: 1\n")
     node.tool("pve-firewall", "echo 'network auto detect: 10.66.0.0/16'")
-    assert node.salt["pve_node.names"](ADDRESSES)["firewall"]["kept"] == ["10.66.0.0/16", "203.0.113.20"]
+    kept = node.salt["pve_node.names"](ADDRESSES)["firewall"]["kept"]
+    assert sorted(kept) == ["10.66.0.0/16", *ADDRESSES.values()]
     node.salt["corosync.refresh_services"](always=True)
     assert "10.66.0.0/16" in cluster_fw.read_text(), "pmxcfs has the old address until its restart"
 

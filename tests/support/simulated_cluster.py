@@ -244,6 +244,7 @@ class SimulatedCluster(FollowupFunctions, MemberFunctions):
             text, record = (texts.get(file) or "" for file in (data_network.CONFIG, data_network.RECORD))
             facts["datacenter"] = datacenter.settings(text)
             facts["replaced"] = datacenter.list_replaced_subnets(text, record)
+            facts["open_subnet"] = self.find_open_subnet(name)
         if name in self.busy:
             facts["busy"] = {"txn": self.busy[name], "by": "x", "since": 0.0}
         return facts

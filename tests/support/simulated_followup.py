@@ -1,15 +1,19 @@
 """The functions of simulated nodes that follow the links: names, certificates, services and replication."""
 
+import functools
 import json
 
+from pve_corosync import addresses as ip
 from pve_corosync.cluster import certificates
 from pve_corosync.cluster.facts import CLUSTER_FW
 from pve_corosync.node import data_network, files, firewall_access, primary_network
+from pve_corosync.tools.firewall_access import find_open_subnet
 
 from tests.support.checklist_facts import exit_facts
 from tests.support.simulated_machine import on_node
 
 NOT_MOUNTED = "/etc/pve is not mounted"
+_find_open_subnet = functools.cache(find_open_subnet)
 
 
 class FollowupFunctions:
@@ -46,6 +50,11 @@ class FollowupFunctions:
     def cluster_fw(self, text):
         self._write_everywhere(CLUSTER_FW, text)
 
+    def find_open_subnet(self, name):
+        """The fact ``open_subnet``; every simulated subnet is a /24."""
+        text = self.sim.read_etc_pve(name).get(CLUSTER_FW) or ""
+        return _find_open_subnet(text.encode("latin-1"), ip.network(f"{self.sim.daemons[name].published}/24"))
+
     def _read_newest(self, file):
         return max(self.sim.daemons.values(), key=lambda daemon: daemon.etc_pve_version).etc_pve.get(file)
 
@@ -74,7 +83,7 @@ class FollowupFunctions:
             return "pve-cluster was restarted"
         return (
             "cluster.fw has old entries"
-            if self.run_on_node(name, firewall_access.has_expired_entries)
+            if self.run_on_node(name, firewall_access.list_expired_nodes, self.request.config.raw_pillar)
             else ""
         )
 
@@ -98,7 +107,7 @@ class FollowupFunctions:
         due = always or self.pve_node_services_due(name)
         self.due.discard(name)
         if due:
-            self.run_on_node(name, firewall_access.release_expired_entries)
+            self.run_on_node(name, firewall_access.release_expired_entries, self.request.config.raw_pillar)
         return {"due": "yes" if due else "", "done": {"tasks": {"gone": []}, "services": {}} if due else None}
 
     def pve_certs_update(self, name, force=None):

@@ -2,11 +2,13 @@
 
 Nothing moves from a network that works to one that was not seen working just now. The guard relies on pings
 alone, so no stale record and no wrong advice can cut traffic off. Proof can always be had, because Proxmox VE
-itself needs ssh on the new network.
+itself needs ssh on the new network. Behind a router that is the only proof, and Proxmox VE's firewall drops
+it until the failover has admitted the nodes (:class:`Admission`).
 """
 
 from __future__ import annotations
 
+import enum
 from collections.abc import Callable, Collection, Iterable, Mapping
 from dataclasses import dataclass
 
@@ -15,9 +17,19 @@ from pve_corosync.tools import datacenter
 
 #: the code in ``force`` that overrides the guard.
 OVERRIDE = "primary-dead"
+#: seconds until the nodes have loaded new entries; pve-firewall reads its files every 10 s.
+ADMISSION_TIMEOUT = 20.0
 
 #: ``{node: address}`` on one network.
 Addresses = dict[str, str]
+
+
+class Admission(enum.Enum):
+    """What Proxmox VE's firewall does with ssh between the nodes on the network to which the names move."""
+
+    UNFILTERED = enum.auto()
+    FILTERED = enum.auto()  #: its rules decide
+    PLANNED = enum.auto()  #: the failover will add entries, and until then silence means nothing
 
 
 @dataclass(frozen=True)
@@ -30,12 +42,18 @@ class MoveGuard:
     offline: Collection[str]  #: the nodes outside its quorum, to which no traffic goes
     ping: Callable[[list[Addresses]], Mapping[str, bool | None]]  #: as ``corosync.ping`` on this node
     force: Collection[str] = ()
+    admission: Admission = Admission.UNFILTERED
 
     def check_names(self, wanted: Addresses) -> str:
         """Check a change of the hosts file; if it has these addresses already, the restart that follows."""
         if self.names == wanted:
             return self.check_restart()
         return self._check(format_message("move-refused/names"), self.names, wanted)
+
+    def list_unanswered(self, addresses: Addresses) -> list[str]:
+        """Return the peers whose ssh port is silent on a network that nothing else shows to be down."""
+        peers = [peer for peer in addresses if peer != self.node and peer not in self.offline]
+        return [peer for peer, answer in self._ping(addresses, peers).items() if answer is None]
 
     def check_restart(self) -> str:
         """Check a restart of pve-cluster, which publishes the address in the hosts file.
@@ -47,10 +65,11 @@ class MoveGuard:
             return ""
         users = format_message("move-refused/names")
         peers = [peer for peer in self.names if peer != self.node and peer not in self.offline]
-        answers = self._ping(self.names, peers)
+        answers = self._ping_target(self.names, peers)
         if answers and not any(answers.values()):
             silent = [self.names[peer] for peer in answers]
-            return format_message("move-refused/silent", users=users, node=self.node, new=silent)
+            key = self._choose_message("move-refused/silent", answers.values())
+            return format_message(key, users=users, node=self.node, new=silent)
         return "" if all(map(answers.get, peers)) else self._check(users, self.published, self.names)
 
     def check_data(
@@ -87,19 +106,30 @@ class MoveGuard:
             for peer in peers
             if peer in target and any(source.get(end) != target[end] for end in (self.node, peer))
         ]
-        proven = self._list_reachable(target, moving)
-        lost = self._list_reachable(source, [peer for peer in moving if peer not in proven])
+        # the failover admits the nodes only on the network of their names
+        answers = self._ping(target, moving) if subnet else self._ping_target(target, moving)
+        lost = self._list_reachable(source, [peer for peer in moving if not answers.get(peer)])
         if not lost:
             return ""
         old, new = ([addresses[peer] for peer in lost] for addresses in (source, target))
-        return format_message("move-refused", users=users, node=self.node, peers=lost, old=old, new=new)
+        key = self._choose_message("move-refused", [answers.get(peer, False) for peer in lost])
+        return format_message(key, users=users, node=self.node, peers=lost, old=old, new=new)
+
+    def _choose_message(self, key: str, answers: Iterable[bool | None]) -> str:
+        is_firewall = self.admission is not Admission.UNFILTERED and False not in answers
+        return "move-refused/firewall" if is_firewall else key
+
+    def _ping_target(self, addresses: Addresses, peers: list[str]) -> dict[str, bool | None]:
+        silence = True if self.admission is Admission.PLANNED else None
+        answers = self._ping(addresses, peers)
+        return {peer: silence if answer is None else answer for peer, answer in answers.items()}
 
     def _list_reachable(self, addresses: Addresses, peers: list[str]) -> list[str]:
         return [peer for peer, answered in self._ping(addresses, peers).items() if answered]
 
-    def _ping(self, addresses: Addresses, peers: list[str]) -> dict[str, bool]:
-        """Return whether each peer answers on a network now; one that could not be tried is absent."""
+    def _ping(self, addresses: Addresses, peers: list[str]) -> dict[str, bool | None]:
+        """Return the answer of each peer on a network, None for silence; one that was not tried is absent."""
         if not peers or self.node not in addresses:
             return {}
         answers = self.ping([{name: addresses[name] for name in (self.node, *peers)}])
-        return {peer: bool(answers[addresses[peer]]) for peer in peers if addresses[peer] in answers}
+        return {peer: answers[addresses[peer]] for peer in peers if addresses[peer] in answers}

@@ -263,6 +263,8 @@ _FACTS = {
     "servers": SERVERS,
     "damaged": [{"path! backup!": text, "in_place!": flag}],
     "guards_moves manages_firewall": flag,
+    "open_subnet": text,
+    "hosts_changed": number,
     "problems portless no_carrier noout": TEXTS,
 }
 FACTS = translated(_FACTS, compat.convert_facts)

@@ -12,6 +12,7 @@ from pve_corosync.cluster.active_layout import find_active_layouts, find_record
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.traffic import find_traffic_links
 from pve_corosync.diagnosis import verdict
+from pve_corosync.diagnosis.moved_names import check_open_subnets
 from pve_corosync.diagnosis.pillar_edit import find_pillar_edit
 from pve_corosync.diagnosis.pillar_fit import check_pillar_fit
 from pve_corosync.diagnosis.recommendations import list_recommendations
@@ -88,7 +89,8 @@ def compare_layouts(
     """Return the names of the active layouts, and the findings against the reference layout."""
     active = find_active_layouts(cluster, layouts)
     reference = layouts[choose_reference_layout(active or _list_recorded(layouts, wanted, cluster), wanted)]
-    return active, [*all_rules.check(cluster.toward(reference, skip)), *check_ha_released(reference, cluster)]
+    findings = [*all_rules.check(cluster.toward(reference, skip)), *check_ha_released(reference, cluster)]
+    return active, findings + check_open_subnets(cluster, layouts, wanted)
 
 
 def _list_recorded(layouts: dict[str, Layout], wanted: str, cluster: Cluster) -> list[str]:

@@ -13,6 +13,8 @@ phase-failed/console | {node} has not moved its names: {error}
 links-not-ready | layout {layout}: {open:;}
     -> first: {again}
 datacenter-unread | {node}: the networks of datacenter.cfg could not be checked: {error}
+firewall-opened | the firewall accepts SSH and the web interface from all of {subnets}, because the node names are there
+    -> to prevent that, add the nodes' addresses to the IP set management, and set the alias local_network in cluster.fw
 members-stale | {node}, after the restart on {restarted}: {missing}
     -> journalctl -u pve-cluster on {restarted} and {node}
 host-key-differs | {problem}
@@ -57,11 +59,13 @@ data-network/replaced | ; datacenter.cfg: replication and migration leave {netwo
 data-network/restored | ; datacenter.cfg: replication and migration return to {networks}
 move-refused | {users} cannot move: {node} reaches {peers:and} at {old:and}, but not at {new:and}. Repair that network, or add {add:force=primary-dead}
 move-refused/silent | {users} cannot move: {node} gets no answer from {new:or}. Repair that network, or add {add:force=primary-dead}
+move-refused/firewall | {users} cannot move: {node} gets no answer from SSH at {new:or}. If that network is up, Proxmox VE's firewall drops it: accept SSH between the nodes there, as the state corosync.firewall does
 move-refused/names | the node names
 move-refused/unknown | {users} cannot move: {node} cannot test {subnet}, which the pillar does not list for it. Add that network to the pillar, or add {add:force=primary-dead}
 data-network/replaced/test | ; would move replication and migration off {networks} in datacenter.cfg
 data-network/restored/test | ; would move replication and migration back to {networks} in datacenter.cfg
-access/kept | cluster.fw: SSH and the web interface stay open to {sources}
+access/kept | cluster.fw: SSH and the web interface are open to {sources}, and to nobody new on that network
+access/opened | the firewall opens SSH and the web interface to all of {sources}, unless you set the alias local_network
 access/released | cluster.fw: the failover's {sources:entry|entries} for {sources} {sources:is|are} removed
 access/closed | the firewall closes SSH and the web interface to {sources}, unless you add {sources:it|them} to the IP set management
 restart-pve-cluster | restart pve-cluster
@@ -106,6 +110,7 @@ forecast/reload-if-due | reload only what an earlier run left to reload
 forecast/jobs | run {jobs:job|jobs} {jobs}
 forecast/verify | check every node
 forecast/unknown | not known for {node}: {error}
+forecast/refused | the run would change the links, and then stop at the node names
 forecast/nothing | nothing to do
 
 # replication, and the test of ports

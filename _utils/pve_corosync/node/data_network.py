@@ -47,6 +47,8 @@ def switch_networks(
     new, still_replaced = datacenter.follow(old, replaced, layout, home, left, networks)
     if new != old:
         guard = primary_network.build_guard(names or (), force)
+        if test and names and names != guard.names:  # a preview: the names have not moved yet
+            guard = primary_network.build_guard(names, force, is_planned=True)
         if refusal := guard.check_data(old, new, replaced, networks, names or guard.names):
             raise files.Failed(refusal)
     # a damaged record does not block a failover, and stays in place if there is nothing to record

@@ -10,6 +10,7 @@ import time
 from collections.abc import Callable
 from typing import Any
 
+from pve_corosync import addresses as ip
 from pve_corosync import conf
 from pve_corosync.cluster import external_servers
 from pve_corosync.cluster import facts as node_facts
@@ -27,7 +28,7 @@ from pve_corosync.node import (
     subprocesses,
     systemd_timer,
 )
-from pve_corosync.tools import bonds, corosync, firewall, system
+from pve_corosync.tools import bonds, corosync, firewall, firewall_access, system
 
 AUTHKEY = "/etc/corosync/authkey"
 #: exists as long as a client holds the HA watchdog open (pve-ha-manager, watchdog-mux.c).
@@ -64,6 +65,9 @@ def gather_facts(minion: str | None, timeout: float = daemon.TIMEOUT, quick: boo
     report["damaged"] = _find_damaged()
     report["guards_moves"] = True
     report["manages_firewall"] = _has_firewall_rules(rows[CLUSTER_FW]) if node.mounted else None
+    report["open_subnet"] = _find_open_subnet(node, rows[CLUSTER_FW])
+    with contextlib.suppress(OSError):
+        report["hosts_changed"] = os.stat(files.path("/etc/hosts")).st_mtime
     return report
 
 
@@ -97,6 +101,14 @@ def _has_firewall_rules(cluster_fw: node_facts.Row) -> bool:
     """Return whether this project has rules in cluster.fw, or an nftables table on this node."""
     tables = (firewall.NFT_FILE, firewall.PENDING_NFT_FILE)
     return firewall.MARK in cluster_fw.text or any(os.path.exists(files.path(name)) for name in tables)
+
+
+def _find_open_subnet(node: Node, cluster_fw: node_facts.Row) -> str | None:
+    """Return the subnet that Proxmox VE's firewall accepts only because this node's name is there."""
+    interface = node.own.get(node.published.get(node.name) or "")
+    return firewall_access.find_open_subnet(
+        cluster_fw.text.encode("latin-1"), interface and ip.network(interface[1])
+    )
 
 
 def _find_damaged() -> list[stored_records.DamagedFile]:

@@ -8,12 +8,12 @@ from __future__ import annotations
 
 import random
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
 from typing import Any
 
 from pve_corosync import addresses as ip
-from pve_corosync import conf
+from pve_corosync import commands, conf
 from pve_corosync.cluster.facts import CLUSTER_FW
 from pve_corosync.node import cluster_file, etc_pve_client, files, last_pillar, subprocesses
 from pve_corosync.tools import firewall, firewall_access, hosts, pve
@@ -26,121 +26,160 @@ WRITE_TIMEOUT = 15.0
 
 @dataclass(frozen=True)
 class AccessPlan:
-    """What a move of the names means for those who reach this node now."""
+    """What a move of the names means for access to this node."""
 
+    move: firewall_access.NameMove | None = None  #: set in a failover that needs entries
     kept: list[str] = field(default_factory=list)  #: sources that get an entry before the move
-    until: str = ""  #: the address at which the failover ends
-    released: list[str] = field(default_factory=list)  #: entries that are removed after the move
-    closed: list[str] = field(default_factory=list)  #: sources that lose access with the move
+    released: list[str] = field(default_factory=list)  #: sources whose entries are removed after the move
+    closed: list[str] = field(default_factory=list)  #: subnets that lose access with the move
+    opened: list[str] = field(default_factory=list)  #: subnets that gain it
     diff: str = ""
 
     def describe(self) -> dict[str, Any]:
         """Return the plan as ``pve_node.names`` reports it."""
-        return {"kept": self.kept, "released": self.released, "closed": self.closed, "diff": self.diff}
+        return {key: getattr(self, key) for key in ("kept", "released", "closed", "opened", "diff")}
 
     def apply(self) -> None:
         """Write the entries that must be there before the move."""
-        if self.kept:
-            _edit(lambda data: firewall_access.keep(data, files.host(), self.kept, self.until))
+        if move := self.move:
+            _edit(lambda data: firewall_access.keep(data, move))
 
 
 def plan_access(wanted: dict[str, str], list_addresses: Callable[[], list[str]], pillar: Any) -> AccessPlan:
     """Return what this node's firewall needs for a move of the names.
-
-    A move to the primary network of the pillar's layout is a failback or is meant to last, and keeps nothing.
 
     :param wanted: ``{node: address}`` that the names get.
     :param list_addresses: returns those of this node's interfaces, with their prefix lengths.
     :param pillar: the pillar ``corosync`` of this node, if it has one.
     """
     node = files.host()
-    data, current = _read_state()
-    target = wanted[node]
-    if not current or current == target or not _is_filtering(data):
+    data, published = _read_state()
+    current = {name: address for name, address in published.items() if address}
+    end = firewall_access.find_end(data, node)
+    if node not in current or (current[node] == wanted[node] and not end) or not is_filtering(data):
         return AccessPlan()
-    alias = firewall.options(data)["local_network"]
     own_addresses = list_addresses()
-    subnet = _find_subnet(target, own_addresses)
-    old_subnet = None if alias else _detect_local_network() or _find_subnet(current, own_addresses)
-    left = [old_subnet] if old_subnet and old_subnet != subnet else []
-    needs = firewall_access.find_needs(data, node)
-    home = _find_home_address(pillar) or next(iter(needs.values()), current)
-    if target == home or (target in needs.values() and current != home):
-        return _plan_return(data, target, left)
-    peers = [address for name, address in wanted.items() if name != node]
-    strangers = [address for address in peers if not ip.is_in(address, alias or subnet or "")]
-    sources = firewall_access.find_uncovered(data, [*left, *strangers])
-    if _may_lack_local_network(data):
-        if allowed := firewall.parse_entry(alias or ""):
-            sources.append(ip.written(allowed))
-        elif sources and subnet and not alias:
-            sources.append(subnet)
-    new = firewall_access.keep(data, node, sources, home) if sources else data
-    return AccessPlan(kept=sources, until=home, diff=_diff(data, new)) if new != data else AccessPlan()
+    if _is_lasting(wanted[node], end, pillar):
+        old, new = (_find_subnet(addresses[node], own_addresses) for addresses in (current, wanted))
+        return _plan_lasting_move(data, old, None if wanted[node] == end else new)
+    if current[node] == wanted[node]:
+        return AccessPlan()
+    subnet = _detect_local_network() or _find_subnet(current[node], own_addresses)
+    move = firewall_access.NameMove(node, current, wanted, subnet if subnet != current[node] else None)
+    changed = firewall_access.keep(data, move)
+    entries = firewall_access.read_entries(changed)
+    kept = firewall_access.list_sources(entries) if changed != data else []
+    return AccessPlan(move if entries else None, kept, diff=_diff(data, changed))
 
 
-def _plan_return(data: bytes, target: str, left: list[str]) -> AccessPlan:
-    """Return the plan of a move after which this node needs no entries."""
-    needs = firewall_access.find_needs(data, files.host())
+def _plan_lasting_move(data: bytes, old_subnet: str | None, new_subnet: str | None) -> AccessPlan:
+    """Return the plan of a move after which this node needs no entries.
+
+    :param new_subnet: None in a failback, whose subnet has had its access all along.
+    """
+    entries = firewall_access.read_entries(data)
+    afterwards = firewall_access.release(data, [name for nodes in entries.values() for name in nodes])
+    closed = firewall_access.find_open_subnet(data, old_subnet) if not entries else None
+    opened = firewall_access.find_open_subnet(afterwards, new_subnet)
     return AccessPlan(
-        # after an edit of the pillar, the failover ends at another address than its entries have
-        kept=[source for source, until in needs.items() if until != target],
-        until=target,
-        released=list(needs),
-        closed=[source for source in firewall_access.find_uncovered(data, left) if source not in needs],
-        diff=_diff(data, firewall_access.release(data, files.host())),
+        released=firewall_access.list_sources(entries),
+        closed=[closed] if closed and closed != opened else [],
+        opened=[opened] if opened and closed != opened else [],
+        diff=_diff(data, firewall_access.release(data, [files.host()])),
     )
 
 
-def has_expired_entries() -> bool:
-    """Return whether cluster.fw has entries for this node though its name has returned."""
-    node = files.host()
-    data, current = _read_state()
-    needs = firewall_access.find_needs(data, node)
-    if not current or current not in needs.values():
+def _is_lasting(address: str, end: str | None, pillar: Any) -> bool:
+    """Return whether this node's name needs no entries at an address: it has returned, or moved for good.
+
+    A move is for good if the pillar's layout has the address. But that layout can itself be a failover:
+    ``degraded`` is one. So is a layout that keeps a link on the old network or has a public address, as long
+    as the pillar has another one to return to.
+
+    :param end: the address at which the entries end, if there are any.
+    """
+    from pve_corosync.pillar.config import parse_pillar  # few jobs need the parser
+
+    if address == end:
+        return True
+    config = parse_pillar(pillar).config or parse_pillar(last_pillar.load().get("pillar")).config
+    if not config or config.default_layout == commands.FAILOVER:
         return False
-    return current in hosts.names(files.read(files.path("/etc/hosts")) or b"", [node])[node]
+    node = files.host()
+    layout = config.get_layout()
+    if layout.primary_addresses.get(node) != address:
+        return False
+    if all(other.primary_addresses.get(node) != end for other in config.layouts.values()):
+        return True
+    return ip.private(address) and all(link.addresses.get(node) != end for link in layout.links.values())
 
 
-def release_expired_entries() -> None:
-    """Remove this node from all entries if its name has returned."""
-    if has_expired_entries():
-        _edit(lambda data: firewall_access.release(data, files.host()))
+def list_expired_nodes(pillar: Any = None) -> list[str]:
+    """Return the nodes whose entries can go: this one if its failover has ended, and removed ones."""
+    node = files.host()
+    data, published = _read_state()
+    current = published.get(node)
+    needing = {name for nodes in firewall_access.read_entries(data).values() for name in nodes}
+    if not current or not needing:
+        return []
+    expired = sorted(needing - published.keys())
+    if node in needing and _is_lasting(current, firewall_access.find_end(data, node), pillar):
+        listed = hosts.names(files.read(files.path("/etc/hosts")) or b"", [node])[node]
+        expired += [node] if current in listed else []
+    return expired
 
 
-def _read_state() -> tuple[bytes, str | None]:
-    """Return cluster.fw and the address that pmxcfs publishes for this node; nothing without ``/etc/pve``."""
+def release_expired_entries(pillar: Any = None) -> None:
+    """Remove the nodes of :func:`list_expired_nodes` from all entries."""
+    if expired := list_expired_nodes(pillar):
+        release_entries(expired)
+
+
+def release_entries(nodes: list[str]) -> None:
+    """Remove nodes from all entries."""
+    _edit(lambda data: firewall_access.release(data, nodes))
+
+
+def find_lasting_subnet(list_addresses: Callable[[], list[str]]) -> str | None:
+    """Return the subnet that the firewall state must put into the set ``management``, if any.
+
+    proxmox-firewall before 1.2.0 accepts the subnet of a node's name only while there is no such set
+    (firewall.rs create_management_ipset, before commit 0d7d42d).
+    """
+    data, published = _read_state()
+    current = published.get(files.host())
+    if not current or not any(row["nftables"] for row in _read_host_options(published)):
+        return None
+    addresses = [address for address in published.values() if address]
+    return firewall_access.find_lasting_subnet(data, addresses, _find_subnet(current, list_addresses()))
+
+
+def is_filtering(data: bytes | None = None) -> bool:
+    """Return whether Proxmox VE's firewall drops what no rule accepts on this node.
+
+    :param data: cluster.fw, if it was just read.
+    """
+    data = _read_state()[0] if data is None else data
+    return firewall_access.is_filtering(data) and _read_host_options([files.host()])[0]["enabled"]
+
+
+def _read_state() -> tuple[bytes, dict[str, str | None]]:
+    """Return cluster.fw and the addresses that pmxcfs publishes; nothing without ``/etc/pve``."""
     try:
         texts = etc_pve_client.read([CLUSTER_FW, ".members"], cluster_file.READ_TIMEOUT)
     except etc_pve_client.NoAnswer:
-        return b"", None
+        return b"", {}
     text = texts[CLUSTER_FW]
     members = texts[".members"]
     if not text or not members:
-        return b"", None
-    address = pve.pmxcfs_members(members)["nodelist"].get(files.host(), {}).get("ip")
-    return text.encode("latin-1"), ip.canonical(address) if address else None
+        return b"", {}
+    rows = pve.pmxcfs_members(members)["nodelist"]
+    return text.encode("latin-1"), {name: row["ip"] and ip.canonical(row["ip"]) for name, row in rows.items()}
 
 
-def _is_filtering(data: bytes) -> bool:
-    """Return whether Proxmox VE's firewall drops what no rule accepts on this node."""
-    options = firewall.options(data)
-    if not options["enabled"] or options["policy_in"] == "ACCEPT":
-        return False
-    return _read_host_options()["enabled"]
-
-
-def _may_lack_local_network(data: bytes) -> bool:
-    """Return whether the local network needs an entry of its own to keep its access.
-
-    Older versions of proxmox-firewall ignore the alias, and accept the subnet of a node's name only while
-    there is no such set (firewall.rs create_management_ipset, before commit 0d7d42d).
-    """
-    return not firewall_access.has_lasting_entries(data) and _read_host_options()["nftables"]
-
-
-def _read_host_options() -> dict[str, bool]:
-    return firewall.host_options(_read(f"nodes/{files.host()}/host.fw") or b"")
+def _read_host_options(nodes: Iterable[str]) -> list[dict[str, bool]]:
+    texts = etc_pve_client.read([f"nodes/{node}/host.fw" for node in nodes], cluster_file.READ_TIMEOUT)
+    return [firewall.host_options((text or "").encode("latin-1")) for text in texts.values()]
 
 
 def _detect_local_network() -> str | None:
@@ -156,14 +195,6 @@ def _find_subnet(address: str, own_addresses: list[str]) -> str | None:
         if str(interface.ip) == address and interface.network.num_addresses > 1:
             return str(interface.network)
     return None
-
-
-def _find_home_address(pillar: Any) -> str | None:
-    """Return this node's primary address in the pillar's layout, if it has a valid pillar."""
-    from pve_corosync.pillar.config import parse_pillar  # few jobs need the parser
-
-    config = parse_pillar(pillar).config or parse_pillar(last_pillar.load().get("pillar")).config
-    return config.get_layout().primary_addresses.get(files.host()) if config else None
 
 
 def _diff(old: bytes, new: bytes) -> str:

@@ -6,11 +6,12 @@ import logging
 import os
 import time
 from collections.abc import Collection, Iterable
+from dataclasses import replace
 from typing import Any
 
 from pve_corosync import addresses as ip
 from pve_corosync import conf
-from pve_corosync.cluster.move_guard import MoveGuard
+from pve_corosync.cluster.move_guard import ADMISSION_TIMEOUT, Admission, MoveGuard
 from pve_corosync.cluster.node import Node
 from pve_corosync.messages import format_message
 from pve_corosync.node import (
@@ -47,11 +48,12 @@ def update_hosts(addresses: dict, test: bool, force: Collection[str] = (), pilla
     path = os.path.realpath(files.path(HOSTS))
     old = files.read(path) or b""
     new = hosts.move(old, wanted, _ask_resolver(old, name))
-    if refusal := build_guard(wanted, force).check_names(wanted):
+    access = firewall_access.plan_access(wanted, list_own_addresses, pillar)
+    guard = build_guard(wanted, force, is_planned=bool(access.move))
+    if refusal := guard.check_names(wanted):
         raise files.Failed(refusal)
-    access = firewall_access.plan_access(wanted, _list_own_addresses, pillar)
     result: dict[str, Any] = {
-        "changed": new != old or bool(access.kept),
+        "changed": new != old or bool(access.move and access.diff),
         "firewall": access.describe(),
         "diff": conf.diff_changed_lines(old, new, HOSTS),
         "backup": None,
@@ -63,11 +65,12 @@ def update_hosts(addresses: dict, test: bool, force: Collection[str] = (), pilla
             f"cloud-init rewrites {HOSTS} at each boot: set manage_etc_hosts to false in /etc/cloud, or"
             " the names fall back at the next reboot"
         )
-    if access.closed and not access.released:
-        result["notes"].append(format_message("access/closed", sources=access.closed))
+    for key, sources in (("access/closed", access.closed), ("access/opened", access.opened)):
+        result["notes"] += [format_message(key, sources=sources)] if sources else []
     if test:
         return result
-    access.apply()
+    if access.move:
+        _admit_nodes(access, wanted, replace(guard, admission=Admission.FILTERED))
     if new != old:
         result["backup"] = files.back_up("hosts", old)
         _write_hosts(path, new)
@@ -87,11 +90,27 @@ def update_hosts(addresses: dict, test: bool, force: Collection[str] = (), pilla
     return result
 
 
-def build_guard(nodes: Iterable[str], force: Collection[str]) -> MoveGuard:
+def _admit_nodes(access: firewall_access.AccessPlan, wanted: dict[str, str], guard: MoveGuard) -> None:
+    """Write the failover's firewall entries, and wait until the other nodes have loaded them.
+
+    :raises files.Failed: the guard refuses the move even then. The entries of a first failover are removed.
+    """
+    access.apply()
+    end = time.monotonic() + ADMISSION_TIMEOUT
+    while guard.list_unanswered(wanted) and time.monotonic() < end:
+        time.sleep(1.0)
+    if refusal := guard.check_names(wanted):
+        firewall_access.release_expired_entries()
+        raise files.Failed(refusal)
+
+
+def build_guard(nodes: Iterable[str], force: Collection[str], is_planned: bool = False) -> MoveGuard:
     """Return this node's guard against moves onto a network that is down.
 
     :param nodes: the names of the cluster's nodes, or none for those in ``/etc/pve/.members``.
+    :param is_planned: a failover has yet to admit the nodes through Proxmox VE's firewall, if that is on.
     """
+    admission = Admission.PLANNED if is_planned else Admission.FILTERED
     try:
         members = read_members()
     except (files.Failed, corosync.OutputError):  # without /etc/pve, every node counts as online
@@ -107,6 +126,7 @@ def build_guard(nodes: Iterable[str], force: Collection[str]) -> MoveGuard:
         offline=[name for name, row in rows.items() if is_quorate and not row["online"]],
         ping=lambda networks: ping.ping_all(node.with_facts(addresses=read_interfaces()), networks),
         force=force,
+        admission=admission if firewall_access.is_filtering() else Admission.UNFILTERED,
     )
 
 
@@ -221,7 +241,8 @@ def _validate_addresses(addresses: dict) -> dict[str, str]:
         raise files.BadArgument(f"addresses: {exc}") from None
 
 
-def _list_own_addresses() -> list[str]:
+def list_own_addresses() -> list[str]:
+    """Return the addresses of all interfaces, with their prefix lengths."""
     return [text for texts in read_interfaces().values() for text in texts]
 
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import os
 from collections.abc import Iterable
+from typing import Any
 
 from pve_corosync.cluster import response_schemas
 from pve_corosync.messages import format_message
@@ -42,7 +43,7 @@ def list_tasks() -> list[str]:
     return sorted(filter(None, upids))
 
 
-def reload() -> dict:
+def reload(pillar: Any = None) -> dict:
     """Reload the services that can safely be reloaded. See ``pve_node.reload_services`` for details."""
     names = (FIREWALL, *RELOADED)
     units_before = read_units(("pve-cluster", *names))
@@ -51,7 +52,7 @@ def reload() -> dict:
     serves_old = bool(pveproxy.describe_mismatch(pveproxy.read_served()))
     report = {name: _reload_service(name, units_before[name], unwritable_reason) for name in names}
     if not unwritable_reason and (report[FIREWALL]["done"] == "left alone" or not report[FIREWALL]["why"]):
-        firewall_access.release_expired_entries()
+        firewall_access.release_expired_entries(pillar)
     if serves_old and not report["pveproxy"]["why"]:
         pveproxy.wait_for_certificate()
     units_after = read_units(names)
@@ -79,11 +80,11 @@ def reload() -> dict:
     }
 
 
-def find_leftover() -> str:
+def find_leftover(pillar: Any = None) -> str:
     """Return what a reload would put right though no address has changed, or "" if there is nothing."""
     if mismatch := pveproxy.describe_mismatch(pveproxy.read_served()):
         return mismatch
-    return format_message("services-due/access") if firewall_access.has_expired_entries() else ""
+    return format_message("services-due/access") if firewall_access.list_expired_nodes(pillar) else ""
 
 
 def read_reload_stamp() -> int | None:

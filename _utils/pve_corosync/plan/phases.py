@@ -13,7 +13,7 @@ from collections.abc import Collection
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.response_schemas import checked
 from pve_corosync.cluster.responses import extract_error, shorten_error
-from pve_corosync.findings import Finding
+from pve_corosync.findings import Finding, found
 from pve_corosync.messages import format_message
 from pve_corosync.pillar.layout import Layout
 from pve_corosync.tools import salt_errors
@@ -81,14 +81,19 @@ def describe_access(names: dict[str, dict]) -> list[str]:
 
     :param names: ``{node: what pve_node.names returned}``.
     """
-    rows = [row["firewall"] for row in names.values() if row.get("firewall")]
-    kept, released, closed = (
-        sorted({source for row in rows for source in row[key]}) for key in ("kept", "released", "closed")
-    )
-    if released:
-        return [format_message("access/released", sources=released)]
-    changes = {"access/kept": kept, "access/closed": closed}
-    return [format_message(key, sources=sources) for key, sources in changes.items() if sources]
+    changes = {key: list_access(names, key) for key in ("kept", "released", "closed")}
+    return [format_message(f"access/{key}", sources=sources) for key, sources in changes.items() if sources]
+
+
+def check_access(names: dict[str, dict]) -> list[Finding]:
+    """Return a finding if a move of the names gives a subnet access through Proxmox VE's firewall."""
+    subnets = list_access(names, "opened")
+    return [found("firewall-opened", subnets=subnets)] if subnets else []
+
+
+def list_access(names: dict[str, dict], key: str) -> list[str]:
+    """Return the sources that any node reports under a key; an earlier release lacks some keys."""
+    return sorted({source for row in names.values() for source in (row.get("firewall") or {}).get(key, ())})
 
 
 def datacenter_findings(networks: dict[str, dict]) -> list[Finding]:

@@ -18,7 +18,7 @@ from pve_corosync.cluster import state_rows
 from pve_corosync.diagnosis import verdict
 from pve_corosync.diagnosis.advice import advise_failover
 from pve_corosync.diagnosis.diagnosis import Diagnosis, diagnose_request
-from pve_corosync.findings import Finding, ordered
+from pve_corosync.findings import Finding, errors, ordered
 from pve_corosync.messages import format_message
 from pve_corosync.plan import phases
 from pve_corosync.plan.request import Request
@@ -76,7 +76,13 @@ def preview_failover(request: Request, backend: MasterBackend) -> Report:
     if report["result"] != "test":
         return report
     shown = {row["phase"] for row in report["phases"]}
-    later = {name: text for name, text in forecast_phases(request, backend).items() if name not in shown}
+    texts, findings = forecast_phases(request, backend)
+    later = {name: text for name, text in texts.items() if name not in shown}
+    if phases.PHASES["move_primary"] in later:
+        report["findings"] = ordered([*report["findings"], *findings])
+        if errors(findings):
+            summary = format_message("forecast/refused")
+            report |= {"result": "refused", "retcode": exit_codes.FAILED, "summary": summary}
     return report | {"changes": report.get("changes", {}) | {"later": later}}
 
 

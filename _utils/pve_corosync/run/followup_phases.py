@@ -132,14 +132,18 @@ def move_primary(run: Phase, test: bool = False, services: bool = True) -> Resul
     if any(access.values()):
         changes["firewall"] = {name: diff for name, diff in access.items() if diff}
     run.report["changes"] = changes
+    run.add_findings(*phases.check_access(names))
     nobody = format_message("nobody")
     restarted = format_message("restarted/test" if test else "restarted", nodes=movers or nobody)
     restarted = "; ".join([restarted, *phases.describe_access(names)])
     if test:
-        data, _ = _data_network(run, observed, changes, test)
+        data, can_follow = _data_network(run, observed, changes, test)
+        if not can_follow:
+            return run.ends("refused", format_message("node-refused"))
         words = {"network": network, "nodes": hosts or nobody, "restarted": restarted, "data": data}
         return run.ends("test", format_message("names-to/test", **words))
-    if hosts and run.do(format_message("names-to", network=network), hosts, "pve_node.names", call)[1]:
+    wait = run.settings["phase_timeout"] + move_guard.ADMISSION_TIMEOUT
+    if hosts and run.do(format_message("names-to", network=network), hosts, "pve_node.names", call, wait)[1]:
         return run.ends("failed", format_message("names-to/failed"))
     if movers:
         run.report["ha"] = {"action": "none", "text": format_message("ha-stays")}

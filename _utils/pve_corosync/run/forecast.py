@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from pve_corosync.cluster import certificates
 from pve_corosync.cluster.shared_link import is_replication_held
+from pve_corosync.findings import Finding, found
 from pve_corosync.messages import format_message
 from pve_corosync.plan import phases
 from pve_corosync.plan.request import Request
@@ -12,8 +13,11 @@ from pve_corosync.run.followup_phases import describe_data_move, describe_name_m
 from pve_corosync.run.run import Run
 
 
-def forecast_phases(request: Request, backend: MasterBackend) -> dict[str, str]:
-    """Return ``{phase: what it would do}`` for the phases after the links, in their order."""
+def forecast_phases(request: Request, backend: MasterBackend) -> tuple[dict[str, str], list[Finding]]:
+    """Return ``{phase: what it would do}`` for the phases after the links, and the findings on the names.
+
+    An error among these would stop the run.
+    """
     observed = backend.gather_unlocked()[0]
     request = request.with_effective_layout(observed)
     cluster = request.view(observed)
@@ -27,17 +31,18 @@ def forecast_phases(request: Request, backend: MasterBackend) -> dict[str, str]:
         if reloaded
         else format_message("forecast/reload-if-due")
     )
+    primary_text, findings = _forecast_primary(run, restarted)
     texts = {
-        "move_primary": _forecast_primary(run, restarted),
+        "move_primary": primary_text,
         "update_certs": renewal_text,
         "reload_services": services,
         "replicate": _forecast_jobs(run, is_replication_held(cluster)),
         "verify": format_message("forecast/verify"),
     }
-    return {phases.PHASES[do]: text for do, text in texts.items()}
+    return {phases.PHASES[do]: text for do, text in texts.items()}, findings
 
 
-def _forecast_primary(run: Run, restarted: list[str]) -> str:
+def _forecast_primary(run: Run, restarted: list[str]) -> tuple[str, list[Finding]]:
     request = run.request
     layout = request.layout
     call = describe_name_move(request) | {"test": True}
@@ -52,7 +57,14 @@ def _forecast_primary(run: Run, restarted: list[str]) -> str:
     data, unread = run.ask(request.nodes[:1], "pve_node.data_network", call)
     if any(row["diff"] for row in data.values()):
         parts.append(format_message("forecast/datacenter"))
-    return _join(parts, unknown | unread)
+    findings = phases.check_access(names)
+    words = {"text": format_message("check-names")}
+    for function, failures in (("pve_node.names", unknown), ("pve_node.data_network", unread)):
+        for node, error in failures.items():
+            findings.append(
+                found("phase-failed", "act", words=words, node=node, function=function, error=error)
+            )
+    return _join(parts, {}), findings
 
 
 def _forecast_certificates(run: Run) -> tuple[list[str], str]:

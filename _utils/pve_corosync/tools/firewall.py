@@ -35,6 +35,8 @@ SSH_SET = "pve-corosync-ssh"
 MARK = "# pve-corosync"
 #: marks the entries of :mod:`.firewall_access`, which the rest of this module leaves alone.
 FAILOVER_MARK = f"{MARK}-failover"
+#: the comment of the entry for the subnet of the nodes' names.
+LOCAL_NETWORK = "local network"
 #: the ports from which Linux opens connections (net.ipv4.ip_local_port_range), and those above them.
 CLIENT_PORTS = "32768:65535"
 
@@ -69,6 +71,11 @@ class FirewallSection:
     lines: list[str]
     made: bool = False
     note: str = ""  #: the line before its header that says so
+
+    def has_header(self, header: str) -> bool:
+        """Return whether this is the section with a header such as ``IPSET management``."""
+        kind, _, name = header.lower().partition(" ")
+        return (self.kind, self.name) == (kind, name)
 
 
 def parse_sections(data: bytes) -> list[FirewallSection]:
@@ -105,7 +112,8 @@ def _theirs(data: bytes) -> list[FirewallSection]:
         rest = [line for line, ours in zip(body, marked) if not ours]
         if not section.made or any(line.strip() and not line.startswith("#") for line in rest):
             section.lines[header:] = rest
-            section.note = ""
+            if any(line.strip() and FAILOVER_MARK not in line for line in rest):
+                section.note = ""
             kept.append(section)
             continue
         end = len(body) - marked[::-1].index(True) if True in marked else 0
@@ -134,7 +142,7 @@ def put_first(sections: list[FirewallSection], header: str, ours: Iterable[str])
     kind, _, name = header.lower().partition(" ")
     lines = [f"{line}\n" for line in ours]
     for section in sections:
-        if (section.kind, section.name) == (kind, name):
+        if section.has_header(header):
             section.lines[1:1] = lines
             return
     head = [f"[{header}] {MARK}\n"] if name else [_SECTION_NOTE, f"[{header}]\n"]
@@ -148,6 +156,8 @@ def cluster_fw(
     ports: Iterable[int] = (),
     close_ssh: bool = False,
     ssh_ports: Iterable[int] = (DEFAULT_PORT,),
+    *,
+    local_network: str | None = None,
 ) -> bytes:
     """Return the file with the nodes let in: corosync's UDP ports and ssh; that UDP dropped for all others.
 
@@ -158,6 +168,7 @@ def cluster_fw(
     :param close_ssh: drop ssh from everyone but the nodes and ``management``, ahead of the file's own rules;
         else it is left to those and to the policy.
     :param ssh_ports: the TCP ports on which the nodes reach each other by ssh.
+    :param local_network: a subnet that would lose its access because the set ``management`` exists.
     :raises FirewallError: text before the first section; a bad address.
     """
     sections = _theirs(data)
@@ -175,7 +186,9 @@ def cluster_fw(
             "no address of any node: every network in use is needed, or the nodes lock each other out"
         )
     admins = {network(item): "management" for item in management}
-    own = [ipaddress.ip_network(item) for item in (*nodes, *admins)]
+    admins = {item: admins[item] for item in drop_covered(admins)}
+    accepted = nodes | ({local_network: LOCAL_NETWORK} if local_network else {}) | admins
+    own = [ipaddress.ip_network(item) for item in accepted]
     entries = {
         line: entry for line in _lines(sections, "ipset", "management") if (entry := parse_entry(line))
     }
@@ -184,7 +197,7 @@ def cluster_fw(
     put_first(
         sections, "RULES", (f"{rule} {MARK}" for rule in rules(ports, close_ssh, bool(admins), ssh_ports))
     )
-    missing = {item: why for item, why in {**nodes, **admins}.items() if not is_covered(item, have)}
+    missing = {item: accepted[item] for item in drop_covered(accepted, have)}
     for name, rows in (("management", missing), (SET, nodes), (SSH_SET, admins if close_ssh else {})):
         if rows:
             put_first(sections, f"IPSET {name}", (f"{item} {MARK}: {why}" for item, why in rows.items()))
@@ -248,8 +261,8 @@ def _rule(words: list[str]) -> tuple:
 
 
 def options(data: bytes) -> dict[str, Any]:
-    """Return ``{"enabled": bool, "policy_in": text, "ours": bool, "local_network": text | None, "ssh":
-    [rule]}`` of the file.
+    """Return ``{"enabled": bool, "policy_in": text, "policy_out": text, "ours": bool, "local_network":
+    text | None, "ssh": [rule]}`` of the file.
 
     ``ours`` is whether anything of ours is in it, ``local_network`` the alias that bounds what PVE counts as
     management, ``ssh`` others' rules that accept ssh. PVE's defaults are disabled and DROP; a number
@@ -262,6 +275,7 @@ def options(data: bytes) -> dict[str, Any]:
     return {
         "enabled": parse_integer(values.get("enable")) == 1,
         "policy_in": values.get("policy_in", "DROP").upper(),
+        "policy_out": values.get("policy_out", "ACCEPT").upper(),
         "ours": any(_MARKED.search(line) for line in data.decode("latin-1").split("\n")),
         "local_network": aliases[-1] if aliases else None,
         "ssh": [line.strip() for line in theirs if _ACCEPTS_SSH.match(line)],
@@ -299,9 +313,12 @@ def rules(
     low, high = PORTS
     udp = ",".join([f"{low}:{high}", *map(str, more_ports(ports))])
     tcp = ",".join(map(str, sorted(set(ssh_ports))))
-    lines = [f"IN ACCEPT -source +{SET} -p udp -dport {udp}", f"IN ACCEPT -source +{SET} -p tcp -dport {tcp}"]
+    # proxmox-firewall before 1.2.0 loads no rule at all if a set lacks its scope (bug 6107)
+    lines = [
+        f"IN ACCEPT -source +dc/{SET} -p {ports}" for ports in (f"udp -dport {udp}", f"tcp -dport {tcp}")
+    ]
     if close_ssh and admins:
-        lines.append(f"IN ACCEPT -source +{SSH_SET} -p tcp -dport {tcp}")
+        lines.append(f"IN ACCEPT -source +dc/{SSH_SET} -p tcp -dport {tcp}")
     lines.append(f"IN DROP -p udp -dport {udp}")
     if close_ssh:
         lines.append(f"IN DROP -p tcp -dport {tcp}")
@@ -351,6 +368,19 @@ def is_covered(item: str, have: list[ip.Network]) -> bool:
     """Return whether an address or a CIDR lies within one of the networks."""
     own = ipaddress.ip_network(item)
     return any(own.version == other.version and own.subnet_of(other) for other in have)  # type: ignore[arg-type]
+
+
+def drop_covered(items: Iterable[str], have: Iterable[ip.Network] = ()) -> list[str]:
+    """Return the items that lie neither within ``have`` nor within each other.
+
+    proxmox-firewall before 1.2.0 cannot load a set whose entries overlap (commit fce33f8).
+    """
+    networks = {item: ipaddress.ip_network(item) for item in items}
+    return [
+        item
+        for item, own in networks.items()
+        if not is_covered(item, [*have, *(other for other in networks.values() if other != own)])
+    ]
 
 
 def nft_text(wanted: dict[str, Any]) -> str:

@@ -1,26 +1,45 @@
-"""The entries of ``cluster.fw`` that keep SSH and the web interface open during a failover.
+"""The entries of ``cluster.fw`` by which a failover changes nobody's access, except that of the nodes.
 
-Proxmox VE accepts both from the set ``management``, and adds the subnet of a node's name to it by itself
-(PVE/Firewall.pm local_network). When the name moves, that subnet must be in the file. The comment of such an
-entry has the nodes that need it, each with the address at which its failover ends::
+Proxmox VE accepts SSH and the web interface from the set ``management``, and from the alias
+``local_network``. Without that alias it takes the subnet of the node's name (PVE/Firewall.pm compile), so the
+access would move with the name. A failover pins the alias, and puts the nodes' new addresses into the set.
+The comment of such an entry has the nodes that need it, each with the address at which its failover ends::
 
-    10.66.0.0/24 # pve-corosync-failover: until pve1=10.66.0.1 pve2=10.66.0.2
+    local_network 10.66.0.0/24 # pve-corosync-failover: until pve1=10.66.0.1 pve2=10.66.0.2
 """
 
 from __future__ import annotations
 
 import ipaddress
 import re
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
+from dataclasses import dataclass
 
 from pve_corosync import addresses as ip
 from pve_corosync.tools import firewall
 
-#: ``{source: {node: the address at which the node stops needing it}}``
+#: ``{line without its comment: {node: the address at which the node stops needing it}}``
 Entries = dict[str, dict[str, str]]
 
-_ENTRY = re.compile(rf"^\s*(\S+)\s*{firewall.FAILOVER_MARK}: until((?: +\S+=\S+)+)\s*$")
+ALIAS = "local_network"
+#: the value of the alias that accepts nobody; Proxmox VE takes it if it finds no subnet.
+NOBODY = "127.0.0.0/8"
+#: what Proxmox VE accepts from the set ``management`` (PVE/Firewall.pm enable_host_firewall).
+_PORTS = "-p tcp -dport 22,3128,5900:5999,8006,60000:60050 -log nolog"
+_SET = "IPSET management"
+
+_ENTRY = re.compile(rf"^\s*([^#\s][^#]*?)\s*{firewall.FAILOVER_MARK}: until((?: +\S+=\S+)+)\s*$")
 _LOCAL_NETWORK = re.compile(r"^network auto detect: (\S+)$", re.MULTILINE)
+
+
+@dataclass(frozen=True)
+class NameMove:
+    """A move of the node names, as one node sees it."""
+
+    node: str
+    current: dict[str, str]  #: ``{node: address}`` that pmxcfs publishes
+    wanted: dict[str, str]
+    subnet: str | None  #: that of this node's present address, if it has neighbours
 
 
 def parse_local_network(output: str) -> str | None:
@@ -33,20 +52,37 @@ def parse_local_network(output: str) -> str | None:
 def read_entries(data: bytes) -> Entries:
     """Return the entries that failovers added to the file."""
     entries = {}
-    for line in _list_lines(firewall.parse_sections(data)):
+    for line in data.decode("latin-1").split("\n"):
         if match := _ENTRY.match(line):
-            entries[match[1]] = dict(word.split("=", 1) for word in match[2].split())
+            entries[" ".join(match[1].split())] = dict(word.split("=", 1) for word in match[2].split())
     return entries
 
 
-def find_needs(data: bytes, node: str) -> dict[str, str]:
-    """Return ``{source: address}`` of the entries that a node needs until its name has that address."""
-    return {source: nodes[node] for source, nodes in read_entries(data).items() if node in nodes}
+def find_end(data: bytes, node: str) -> str | None:
+    """Return the address at which a node's failover ends; None if the node needs no entry."""
+    return next((nodes[node] for nodes in read_entries(data).values() if node in nodes), None)
 
 
-def has_lasting_entries(data: bytes) -> bool:
-    """Return whether the set has an entry that no failover added."""
-    return any(line.partition("#")[0].strip() for line in _list_lasting_lines(data))
+def list_sources(entries: Iterable[str]) -> list[str]:
+    """Return the addresses and subnets to which these entries give access."""
+    sources = [entry.split()[3 if entry.startswith("IN ") else -1] for entry in entries]
+    return [source for source in dict.fromkeys(sources) if firewall.parse_entry(source) and source != NOBODY]
+
+
+def is_filtering(data: bytes) -> bool:
+    """Return whether the file has the firewall drop what no rule accepts."""
+    options = firewall.options(data)
+    return bool(options["enabled"]) and options["policy_in"] != "ACCEPT"
+
+
+def find_open_subnet(data: bytes, subnet: str | None) -> str | None:
+    """Return the subnet of a node's name if it has access only because the name is there."""
+    network = firewall.parse_entry(subnet or "")
+    if not subnet or not network or network.num_addresses == 1:
+        return None
+    if not is_filtering(data) or firewall.options(data)["local_network"]:
+        return None
+    return next(iter(find_uncovered(data, [subnet])), None)
 
 
 def find_uncovered(data: bytes, sources: Iterable[str]) -> list[str]:
@@ -62,49 +98,106 @@ def find_uncovered(data: bytes, sources: Iterable[str]) -> list[str]:
     ]
 
 
-def keep(data: bytes, node: str, sources: Iterable[str], until: str) -> bytes:
-    """Return the file in which a node also needs these sources, and all of them until an address."""
+def find_lasting_subnet(data: bytes, addresses: Collection[str], own: str | None) -> str | None:
+    """Return the subnet that the firewall state must list in the set, if it is the state that makes the set.
+
+    All nodes come to the same answer. During a failover it is never the subnet of the substitute.
+
+    :param addresses: those of the nodes' names. :param own: the subnet of this node's.
+    """
+    lines = [line for line in _list_lasting_lines(data) if line.partition("#")[0].strip()]
+    if any(firewall.MARK not in line for line in lines):
+        return None
+    if alias := firewall.parse_entry(firewall.options(data)["local_network"] or ""):
+        return None if alias.is_loopback else ip.written(alias)
+    listed = [line.split()[0] for line in lines if line.rstrip().endswith(firewall.LOCAL_NETWORK)]
+    if read_entries(data):
+        return next(iter(listed), None)
+    subnets = filter(None, [*listed, own])
+    return next((subnet for subnet in subnets if all(ip.is_in(at, subnet) for at in addresses)), None)
+
+
+def keep(data: bytes, move: NameMove) -> bytes:
+    """Return the file with the entries for a failover. They stay until the last node has returned."""
     entries = read_entries(data)
-    for source in [*sources, *find_needs(data, node)]:
-        entries.setdefault(source, {})[node] = until
+    until = find_end(data, move.node) or move.current[move.node]
+    others = next((nodes for entry, nodes in entries.items() if entry.startswith(ALIAS)), {})
+    for entry in _list_needed(data, move, is_first=until == move.current[move.node]):
+        entries.setdefault(entry, others)
+    return _write_entries(data, {entry: nodes | {move.node: until} for entry, nodes in entries.items()})
+
+
+def release(data: bytes, nodes: Collection[str]) -> bytes:
+    """Return the file in which these nodes need nothing; an entry goes with its last node."""
+    entries = {}
+    for entry, ends in read_entries(data).items():
+        if remaining := {node: address for node, address in ends.items() if node not in nodes}:
+            entries[entry] = remaining
     return _write_entries(data, entries)
 
 
-def release(data: bytes, node: str) -> bytes:
-    """Return the file in which a node needs nothing; an entry goes with its last node."""
-    entries = read_entries(data)
-    for nodes in entries.values():
-        nodes.pop(node, None)
-    return _write_entries(data, {source: nodes for source, nodes in entries.items() if nodes})
+def _list_needed(data: bytes, move: NameMove, is_first: bool) -> list[str]:
+    """Return the entries that a move needs.
+
+    :param is_first: the name leaves its usual network. The subnet of a substitute keeps nothing.
+    """
+    options = firewall.options(data)
+    present = read_entries(data)
+    alias = options["local_network"]
+    is_ours = not alias or f"{ALIAS} {alias}" in present
+    left = move.subnet if is_first and is_ours else None
+    entries = []
+    if not alias:
+        is_shared = left and all(ip.is_in(address, left) for address in move.current.values())
+        alias = left if is_shared else NOBODY
+        entries.append(f"{ALIAS} {alias}")
+    local = [network] if alias != NOBODY and (network := firewall.parse_entry(alias)) else []
+    if left and find_uncovered(data, [left]) and not firewall.is_covered(left, local):
+        # each node has a subnet of its own, which the set would open on all of them
+        entries.append(f"IN ACCEPT -source {left} -dest {move.current[move.node]} {_PORTS}")
+    addresses = [*move.wanted.values(), *(() if is_first else move.current.values())]
+    if options["policy_out"] != "ACCEPT":  # Proxmox VE's own outbound rules go by the alias
+        entries += [
+            f"OUT ACCEPT -dest {at} {_PORTS}" for at in addresses if not firewall.is_covered(at, local)
+        ]
+    # proxmox-firewall before 1.2.0 ignores the alias, and the subnet too once this set exists (0d7d42d)
+    if not any(line.partition("#")[0].strip() for line in _list_lasting_lines(data)):
+        addresses = [*map(ip.written, local), *addresses]
+    listed = [network for entry in present if (network := firewall.parse_entry(entry))]
+    return entries + firewall.drop_covered(find_uncovered(data, addresses), listed)
 
 
 def _list_lasting_lines(data: bytes) -> list[str]:
-    return [line for line in _list_lines(firewall.parse_sections(data)) if not _ENTRY.match(line)]
+    sections = [section for section in firewall.parse_sections(data) if section.has_header(_SET)]
+    return [line for section in sections for line in section.lines[1:] if not _ENTRY.match(line)]
 
 
-def _list_lines(sections: list[firewall.FirewallSection]) -> list[str]:
-    return [line for section in sections if _is_management(section) for line in section.lines[1:]]
-
-
-def _is_management(section: firewall.FirewallSection) -> bool:
-    return (section.kind, section.name) == ("ipset", "management")
+def _find_header(entry: str) -> str:
+    return {ALIAS: "ALIASES", "IN": "RULES", "OUT": "RULES"}.get(entry.split()[0], _SET)
 
 
 def _write_entries(data: bytes, entries: Entries) -> bytes:
-    if entries == read_entries(data):
+    before = read_entries(data)
+    if entries == before:
         return data
     sections = firewall.parse_sections(data)
-    for section in filter(_is_management, list(sections)):
-        section.lines = [line for line in section.lines if not _ENTRY.match(line)]
-        if section.made and not entries and not "".join(section.lines[1:]).strip():
+    for part in sections:
+        part.lines = [line for line in part.lines if not _ENTRY.match(line)]
+    for header in dict.fromkeys(map(_find_header, sorted(before | entries))):
+        lines = [_format_entry(*row) for row in sorted(entries.items()) if _find_header(row[0]) == header]
+        section = next((section for section in sections if section.has_header(header)), None)
+        if lines and section and header == "RULES":
+            # as Proxmox VE's own rules, they come after the administrator's
+            end = max(place for place, line in enumerate(section.lines, 1) if line.strip())
+            section.lines[end:end] = [f"{line}\n" for line in lines]
+        elif lines:
+            firewall.put_first(sections, header, lines)
+        elif section and section.made and not "".join(section.lines[1:]).strip():
             sections.remove(section)
-    if entries:
-        firewall.put_first(sections, "IPSET management", map(_format_entry, sorted(entries.items())))
     text = firewall.join_sections(sections)
     return text if data.endswith(b"\n") else text.removesuffix(b"\n")
 
 
-def _format_entry(entry: tuple[str, dict[str, str]]) -> str:
-    source, nodes = entry
+def _format_entry(entry: str, nodes: dict[str, str]) -> str:
     ends = " ".join(f"{node}={address}" for node, address in sorted(nodes.items()))
-    return f"{source} {firewall.FAILOVER_MARK}: until {ends}"
+    return f"{entry} {firewall.FAILOVER_MARK}: until {ends}"

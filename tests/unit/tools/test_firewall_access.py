@@ -1,24 +1,37 @@
 """The entries of a failover in cluster.fw, beside the administrator's and those of the firewall state."""
 
-import pytest
-from pve_corosync.tools import firewall, firewall_access
+import pathlib
 
+import pytest
+from pve_corosync import addresses as ip
+from pve_corosync.tools import firewall, firewall_access, hosts
+
+from lab.standins.firewall_lib import ruleset
+
+STORED = pathlib.Path(__file__).parents[2] / "compat/stored"
 ON = b"[OPTIONS]\nenable: 1\n"
 LAN = "10.66.0.0/24"
 NETWORKS = {
     "lan": {"pve1": "10.66.0.1", "pve2": "10.66.0.2"},
     "wan": {"pve1": "192.0.2.1", "pve2": "192.0.2.2"},
+    "rented": {"pve1": "198.51.101.10", "pve2": "198.51.102.10"},
 }
 
 
-def keep_for_both(data, sources=(LAN,)):
-    for node, address in NETWORKS["lan"].items():
-        data = firewall_access.keep(data, node, sources, address)
+def keep_for_both(data, old="lan", new="wan"):
+    for node, address in NETWORKS[old].items():
+        move = firewall_access.NameMove(node, NETWORKS[old], NETWORKS[new], ip.network(f"{address}/24"))
+        data = firewall_access.keep(data, move)
     return data
 
 
 def release_both(data):
-    return firewall_access.release(firewall_access.release(data, "pve1"), "pve2")
+    return firewall_access.release(firewall_access.release(data, ["pve1"]), ["pve2"])
+
+
+def is_accepted(data, source, dest):
+    rules = ruleset.list_rules(ruleset.parse(data.decode()), {}, ip.network(f"{dest}/24"), [])
+    return ruleset.is_accepted(rules, "IN", source, dest, 8006)
 
 
 @pytest.mark.parametrize(
@@ -33,10 +46,10 @@ def release_both(data):
 )
 def test_an_entry_stays_until_its_last_node_is_back_and_leaves_no_trace(before):
     during = keep_for_both(before)
-    assert firewall_access.read_entries(during) == {LAN: NETWORKS["lan"]}
+    assert firewall_access.read_entries(during)[f"local_network {LAN}"] == NETWORKS["lan"]
     assert during.lower().count(b"[ipset management]") == 1 and keep_for_both(during) == during
-    half = firewall_access.release(during, "pve1")
-    assert firewall_access.read_entries(half) == {LAN: {"pve2": "10.66.0.2"}}
+    half = firewall_access.read_entries(firewall_access.release(during, ["pve1"]))
+    assert half == dict.fromkeys(firewall_access.read_entries(during), {"pve2": "10.66.0.2"})
     assert release_both(during) == before
 
 
@@ -47,7 +60,7 @@ def test_the_firewall_state_changes_nothing_during_a_failover():
 
 
 def test_the_firewall_state_lists_no_address_twice_and_keeps_its_own_after_the_failback():
-    during = firewall.cluster_fw(keep_for_both(ON, [LAN, "192.0.2.2"]), NETWORKS)
+    during = firewall.cluster_fw(keep_for_both(ON), NETWORKS)
     management = during.partition(b"[IPSET management]")[2].partition(b"[")[0]
     assert management.count(b"192.0.2.2 #") == 1
     assert firewall_access.find_uncovered(release_both(during), ["10.66.0.1", LAN]) == [LAN]
@@ -63,3 +76,51 @@ def test_what_the_administrator_accepts_or_excludes_gets_no_entry():
 def test_the_local_network_is_the_detected_one(detected, subnet):
     output = f"local hostname: pve1\nnetwork auto detect: {detected}\nusing detected local_network: x\n"
     assert firewall_access.parse_local_network(output) == subnet
+
+
+@pytest.mark.parametrize("before", [ON, ON + b"\n[RULES]\nIN DROP -source 198.51.101.66\n\n[group x]\n"])
+def test_a_subnet_that_only_one_node_is_in_keeps_its_access_to_that_node_alone(before):
+    during = keep_for_both(before, "rented", "lan")
+    assert is_accepted(during, "198.51.101.77", "198.51.101.10")
+    assert is_accepted(during, "198.51.101.66", "198.51.101.10") == (before == ON)
+    assert not is_accepted(during, "198.51.101.77", "198.51.102.10")
+    assert not is_accepted(during, "10.66.0.77", "10.66.0.1")
+    assert is_accepted(during, "10.66.0.2", "10.66.0.1")
+    assert release_both(during) == before
+    assert release_both(firewall.remove(firewall.cluster_fw(during, NETWORKS))) == before
+
+
+def test_the_state_lists_the_subnet_of_the_names_only_in_a_set_of_its_own():
+    lan, wan = (NETWORKS[name].values() for name in ("lan", "wan"))
+    find = firewall_access.find_lasting_subnet
+    data = firewall.cluster_fw(ON, NETWORKS, local_network=find(ON, lan, LAN))
+    assert find(data, lan, "10.66.0.0/16") == LAN, "a node with another mask agrees"
+    assert find(keep_for_both(data), wan, "192.0.2.0/24") == LAN
+    assert find(data, wan, "192.0.2.0/24") == "192.0.2.0/24", "after a move for good"
+    assert find(ON + b"[IPSET management]\n203.0.113.7\n", lan, LAN) is None
+    assert find(ON, NETWORKS["rented"].values(), "198.51.101.0/24") is None
+
+
+def read_stored(pattern, folder="de1d39f4-node"):
+    return min((STORED / folder).glob(pattern)).read_bytes()
+
+
+@pytest.mark.parametrize("has_second_failover", [False, True])
+def test_what_a_failover_of_0_5_0_left_is_undone(has_second_failover):
+    cluster_fw, hosts_file = read_stored("etc/pve/firewall/cluster.fw"), read_stored("etc/hosts")
+    if has_second_failover:
+        cluster_fw = keep_for_both(cluster_fw, "rented", "wan")
+        hosts_file = hosts.move(hosts_file, NETWORKS["wan"])
+        assert is_accepted(cluster_fw, "10.66.0.77", "10.66.0.1")
+        assert not is_accepted(cluster_fw, "198.51.101.77", "198.51.101.10")
+    assert firewall_access.find_end(cluster_fw, "pve2") == "10.66.0.2"
+    assert release_both(cluster_fw) == read_stored("var/lib/pve-corosync/backups/cluster.fw.*")
+    assert hosts.move(hosts_file, NETWORKS["lan"]) == read_stored("var/lib/pve-corosync/backups/hosts.*")
+
+
+def test_the_rules_of_earlier_releases_are_replaced_and_removed():
+    folder = "de1d39f4-node-after-failback"
+    cluster_fw = read_stored("etc/pve/firewall/cluster.fw", folder)
+    assert firewall.cluster_fw(cluster_fw, NETWORKS) == firewall.cluster_fw(ON, NETWORKS)
+    assert firewall.remove(cluster_fw) == ON
+    assert firewall.remove(read_stored("etc/pve/nodes/pve1/host.fw", folder)) == b""

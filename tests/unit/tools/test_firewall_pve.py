@@ -32,8 +32,8 @@ IN HTTP(ACCEPT)
 """
 
 RULES = [
-    "IN ACCEPT -source +pve-corosync -p udp -dport 5405:5412 -log nolog # pve-corosync",
-    "IN ACCEPT -source +pve-corosync -p tcp -dport 22 -log nolog # pve-corosync",
+    "IN ACCEPT -source +dc/pve-corosync -p udp -dport 5405:5412 -log nolog # pve-corosync",
+    "IN ACCEPT -source +dc/pve-corosync -p tcp -dport 22 -log nolog # pve-corosync",
     "IN DROP -p udp -dport 5405:5412 -log nolog # pve-corosync",
 ]
 
@@ -50,7 +50,7 @@ policy_in: DROP
 
 [RULES]
 
-IN ACCEPT -source +pve-corosync -p udp -dport 5405:5412 -log nolog # pve-corosync
+IN ACCEPT -source +dc/pve-corosync -p udp -dport 5405:5412 -log nolog # pve-corosync
 IN DROP -p udp -dport 5405:5412 -log nolog # pve-corosync
 
 """
@@ -62,7 +62,7 @@ def test_a_file_that_pve_wrote_anew_in_its_own_order_is_the_same():
 10.66.0.1  # pve-corosync: pve1 on vrack
 
 [RULES]
-IN ACCEPT -p udp -dport 5405:5412 -source +pve-corosync -log nolog # pve-corosync
+IN ACCEPT -p udp -dport 5405:5412 -source +dc/pve-corosync -log nolog # pve-corosync
 IN DROP -p udp -dport 5405:5412 -log nolog # pve-corosync
 [OPTIONS]
 policy_in: DROP
@@ -128,7 +128,7 @@ def test_ssh_is_dropped_for_all_but_nodes_and_management_behind_what_lets_these_
     at = lines.index("[RULES]")
     assert lines[at + 1 : at + 6] == [
         *RULES[:2],
-        "IN ACCEPT -source +pve-corosync-ssh -p tcp -dport 22 -log nolog # pve-corosync",
+        "IN ACCEPT -source +dc/pve-corosync-ssh -p tcp -dport 22 -log nolog # pve-corosync",
         RULES[2],
         "IN DROP -p tcp -dport 22 -log nolog # pve-corosync",
     ]

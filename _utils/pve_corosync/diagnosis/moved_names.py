@@ -1,0 +1,57 @@
+"""Diagnosis of the node names during a failover: a rewritten ``/etc/hosts``, and an open subnet. Pure."""
+
+from __future__ import annotations
+
+from pve_corosync import commands
+from pve_corosync.cluster.active_layout import find_record
+from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.cluster.node import Node
+from pve_corosync.diagnosis.diagnosis import Command, Conclusion, Diagnosis
+from pve_corosync.findings import Finding, found
+from pve_corosync.messages import format_message
+from pve_corosync.pillar.layout import Layout
+
+
+def diagnose_rewritten_hosts(diagnosis: Diagnosis) -> Conclusion | None:
+    """Diagnose nodes on which another program has pointed the names away from the failover's network."""
+    record = find_record(diagnosis.observed, diagnosis.layouts)
+    if not record or record.layout == diagnosis.wanted != commands.FAILOVER:
+        return None
+    if record.layout not in diagnosis.active_layouts or diagnosis.unreachable:
+        return None
+    layout = diagnosis.layouts[record.layout]
+    nodes = [name for name, node in diagnosis.nodes.items() if _is_rewritten(node, layout, record.since)]
+    if not nodes or not diagnosis.networks.is_up(layout.primary):
+        return None
+    text = diagnosis.format_message("hosts-rewritten", nodes=nodes, network=layout.primary)
+    command = Command(commands.command("move_primary", layout.name, diagnosis.skip))
+    if diagnosis.on_node:
+        command = diagnosis.layout_command(layout.name)
+    return Conclusion("wrong", text, command, [format_message("hosts-rewritten/cause")])
+
+
+def _is_rewritten(node: Node, layout: Layout, since: float) -> bool:
+    """Return whether a node's own name had the layout's address, and has lost it.
+
+    pmxcfs shows that until its next start. After a boot, only the time of the file does.
+    """
+    wanted = layout.primary_addresses.get(node.name)
+    if not node.names or node.resolved(node.name)[:1] == [wanted]:
+        return False
+    return node.published.get(node.name) == wanted or (node.hosts_changed or 0) > since
+
+
+def check_open_subnets(cluster: Cluster, layouts: dict[str, Layout], wanted: str) -> list[Finding]:
+    """Return a finding if a subnet has access through Proxmox VE's firewall because of a failover.
+
+    That happens if an earlier release made the failover, or if the firewall was turned on during it.
+    """
+    usual = layouts[wanted].primary_addresses
+    subnets = set()
+    for name, node in cluster.answered.items():
+        is_away = (
+            node.reached and node.reached.layout != wanted and node.published.get(name) != usual.get(name)
+        )
+        if node.open_subnet and (is_away or wanted == commands.FAILOVER):
+            subnets.add(node.open_subnet)
+    return [found("firewall-opened", subnets=sorted(subnets))] if subnets else []

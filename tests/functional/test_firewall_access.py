@@ -1,0 +1,233 @@
+"""Who reaches the nodes through Proxmox VE's firewall during a failover, and after the failback.
+
+The judge is the lab's stand-in for pve-firewall, applied to the files of the simulated nodes.
+"""
+
+import contextlib
+import errno
+import itertools
+
+import pytest
+from pve_corosync.cluster.facts import CLUSTER_FW
+from pve_corosync.pillar.config import load_config
+from pve_corosync.tools import firewall
+
+from lab.standins.firewall_lib import ruleset
+from tests.support import simulation
+from tests.support.incidents.sequence import Sequence
+from tests.support.incidents.world import build_world
+from tests.support.simulated_machine import Machine
+
+ON = "[OPTIONS]\nenable: 1\n"
+NFTABLES = "[OPTIONS]\nnftables: 1\n"
+#: pve-firewall reads its files that often.
+ROUND_S = 10
+
+
+class Site:
+    """A simulated cluster whose SSH connections pass the firewall."""
+
+    def __init__(self, world):
+        self.world, self.sim, self.pillar = world, world.sim, world.pillar
+        self.names = list(self.sim.daemons)
+        self.loaded = {}
+        self.visitors = []
+        world.on_change = lambda: self.visitors.append(self.list_visitors())
+
+    @property
+    def cluster_fw(self):
+        return self.world.nodes.cluster_fw
+
+    def configure(self, cluster_fw, host_fw=""):
+        self.world.nodes.cluster_fw = cluster_fw
+        for name in self.names:
+            self.sim.write_etc_pve(name, f"nodes/{name}/host.fw", host_fw)
+
+    def run(self, words):
+        self.world.nodes.sleep(60)
+        return self.world.type(f"salt-run corosync.{words}")[0]
+
+    def highstate(self):
+        rows = [row for name in self.names for row in self.world.highstate(name).values()]
+        assert [row["comment"] for row in rows if not row["result"]] == []
+
+    def list_rules(self, name):
+        files = self.sim.read_etc_pve(name)
+        cluster, host = (
+            ruleset.parse(files.get(file) or "") for file in (CLUSTER_FW, f"nodes/{name}/host.fw")
+        )
+        subnet = f"{self.sim.daemons[name].published.rpartition('.')[0]}.0/24"
+        return ruleset.list_rules(cluster, host, subnet, [])
+
+    def list_loaded_rules(self, name):
+        """The rules as of the daemon's last round, which was just before anybody first asked."""
+        time, rules = self.loaded.get(name, (-ROUND_S, None))
+        if self.world.nodes.clock >= time + ROUND_S:
+            self.loaded[name] = (self.world.nodes.clock, rules := self.list_rules(name))
+        return rules
+
+    def can_connect(self, name, peer, network, list_rules):
+        ends = [self.sim.address(network, end) for end in (name, peer)]
+        ways = (("OUT", name), ("IN", peer))
+        return all(ruleset.is_accepted(list_rules(end), way, *ends, 22) for way, end in ways)
+
+    def list_visitors(self):
+        """Return ``{(network, node)}`` at whose ports a machine that is no node is accepted."""
+        visitors = set()
+        for name, network in itertools.product(self.names, self.world.design.networks):
+            ends = simulation.address(network, 200), self.sim.address(network, name)
+            if any(ruleset.is_accepted(self.list_rules(name), "IN", *ends, port) for port in (22, 8006)):
+                visitors.add((network, name))
+        return visitors
+
+    def can_nodes_connect(self):
+        network = self.sim.nets[self.sim.daemons["pve1"].published]
+        pairs = itertools.permutations(self.names, 2)
+        return all(self.can_connect(*pair, network, self.list_rules) for pair in pairs)
+
+    def on_all(self, network):
+        return {(network, name) for name in self.names}
+
+
+@pytest.fixture
+def build(monkeypatch):
+    connect = Machine.connect
+
+    def build_site(design="guide", **options):
+        site = Site(stack.enter_context(build_world(Sequence(design, 2, "generated", **options))))
+
+        def connect_through_firewall(machine, address):
+            network, peer = machine.find_owner(address)
+            is_dropped = peer and not site.can_connect(machine.name, peer, network, site.list_loaded_rules)
+            return connect(machine, address) or (errno.EAGAIN if is_dropped else 0)
+
+        monkeypatch.setattr(Machine, "connect", connect_through_firewall)
+        return site
+
+    with contextlib.ExitStack() as stack:
+        yield build_site
+
+
+def find_opened(report):
+    return [item["data"]["subnets"] for item in report["findings"] if item["code"] == "firewall-opened"]
+
+
+def list_errors(report):
+    return [item["data"] for item in report["findings"] if item["severity"] == "error"]
+
+
+@pytest.mark.parametrize(
+    ("cluster_fw", "host_fw"),
+    [
+        (ON, ""),
+        (ON, NFTABLES),
+        (f"{ON}policy_out: DROP\n\n[RULES]\nIN ACCEPT -p tcp -dport 9100\n\n", ""),
+        (f"{ON}[IPSET management]\n203.0.113.7\n", ""),
+        (f"{ON}[ALIASES]\nlocal_network 192.168.7.0/24\n", ""),
+        (f"{ON}[ALIASES]\nlocal_network 192.168.7.0/24\n", NFTABLES),
+    ],
+    ids=["plain", "nftables", "outbound", "set", "alias", "alias and nftables"],
+)
+def test_only_the_nodes_gain_access_through_two_failovers_and_the_failback(build, cluster_fw, host_fw):
+    site = build("recommended")
+    site.configure(cluster_fw, host_fw)
+    for command in ("failover avoid-lan-via-bulk", "failover avoid-lan-via-ring1", "failback"):
+        report = site.run(command)
+        assert (report["retcode"], find_opened(report)) == (0, [])
+        assert site.can_nodes_connect()
+    assert site.visitors and all(seen == site.on_all("lan") for seen in site.visitors)
+    assert site.cluster_fw == cluster_fw
+
+
+@pytest.mark.parametrize("text", ["[OPTIONS]\nenable: 0\n", f"{ON}policy_in: ACCEPT\n"])
+def test_a_firewall_that_drops_nothing_is_left_alone(build, text):
+    site = build()
+    site.configure(text)
+    assert site.run("failover degraded")["retcode"] == 0
+    assert site.cluster_fw == text
+
+
+@pytest.mark.parametrize("is_cut", [False, True], ids=["planned", "outage"])
+def test_a_failover_to_a_routed_network_waits_until_the_firewall_admits_the_nodes(build, is_cut):
+    site = build(routed="public")
+    site.sim.dead |= {"private"} if is_cut else set()
+    site.world.settle()
+    assert site.run("failover degraded test=True")["retcode"] == 0
+    assert site.cluster_fw == ON
+    assert site.run("failover degraded")["retcode"] == 0
+    assert site.can_nodes_connect() and site.list_visitors() == site.on_all("private")
+
+
+def test_a_move_that_the_administrators_rule_blocks_is_refused_and_leaves_no_entry(build):
+    site = build(routed="public")
+    site.configure(before := f"{ON}[RULES]\nIN SSH(DROP) -source 198.51.100.0/24\n")
+    assert site.run("failover degraded")["retcode"] == 1
+    assert site.cluster_fw == before and site.sim.daemons["pve1"].published == "10.66.0.1"
+
+
+def test_a_preview_that_meets_a_refusal_fails(build):
+    site = build(routed="public")
+    site.pillar["layouts"]["nominal"] = {"links": {0: {"network": "public"}}, "primary": "public"}
+    report = site.run("failback test=True")
+    assert (report["result"], report["retcode"]) == ("refused", 1)
+    assert {row["function"] for row in list_errors(report)} == {"pve_node.names"}
+
+
+@pytest.mark.parametrize("name", ["degraded", "spare"])
+def test_a_pillar_that_names_the_failover_keeps_the_subnet_closed(build, name):
+    site = build()
+    site.pillar["layouts"][name] = site.pillar["layouts"].pop("degraded")
+    site.run(f"failover {name}")
+    for layout in (name, "nominal"):
+        site.pillar["layout"] = layout
+        site.highstate()
+        assert site.list_visitors() == site.on_all("private")
+    assert site.cluster_fw == ON
+
+
+def test_after_a_move_for_good_the_old_subnet_has_no_access_and_the_preview_says_who_has(build):
+    site = build("home lab")
+    site.pillar["layouts"]["moved"] = {"links": {0: {"network": "cable"}}, "primary": "cable"}
+    assert site.run("failover moved")["retcode"] == 0
+    site.pillar["layout"] = "moved"
+    assert find_opened(site.run("failback test=True")) == [["10.2.0.0/24"]]
+    site.highstate()
+    assert site.cluster_fw == ON and site.list_visitors() == site.on_all("cable")
+
+
+def test_a_new_primary_network_in_the_pillar_gets_the_access_and_preview_and_run_say_so(build):
+    site = build("home lab, cable as link 1")
+    site.pillar["layouts"]["nominal"]["primary"] = "cable"
+    for command in ("failback test=True", "failback"):
+        assert find_opened(site.run(command)) == [["10.2.0.0/24"]]
+    assert site.cluster_fw == ON and find_opened(site.run("status")) == []
+
+
+def test_status_names_the_subnet_if_the_firewall_was_turned_on_during_the_failover(build):
+    site = build()
+    site.configure("")
+    site.run("failover degraded")
+    assert find_opened(site.run("status")) == []
+    site.configure(ON)
+    assert find_opened(site.run("status")) == [["198.51.100.0/24"]]
+    assert site.run("failback")["retcode"] == 0
+    assert site.cluster_fw == ON
+
+
+def test_the_entries_of_a_removed_node_do_not_outlast_the_failback(build):
+    site = build()
+    site.run("failover degraded")
+    site.configure(site.cluster_fw.replace("until ", "until gone=10.66.0.9 "))
+    site.run("failback")
+    assert site.cluster_fw == ON
+
+
+def test_the_older_proxmox_firewall_loads_the_rules_of_the_state_and_keeps_the_local_subnet(build):
+    site = build()
+    networks = load_config(site.pillar).networks
+    rules = {"management": ["192.0.2.0/24", "192.0.2.7"], "close_ssh": True, "local_network": "10.66.0.0/24"}
+    site.configure(before := firewall.cluster_fw(ON.encode(), networks, **rules).decode(), NFTABLES)
+    for command in ("failover degraded", "failback"):
+        assert site.run(command)["retcode"] == 0
+        assert site.can_nodes_connect() and site.list_visitors() == site.on_all("private")
+    assert site.cluster_fw == before
