@@ -22,6 +22,8 @@ def test_another_nodes_facts_have_the_shape_of_its_own(pair):
         "guards_moves",
         "bursts",
         "manages_firewall",
+        "open_subnet",
+        "hosts_changed",
         "disk",
         "disk_folder",
         "alive_for",
@@ -67,10 +69,11 @@ def test_a_node_has_the_same_facts_whoever_asks(pair, monkeypatch, state):
     del here["package"]
     del here["guards_moves"]  # it describes a node's code, and none of that runs over ssh
     assert here.pop("bursts") == {} and "bursts" not in there, "a console measures its own paths"
+    del here["hosts_changed"]  # over ssh, the address that pmxcfs publishes shows a rewrite
     del here["servers"]  # storage.cfg and ceph.conf are never sent over ssh
     # only a node's own minion asks ifupdown2
     here["next_boot"] = {key: here["next_boot"][key] for key in there["next_boot"]}
-    for local in ("refused", "disk", "disk_folder", "gateway", "manages_firewall"):
+    for local in ("refused", "disk", "disk_folder", "gateway", "manages_firewall", "open_subnet"):
         assert not here.pop(local) and local not in there, "a peer is not asked to test its file or its disk"
     for facts in (here, there):
         facts.pop("time")
