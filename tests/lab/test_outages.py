@@ -186,7 +186,7 @@ def test_the_console_moves_the_names_of_a_node_that_has_lost_the_network_of_the_
     assert verdict["on"] == ["pve2"] and report["networks"]["pve2"]["public"] == "DOWN"
     done = lab.exec("pve2", shlex.split(verdict["command"]), timeout=400)
     assert done.returncode == 0, done.stdout
-    assert all(map(lab.healthy, lab.nodes)) and has_names_on(lab, "vrack")
+    assert all(map(lab.healthy, lab.nodes)) and has_names_on(lab, "third")
     assert ask_master()["verdict"]["after_repair"] == ["public"]
 
     heal(lab)
