@@ -190,7 +190,7 @@ def test_the_console_moves_the_names_of_a_node_that_has_lost_the_network_of_the_
     assert ask_master()["verdict"]["after_repair"] == ["public"]
 
     heal(lab)
-    lab.wait_minions()
+    wait_for(lambda: run(lab, "corosync.status")[1]["verdict"]["kind"] == "away", 180, every=1)
     assert run(lab, "corosync.failback")[0] == 0 and has_names_on(lab, "public")
 
 
