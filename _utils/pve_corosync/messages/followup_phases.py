@@ -64,7 +64,7 @@ move-refused/names | the node names
 move-refused/unknown | {users} cannot move: {node} cannot test {subnet}, which the pillar does not list for it. Add that network to the pillar, or add {add:force=primary-dead}
 data-network/replaced/test | ; would move replication and migration off {networks} in datacenter.cfg
 data-network/restored/test | ; would move replication and migration back to {networks} in datacenter.cfg
-access/kept | cluster.fw: SSH and the web interface are open to {sources}, and to nobody new on that network
+access/kept | cluster.fw: only the nodes gain access; SSH and the web interface are open to {sources}
 access/opened | the firewall opens SSH and the web interface to all of {sources}, unless you set the alias local_network
 access/released | cluster.fw: the failover's {sources:entry|entries} for {sources} {sources:is|are} removed
 access/closed | the firewall closes SSH and the web interface to {sources}, unless you add {sources:it|them} to the IP set management
