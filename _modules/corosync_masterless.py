@@ -23,6 +23,7 @@ The layout comes from the pillar key ``corosync``. Without a master, that is rea
 import json
 import time
 from collections.abc import Callable
+from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
@@ -209,7 +210,8 @@ def apply(
     names
         After the links, move the node names, migration and replication as ``corosync.failover`` does on
         the master. This restarts pve-cluster node by node, and renews the certificates that need it. Each
-        node changes itself; this one asks the others over SSH. Default: only with ``degraded``.
+        node changes itself; this one asks the others over SSH. Default: with ``degraded``, and on the return
+        to the pillar's layout after a failover in which a console has moved them.
 
     The report's ``result`` is ``already`` (no change was needed), ``reached``, ``test``, ``waiting``
     (this node is done, but quorum has not returned), ``refused`` or ``failed``. The last three give an
@@ -223,9 +225,8 @@ def apply(
         salt-call --local corosync.apply degraded=True
         salt-call --local corosync.apply nominal names=True
     """
-    scope = NameScope.NONE
-    if (degraded and not hold) if names is None else names:
-        scope = NameScope.OWN if shell.over_ssh() else NameScope.ALL  # salt-ssh addresses every node itself
+    moving = NameScope.OWN if shell.over_ssh() else NameScope.ALL  # salt-ssh addresses every node itself
+    scope = moving if ((degraded and not hold) if names is None else names) else NameScope.NONE
     options: dict[str, Any] = {"degraded": degraded, "test": test, "patience": min(patience, 600.0)}
 
     def build_run(request: NodeRequest, local: backend.LocalBackend) -> NodeRun:
@@ -233,7 +234,9 @@ def apply(
             raise RunError(bad_argument("rejoin", rejoin, "; it goes to no layout"))
         if hold:
             return HighstateRun(request, local, home, names=scope, **options)
-        return NodeRun(request, local, rejoin=rejoin, names=scope, **options)
+        request = replace(request, applies_edits=not degraded and not names)
+        on_return = moving if names is None and not rejoin else NameScope.NONE
+        return NodeRun(request, local, rejoin=rejoin, names=scope, names_on_return=on_return, **options)
 
     call = {"layout": layout, "skip": skip or (), "force": force or ()}
     announces = scope is NameScope.ALL and not progress
@@ -257,7 +260,7 @@ def follow_layout(request: Text) -> Report:
         pillar = given["pillar"]
     except (ValueError, KeyError, TypeError) as exc:
         raise SaltInvocationError(f"request: no arguments of corosync.apply: {exc!r}") from None
-    return _run(partial(NodeRun, names=NameScope.OWN), call, pillar, wait=LOCK_WAIT)
+    return _run(partial(NodeRun, names=NameScope.OWN, follows_peer=True), call, pillar, wait=LOCK_WAIT)
 
 
 def _run(

@@ -78,6 +78,11 @@ RUNS = {
         "20261226101811315162": ("nominal", "reached"),
         "20261226101937169302": ("avoid-vrack-via-public", "reached"),
     },
+    "de1d39f4": {
+        "20261227233240715575": ("nominal", "reached"),
+        "20261227234831000000": ("avoid-vrack-via-public", "reached"),
+        "20261227235210000000": ("avoid-vrack-via-public", "reached"),
+    },
 }
 #: what the watch of a release had done, a moment after its last look.
 WATCHED = {

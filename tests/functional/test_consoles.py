@@ -39,8 +39,8 @@ def test_a_console_sees_a_network_without_a_link_and_moves_its_traffic(down):
         assert ask_status(site, "pve2")["kind"] == "healthy"
         site.sim.dead = {down}
         (command,) = {ask_status(site, name)["command"] for name in site.nodes}
-        untested_others = format_message("down/from", networks=[down], node="pve2")
-        assert untested_others in ask_status(site, "pve2")["text"]
+        everywhere = format_message("down", networks=[down], nodes=site.nodes)
+        assert everywhere in ask_status(site, "pve2")["text"]
         report = type_on(site, "pve2", PLAIN)
         assert report["result"] == "reached" and f" {report['layout']} " in command
         assert is_working(site) and site.links() == ["ring0", "ring1"]
@@ -147,9 +147,9 @@ def test_a_console_waits_for_a_node_that_restarts_pve_cluster(monkeypatch, when,
         before = own.published
 
         def is_begun(command):
-            return command[0] == "salt-call" if when.startswith("asked") else own.published != before
+            return "corosync.follow_layout" in command if "asked" in when else own.published != before
 
         refused = refuse_logins(monkeypatch, site, is_begun, seconds)
         report = type_on(site, "pve2", PLAIN)
         assert refused and report["result"] == result, report
-        assert refused[1] - refused[0] >= 5, "sshd bans an address that it refuses more often"
+        assert round(refused[1] - refused[0], 3) >= 5, "sshd bans an address that it refuses more often"

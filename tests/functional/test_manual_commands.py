@@ -340,6 +340,7 @@ def play_new_subnet(operator):
     world.pillar["layout"] = "moved"
     operator.edit_links("degraded", "public", "new")
     operator.type("salt-run corosync.verify", "true")
+    operator.type("salt-run corosync.failback", "reached")  # it releases the old subnet in cluster.fw
     assert operator.read_links() == ["new"]
 
 

@@ -8,6 +8,7 @@ from unittest import mock
 
 import pytest
 from pve_corosync import pillar_generator
+from pve_corosync.cluster.active_layout import rebase_config
 from pve_corosync.diagnosis import status, verdict
 from pve_corosync.masterless import local_step, node_request
 from pve_corosync.masterless.node_run import NameScope
@@ -126,6 +127,7 @@ class Site:
         return self.backend
 
     def _node_request(self, name, layout=None, **lists):
+        lists["read_facts"] = lambda: self.backend.report_facts(name)
         return node_request.build_node_request(self.pillar, simulation.minion(name), name, layout, **lists)
 
     # ---- what an operator types
@@ -163,9 +165,11 @@ class Site:
         )
         lists = {key: value.split(",") for key, value in (word.split("=") for word in words if "=" in word)}
         default = BEST_FAILOVER if function == "corosync.failover" else None
-        request = build_request(
-            load_config(self.pillar), next((word for word in words if "=" not in word), default), **lists
-        )
+        layout = next((word for word in words if "=" not in word), default)
+        config = load_config(self.pillar)
+        if config.layouts.may_derive_later(layout):
+            config = rebase_config(config, self.backend.gather()[0])
+        request = build_request(config, layout, **lists)
         backend = self._backend_for(request)
         self.progress = []
         return failover.run_failover(

@@ -237,13 +237,14 @@ class SimulatedCluster(FollowupFunctions, MemberFunctions):
 
     def read_kept_facts(self, name):
         """The facts of a node that are not its daemon's: its own records, and its copy of datacenter.cfg."""
-        facts = {"undo": self.undo.get(name), "reached": self.reached.get(name)}
+        facts = {"undo": self.undo.get(name), "reached": self.reached.get(name), "replaced_for": {}}
         facts["manages_firewall"] = self.manages_firewall
         if name in self.sim.daemons and self.sim.daemons[name].mounted:
             texts = self.sim.read_etc_pve(name)
             text, record = (texts.get(file) or "" for file in (data_network.CONFIG, data_network.RECORD))
             facts["datacenter"] = datacenter.settings(text)
             facts["replaced"] = datacenter.list_replaced_subnets(text, record)
+            facts["replaced_for"] = datacenter.map_replaced_subnets(text, record)
             facts["open_subnet"] = self.find_open_subnet(name)
         if name in self.busy:
             facts["busy"] = {"txn": self.busy[name], "by": "x", "since": 0.0}

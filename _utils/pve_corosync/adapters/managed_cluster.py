@@ -13,6 +13,7 @@ from pve_corosync.adapters.master_backend import MasterRunBackend
 from pve_corosync.api.errors import RunError
 from pve_corosync.api.settings import compute_facts_timeout, parse_settings
 from pve_corosync.cluster import compat, sync_state
+from pve_corosync.cluster.active_layout import rebase_config
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.responses import decode_cluster
 from pve_corosync.cluster.run_locks import drop_dead_locks
@@ -182,10 +183,16 @@ def load_with_request(
     until: float | None = None,
     why: str | None = None,
 ) -> tuple[ManagedCluster, Request]:
-    """Return the cluster and the validated request. No node has been called yet."""
+    """Return the cluster and the validated request.
+
+    No node has been called yet, unless the pillar alone does not explain the name of a derived layout.
+    """
     managed = ManagedCluster(master, cluster, skip)
     try:
-        built = build_request(managed.config, layout, strategy, managed.skip, force or (), until, why)
+        config = managed.config
+        if config.layouts.may_derive_later(layout):
+            config = rebase_config(config, managed.gather_unlocked()[0])
+        built = build_request(config, layout, strategy, managed.skip, force or (), until, why)
     except reader.LayoutError as exc:
         raise reader.LayoutError([*errors(managed.findings), *exc.findings]) from exc
     managed.skip = built.skip

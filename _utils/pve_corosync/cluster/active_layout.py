@@ -4,19 +4,65 @@ from __future__ import annotations
 
 from dataclasses import replace
 
+from pve_corosync.cluster.base_layout import read_running_base, resolve_base
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.effective_layout import adapt_layout
 from pve_corosync.cluster.layout_record import LayoutRecord
-from pve_corosync.pillar import derived_layouts
+from pve_corosync.pillar.config import ClusterConfig
+from pve_corosync.pillar.derived_layouts import Layouts
 from pve_corosync.pillar.layout import Layout
 from pve_corosync.tools import datacenter
 
 
-def find_record(cluster: Cluster, layouts: derived_layouts.Layouts) -> LayoutRecord | None:
+def rebase_layouts(layouts: Layouts, cluster: Cluster) -> Layouts:
+    """Return the layouts with the base for derived ones: the recorded failover's, or else what runs.
+
+    Layouts that have a base keep it, because a run changes what runs.
+    """
+    if layouts.observed_base:
+        return layouts
+    record = cluster.find_newest_note(layouts.home.cluster_name)
+    if record and (record.base or record.list_avoided(layouts.home.networks)):
+        # an earlier release derived its failover from the pillar
+        recorded = layouts.with_base(resolve_base(record.base, layouts) if record.base else layouts.home)
+        failover = _derive_recorded(record, recorded)
+        if failover and runs_links_of(cluster, failover):
+            return recorded
+        if record.base and not any(_runs_exactly(cluster, layout) for layout in layouts.values()):
+            return recorded  # a run has stopped halfway, or the links have drifted
+    running = read_running_base(cluster, layouts)
+    return layouts.with_base(resolve_base(running, layouts)) if running else layouts
+
+
+def rebase_config(config: ClusterConfig, cluster: Cluster, anew: bool = False) -> ClusterConfig:
+    """Return a configuration with the result of :func:`rebase_layouts`.
+
+    :param anew: replace a base that it has.
+    """
+    layouts = config.layouts.with_base(None) if anew else config.layouts
+    return replace(config, layouts=rebase_layouts(layouts, cluster))
+
+
+def find_record(cluster: Cluster, layouts: Layouts) -> LayoutRecord | None:
     """Return the newest layout record of the reachable nodes, with its layout's present name."""
-    base = layouts[layouts.base]
-    record = cluster.find_newest_note(base.cluster_name)
-    return record and replace(record, layout=record.name_layout(base))
+    record = cluster.find_newest_note(layouts.home.cluster_name)
+    return record and replace(record, layout=name_recorded_layout(record, rebase_layouts(layouts, cluster)))
+
+
+def name_recorded_layout(record: LayoutRecord, layouts: Layouts) -> str:
+    """Return the name that a record's layout has in the present pillar; the recorded one if it has none."""
+    if not record.derived:
+        return record.layout
+    if not record.list_avoided(layouts.base.networks):
+        return layouts.base.name
+    layout = _derive_recorded(record, layouts)
+    return layout.name if layout else record.layout
+
+
+def _derive_recorded(record: LayoutRecord, layouts: Layouts) -> Layout | None:
+    networks = layouts.base.networks
+    avoided = record.list_avoided(networks)
+    return layouts.derive(avoided, record.find_substitute(networks)) or layouts.derive(avoided, "")
 
 
 def find_active_layouts(cluster: Cluster, layouts: dict[str, Layout]) -> list[str]:
@@ -26,7 +72,8 @@ def find_active_layouts(cluster: Cluster, layouts: dict[str, Layout]) -> list[st
     A derived layout can have the links of the pillar's. It is active only if the nodes have noted it, and
     is then the only one. After a failover that kept its links, the pillar's layout is not active.
     """
-    if isinstance(layouts, derived_layouts.Layouts):
+    if isinstance(layouts, Layouts):
+        layouts = rebase_layouts(layouts, cluster)
         record = find_record(cluster, layouts)
         is_derived = record and record.layout not in layouts and layouts.has(record.layout)
         if record and is_derived and runs_links_of(cluster, layouts[record.layout]):
@@ -69,6 +116,12 @@ def list_regained_networks(cluster: Cluster) -> list[str]:
     if not record or (record.derived is False and record.layout == layout.name):
         return []
     names = record.list_left(layout.networks)
+    if record.base:  # a link or the names were there, and this layout does without them
+        former = [*record.base["links"], record.base["primary"]]
+        addresses = {address for row in former for address in row["addresses"].values()}
+        needed = {layout.primary, *(link.network for link in layout.links.values())}
+        needed.update(list_replaced_networks(cluster))
+        names = [n for n in names if n in needed or addresses.isdisjoint(layout.networks[n].values())]
     if record.derived is False:
         optional = {link.network for link in layout.links.values() if link.optional}
         names = [name for name in names if name != layout.primary and name not in optional]
@@ -77,9 +130,14 @@ def list_regained_networks(cluster: Cluster) -> list[str]:
 
 
 def list_replaced_networks(cluster: Cluster) -> list[str]:
-    """Return the networks that a failover has taken out of datacenter.cfg, by the nodes with quorum."""
+    """Return the networks that the failback puts back into datacenter.cfg, by the nodes with quorum."""
+    layout = cluster.layout
     subnets = {
-        subnet for node in cluster.members.values() if node.quorate for subnet in node.replaced_subnets
+        subnet
+        for node in cluster.members.values()
+        for subnet in (node.replaced_subnets if node.quorate else ())
+        if node.replaced_for.get(subnet, layout.home) == layout.home
+        or datacenter.leads_to(subnet, layout.home_addresses)
     }
     return [
         name

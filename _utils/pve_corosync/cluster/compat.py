@@ -30,7 +30,8 @@ OPTIONAL_ARGUMENTS = {
     "corosync.finish": {"reached": "reached"},
     "pve_node.names": {"force": "guards_moves"},
     "pve_node.restart_pve_cluster": {"force": "guards_moves"},
-    "pve_node.data_network": dict.fromkeys(("networks", "primary", "force"), "guards_moves"),
+    "pve_node.data_network": dict.fromkeys(("networks", "primary", "force"), "guards_moves")
+    | {"regained": "replaced_for"},
 }
 #: the ``code`` of a step's outcome if the deadline passed before the step had its effect.
 TIMED_OUT = "timed-out"
@@ -46,6 +47,11 @@ def is_upgrade_error(text: str) -> bool:
     return UPGRADE_ERROR in text or "No module named 'pve_corosync.node.upgrade'" in text
 
 
+def is_signed_on_node(by: str) -> bool:
+    """Return whether a run on a node wrote a layout record of 0.5.0, which has no field ``console``."""
+    return by.startswith("corosync.apply on ")
+
+
 def split_call(
     function: str, kwarg: dict[str, Any], names: Collection[str], reported: dict[str, Collection[str]]
 ) -> list[tuple[Collection[str], dict[str, Any]]]:
@@ -55,16 +61,18 @@ def split_call(
     :returns: ``[(names, arguments)]``.
     """
     required = {name: key for name, key in OPTIONAL_ARGUMENTS.get(function, {}).items() if name in kwarg}
-    older = [
-        name for name in names if not set(required.values()) <= set(reported.get(name, required.values()))
-    ]
-    if not older or (kwarg.get("back") or {}).get("confirm"):  # needs a rollback, so older nodes refuse
+    groups: dict[frozenset[str], list[str]] = {}
+    for name in names:
+        unknown = {argument for argument, key in required.items() if key not in reported.get(name, [key])}
+        groups.setdefault(frozenset(unknown), []).append(name)
+    if not any(groups) or (kwarg.get("back") or {}).get("confirm"):  # needs a rollback, so older nodes refuse
         return [(names, kwarg)]
-    reduced = {name: value for name, value in kwarg.items() if name not in required}
     if function == "corosync.stage":  # all nodes arm a rollback, or none
-        return [(names, reduced)]
-    others = [name for name in names if name not in older]
-    return [call for call in ((older, reduced), (others, kwarg)) if call[0]]
+        return [(names, {name: value for name, value in kwarg.items() if name not in required})]
+    return [
+        (groups[unknown], {name: value for name, value in kwarg.items() if name not in unknown})
+        for unknown in sorted(groups, key=len, reverse=True)
+    ]
 
 
 def convert_facts(answer: dict[str, Any]) -> dict[str, Any]:

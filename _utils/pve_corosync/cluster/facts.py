@@ -199,6 +199,7 @@ class _Builder:
             "ha": self.ha(node, pmxcfs, now or 0.0),
             "datacenter": datacenter.settings(self.text("datacenter")) if mounted else None,
             "replaced": datacenter.list_replaced_subnets(self.text("datacenter"), self.text("replaced")),
+            "replaced_for": datacenter.map_replaced_subnets(self.text("datacenter"), self.text("replaced")),
             "busy": busy if busy and now and busy.pop("until") > now else None,
             "routes": [],  # asked of a node by itself only
             "database": None,  # a peer is not asked to read all of it; the rule says that it is not known

@@ -3,7 +3,8 @@
 Highstate follows it (``cluster.pinned_layout``). A later release may add keys. A change that this release
 would misread gets a new format number, and such a record counts as damaged here.
 
-Users can rename a network, so a record has the addresses of the networks that its layout left.
+Users can edit what a name means. So the record of a failover has, by address, the networks that it left and,
+for a derived layout, its base. Master, watch, highstate and console all rebuild the layout from these.
 """
 
 from __future__ import annotations
@@ -11,14 +12,23 @@ from __future__ import annotations
 import dataclasses
 from collections.abc import Mapping
 from dataclasses import dataclass
-from typing import Any
+from typing import Any, Literal, TypedDict
 
+from pve_corosync import addresses as ip
 from pve_corosync.cluster import response_schemas
 from pve_corosync.pillar import derived_layouts
 from pve_corosync.pillar.layout import Layout
 
 FILE_NAME = "reached.json"
 FORMAT = 1
+_ADDRESS = response_schemas.fits("an IP address", lambda value: isinstance(value, str) and ip.parse(value))
+_TEXTS = {response_schemas.text: response_schemas.text}
+_NETWORK_FORM = {"network!": response_schemas.text, "addresses!": {response_schemas.text: _ADDRESS}}
+_LINK_FORM = _NETWORK_FORM | {
+    "number!": response_schemas.LINK,
+    "options!": _TEXTS,
+    "optional!": response_schemas.flag,
+}
 FORM = {
     "format!": response_schemas.one_of(FORMAT),
     "cluster! layout! wanted! by! run!": response_schemas.text,
@@ -28,9 +38,42 @@ FORM = {
     "until offset": response_schemas.number,
     "left via": {response_schemas.text: [response_schemas.text]},
     "derived": response_schemas.flag,
+    "base": {
+        "layout!": response_schemas.text,
+        "links!": [_LINK_FORM],
+        "primary!": _NETWORK_FORM,
+        "totem!": {response_schemas.text: response_schemas.maybe(response_schemas.text)},
+        "abandoned!": [_ADDRESS],
+    },
+    "causes": _TEXTS,
+    "console": response_schemas.text,
 }
+#: the cause of leaving a network that worked. Any other cause is a value of ``reach.NetworkState``.
+ASKED = "asked"
 #: the pillar's networks: ``{network: {node: address}}``.
 Networks = Mapping[str, Mapping[str, str]]
+ConsoleChoice = Literal["", "named", "chosen"]
+
+
+class StoredNetwork(TypedDict):
+    network: str  #: its name at that time
+    addresses: dict[str, str]
+
+
+class StoredLink(StoredNetwork):
+    number: int
+    options: dict[str, str]  #: keys of corosync.conf
+    optional: bool
+
+
+class StoredBase(TypedDict):
+    """The configuration that ran before a failover; ``cluster.base_layout`` makes a layout of it."""
+
+    layout: str  #: the layout of the pillar that it came from
+    links: list[StoredLink]
+    primary: StoredNetwork
+    totem: dict[str, str | None]
+    abandoned: list[str]  #: the addresses that it had left, if it was a failover itself
 
 
 @dataclass(frozen=True)
@@ -53,37 +96,34 @@ class LayoutRecord:
     left: dict[str, list[str]] | None = None
     via: dict[str, list[str]] | None = None
     derived: bool | None = None
+    #: for a derived layout: its base, and ``{avoided network: cause}``. None in a record before 0.6.0.
+    base: StoredBase | None = None
+    causes: dict[str, str] | None = None
+    #: "" unless a console has moved the names; then, whether its command named the layout.
+    console: ConsoleChoice | None = None
 
     def list_left(self, networks: Networks) -> list[str]:
         """Return the present names of the networks that the layout left."""
+        return self.list_avoided(networks) if self.left is None else _locate(self.left, networks)
+
+    def list_avoided(self, networks: Networks, cause: str | None = None) -> list[str]:
+        """Return the present names of the networks that a derived layout avoids, for one cause or any."""
         if self.left is None:
-            return derived_layouts.parse_avoided(self.layout, networks)
-        return _locate(self.left, networks)
+            return [] if cause else derived_layouts.parse_name(self.layout, networks)[0]
+        causes = self.causes or dict.fromkeys(self.left if self.derived else (), "")
+        names = [name for name in self.left if name in causes and cause in (None, causes[name])]
+        return _locate({name: self.left[name] for name in names}, networks)
+
+    def find_substitute(self, networks: Networks) -> str:
+        """Return the present name of a derived layout's substitute, "" if it has none."""
+        if self.via is None:
+            return derived_layouts.parse_name(self.layout, networks)[1]
+        return next(iter(_locate(self.via, networks)), "")
 
     def can_describe(self, layout: Layout) -> bool:
         """Return whether the record agrees with a layout on what is avoided, and on the substitute."""
-        if self.derived is None:
-            return self.layout == layout.name or not (layout.avoids or self.list_left(layout.networks))
-        avoided = self.list_left(layout.networks) if self.derived else []
-        return avoided == list(layout.avoids) and layout.via in self._list_substitutes(layout.networks)
-
-    def _list_substitutes(self, networks: Networks) -> list[str]:
-        """Return the values of ``Layout.via`` that fit; after an edit, a layout may need no substitute."""
-        return ["", *_locate(self.via or {}, networks)]
-
-    def name_layout(self, base: Layout) -> str:
-        """Return the name that the layout has in the present pillar; the recorded one if it has none.
-
-        :param base: the pillar's layout.
-        """
-        if not self.derived:
-            return self.layout
-        avoided = self.list_left(base.networks)
-        if not avoided:
-            return base.name
-        substitutes = self._list_substitutes(base.networks)
-        layouts = derived_layouts.derive_layouts(base, avoided)
-        return next((layout.name for layout in layouts if layout.via in substitutes), self.layout)
+        substitutes = ("", self.find_substitute(layout.networks))
+        return self.list_avoided(layout.networks) == list(layout.avoids) and layout.via in substitutes
 
     def is_planned(self, now: float) -> bool:
         """Return whether this is a planned failover that has not expired."""
@@ -107,6 +147,26 @@ def describe_networks(layout: Layout) -> dict[str, Any]:
         "left": {name: rows for name, rows in addresses.items() if rows and abandoned.issuperset(rows)},
         "via": {layout.via: addresses[layout.via]} if layout.via else {},
         "derived": bool(layout.avoids),
+        "base": layout.base and _describe_base(layout.base),
+    }
+
+
+def _describe_base(base: Layout) -> StoredBase:
+    return {
+        "layout": base.name,
+        "links": [
+            {
+                "number": number,
+                "network": link.network,
+                "addresses": link.addresses,
+                "options": link.options,
+                "optional": link.optional,
+            }
+            for number, link in base.links.items()
+        ],
+        "primary": {"network": base.primary, "addresses": base.primary_addresses},
+        "totem": base.totem,
+        "abandoned": base.abandoned_addresses,
     }
 
 

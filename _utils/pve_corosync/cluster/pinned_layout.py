@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import time
+from collections.abc import Mapping
 from typing import Any
 
 from pve_corosync import timespec
-from pve_corosync.cluster.active_layout import find_active_layouts, find_record
+from pve_corosync.cluster.active_layout import find_active_layouts, find_record, rebase_config
 from pve_corosync.cluster.cluster import Cluster
-from pve_corosync.cluster.layout_record import FORMAT, LayoutRecord, describe_networks
+from pve_corosync.cluster.layout_record import ASKED, FORMAT, LayoutRecord, describe_networks
 from pve_corosync.pillar.config import ClusterConfig
 
 #: the fields of a layout record that describe a planned failover.
@@ -25,6 +27,7 @@ def find_pin(config: ClusterConfig, cluster: Cluster) -> LayoutRecord | None:
     Changing ``layout`` in the pillar ends the pin. So does a failback that left no record, by hand or by a
     master with older code: another layout is active then.
     """
+    config = rebase_config(config, cluster)
     record = find_newest_record(config, cluster)
     wanted = config.default_layout
     if not record or record.wanted != wanted or record.layout == wanted:
@@ -37,6 +40,7 @@ def find_pin(config: ClusterConfig, cluster: Cluster) -> LayoutRecord | None:
 
 def find_unknown_layout(config: ClusterConfig, cluster: Cluster) -> str:
     """Return the layout of a recorded failover if the pillar has no such layout; else ""."""
+    config = rebase_config(config, cluster)
     record = find_newest_record(config, cluster)
     is_failover = record and record.wanted == config.default_layout
     return record.layout if record and is_failover and not config.layouts.has(record.layout) else ""
@@ -50,6 +54,7 @@ def is_record_outdated(config: ClusterConfig, cluster: Cluster, named: str | Non
 
     :param named: the layout that a state names; defaults to the pillar's.
     """
+    config = rebase_config(config, cluster)
     record = find_newest_record(config, cluster)
     if record is None:
         return False
@@ -77,6 +82,8 @@ def build_record(
     before: LayoutRecord | None,
     wanted: str | None = None,
     planned: dict[str, Any] | None = None,
+    *,
+    faults: Mapping[str, str] | None = None,
 ) -> dict[str, Any]:
     """Return the layout record for the nodes to store once a layout is reached; they add the time.
 
@@ -84,15 +91,30 @@ def build_record(
         kept.
     :param wanted: the configured layout; defaults to the pillar's.
     :param planned: ``until`` and ``why``, if the run was given them.
+    :param faults: ``{network: its state}`` of the networks that were not working before the run.
     """
-    origin: dict[str, Any] = {"since": None, "by": by, "run": run, "why": None, "until": None, "offset": None}
+    reached = config.get_layout(layout)
+    networks = describe_networks(reached)
+    origin: dict[str, Any] = {"since": None, "by": by, "run": run, "console": ""}
+    origin |= dict.fromkeys(("why", "until", "offset"))
     if before and before.layout == layout:
         origin = {key: value for key, value in before.to_dict().items() if key in origin}
+    elif (
+        before
+        and before.is_planned(time.time())
+        and networks["left"].keys() & before.list_left(reached.networks)
+    ):
+        origin |= {"why": before.why, "until": before.until, "offset": before.offset}  # the work goes on
+    causes = dict.fromkeys(reached.avoids, ASKED) | dict(faults or {})
+    if before and before.derived:
+        for cause in {*(before.causes or {}).values()}:
+            causes |= dict.fromkeys(before.list_avoided(reached.networks, cause), cause)
     origin |= planned or {}
     if planned and planned.get("until"):
         origin["offset"] = timespec.get_utc_offset(planned["until"])
     return origin | {
-        **describe_networks(config.get_layout(layout)),
+        **networks,
+        "causes": {name: causes[name] for name in reached.avoids} or None,
         "format": FORMAT,
         "cluster": config.cluster_name,
         "layout": layout,

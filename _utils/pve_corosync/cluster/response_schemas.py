@@ -256,6 +256,7 @@ _FACTS = {
     "package": {"version! release!": text},
     "datacenter": {text: {text: text}},
     "replaced": [text],
+    "replaced_for": {text: text},
     "pings": PINGS,
     "bursts": {text: {"sent! lost!": COUNT, "limit!": maybe(COUNT)}},
     "undo": {"txn!": text, "since!": number, "undo!": [ENTRY]},

@@ -11,7 +11,7 @@ from typing import Any
 
 from pve_corosync import commands, timespec
 from pve_corosync.cluster import pinned_layout
-from pve_corosync.cluster.active_layout import find_active_layouts
+from pve_corosync.cluster.active_layout import find_active_layouts, rebase_layouts
 from pve_corosync.cluster.cluster import Cluster, Pair
 from pve_corosync.cluster.node import Presence
 from pve_corosync.cluster.reach import NetworkView
@@ -90,7 +90,7 @@ class Diagnosis:
         may_derive: bool = True,
     ) -> None:
         self.observed = observed
-        self.layouts = Layouts(layouts, wanted)
+        self.layouts = rebase_layouts(Layouts(layouts, wanted), observed)
         self.wanted = wanted
         self.skip = list(skip)
         self.findings = list(findings)

@@ -1,16 +1,19 @@
 """The choice of the failover that fits the networks that are down. Pure.
 
 A layout fits if it moves everything off those networks, and nothing off a healthy one. The pillar's layouts
-that fit come first, then the derived ones, and last the pillar's that move too much: quorum is worth that.
+that fit come first, then the derived ones, and last the pillar's that move too much: quorum is worth that. A
+layout that would apply an edit of the pillar, or end announced work, is among the last.
 """
 
 from __future__ import annotations
 
 import itertools
 from collections.abc import Collection, Iterable, Iterator
+from functools import cached_property
 
 from pve_corosync.cluster import reach, substitutes
-from pve_corosync.cluster.active_layout import runs_links_of
+from pve_corosync.cluster.active_layout import find_record, runs_links_of
+from pve_corosync.cluster.layout_record import ASKED, LayoutRecord
 from pve_corosync.cluster.network_usage import Usage
 from pve_corosync.diagnosis.diagnosis import Diagnosis
 from pve_corosync.diagnosis.failover_search import Failover, Reason
@@ -46,6 +49,12 @@ def choose_move(diagnosis: Diagnosis, down: Collection[str], force: Iterable[str
     return choice.search(helpful, diagnosis.wanted, force, needs_steps=False)
 
 
+def can_help(diagnosis: Diagnosis, down: Collection[str]) -> bool:
+    """Return whether any layout moves traffic off some networks, even if its plan is refused now."""
+    choice = _Choice(diagnosis, down)
+    return any(map(choice.is_helpful, [*diagnosis.layouts.values(), *choice.list_derived()]))
+
+
 def is_sufficient(diagnosis: Diagnosis, layout: str) -> bool:
     """Return whether a layout has names, migration and replication on no network that is down."""
     return _Choice(diagnosis, diagnosis.failed_networks).is_sufficient(diagnosis.layouts[layout])
@@ -64,7 +73,10 @@ def ends_outage(diagnosis: Diagnosis, layout: str, force: Iterable[str] = ()) ->
     failover = try_layout(diagnosis, layout, force)
     if not failover.layout or failover.strategy != "live" or failover.skip_reasons or failover.gaps:
         return False
-    return _Choice(diagnosis, diagnosis.failed_networks).has_sound_link(diagnosis.layouts[layout])
+    choice = _Choice(diagnosis, diagnosis.failed_networks)
+    return choice.has_sound_link(diagnosis.layouts[layout]) and not choice.has_side_effects(
+        diagnosis.layouts[layout]
+    )
 
 
 def has_traffic_on(diagnosis: Diagnosis, networks: Collection[str]) -> bool:
@@ -91,11 +103,34 @@ class _Choice:
         self.networks = diagnosis.networks
         self.usage = self.networks.usage
         self.down = {*down, *self.networks.down}
+        self.base = diagnosis.layouts.base
+        # a network of the base that the pillar lacks is known here by its subnet
+        lost = {at for name in self.down if name in self.usage for at in self.usage[name].addresses.values()}
+        unlisted = self.base.networks.keys() - self.usage.keys()
+        self.down |= {name for name in unlisted if not lost.isdisjoint(self.base.networks[name].values())}
         self.suspect = self.down | self.networks.unanswered
         #: the networks that are down, and to which datacenter.cfg sends migration or replication.
         self.pinned = [
             usage for name, usage in self.usage.items() if name in self.down and self._is_pinned(usage)
         ]
+
+    @cached_property
+    def record(self) -> LayoutRecord | None:
+        """The record of the failover that the cluster is on."""
+        diagnosis = self.diagnosis
+        record = find_record(diagnosis.observed, diagnosis.layouts)
+        is_current = record and record.layout in (diagnosis.active_layouts or [record.layout])
+        return record if is_current else None
+
+    @cached_property
+    def announced(self) -> set[str]:
+        """The networks that the operator has left for work on them."""
+        if not self.record:
+            return set()
+        asked = self.record.list_avoided(self.base.networks, ASKED)
+        if not self.record.is_planned(self.diagnosis.now):
+            return set() if self.record.until else set(asked)
+        return set(asked or self.record.list_left(self.base.networks))
 
     def search(
         self,
@@ -136,7 +171,18 @@ class _Choice:
         yield {name: layout for name, layout in defined.items() if name not in fitting}
 
     def is_suitable(self, layout: Layout) -> bool:
-        return self.is_sufficient(layout) and self.has_sound_link(layout) and not self._is_excessive(layout)
+        if not self.is_sufficient(layout) or not self.has_sound_link(layout):
+            return False
+        return not self._is_excessive(layout) and not self.has_side_effects(layout)
+
+    def has_side_effects(self, layout: Layout) -> bool:
+        """Return whether a layout applies an edit of the pillar, or returns to a network under work."""
+        layouts = self.diagnosis.layouts
+        return (layout is layouts.home and layouts.is_edited) or self._ends_work(layout)
+
+    def _ends_work(self, layout: Layout) -> bool:
+        abandoned = set(layout.abandoned_addresses)
+        return any(abandoned.isdisjoint(self.base.networks[name].values()) for name in self.announced)
 
     def has_sound_link(self, layout: Layout) -> bool:
         """Return whether, between any two nodes, a layout has a link on a network that has failed no test.
@@ -202,21 +248,25 @@ class _Choice:
     def list_derived(self) -> list[Layout]:
         """Return the derived layouts, the best first.
 
-        They avoid only networks that the pillar's layout uses, since the failback waits for their repair. One
-        that an earlier failover has left is still avoided if possible, unless it is known to be up.
+        They avoid only networks that the base uses, since the failback waits for their repair. One that an
+        earlier failover has left is still avoided, unless it is needed.
         """
-        diagnosis = self.diagnosis
-        if not diagnosis.may_derive:
+        if not self.diagnosis.may_derive:
             return []
-        base = diagnosis.layouts[diagnosis.wanted]
-        used = {base.primary, *(link.network for link in base.links.values()), *self.networks.left}
-        avoided = self.down & used | {usage.network for usage in self.pinned}
-        doubtful = {name for name in self.networks.left if not self._is_up(name)}
-        for networks in (avoided | doubtful, avoided):
-            layouts = derived_layouts.derive_layouts(base, networks)
-            if usable := [layout for layout in layouts if self._can_substitute(layout.via)]:
-                return sorted(usable, key=lambda layout: self._rank_layout(layout, base))
-        return []
+        base = self.base
+        left = set(self.networks.left)
+        used = {base.primary, *(link.network for link in base.links.values())}
+        avoided = self.down & (used | left) | {usage.network for usage in self.pinned}
+        if not avoided & base.networks.keys():
+            return []
+        doubtful = {name for name in left if not self._is_up(name)}
+        earlier = set(self.record.list_avoided(base.networks) if self.record else ())
+        layouts: dict[str, Layout] = {}
+        for kept in (doubtful | self.announced | earlier, doubtful | self.announced, doubtful, set()):
+            for layout in derived_layouts.derive_layouts(base, avoided | kept):
+                if self._can_substitute(layout.via):
+                    layouts.setdefault(layout.name, layout)
+        return sorted(layouts.values(), key=lambda layout: self._rank_layout(layout, doubtful))
 
     def _is_up(self, network: str) -> bool:
         """Return whether a network is up wherever it was tested; a console tests only its own paths."""
@@ -229,13 +279,36 @@ class _Choice:
         is_apart = all(substitutes.can_replace(self.cluster, network, failed) for failed in self.down)
         return is_apart and network not in self.down
 
-    def _rank_layout(self, layout: Layout, base: Layout) -> tuple[bool, ...]:
-        """Return the drawbacks of the substitute network, the worst first."""
+    def _rank_layout(self, layout: Layout, doubtful: set[str]) -> tuple[bool, ...]:
+        """Return the drawbacks of a derived layout and of its substitute, the worst first."""
+        rank = (
+            layout.via in self.suspect,
+            self._ends_work(layout),
+            not doubtful.issubset(layout.avoids),
+            self._leaves_working_network(layout),
+        )
+        if not layout.via:
+            return rank
         usage = self.usage.get(layout.via) or Usage("")
-        takes_names = layout.primary != base.primary
+        takes_names = layout.primary != self.base.primary
         is_up = self._is_up(layout.via)
         drawbacks = substitutes.rank_substitute(self.cluster, usage, self.down, takes_names, is_up)
-        return layout.via in self.suspect, *drawbacks
+        return *rank, not self._is_begun(usage), *drawbacks
+
+    def _leaves_working_network(self, layout: Layout) -> bool:
+        """Return whether a layout takes a link or the names from a network that it need not avoid."""
+        linked = {link.network for link in layout.links.values()}
+        working = self.base.networks.keys() & self.usage.keys() - self.down - set(layout.avoids)
+        return any(
+            (self.usage[name].links and name not in linked)
+            or (self.usage[name].names and name != layout.primary)
+            for name in working
+        )
+
+    def _is_begun(self, usage: Usage) -> bool:
+        """Return whether a failover, perhaps on another console, has put a link on a network already."""
+        linked = {link.network for link in self.diagnosis.layouts.home.links.values()}
+        return bool(usage.links) and linked <= self.down
 
 
 def _rank_failover(failover: Failover) -> tuple:

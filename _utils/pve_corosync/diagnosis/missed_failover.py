@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from pve_corosync.cluster.active_layout import find_record
+from pve_corosync.cluster.active_layout import find_record, name_recorded_layout
 from pve_corosync.diagnosis import outage
 from pve_corosync.diagnosis.diagnosis import Conclusion, Diagnosis
 
@@ -20,7 +20,7 @@ def diagnose_missed_failover(diagnosis: Diagnosis) -> Conclusion | None:
         name
         for name, node in diagnosis.nodes.items()
         if not node.reached
-        or node.reached.name_layout(home) != record.layout
+        or name_recorded_layout(node.reached, diagnosis.layouts) != record.layout
         or node.published.get(name) == home.primary_addresses.get(name) != primary.get(name)
     ]
     if not 0 < len(missed) < len(diagnosis.nodes):  # if all did, the failover is unfinished

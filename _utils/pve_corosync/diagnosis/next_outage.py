@@ -20,6 +20,7 @@ from pve_corosync.diagnosis.outage import list_obstacles
 from pve_corosync.findings import Finding
 from pve_corosync.history.journal import find_last_test
 from pve_corosync.messages import format_message
+from pve_corosync.pillar.derived_layouts import Layouts
 from pve_corosync.pillar.layout import Layout
 from pve_corosync.texts import lasting
 
@@ -133,7 +134,7 @@ def _select_layouts(diagnosis: Diagnosis, failed: str) -> dict[str, Layout]:
         is_useless = layout.primary in useless or (spares and spares <= useless)
         if not is_useless or name in (diagnosis.wanted, *diagnosis.active_layouts):
             selected[name] = layout
-    return selected
+    return Layouts(selected, diagnosis.wanted).with_base(diagnosis.layouts.base)
 
 
 def _forget_pings(cluster: Cluster) -> Cluster:

@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from typing import Literal
 
 from pve_corosync.cluster import effective_layout, pinned_layout
-from pve_corosync.cluster.active_layout import find_active_layouts
+from pve_corosync.cluster.active_layout import find_active_layouts, rebase_config
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.messages import format_message, join_names
 from pve_corosync.pillar.config import ClusterConfig
@@ -46,6 +46,7 @@ def find_pillar_edit(config: ClusterConfig, observed: Cluster, skip: Iterable[st
     If links and names both differ, and no run has recorded this layout on the nodes, someone may have failed
     over by hand to a network of the pillar. That is no edit.
     """
+    config = rebase_config(config, observed)
     layouts = config.layouts
     if find_active_layouts(observed, layouts):
         return None

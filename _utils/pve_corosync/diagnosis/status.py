@@ -8,7 +8,7 @@ from typing import Any
 
 from pve_corosync.api import exit_codes
 from pve_corosync.cluster import pinned_layout, state_rows
-from pve_corosync.cluster.active_layout import find_active_layouts, find_record
+from pve_corosync.cluster.active_layout import find_active_layouts, find_record, rebase_config, rebase_layouts
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.traffic import find_traffic_links
 from pve_corosync.diagnosis import verdict
@@ -41,7 +41,7 @@ def build_status(
     :param skip: nodes that do not count, beside those that the pillar skips.
     :param past: runs, newest first, of ``journal.summarize_run``.
     """
-    config = pillar.config
+    config = pillar.config and rebase_config(pillar.config, observed)
     pillar_errors = pillar.errors
     findings = ordered(findings)
     render_errors = [item for item in errors(findings) if item["code"] == "pillar-render"]
@@ -87,6 +87,7 @@ def compare_layouts(
     layouts: dict[str, Layout], wanted: str, cluster: Cluster, skip: Collection[str] = ()
 ) -> tuple[list[str], list[Finding]]:
     """Return the names of the active layouts, and the findings against the reference layout."""
+    layouts = rebase_layouts(Layouts(layouts, wanted), cluster)
     active = find_active_layouts(cluster, layouts)
     reference = layouts[choose_reference_layout(active or _list_recorded(layouts, wanted, cluster), wanted)]
     findings = [*all_rules.check(cluster.toward(reference, skip)), *check_ha_released(reference, cluster)]

@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Any
 
-from pve_corosync.cluster.active_layout import find_active_layouts
+from pve_corosync.cluster.active_layout import find_active_layouts, rebase_layouts
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.node import Node
 from pve_corosync.fleet import node_view
@@ -74,7 +74,9 @@ def text(
     :param counters: of the daemon; None if it did not answer.
     """
     node = Node("", facts)
-    in_force = find_active_layouts(Cluster({"": node}), layouts)
+    cluster = Cluster({facts.get("node") or "": Node(facts.get("node") or "", facts)})
+    layouts = rebase_layouts(layouts, cluster) if isinstance(layouts, Layouts) else layouts
+    in_force = find_active_layouts(cluster, layouts)
     goal = layouts[choose_reference_layout(in_force, wanted or "")] if in_force else Layout()
     samples = [*_of_daemon(node), *_of_links(node, goal), ("written_time_seconds", {}, now)]
     samples += _sample_counters(node, counters) if counters else ()

@@ -6,6 +6,7 @@ import time
 from dataclasses import replace
 
 from pve_corosync.cluster import layout_record, pinned_layout
+from pve_corosync.cluster.active_layout import rebase_config
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.findings import Finding, found
 from pve_corosync.masterless.node_request import NodeRequest
@@ -25,7 +26,8 @@ def select_enforced_layout(
         repeats this without a new decision, so a planned failover still lasts until it expires.
     :returns: the request, and the layout record with the failback command (None for the configured layout).
     """
-    config = request.config
+    config = rebase_config(request.config, observed, anew=True)
+    request = replace(request, config=config)
     pinned = pinned_layout.find_pin(config, observed)
     if pinned and (home or request.named_layout) and not pinned.is_planned(time.time()):
         pinned = None

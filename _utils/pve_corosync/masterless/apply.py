@@ -6,7 +6,6 @@ failover the node names follow (:mod:`.node_names`).
 
 from __future__ import annotations
 
-from pve_corosync.cluster import pinned_layout
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.masterless import node_names
 from pve_corosync.masterless.layout_change import change_layout
@@ -29,6 +28,9 @@ def apply_on_node(run: NodeRun) -> Report:
         if run.stays_out():
             run.joined, run.verdict = True, {}
             result = run.ends("already", format_message("alone-skipped", node=run.node_name))
+        elif run.choice and not run.choice.layout:
+            run.joined = True
+            result = run.ends("already", run.choice.reason)
         elif run.rejoin and run.local_node.quorate:
             result = end_as_member(run, "already", "alone-member")
         elif run.local_node.runs and not (run.rejoin_only and run.needs_only_newer_file()):
@@ -56,27 +58,12 @@ def _finish(run: NodeRun, result: Result) -> Result:
     """Record the layout and have the names follow it, if they are asked for; return the run's result."""
     if run.test:
         return result if run.names is NameScope.NONE else node_names.preview_names(run, result)
-    _save_layout_record(run)
+    run.save_layout_record()
     if run.names is NameScope.NONE:
         return result
     # a node that has executed only its local step leaves the others to the node that finished the links
     is_finished_elsewhere = bool(run.acts) and not (run.last_plan and run.last_plan.steps)
     return node_names.move_names(run, result, run.names is NameScope.ALL and not is_finished_elsewhere)
-
-
-def _save_layout_record(run: NodeRun) -> None:
-    """Record the active layout on this node if its record differs: another node may have made the change."""
-    name = run.request.layout.name
-    config = run.request.config
-    previous = pinned_layout.find_newest_record(config, run.observed)
-    record = pinned_layout.build_record(
-        config, name, run.local_node.version, run.by, run.jid, previous, run.wanted
-    )
-    stored = run.local_node.reached.to_dict() if run.local_node.reached else {}
-    if any(
-        stored.get(key) != record[key] for key in ("cluster", "layout", "wanted", "version", "left", "until")
-    ):
-        run.give_back([run.node_name], reached=record)
 
 
 def diff_files(before: Cluster, after: Cluster) -> dict[str, str]:

@@ -45,8 +45,8 @@ PROBE_S = 10.0
 class Sight:
     """The cluster as one node can see it.
 
-    The first facts include this node's pings on the networks without a link. They show which of these are
-    down, and spare ssh the wait for an address that does not answer.
+    The first facts include this node's pings on the pillar's networks without a link, which spare ssh the
+    wait for an address that does not answer. All other pings follow the master's rule (``run.ping``).
 
     :param functions: ``__salt__``.
     """
@@ -56,6 +56,7 @@ class Sight:
         self.functions = functions
         self._known: dict | None = None
         self._has_pinged = False
+        self.has_quorum = False  #: of this node, when it was last observed
         self.peers = peers.Peers(request.peers, request.layout.networks)
 
     def gather(self, own: dict | None = None) -> tuple[Cluster, list]:
@@ -66,6 +67,7 @@ class Sight:
         self._known = own
         seen = base.gather_until_settled(self._look)
         self._has_pinged = True
+        self.has_quorum = self.request.node_name in seen[0].with_quorum
         return seen
 
     def _look(self) -> tuple[Cluster, list]:
@@ -223,8 +225,8 @@ class LocalBackend(base.BaseBackend):
             return self.sight.peers.salt_all(nodes, function, kwarg | {"pillar": self.pillar}, wait)
         if function == "corosync.abandon_links":
             return self.sight.peers.salt_all(nodes, function, kwarg, wait)
-        if function == "corosync.ping":  # a peer would first have to start its Salt
-            return {own: self._here(function, kwarg)}
+        if function == "corosync.ping":
+            return self._ping(nodes, kwarg)
         if own in nodes:
             answers[own] = self._here(function, kwarg)
         if others := [name for name in nodes if name != own]:
@@ -241,6 +243,17 @@ class LocalBackend(base.BaseBackend):
             for name, answer in answers.items():
                 on_response(name, answer)
         return answers
+
+    def _ping(self, nodes: Collection[str], kwarg: dict) -> dict[str, dict]:
+        """Ping from here, and have the peers test the paths between them.
+
+        A peer has to start its Salt first, so none is asked while quorum is at stake.
+        """
+        own = self.request.node_name
+        others = [name for name in nodes if name != own]
+        asked = others if self.sight.has_quorum and len(others) > 1 else []
+        answers = self.sight.peers.salt_all(asked, "corosync.answer_ping", kwarg, PROBE_S)
+        return answers | {own: self._here("corosync.ping", kwarg)}
 
     def _test_links(
         self, nodes: Collection[str], kwarg: dict, heard: Callable[[str, dict], None]

@@ -29,7 +29,7 @@ from pve_corosync.masterless.node_request import NodeRequest
 from pve_corosync.masterless.node_run import LockHeld, NameScope, NodeRun, build_single_step_plan
 from pve_corosync.messages import format_message
 from pve_corosync.plan.plan import LinkEnds, Plan
-from pve_corosync.results import Result
+from pve_corosync.results import Result, is_success
 from pve_corosync.run import ping
 from pve_corosync.run.apply import BACK
 from pve_corosync.run.layout_run import NOT_GATHERED, make_not_reached_finding
@@ -89,7 +89,12 @@ def _change_with_quorum(run: NodeRun, findings: list[Finding]) -> Result:
             return "refused"
         return _preview_local_step(run, local_step) if local_step else _preview_plan(run, plan)
     checks_pass = checklist.passed(check_layout(request.view(run.observed))[0])
-    if not plan.steps and not errors(plan.findings, request.force) and checks_pass:
+    if (
+        not plan.steps
+        and not errors(plan.findings, request.force)
+        and checks_pass
+        and not run.has_new_choice()
+    ):
         return run.ends("already", format_message("alone-already", version=plan.from_version), *plan.findings)
     try:
         with run.backend.locked(run.request.layout.name):
@@ -102,6 +107,8 @@ def _change_with_quorum(run: NodeRun, findings: list[Finding]) -> Result:
             if not local_step:
                 result = _plan_and_execute(run, findings)
                 _roll_back_if_stalled(run)
+                if is_success(result):  # under the lock, so that a console that waits for it can join
+                    run.save_layout_record()
                 return result
             if run.is_step_refused(local_step.findings):
                 return "refused"

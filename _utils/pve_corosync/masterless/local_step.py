@@ -271,11 +271,11 @@ def find_begun_failover(request: NodeRequest, observed: Cluster) -> NodeRequest 
 
 
 def list_added_networks(request: NodeRequest, local_node: Node) -> list[str]:
-    """Return the networks of the links that this node has added in a local step.
+    """Return the networks of the links that a node has added in its local step.
 
     The local file has such a link, and the cluster file lacks it.
     """
-    name = request.node_name
+    name = local_node.name
     files = [conf_copies.Text(local_node.text(kind) or "") for kind in conf_copies.FILES]
     if not local_node.runs or not all(file.text for file in files):
         return []

@@ -36,9 +36,8 @@ class LocalMinion:
     ) -> node_request.NodeRequest:
         """Return the request of a call on this node; see :func:`.node_request.build_node_request`."""
         minion = self.opts.get("id")
-        return node_request.build_node_request(
-            pillar, minion, host, layout, over_ssh=shell.over_ssh(), **options
-        )
+        options |= {"over_ssh": shell.over_ssh(), "read_facts": lambda: self.functions["corosync.facts"]()}
+        return node_request.build_node_request(pillar, minion, host, layout, **options)
 
     def explain_refusal(self, findings: list[Finding]) -> list[Finding]:
         """Return the findings of a refused request, after one for each pillar file that did not compile."""

@@ -2,16 +2,17 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field, replace
 from typing import Any
 
 from pve_corosync.api.errors import RunError
+from pve_corosync.cluster.active_layout import rebase_config
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.node import Node
 from pve_corosync.commands import Console
 from pve_corosync.findings import Finding, found
-from pve_corosync.pillar.config import load_config
+from pve_corosync.pillar.config import ClusterConfig, load_config
 from pve_corosync.pillar.layout import Layout
 from pve_corosync.plan.request import Request, build_request, list_participants
 
@@ -53,20 +54,26 @@ def build_node_request(
     skip: Iterable[str] = (),
     force: Iterable[str] = (),
     over_ssh: bool = False,
+    *,
+    read_facts: Callable[[], dict] | None = None,
 ) -> NodeRequest:
     """Validate the arguments of a run on one node, and return its request. The node never skips itself.
 
     :param minion: this minion's id. :param host: this node's name in corosync, or its host name.
     :param over_ssh: the report is read on a master that uses salt-ssh.
+    :param read_facts: returns this node's facts, if the pillar alone does not explain the layout's name.
     :raises reader.LayoutError: bad pillar, or unknown layout.
     :raises RunError: no pillar, or one without this node.
     """
     if pillar is None:
         details = {"host": host, "minion": minion}
         raise RunError(found("pillar-none", "ssh" if over_ssh else "alone", words=details))
-    request = build_request(load_config(pillar), layout, skip=skip, force=force)
-    name = _identify_node(request.layout, minion, host)
-    request, findings = _adopt_minion_id(request, name, str(minion))
+    config = load_config(pillar)
+    name = _identify_node(config.get_layout(), minion, host)
+    config, findings = _adopt_minion_id(config, name, str(minion))
+    if read_facts and config.layouts.may_derive_later(layout):
+        config = rebase_config(config, Cluster({name: Node(name, read_facts())}))
+    request = build_request(config, layout, skip=skip, force=force)
     console = Console(name, tuple(request.minions.items()) if over_ssh else ())
     skipped = [other for other in request.skip if other != name]
     nodes = list_participants(request.layout, skipped, console)
@@ -84,13 +91,10 @@ def _identify_node(layout: Layout, minion: Any, host: str) -> str:
     raise RunError(found("alone-stranger", host=host, minion=minion, words={"nodes": sorted(layout.nodes)}))
 
 
-def _adopt_minion_id(request: Request, name: str, minion: str) -> tuple[Request, list[Finding]]:
+def _adopt_minion_id(config: ClusterConfig, name: str, minion: str) -> tuple[ClusterConfig, list[Finding]]:
     """Use a node's actual minion id, and warn if the pillar's differs: only a master needs that."""
-    listed = request.minions[name]
+    listed = config.nodes[name].minion
     if listed == minion:
-        return request, []
-    config = request.config.with_minion(name, minion)
-    layout = config.get_layout(request.layout.name)
-    request = replace(request, config=config, layout=layout, minions=request.minions | {name: minion})
+        return config, []
     data: dict[str, Any] = {"node": name, "value": minion, "wanted": listed}
-    return request, [found("minion-other", "alone", severity="warning", **data)]
+    return config.with_minion(name, minion), [found("minion-other", "alone", severity="warning", **data)]

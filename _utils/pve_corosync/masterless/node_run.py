@@ -8,25 +8,29 @@ from __future__ import annotations
 
 import enum
 from collections.abc import Iterable
-from dataclasses import replace
 from typing import Any
 
 from pve_corosync.api.errors import RunError
 from pve_corosync.cluster import pinned_layout
+from pve_corosync.cluster.layout_record import LayoutRecord
 from pve_corosync.cluster.node import Node
 from pve_corosync.cluster.topology import Topology
 from pve_corosync.diagnosis import rejoin
 from pve_corosync.findings import Finding
-from pve_corosync.masterless.local_step import find_begun_failover
+from pve_corosync.masterless import console_choice
 from pve_corosync.masterless.node_planning import (
     plan_on_node,
 )
 from pve_corosync.masterless.node_request import NodeRequest
 from pve_corosync.plan.plan import Plan, Step
 from pve_corosync.report import Verdict
+from pve_corosync.run import ping
 from pve_corosync.run.backend import NodeBackend
-from pve_corosync.run.layout_choice import LayoutChoice, choose_layout
+from pve_corosync.run.layout_choice import LayoutChoice
 from pve_corosync.run.layout_run import LayoutRun
+
+#: a node renews its record if one of these has changed.
+RECORDED_KEYS = ("cluster", "layout", "wanted", "version", "left", "until", "base", "console")
 
 
 class LockHeld(RunError):
@@ -49,6 +53,8 @@ class NodeRun(LayoutRun):
     :param patience: seconds to wait for the other nodes after the local step.
     :param rejoin: change no other node, even if this one has quorum.
     :param names: the nodes that run the phases after the links.
+    :param names_on_return: replaces ``names`` if the run ends a failover in which a console moved them.
+    :param follows_peer: another node's run has asked for this one.
     """
 
     request: NodeRequest
@@ -63,6 +69,9 @@ class NodeRun(LayoutRun):
         patience: float = 0.0,
         rejoin: bool = False,
         names: NameScope = NameScope.NONE,
+        *,
+        names_on_return: NameScope = NameScope.NONE,
+        follows_peer: bool = False,
     ):
         super().__init__(request, backend)
         self.node_name = request.node_name
@@ -72,6 +81,11 @@ class NodeRun(LayoutRun):
         self.patience = patience
         self.rejoin = rejoin
         self.names = names
+        self.names_on_return = names_on_return
+        self.follows_peer = follows_peer
+        #: the layout that the run has chosen because its command names none, and the record at that time.
+        self.choice: LayoutChoice | None = None
+        self.record_at_choice: LayoutRecord | None = None
         self.wanted: str | None = None  #: the configured layout; None for the pillar's
         self.report.update({"node": self.node_name, "steps": [], "diffs": {}, "path": "none"})
         #: no layout was requested, so a node without quorum only rejoins the quorate nodes.
@@ -106,27 +120,62 @@ class NodeRun(LayoutRun):
         return self.local_node.runs and self.node_name in behind
 
     def refresh_and_select_layout(self) -> list[Finding]:
-        """Gather the facts, call :meth:`select_layout`, and return the findings."""
+        """Gather the facts, call :meth:`select_layout`, add the pings of the rules; return the findings."""
         findings = self.refresh_facts()
         self.select_layout()
+        if self.local_node.quorate and not self.touched:
+            self.observed = ping.add_pings_for_rules(self.request, self.backend, self.observed, findings)
         return findings
 
     def select_layout(self) -> None:
-        """Select the layout from the latest facts: that of a failover whose command names none, once."""
+        """Select the layout from the latest facts, and decide whether the names follow a plain return."""
+        if not self.touched:
+            self.request = self.request.with_base(self.observed, anew=True)
+            self.request = self.request.with_effective_layout(self.observed)
+        if self.names is NameScope.NONE and console_choice.is_return(self.request, self.observed):
+            self.names = self.names_on_return
         if not self.degraded or self.request.named_layout or self.names is NameScope.NONE:
             return
-        begun = find_begun_failover(self.request, self.observed)
-        if begun:
-            choice = LayoutChoice(begun.layout.name)
+        if self.choice:
+            choice = console_choice.join_other_console(self.request, self.observed, self.record_at_choice)
         else:
-            enforced = pinned_layout.get_enforced_layout(self.request.config, self.observed)
-            choice = choose_layout(self.request, self.observed, usual=enforced)  # a repeat never fails back
-        request = replace(self.request.with_chosen_layout(choice.layout), named_layout=choice.layout)
+            if self.local_node.quorate:  # without quorum, the facts have this node's pings
+                self.observed = ping.add_pings(self.request, self.backend, self.observed)
+            self.record_at_choice = pinned_layout.find_newest_record(self.request.config, self.observed)
+            choice = console_choice.choose_on_console(self.request, self.observed)
+        if not choice:
+            return
+        self.choice = choice
+        if not choice.layout:
+            return
+        request = self.request.with_chosen_layout(choice.layout)
         self.request = request.with_effective_layout(self.observed)
         self.report["layout"] = choice.layout
         if choice.reason:
             self.report["choice"] = choice.reason
             self.backend.announce(choice.reason)
+
+    def has_new_choice(self) -> bool:
+        """Return whether the run has chosen a failover that is not recorded; another console may differ."""
+        known = self.record_at_choice.layout if self.record_at_choice else self.request.config.default_layout
+        return bool(self.choice) and self.request.layout.name != known
+
+    def save_layout_record(self) -> None:
+        """Record the layout on this node if its record differs: another node may have made the change."""
+        self.previous_record = pinned_layout.find_newest_record(self.request.config, self.observed)
+        self.started_by = self.by
+        record = self.build_record(self.local_node.version, self.wanted)
+        if (
+            self.names is not NameScope.NONE
+            and not self.follows_peer
+            and record["layout"] != record["wanted"]
+        ):
+            record["console"] = (
+                "named" if self.request.named_layout and record["console"] != "chosen" else "chosen"
+            )
+        stored = self.local_node.reached.to_dict() if self.local_node.reached else {}
+        if any(stored.get(key) != record[key] for key in RECORDED_KEYS):
+            self.give_back([self.node_name], reached=record)
 
     def wait_for(self, **conditions: Any) -> list[str]:
         """Wait for conditions on this node, and return those that are still not met."""

@@ -16,7 +16,8 @@ from pve_corosync.masterless import backend, local_step
 from pve_corosync.masterless.minion import LocalMinion
 from pve_corosync.pillar import reader
 from pve_corosync.report import Report, add_failure_finding
-from pve_corosync.run import exchange
+from pve_corosync.run import ping
+from pve_corosync.run.planning import select_active_layout
 
 
 def build_status(minion: LocalMinion, pillar: Any = None) -> Report:
@@ -36,7 +37,8 @@ def build_status(minion: LocalMinion, pillar: Any = None) -> Report:
             request, minion.functions, (shell.CommandExecutionError,), f"status-{facts['time']}"
         )
         observed, findings = local.sight.gather(facts)
-        observed = exchange.measure_doubtful(local, observed, observed.toward(request.layout, request.skip))
+        request = request.with_base(observed)
+        observed = ping.add_pings(select_active_layout(request, observed), local, observed)
         wanted = request.layout.name
         skip = request.skip
         in_force, differences = compare_layouts(request.config.layouts, wanted, observed, skip)

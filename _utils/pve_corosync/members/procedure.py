@@ -7,7 +7,6 @@ from collections.abc import Callable, Sequence
 from typing import Any
 
 from pve_corosync import commands
-from pve_corosync.cluster.active_layout import find_active_layouts
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.run_locks import drop_dead_locks
 from pve_corosync.findings import Finding, found
@@ -71,9 +70,7 @@ class Procedure(Run):
     def observe_active_layout(self) -> Cluster:
         """Return the observed cluster, and switch the request to the active layout and the joined nodes."""
         cluster = self.observe_cluster()
-        request = select_active_layout(
-            self.request, find_active_layouts(cluster, self.request.config.layouts)
-        )
+        request = select_active_layout(self.request, cluster)
         self.request = request.with_effective_layout(cluster)
         return cluster
 

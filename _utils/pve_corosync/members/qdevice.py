@@ -64,7 +64,7 @@ def device(run: Procedure, test: bool = False) -> Result:
         problems += check_device(view, request.layout, wanted)
     if run.refused(problems):
         return "refused"
-    request = run.request = select_active_layout(request, active_layouts)
+    request = run.request = select_active_layout(request, cluster, active_layouts)
     run.report.update(describe_request(request))
     services = run.query_nodes(request.nodes, "corosync.device")
     if wanted:

@@ -10,7 +10,6 @@ from dataclasses import dataclass
 from typing import Any
 
 from pve_corosync.api.errors import RunError, bad_argument
-from pve_corosync.cluster.active_layout import find_active_layouts
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.ha import list_armed_nodes
 from pve_corosync.cluster.loss import predict_loss
@@ -109,7 +108,7 @@ def report_readiness(
 ) -> Report:
     """Return the readiness report from :func:`gather_readiness`; ``nodes`` as for :func:`select_nodes`."""
     nodes = select_nodes(request, nodes)
-    request = select_active_layout(request, find_active_layouts(observed, request.config.layouts))
+    request = select_active_layout(request, observed)
     answers = gather_readiness(request, backend, observed, nodes)
     boots = {name: answer.boot for name, answer in answers.items()}
     last = next((name for name, boot in boots.items() if boot and boot == backend.boot), "")
@@ -128,7 +127,7 @@ def gather_readiness(
 
     :param observed: the observed cluster. :param maintenance: HA moves its guests away first.
     """
-    request = select_active_layout(request, find_active_layouts(observed, request.config.layouts))
+    request = select_active_layout(request, observed)
     cluster = ping_networks(backend, observed.toward(request.layout, skip=request.skip))
     reachable = [name for name in nodes if name in cluster.answered]
     answers = backend.call_nodes(reachable, "corosync.ready_facts", {}, ASK_S) if reachable else {}

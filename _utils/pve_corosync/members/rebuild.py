@@ -53,7 +53,7 @@ def rebuild(run: Procedure, node: str, test: bool = False) -> Result:
     if (
         joining.version and joining.quorate and joining.writable
     ):  # an earlier rebuild was interrupted after the join
-        run.request = select_active_layout(request, find_active_layouts(cluster, request.config.layouts))
+        run.request = select_active_layout(request, cluster)
         if test:
             return run.ends("test", format_message("join/already", node=node))
         _set_names(run, node, [node])
@@ -64,10 +64,10 @@ def rebuild(run: Procedure, node: str, test: bool = False) -> Result:
         return "refused"
     others = [name for name in request.nodes if name != node]
     join = plan_join(request.layout, node, others, fresh, cluster)
-    layouts = request.config.layouts
+    layouts = request.with_base(cluster).config.layouts
     derived = [name for name in find_active_layouts(cluster, layouts) if name not in layouts]
     active_layouts = [name for name in derived or layouts if join.matches_layout(layouts[name])]
-    request = run.request = select_active_layout(request, active_layouts)
+    request = run.request = select_active_layout(request, cluster, active_layouts)
     run.report.update(describe_request(request) | {"links": join.links})
     links = [f"{number}: {address}" for number, address in join.links.items()]
     params = {"node": node, "member": join.member, "host": join.host, "links": links}

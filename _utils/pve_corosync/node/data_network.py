@@ -33,6 +33,8 @@ def switch_networks(
     networks: Sequence[Addresses] = (),
     names: Addresses | None = None,
     force: Collection[str] = (),
+    *,
+    regained: Collection[str] = (),
 ) -> dict:
     """Update the file for a layout. See ``pve_node.data_network`` for the arguments and the result."""
     texts = etc_pve_client.read([CONFIG, RECORD, DAMAGED_RECORD], cluster_file.READ_TIMEOUT)
@@ -44,7 +46,7 @@ def switch_networks(
     except stored_records.DamagedRecord:
         replaced = {}
         damaged = RECORD
-    new, still_replaced = datacenter.follow(old, replaced, layout, home, left, networks)
+    new, still_replaced = datacenter.follow(old, replaced, layout, home, left, networks, regained)
     if new != old:
         guard = primary_network.build_guard(names or (), force)
         if test and names and names != guard.names:  # a preview: the names have not moved yet

@@ -62,15 +62,12 @@ class ClusterConfig:
         :raises reader.LayoutError: unknown layout.
         """
         name = self.default_layout if name is None else name
-        if name in self.layouts:
-            return self.layouts[name]
         name = str(name)
-        base = self.layouts[self.default_layout]
-        if layout := derived_layouts.derive_named(base, name):
-            return layout
+        if self.layouts.has(name):
+            return self.layouts[name]
         allowed = sorted(self.layouts)
         if name.startswith(derived_layouts.PREFIX):
-            allowed += derived_layouts.list_names(base, like=name)
+            allowed += derived_layouts.list_names(self.layouts.base, like=name)
         raise reader.LayoutError([found("layout-unknown", value=name, allowed=allowed)])
 
     def add_warnings(self, findings: list[Finding]) -> list[Finding]:
@@ -86,7 +83,7 @@ class ClusterConfig:
         """Return a copy in which a node has another minion id."""
         nodes = self.nodes | {node: replace(self.nodes[node], minion=minion)}
         layouts = {name: replace(layout, nodes=nodes) for name, layout in self.layouts.items()}
-        return replace(self, nodes=nodes, layouts=Layouts(layouts, self.default_layout))
+        return replace(self, nodes=nodes, layouts=Layouts(layouts, self.default_layout, self.fast_ping))
 
 
 @dataclass(frozen=True)
@@ -131,21 +128,25 @@ def _build_config(
     values: dict[str, Any], raw_pillar: dict[str, Any], warnings: list[Finding]
 ) -> ClusterConfig:
     """Build the configuration from the values that ``reader.check`` accepted."""
+    default = values["layouts"][values["layout"]]
+    networks = networks_of(values)
+    given_up = {name for row in values["layouts"].values() for name in _list_abandoned_networks(default, row)}
     shared = Layout(
         cluster_name=values["cluster_name"],
         nodes={name: Member(row["nodeid"], row["minion"]) for name, row in values["nodes"].items()},
-        networks=networks_of(values),
+        networks=networks,
         totem=_build_base_totem(values),
         device=values["device"] and QuorumDevice(**values["device"]),
         keeps_certificates=values["certificates"] == "keep",
+        home=values["layout"],
+        home_addresses=[at for name, row in networks.items() if name not in given_up for at in row.values()],
     )
-    default = values["layouts"][values["layout"]]
     layouts = {name: _resolve_layout(shared, row, default) for name, row in values["layouts"].items()}
     return ClusterConfig(
         cluster_name=shared.cluster_name,
         nodes=shared.nodes,
         networks=shared.networks,
-        layouts=Layouts(layouts, values["layout"]),
+        layouts=Layouts(layouts, values["layout"], values["fast_ping"]),
         default_layout=values["layout"],
         failback=values["failback"],
         skip=tuple(values["skip"]),

@@ -1,7 +1,7 @@
-"""Derived layouts: the pillar's layout without some networks. Pure.
+"""Derived layouts: a base without some networks. Pure.
 
-The name is the whole definition: ``avoid-bond1``, or ``avoid-eno3+eno4-via-vmbr0``. So the master, highstate
-and a masterless run get the same layout from a name and the pillar, and nothing else has to be stored.
+The name says what is avoided: ``avoid-bond1``, or ``avoid-eno3+eno4-via-vmbr0``. The base is the
+configuration that ran before the failover (``cluster.base_layout``).
 
 Only what is on an avoided network moves. Its link keeps its number and becomes the last backup, so that the
 repair shows. The network behind ``via`` gets the node names if they must move, and a link if none is left.
@@ -15,7 +15,7 @@ from itertools import chain
 
 from pve_corosync import addresses as ip
 from pve_corosync.pillar.layout import Layout, Link
-from pve_corosync.pillar.link_options import MAX_LINK, OPTIONS
+from pve_corosync.pillar.link_options import FAST_PING, MAX_LINK, OPTIONS, FastPing
 
 PREFIX = "avoid-"
 VIA = "-via-"
@@ -24,27 +24,73 @@ PRIORITY = OPTIONS["priority"].conf
 
 
 class Layouts(dict[str, Layout]):
-    """The layouts that the pillar defines, by name. ``layouts[name]`` also returns a derived one."""
+    """The layouts that the pillar defines, by name. ``layouts[name]`` also returns a derived one.
 
-    def __init__(self, layouts: Mapping[str, Layout], base: str) -> None:
+    :param layouts: if they are ``Layouts`` too, their base is kept.
+    """
+
+    def __init__(self, layouts: Mapping[str, Layout], wanted: str, fast_ping: FastPing = FAST_PING) -> None:
         super().__init__(layouts)
-        self.base = base  #: the pillar's layout
+        self.wanted = wanted  #: the name of the pillar's layout
+        self.fast_ping: FastPing = layouts.fast_ping if isinstance(layouts, Layouts) else fast_ping
+        #: None until the cluster was observed; see ``cluster.active_layout.rebase_layouts``.
+        self.observed_base: Layout | None = layouts.observed_base if isinstance(layouts, Layouts) else None
+
+    @property
+    def home(self) -> Layout:
+        """The pillar's layout."""
+        return self[self.wanted]
+
+    @property
+    def base(self) -> Layout:
+        """The configuration from which layouts are derived."""
+        return self.observed_base or self.home
+
+    @property
+    def is_edited(self) -> bool:
+        """Whether the base is the pillar's layout, but the pillar has other links, names or settings now."""
+        return self.base.name == self.wanted and self.base is not self.home
+
+    def with_base(self, base: Layout | None) -> Layouts:
+        layouts = Layouts(self, self.wanted)
+        layouts.observed_base = base
+        return layouts
 
     def __missing__(self, name: str) -> Layout:
-        if layout := derive_named(self[self.base], name):
+        if layout := self._derive_named(name):
             return layout
         raise KeyError(name)
 
     def has(self, name: str) -> bool:
         """Return whether a layout is defined or can be derived."""
-        return name in self or derive_named(self[self.base], name) is not None
+        return name in self or self._derive_named(name) is not None
+
+    def may_derive_later(self, name: str | None) -> bool:
+        """Return whether a name is unknown so far, but the base that runs may give it a meaning."""
+        return str(name).startswith(PREFIX) and not self.has(str(name))
+
+    def derive(self, avoided: Collection[str], via: str) -> Layout | None:
+        """Return the layout that avoids some networks, with a substitute; None if there is none.
+
+        A failover that stopped halfway may have made its substitute a part of the base. A substitute that
+        makes sense only for the pillar's layout gives the layout that is derived from that.
+        """
+        base = self.base
+        layouts = derive_layouts(base, avoided)
+        used = {base.primary, *(link.network for link in base.links.values())}
+        if layouts and not layouts[0].via and base is not self.home and via in used.difference(avoided):
+            return _derive(base, [*layouts[0].avoids], via)
+        if base is not self.home:
+            layouts += derive_layouts(self.home, avoided)
+        return next((row for row in layouts if row.via == via and {*row.avoids} == {*avoided}), None)
+
+    def _derive_named(self, name: str) -> Layout | None:
+        layout = self.derive(*parse_name(name, self.base.networks))
+        return layout if layout and layout.name == name else None
 
 
 def derive_layouts(base: Layout, avoided: Collection[str]) -> list[Layout]:
-    """Return every layout that avoids these networks of the pillar: one for each possible substitute.
-
-    :param base: the pillar's layout.
-    """
+    """Return every layout that avoids these networks: one for each possible substitute."""
     names = [name for name in sorted(base.networks) if name in avoided]
     if not names:
         return []
@@ -53,26 +99,18 @@ def derive_layouts(base: Layout, avoided: Collection[str]) -> list[Layout]:
     return [_derive(base, names, via) for via in _list_usable_networks(base) if via not in names]
 
 
-def derive_named(base: Layout, name: str) -> Layout | None:
-    """Return the derived layout of this name, None if there is none."""
-    layouts = derive_layouts(base, parse_avoided(name, base.networks))
-    return next((layout for layout in layouts if layout.name == name), None)
-
-
-def parse_avoided(name: str, networks: Collection[str]) -> list[str]:
-    """Return the networks that a layout of this name avoids; none if it is not the name of a derived one."""
-    if not name.startswith(PREFIX):
-        return []
-    for ending in ("", *(VIA + network for network in networks)):
-        avoided = name.removeprefix(PREFIX).removesuffix(ending).split(AND)
+def parse_name(name: str, networks: Collection[str]) -> tuple[list[str], str]:
+    """Return the avoided networks and the substitute; no networks if it is not a derived layout's name."""
+    for via in ("", *networks) if name.startswith(PREFIX) else ():
+        avoided = name.removeprefix(PREFIX).removesuffix(via and VIA + via).split(AND)
         if all(network in networks for network in avoided):
-            return avoided
-    return []
+            return avoided, via
+    return [], ""
 
 
 def list_names(base: Layout, like: str = "") -> list[str]:
     """Return the names of the derived layouts that avoid the networks of a name, else any one network."""
-    avoided = parse_avoided(like, base.networks)
+    avoided = parse_name(like, base.networks)[0]
     failures = [avoided] if avoided else [[network] for network in sorted(base.networks)]
     names = []
     for failure in failures:
@@ -85,14 +123,18 @@ def _derive(base: Layout, avoided: list[str], via: str) -> Layout:
     if _are_all_links_avoided(base, avoided):
         number = next((free for free in range(MAX_LINK) if free not in links), MAX_LINK)
         links[number] = Link(via, base.networks[via])
+    primary = via if base.primary in avoided else base.primary
+    needed = {*base.networks[primary].values(), *base.networks.get(via, {}).values()}
+    abandoned = chain(base.abandoned_addresses, *(base.networks[network].values() for network in avoided))
     return replace(
         base,
         name=PREFIX + AND.join(avoided) + (VIA + via if via else ""),
         links=_demote_links(dict(sorted(links.items())), avoided),
-        primary=via if base.primary in avoided else base.primary,
-        abandoned_addresses=list(chain.from_iterable(base.networks[network].values() for network in avoided)),
+        primary=primary,
+        abandoned_addresses=[address for address in dict.fromkeys(abandoned) if address not in needed],
         avoids=tuple(avoided),
         via=via,
+        base=base,
     )
 
 

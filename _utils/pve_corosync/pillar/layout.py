@@ -56,6 +56,10 @@ class Layout:
     #: for a derived layout: the avoided networks, and their replacement if one is needed
     avoids: tuple[str, ...] = ()
     via: str = ""
+    base: Layout | None = field(default=None, compare=False, repr=False)  #: what it is derived from
+    #: the pillar's layout, and the addresses of the networks to which it returns migration and replication
+    home: str = field(default="", compare=False)
+    home_addresses: list[str] = field(default_factory=list, compare=False, repr=False)
 
     @property
     def primary_addresses(self) -> dict[str, str]:

@@ -9,6 +9,7 @@ from typing import Any, TypeVar
 from pve_corosync import timespec
 from pve_corosync.api.errors import RunError, bad_argument
 from pve_corosync.cluster import effective_layout
+from pve_corosync.cluster.active_layout import find_active_layouts, rebase_config
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.commands import FAILOVER, Console
 from pve_corosync.pillar.config import ClusterConfig
@@ -46,6 +47,8 @@ class Request:
     console: Console | None = None
     #: the operator named no layout for a failover, so the run may replace :attr:`layout`.
     chooses_layout: bool = False
+    #: the command is no failover: if its layout is derived and active, it takes over the pillar's edits.
+    applies_edits: bool = False
 
     @property
     def options(self) -> dict[str, Any]:
@@ -75,16 +78,37 @@ class Request:
         until = None if name == self.config.default_layout else self.until
         return replace(self, layout=self.config.get_layout(name), until=until)
 
+    def with_base(self: RequestT, observed: Cluster, anew: bool = False) -> RequestT:
+        """Return the request with derived layouts that start from what ran; see ``cluster.base_layout``.
+
+        :param anew: replace the base of an earlier observation.
+        :raises reader.LayoutError: its layout cannot be derived from that.
+        """
+        if self.config.layouts.observed_base and not anew:
+            return self
+        name = self.layout.name
+        config = rebase_config(self.config, observed, anew)
+        if (
+            self.applies_edits
+            and self.layout.avoids
+            and name in find_active_layouts(observed, config.layouts)
+        ):
+            edited = config.layouts.with_base(config.layouts[config.layouts.base.name])
+            config = replace(config, layouts=edited) if edited.has(name) else config
+        layout = config.get_layout(name) if self.layout.avoids else self.layout
+        return replace(self, config=config, layout=layout)
+
     def with_effective_layout(self: RequestT, observed: Cluster) -> RequestT:
         """Return the request with its layout adapted to the cluster; see ``cluster.effective_layout``.
 
         A node of the pillar that has not joined has no vote, and is not called.
         """
-        configured = self.config.get_layout(self.layout.name)
+        config = self.with_base(observed).config
+        configured = config.get_layout(self.layout.name)
         layout = effective_layout.adapt_layout(observed.toward(configured, self.skip), configured)
         unknown = [name for name, member in layout.nodes.items() if member.unknown]
         nodes = list_participants(layout, self.skip, self.console)
-        return replace(self, layout=layout, excluded=[*self.skip, *unknown], nodes=nodes)
+        return replace(self, config=config, layout=layout, excluded=[*self.skip, *unknown], nodes=nodes)
 
     def with_settings(self: RequestT, settings: dict[str, str | None]) -> RequestT:
         """Return the request with additional settings of corosync.conf in its layout."""

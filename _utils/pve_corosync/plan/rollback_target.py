@@ -8,13 +8,13 @@ that they had before.
 from __future__ import annotations
 
 import copy
-import itertools
 from collections.abc import Iterable
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any
 
 from pve_corosync.cluster import pinned_layout
-from pve_corosync.cluster.active_layout import find_active_layouts
+from pve_corosync.cluster.active_layout import find_active_layouts, rebase_config
+from pve_corosync.cluster.base_layout import find_free_name, read_link_options
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.topology import Topology
 from pve_corosync.conf.links import PRECISION, has_options
@@ -47,11 +47,14 @@ def find_rollback_target(
     :param origins: the layouts that were active before a run that stopped halfway. They count only if that
         run has left links that no layout can describe, such as a temporary one.
     """
+    config = rebase_config(config, cluster, anew=True)
     active = find_active_layouts(cluster, config.layouts)
     others = [name for name in active if name != cluster.layout.name]
     for name in others:
         if _has_running_settings(config.layouts[name], cluster):
-            return RollbackTarget(config, name)
+            # the run replaces the record that has a derived layout's base, so the nodes get its links
+            spelled_out = name not in config.layouts and _restore_running_links(config, cluster, name)
+            return RollbackTarget(replace(config, raw_pillar=(spelled_out or config).raw_pillar), name)
     name = active[0] if active else pinned_layout.get_enforced_layout(config, cluster)
     if restored := _restore_running_links(config, cluster, name):
         return RollbackTarget(restored, name, is_in_pillar=False)
@@ -67,23 +70,16 @@ def find_rollback_target(
 def is_running(config: ClusterConfig, cluster: Cluster) -> bool:
     """Return whether the requested layout runs already, so that a rollback would restore nothing."""
     layout = cluster.layout
-    return layout.name in find_active_layouts(cluster, config.layouts) and _has_running_settings(
-        layout, cluster
-    )
+    is_active = layout.name in find_active_layouts(cluster, config.layouts)
+    return is_active and _has_running_settings(layout, cluster)
 
 
 def _has_running_settings(layout: Layout, cluster: Cluster) -> bool:
     """Return whether corosync.conf has the link options and the totem settings of a layout."""
     view = cluster.view
     return all(view.totem.get(key) == value for key, value in layout.totem.items()) and all(
-        has_options(_read_options(cluster, number), link) for number, link in layout.links.items()
+        has_options(read_link_options(cluster.view, number), link) for number, link in layout.links.items()
     )
-
-
-def _read_options(cluster: Cluster, number: int) -> dict[str, str]:
-    """Return the options of a link in corosync.conf, as far as the pillar can express them."""
-    options = cluster.view.interfaces.get(number, {})
-    return {key: value for key, value in options.items() if key in link_options.PILLAR_NAMES}
 
 
 def _restore_running_links(config: ClusterConfig, cluster: Cluster, name: str) -> ClusterConfig | None:
@@ -96,15 +92,18 @@ def _restore_running_links(config: ClusterConfig, cluster: Cluster, name: str) -
     links = {}
     for number, addresses in running.items():
         network = _add_network(pillar, config, addresses)
-        options = link_options.from_conf(dict(_read_options(cluster, number).items() - PRECISION.items()))
+        options = link_options.from_conf(
+            dict(read_link_options(cluster.view, number).items() - PRECISION.items())
+        )
         links[number] = {"network": network, **options} | ({"optional": True} if network in down else {})
     totem = {key: cluster.view.totem[key] for key in TOTEM_KEYS if key in cluster.view.totem}
     layouts = pillar["layouts"] = {str(key): layout for key, layout in pillar["layouts"].items()}
     _move_totem_to_layouts(pillar)
     # a totem setting is removed only if another layout has it, so the replaced layout stays
     if name in layouts:
-        layouts[_find_free_name(f"{name}-edited", layouts)] = layouts[name]
-    layouts[name] = {"links": links, "primary": config.layouts[name].primary, **totem}
+        layouts[find_free_name(f"{name}-edited", layouts)] = layouts[name]
+    primary = _add_network(pillar, config, config.layouts[name].primary_addresses)
+    layouts[name] = {"links": links, "primary": primary, **totem}
     return parse_pillar(pillar).config
 
 
@@ -126,8 +125,8 @@ def _add_network(pillar: dict[str, Any], config: ClusterConfig, addresses: dict[
     for name, known in sorted(config.networks.items()):
         if all(known.get(node) == address for node, address in addresses.items() if node in config.nodes):
             return name
-    taken = itertools.chain.from_iterable(node["addresses"] for node in pillar["nodes"].values())
-    name = _find_free_name("previous", taken)
+    taken = {name for node in pillar["nodes"].values() for name in node["addresses"]}
+    name = find_free_name("previous", taken)
     for node in addresses.keys() & config.nodes.keys():
         pillar["nodes"][node]["addresses"][name] = addresses[node]
     return name
@@ -138,9 +137,3 @@ def _move_totem_to_layouts(pillar: dict[str, Any]) -> None:
     shared = {key: pillar.pop(key) for key in TOTEM_KEYS if key in pillar}
     for name, layout in pillar["layouts"].items():
         pillar["layouts"][name] = shared | layout
-
-
-def _find_free_name(stem: str, taken: Iterable[str]) -> str:
-    used = set(taken)
-    names = itertools.chain([stem], (f"{stem}{number}" for number in itertools.count(2)))
-    return next(name for name in names if name not in used)

@@ -204,7 +204,7 @@ def _finish(run: LayoutRun, rollback: Rollback, done: bool) -> list[Finding]:
     call: dict[str, Any] = {}
     good = [row.step for row in run.rounds if row.phase != "files" and not row.failed]
     if good:
-        call["reached"] = _reached(run, good[-1].version)
+        call["reached"] = run.build_record(good[-1].version)
     run.report.pop("confirm", None)
     if done and rollback.confirm and rollback.target:
         rollback.ask_for_confirmation(rollback.target)
@@ -234,16 +234,7 @@ def _note_active(run: LayoutRun, version: int) -> None:
     changed = any(known.get(key) != value for key, value in request.purpose.items())
     changed = changed or pinned_layout.is_record_outdated(request.config, run.observed)
     if changed or pinned_layout.get_enforced_layout(request.config, run.observed) != request.layout.name:
-        run.give_back(request.nodes, reached=_reached(run, version))
-
-
-def _reached(run: LayoutRun, version: int) -> dict:
-    """Return what the nodes are to note of this run."""
-    request = run.request
-    name = request.layout.name
-    return pinned_layout.build_record(
-        request.config, name, version, run.started_by, run.jid, run.previous_record, planned=request.purpose
-    )
+        run.give_back(request.nodes, reached=run.build_record(version))
 
 
 def _update_skipped(run: LayoutRun, last: Step) -> list[str]:

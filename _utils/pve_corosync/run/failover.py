@@ -69,7 +69,9 @@ def preview_failover(request: Request, backend: MasterBackend) -> Report:
     """
     reason: Report = {}
     if request.chooses_layout:
-        choice = choose_tested_layout(request, backend, backend.gather()[0])[0]
+        observed = backend.gather()[0]
+        request = request.with_base(observed)
+        choice = choose_tested_layout(request, backend, observed)[0]
         request = request.with_chosen_layout(choice.layout)
         reason = {"choice": choice.reason} if choice.reason else {}
     report = _preview_first_phase(request, backend) | reason
@@ -181,6 +183,7 @@ class Phases:
 
     def _choose_layout(self) -> None:
         observed, findings = self.backend.gather()
+        self.request = self.request.with_base(observed)
         request = self.request.with_effective_layout(observed)
         choice, observed = choose_tested_layout(request, self.backend, observed)
         self._take(choice, (observed, findings))

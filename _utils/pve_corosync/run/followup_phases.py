@@ -187,7 +187,9 @@ def describe_name_move(request: Request) -> dict[str, Any]:
 
 def describe_data_move(request: Request) -> dict[str, Any]:
     """Return the arguments of ``pve_node.data_network`` for a request."""
+    is_home = request.layout.name == request.config.default_layout
     return {
+        "regained": request.layout.home_addresses if is_home else [],
         "layout": request.layout.name,
         "home": request.config.default_layout,
         "left": request.layout.abandoned_addresses,

@@ -1,13 +1,16 @@
 """The layout of a failover whose command names none.
 
-It is ``degraded`` if nothing is down, or if that ends the outage. Otherwise it is the one that status names
-(``diagnosis.advice``). Only the layout is chosen: to skip a node or to force an error is the operator's call.
+A cluster that has failed over, and works, stays where it is. Else it is ``degraded`` if nothing is down, or
+if that ends the outage. Otherwise it is the one that status names (``diagnosis.advice``). Only the layout is
+chosen: to skip a node or to force an error is the operator's call.
 """
 
 from __future__ import annotations
 
 from dataclasses import dataclass
 
+from pve_corosync.api import exit_codes
+from pve_corosync.api.errors import RunError
 from pve_corosync.cluster import pinned_layout
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.run_locks import drop_dead_locks
@@ -28,7 +31,7 @@ from pve_corosync.run.backend import RunBackend
 class LayoutChoice:
     """The chosen layout, and the sentence that says why if it is not the usual one."""
 
-    layout: str
+    layout: str  #: "" if the usual one is the pillar's, and would only apply an edit
     reason: str = ""
 
 
@@ -37,24 +40,33 @@ def choose_layout(request: Request, observed: Cluster, usual: str = FAILOVER) ->
 
     :param usual: the layout to take if it works, or if no other does. The pillar may lack it.
     :raises LayoutError: the pillar lacks it, and no failover is needed.
+    :raises RunError: names or data traffic are on a network that is down, and no layout moves them.
     """
     diagnosis = diagnose_request(request, observed)
     networks = diagnosis.networks
     down = [*dict.fromkeys([*diagnosis.failed_networks, *filter(networks.is_down, networks.left)])]
     has_quorum = diagnosis.quorate and not diagnosis.is_split()
     is_served = has_quorum and not failover_choice.has_traffic_on(diagnosis, down)
-    layout = _find_begun_failover(request, diagnosis) if is_served and down else ""
+    layout = _find_begun_failover(request, diagnosis, down) if is_served else ""
     if not layout and not is_served and not failover_choice.ends_outage(diagnosis, usual, request.force):
         layout = advise_failover(diagnosis).failover.layout
-    if not layout and not request.config.layouts.has(usual):
+    if not layout and has_quorum and not is_served and not failover_choice.can_help(diagnosis, down):
+        stranded = [name for name in down if failover_choice.has_traffic_on(diagnosis, [name])]
+        variant = "" if diagnosis.layouts.base.networks.keys() >= set(stranded) else "unlisted"
+        raise RunError(found("failover-none", variant, networks=stranded), exit_codes.FAILED)
+    if not layout and is_served and usual == diagnosis.wanted and diagnosis.layouts.is_edited:
+        return LayoutChoice("", format_message("choice/none"))
+    if not layout and not diagnosis.layouts.has(usual):
         if is_served and not diagnosis.unreachable:
-            allowed = derived_layouts.list_names(request.config.get_layout())
+            allowed = derived_layouts.list_names(diagnosis.layouts.base)
             variant = "redundant" if down else "failover"
             words = {"down": down}
             raise LayoutError([found("layout-unknown", variant, words=words, value=usual, allowed=allowed)])
         return LayoutChoice(diagnosis.layout.name)  # none is known to help; the verdict says what does
     if not layout or layout == usual:
         return LayoutChoice(usual)
+    if is_served and not down:
+        return LayoutChoice(layout, format_message("choice/stays", layout=layout))
     key = "choice" if usual == FAILOVER and usual in request.config.layouts else "choice/only"
     why = format_message("advice/down", networks=down) if down else format_message("advice/quorum")
     return LayoutChoice(
@@ -62,13 +74,13 @@ def choose_layout(request: Request, observed: Cluster, usual: str = FAILOVER) ->
     )
 
 
-def _find_begun_failover(request: Request, diagnosis: Diagnosis) -> str:
+def _find_begun_failover(request: Request, diagnosis: Diagnosis, down: list[str]) -> str:
     """Return the layout of a failover that has restored quorum, so that the same command resumes it."""
-    if diagnosis.active_layouts:
+    if diagnosis.active_layout and (down or diagnosis.layout.avoids):
         return diagnosis.active_layout
     if pin := pinned_layout.find_pin(request.config, diagnosis.observed):
         return pin.layout
-    if diagnosis.edit:
+    if diagnosis.active_layouts or diagnosis.edit or not down:
         return ""
     return failover_choice.choose_failover(diagnosis, diagnosis.wanted).layout  # it left no record
 

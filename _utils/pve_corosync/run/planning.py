@@ -7,6 +7,7 @@ from dataclasses import replace
 
 from pve_corosync import commands
 from pve_corosync.api.errors import RunError
+from pve_corosync.cluster.active_layout import find_active_layouts
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.findings import Finding, found, ordered
 from pve_corosync.pillar.layout import choose_reference_layout
@@ -29,12 +30,14 @@ def plan_request(request: Request, observed: Cluster, findings: Iterable[Finding
     return plan
 
 
-def select_active_layout(request: Request, active: list[str]) -> Request:
+def select_active_layout(request: Request, observed: Cluster, active: list[str] | None = None) -> Request:
     """Return the request for the active layout, for a command that names none; the pillar's is preferred.
 
-    :param active: the names of the layouts that match what the nodes run.
+    :param active: the names of the layouts that match what the nodes run, if the caller knows better.
     :raises RunError: no layout is active, and a restart would move the cluster to the pillar's by surprise.
     """
+    request = request.with_base(observed)
+    active = find_active_layouts(observed, request.config.layouts) if active is None else active
     name = request.layout.name
     if not active and request.strategy == "restart":
         details = {"restart": commands.command("restart", name), "apply": commands.command("apply", name)}

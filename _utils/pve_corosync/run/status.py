@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection
 
 from pve_corosync.cluster import reach
-from pve_corosync.cluster.active_layout import find_active_layouts
+from pve_corosync.cluster.active_layout import find_active_layouts, rebase_config
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.diagnosis.status import build_status
 from pve_corosync.findings import Finding
@@ -32,8 +32,9 @@ def examine_cluster(
     """
     if not pillar.config:
         return build_status(name, pillar, observed, findings, skip=skip, past=past), observed
-    active = find_active_layouts(observed, pillar.config.layouts)
-    request = build_request(pillar.config, next(iter(active), None), skip=list(skip))
+    config = rebase_config(pillar.config, observed)
+    active = find_active_layouts(observed, config.layouts)
+    request = build_request(config, next(iter(active), None), skip=list(skip))
     request = request.with_effective_layout(observed)
     observed = ping.add_pings(request, backend, observed)
     report = build_status(name, pillar, observed, findings, skip=skip, past=past)

@@ -135,6 +135,7 @@ def follow(
     home: str,
     left: Collection[str],
     networks: Sequence[dict[str, str]] = (),
+    regained: Collection[str] = (),
 ) -> tuple[str, dict[str, dict]]:
     """Return datacenter.cfg as a layout needs it, and what is replaced in it: ``{"migration":
     {"value": text of the line, "layout": where it gets it back, "addresses": {node: address}}}``.
@@ -144,6 +145,7 @@ def follow(
     :param replaced: as it was returned for the layout before. :param home: the pillar's layout.
     :param left: the addresses of the nodes on the networks that the layout leaves.
     :param networks: ``{node: address}`` of each network of the pillar.
+    :param regained: the addresses of networks that return, whichever layout the pillar had when they left.
     """
     still: dict[str, dict] = {}
     for user in _USERS:
@@ -160,7 +162,7 @@ def follow(
             if not leads_to(now.get("network", ""), left):
                 continue
             own = {"value": value, "layout": home, "addresses": find_addresses(now["network"], networks)}
-        if own["layout"] == layout:
+        if own["layout"] == layout or leads_to(_properties(own["value"]).get("network", ""), regained):
             value = own["value"]
         else:
             value = REPLACED
@@ -170,19 +172,25 @@ def follow(
 
 
 def list_replaced_subnets(text: str, record: str) -> list[str]:
-    """Return the subnets that a failback would put back into datacenter.cfg; none if the record is damaged.
+    """Return the subnets of :func:`map_replaced_subnets`."""
+    return sorted(map_replaced_subnets(text, record))
+
+
+def map_replaced_subnets(text: str, record: str) -> dict[str, str]:
+    """Return ``{subnet: the layout that gets it back}`` of what is replaced; none if the record is damaged.
 
     :param record: the text of :data:`RECORD`, "" if there is none.
     """
     present = settings(text)
     try:
-        values = {user: _properties(row["value"]) for user, row in json.loads(record or "{}").items()}
+        return {
+            subnet: str(row["layout"])
+            for user, row in json.loads(record or "{}").items()
+            if (subnet := _properties(row["value"]).get("network"))
+            and present.get(user) == _properties(REPLACED)
+        }
     except (ValueError, TypeError, KeyError, AttributeError, RecursionError):
-        return []
-    subnets = {
-        row.get("network") for user, row in values.items() if present.get(user) == _properties(REPLACED)
-    }
-    return sorted(filter(None, subnets))
+        return {}
 
 
 def changed(old: str, new: str) -> dict:

@@ -256,8 +256,9 @@ class Situation:
         down = [link for link in self.seen.links if not any(link.connected)]
         if cut := self.seen.cut_pairs:
             return "quorum", [link for link in down if link.pair in cut]
-        if self.layout:
-            layout = self.layouts[self.layout]
+        layouts = Layouts(self.layouts, self.home)
+        if self.layout or layouts.is_edited:
+            layout = layouts[self.layout] if self.layout else layouts.base
             if of_primary := [link for link in down if link.network == layout.primary]:
                 return "primary", of_primary
             used = {usage.network for usage in self.seen.get_usage(down) if list_users(usage)}

@@ -8,6 +8,7 @@ from dataclasses import asdict
 from typing import Any
 
 from pve_corosync import timespec
+from pve_corosync.cluster.active_layout import rebase_config
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.diagnosis import verdict
 from pve_corosync.findings import Finding, found, ordered
@@ -49,7 +50,7 @@ def _is_blocked(report: Report, config: ClusterConfig, cluster: Cluster) -> bool
     allowed = {policy.failover, config.default_layout, *report["in_force"]}
     is_limited = not can_choose_layout(policy, config.layouts)
     if is_limited and next_outage and next_outage["layout"] and next_outage["layout"] not in allowed:
-        layouts = {name: config.get_layout(name) for name in sorted(allowed)}
+        layouts = {name: rebase_config(config, cluster).get_layout(name) for name in sorted(allowed)}
         options = {"skip": config.skip, "fast": config.fast_ping, "may_derive": False}
         next_outage = verdict.verdict(cluster, layouts, config.default_layout, **options).get("next")
     return bool(next_outage and not next_outage["ok"] and not next_outage["skip"])

@@ -31,10 +31,11 @@ class Drawer:
         self.rng = rng
         self.networks = networks
         self.nodes = [f"pve{number}" for number in range(1, count + 1)]
-        self.failures = []  # (network, " on NODE" or "")
+        self.failures = []  # (network, " on NODE", " between NODE and NODE" or "")
         self.repaired = None  # the network that returned last; it is likely to fail again
         self.off = []
         self.has_master = True
+        self.layout = "nominal"
 
     def draw_events(self):
         """Return an event, and mostly the operator's response to it."""
@@ -45,6 +46,11 @@ class Drawer:
             self.boot: 2 * bool(self.off),
             self.highstate: 2,
             self.edit_pillar: 1,
+            self.leave_edit_unapplied: 1.5,
+            self.change_layout: 1,
+            self.announce_work: 1,
+            self.cut_cable: 1.5 * (len(self.nodes) > 2) / (1 + len(self.failures)),
+            self.repeat: 3 if self.repaired else 1,
             self.clear_cache: 0.5,
             self.connect_master: 1,
             self.watch: 1,
@@ -72,6 +78,11 @@ class Drawer:
         self.failures.append((self.rng.choice(self.networks), where))
         return ["{} fails{}".format(*self.failures[-1])]
 
+    def cut_cable(self):
+        where = " between {} and {}".format(*sorted(self.rng.sample(self.nodes, 2)))
+        self.failures.append((self.rng.choice(self.networks), where))
+        return ["{} fails{}".format(*self.failures[-1])]
+
     def repair_network(self):
         self.repaired, where = self.failures.pop(self.rng.randrange(len(self.failures)))
         return [f"{self.repaired} returns{where}"]
@@ -90,6 +101,20 @@ class Drawer:
     def edit_pillar(self):
         edit = self.rng.choice(("add_ring", "renumber", "rename", "remove"))
         return [f"{edit} {self.rng.choice(self.networks)}"]
+
+    def leave_edit_unapplied(self):
+        edit = self.rng.choice(("add_ring", "drop_ring", "move_names", "renumber", "prepare_ring"))
+        return [f"{edit} {'new' if edit == 'prepare_ring' else self.rng.choice(self.networks)} unapplied"]
+
+    def change_layout(self):
+        self.layout = "degraded" if self.layout == "nominal" else "nominal"
+        return [f"the pillar wants {self.layout}", *["highstate"] * (self.rng.random() < 0.5)]
+
+    def announce_work(self):
+        return [f"work on {self.rng.choice(self.networks)} is announced"]
+
+    def repeat(self):
+        return ["the last command is repeated"]
 
     def clear_cache(self):
         return ["the master loses its cache"]

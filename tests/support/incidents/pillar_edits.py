@@ -2,6 +2,8 @@
 
 from tests.support import simulation
 
+PREPARED = "10.77.0.{}"
+
 
 def find_name(world, network):
     """Return the pillar's name of a network of the simulation, None if it has none."""
@@ -19,6 +21,41 @@ def add_ring(world, network):
     layout = world.pillar["layouts"]["nominal"]
     if name and name not in list_links(layout):
         layout["links"][max(layout["links"]) + 1] = {"network": name}
+
+
+def drop_ring(world, network):
+    """Remove a network's link, unless it is link 0; the network stays in the pillar."""
+    name = find_name(world, network)
+    links = world.pillar["layouts"]["nominal"]["links"]
+    for number in [number for number, link in links.items() if number and link["network"] == name]:
+        del links[number]
+
+
+def move_names(world, network):
+    if name := find_name(world, network):
+        world.pillar["layouts"]["nominal"]["primary"] = name
+
+
+def prepare_ring(world, network):
+    """Add a link on a new network, whose addresses the nodes get with :func:`install_prepared`."""
+    if any(network in row["addresses"] for row in world.pillar["nodes"].values()):
+        return
+    for node, row in world.pillar["nodes"].items():
+        row["addresses"][network] = PREPARED.format(world.sim.daemons[node].number)
+        world.sim.nets[row["addresses"][network]] = network
+    world.sim.dead.add(network)
+    links = world.pillar["layouts"]["nominal"]["links"]
+    links[max(links) + 1] = {"network": network}
+
+
+def install_prepared(world):
+    if network := world.sim.nets.get(PREPARED.format(1)):
+        simulation.NETS[network] = PREPARED
+
+
+def choose_layout(world, layout):
+    if layout in world.pillar["layouts"]:
+        world.pillar["layout"] = layout
 
 
 def rename(world, network):
@@ -59,5 +96,7 @@ def remove(world, network):
         nominal["links"][0] = nominal["links"].pop(min(nominal["links"]))
     for key in [key for key, layout in layouts.items() if name in (layout["primary"], *list_links(layout))]:
         del layouts[key]
+    if world.pillar["layout"] not in layouts:
+        world.pillar["layout"] = "nominal"
     for row in world.pillar["nodes"].values():
         del row["addresses"][name]

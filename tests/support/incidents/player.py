@@ -18,15 +18,24 @@ MAX_COMMANDS = 3
 #: commands that only ask; the operator has nothing more to type then.
 ASKING = re.compile(r"^ssh | test\.ping$| corosync\.(facts|journal|probe|status)\b")
 FAILBACK = re.compile(r"corosync\.(failback|apply nominal)\b")
+FAILOVER = re.compile(r"corosync\.failover\b| degraded=True")
+DERIVED = re.compile(r"avoid-(.+?)(?:-via-.+)?")
+#: the verdicts that ask for an edit of the pillar to be applied.
+EDIT_KINDS = ("pillar-changed", "wrong")
+#: how long announced work lasts.
+WORK_HOURS = 2
 WATCH = {"failover": "auto", "home": "auto", "healthy_for": 60}
 #: ``{pattern: method of Player}``. The events "after change N" happen during the next run.
 EVENTS = {
-    r"(\w+) fails(?: on (\w+))?": "fail_network",
-    r"(\w+) returns(?: on (\w+))?": "repair_network",
+    r"(\w+) fails(?: (?:on|between) (\w+)(?: and (\w+))?)?": "fail_network",
+    r"(\w+) returns(?: (?:on|between) (\w+)(?: and (\w+))?)?": "repair_network",
     r"(\w+) goes off": "power_off",
     r"(\w+) boots": "boot",
     r"highstate(?: on (\w+))?": "highstate",
-    r"(add_ring|renumber|rename|remove) (\w+)": "edit_pillar",
+    r"((?:add|drop|prepare)_ring|move_names|renumber|rename|remove) (\w+)( unapplied)?": "edit_pillar",
+    r"the pillar wants (\w+)": "change_layout",
+    r"work on (\w+) is announced": "announce_work",
+    r"the last command is repeated": "repeat",
     r"the master loses its cache": "clear_cache",
     r"the master is (cut off|back)": "connect_master",
     r"(Ctrl-C|kill|\w+ fails) after change (\d+)": "set_trap",
@@ -52,6 +61,10 @@ class Player(absences.Absences):
         self.trap = None  # (event, changes until it happens)
         self.is_disturbed = False  # the trap has sprung in this event
         self.reports = []  # of the last command
+        self.last = None  # the last command that changes something: (line, consoles, cluster if it succeeded)
+        self.holds_edit = False  # the operator leaves an edit of the pillar unapplied
+        self.has_announced_work = False
+        self.troubled = set()  # the networks that have failed, or on which work was announced
         world.on_change = self._count_change
         world.on_report = self._judge_screen
         # a step cannot know that a network has failed since the one before
@@ -66,6 +79,10 @@ class Player(absences.Absences):
         self.log("all is repaired")
         self.world.has_master = True
         self.end_absences()
+        self.world.nodes.sleep(3600 * WORK_HOURS * self.has_announced_work)
+        self.holds_edit = False
+        pillar_edits.choose_layout(self.world, "nominal")
+        pillar_edits.install_prepared(self.world)
         self.world.sim.dead = {self.sequence.uncabled} - {""}
         for name in self.world.sim.daemons:
             self.world.boot(name)
@@ -94,17 +111,18 @@ class Player(absences.Absences):
 
     # ---- the hardware, the pillar and the master
 
-    def _list_cuts(self, network, node):
-        peers = [name for name in self.world.sim.daemons if name != node]
-        return {(network, node, peer) for peer in peers} if node else {network}
+    def _list_cuts(self, network, node, peer):
+        peers = [name for name in self.world.sim.daemons if name != node and peer in (None, name)]
+        return {(network, node, name) for name in peers} if node else {network}
 
-    def fail_network(self, network, node=None):
-        self.world.sim.dead |= self._list_cuts(network, node)
+    def fail_network(self, network, node=None, peer=None):
+        self.world.sim.dead |= self._list_cuts(network, node, peer)
+        self.troubled.add(network)
         self._settle()
 
-    def repair_network(self, network, node):
+    def repair_network(self, network, node, peer):
         for name in [node] if node else [None, *self.world.sim.daemons]:
-            self.world.sim.dead -= self._list_cuts(network, name) - {self.sequence.uncabled}
+            self.world.sim.dead -= self._list_cuts(network, name, peer) - {self.sequence.uncabled}
         self._settle()
 
     def power_off(self, node):
@@ -115,8 +133,12 @@ class Player(absences.Absences):
         self.world.boot(node)
         self._settle()
 
-    def edit_pillar(self, edit, network):
+    def edit_pillar(self, edit, network, is_unapplied):
         getattr(pillar_edits, edit)(self.world, network)
+        self.holds_edit = self.holds_edit or bool(is_unapplied)
+
+    def change_layout(self, layout):
+        pillar_edits.choose_layout(self.world, layout)
 
     def clear_cache(self):
         self.world.clear_cache()
@@ -166,6 +188,33 @@ class Player(absences.Absences):
     def type_unasked(self, arguments):
         if self.world.has_master:
             self._type(f"salt-run corosync.{arguments}")
+
+    def announce_work(self, network):
+        """Fail over with ``until=``, to the first layout without the network that exists."""
+        name = pillar_edits.find_name(self.world, network)
+        others = [other for other in self.world.pillar["nodes"]["pve1"]["addresses"] if other != name]
+        self.troubled.add(network)
+        self.has_announced_work = True
+        for ending in ["", *(f"-via-{other}" for other in others)] if name and self.world.has_master else ():
+            report = self._type(
+                f"salt-run corosync.failover avoid-{name}{ending} until={WORK_HOURS}h why=work"
+            )[0]
+            if "layout-unknown" not in [item["code"] for item in report["findings"]]:
+                return
+
+    def repeat(self):
+        if not self.last or not (self.last[1] or self.world.has_master):
+            return
+        line, consoles, after = self.last
+        before = self._describe_result()
+        try:
+            self.expect("working")
+            is_done = after == before and FAILOVER.search(line)
+        except BrokenRule:
+            is_done = False
+        self._type(line, consoles)
+        if is_done and not self.is_disturbed and before != self._describe_result():
+            raise BrokenRule("restraint", f"{line} has changed something when it was repeated")
 
     def operate(self, who="operator"):
         """Type what status names, judge the cluster, and return the commands.
@@ -240,6 +289,8 @@ class Player(absences.Absences):
         command = verdict and verdict["command"]
         if not command or ASKING.search(command) or self._is_for_later(verdict):
             return None
+        if self.holds_edit and verdict["kind"] in EDIT_KINDS:
+            return None
         if not self.world.has_master and not command.startswith("salt-call"):
             return None
         return command, tuple(verdict.get("on") or [console] if command.startswith("salt-call") else ())
@@ -256,8 +307,18 @@ class Player(absences.Absences):
         return all(target in running and self.judge.list_connecting({node, target}) for node, target in pairs)
 
     def _type(self, line, consoles=()):
+        uses = self.judge.list_uses()
         self.reports = self.world.type(line, consoles)
         self.log(f"  $ {line}" + "".join(f" @{name}" for name in consoles if name), self.reports)
+        if ASKING.search(line):
+            return self.reports
+        if "watch_look" not in line:
+            has_succeeded = not any(report.get("retcode") for report in self.reports)
+            self.last = line, consoles, has_succeeded and self._describe_result()
+        layouts = [(report.get("decision") or report).get("layout") or "" for report in self.reports]
+        derived = DERIVED.fullmatch(layouts[0]) if layouts else None
+        if derived and not self.is_disturbed and (FAILOVER.search(line) or "watch_look" in line):
+            self.judge.check_restraint(uses, self._list_asked(derived[1].split("+")))
         return self.reports
 
     def _judge_screen(self, report):
@@ -266,6 +327,17 @@ class Player(absences.Absences):
         except BrokenRule:
             self.log("  the screen", [report])
             raise
+
+    def _list_asked(self, names):
+        """Return the networks that a failover may leave: it names them, and they have been in trouble."""
+        known = self.world.pillar["nodes"]["pve1"]["addresses"].keys()
+        current = {network: pillar_edits.find_name(self.world, network) for network in self.troubled}
+        has_unlisted = not known >= set(names)
+        return {network for network, name in current.items() if name in names or (has_unlisted and not name)}
+
+    def _describe_result(self):
+        """Return what a failover leaves behind, and what it goes by besides the networks."""
+        return repr([sorted(self.judge.list_uses()), self.world.pillar["layouts"], self.world.running])
 
     def _describe_cluster(self):
         nodes = self.world.nodes

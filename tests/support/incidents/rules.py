@@ -2,6 +2,8 @@
 
 no harm   No command, highstate or watch takes quorum from a node. None moves names, migration or replication
           from a network that works onto one that does not.
+restraint A derived failover moves nothing off a working network that it was not asked to leave. A failover
+          that is repeated while all works changes nothing (``player.py``).
 quorum    If a network connects a majority of the nodes, there is quorum. If one connects all running nodes,
           each has it.
 traffic   Names, migration and replication work between the nodes with quorum, if a network connects those.
@@ -10,6 +12,7 @@ truth     What a screen calls healthy, up or writable is so (``truth.py``).
 return    When all is repaired, one failback restores every file.
 """
 
+import collections
 import ipaddress
 import itertools
 
@@ -76,6 +79,33 @@ class Judge:
                 raise BrokenRule(
                     "no harm", f"{user} of {'-'.join(pair)} moved from {old} onto {new}, which is down"
                 )
+
+    def list_uses(self):
+        """Return ``(user, network)`` for the links and the traffic that all nodes with quorum agree on."""
+        quorate = list_quorate(self.sim)
+        networks = collections.defaultdict(set)
+        for (user, *_pair), network in find_routes(self.sim, quorate).items():
+            networks[user].add(network)
+        links = [
+            {self.sim.nets[addresses[name]] for addresses in self.sim.daemons[name].links.values()}
+            for name in quorate or self.world.running
+        ]
+        uses = {("a link", network) for network in set.intersection(*links)}
+        if len(networks["hosts file"] | networks["names"]) == 1:
+            uses |= {(user, *used) for user, used in networks.items() if len(used) == 1}
+        return uses
+
+    def check_restraint(self, before, asked):
+        """Compare the cluster after a derived failover with :meth:`list_uses` before it.
+
+        :param asked: the networks that it may leave though they work.
+        """
+        routes = find_routes(self.sim, list_quorate(self.sim))
+        after = self.list_uses() | {(user, network) for (user, *_pair), network in routes.items()}
+        pairs = list(itertools.combinations(self.world.running, 2))
+        for user, network in sorted(before - after) if list_quorate(self.sim) else ():
+            if network not in asked and all(self.sim.alive(network, *pair) for pair in pairs):
+                raise BrokenRule("restraint", f"{user} moved off {network}, which works")
 
     def check_quorum(self):
         running = self.world.present

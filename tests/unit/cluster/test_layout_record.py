@@ -4,7 +4,7 @@ import json
 
 import pytest
 from pve_corosync.cluster import pinned_layout
-from pve_corosync.cluster.active_layout import is_active
+from pve_corosync.cluster.active_layout import is_active, rebase_config
 from pve_corosync.pillar.config import load_config
 
 from tests.support.network_designs import ADDRESSES, DESIGNS, build_site
@@ -24,7 +24,8 @@ def edit(site, *replacements):
 
 
 def find_enforced(site):
-    config, observed = load_config(site.pillar), site.backend.gather()[0]
+    observed = site.backend.gather()[0]
+    config = rebase_config(load_config(site.pillar), observed)
     name = pinned_layout.get_enforced_layout(config, observed)
     assert is_active(observed, config.get_layout(name))
     return name
@@ -37,7 +38,7 @@ def find_enforced(site):
         ([('"public"', '"wan"')], "avoid-wan-via-private"),
         ([('"private"', '"vrack"')], "avoid-public-via-vrack"),
         ([('"public"', '"x"'), ('"private"', '"public"'), ('"x"', '"private"')], "avoid-private-via-public"),
-        ([(ADDRESSES["public"].format(""), "203.0.113.")], "avoid-public-via-private"),
+        ([(ADDRESSES["public"].format(""), "203.0.113.")], "avoid-old-public-via-private"),
     ],
     ids=["unchanged", "renamed", "substitute renamed", "names swapped", "renumbered"],
 )
@@ -62,7 +63,7 @@ def test_the_record_of_an_earlier_release_pins_its_layout_by_name():
     with build_site(DESIGNS["rented"], 2) as site:
         fail_over(site, "public")
         for record in site.backend.reached.values():
-            del record["left"], record["via"], record["derived"]
+            del record["left"], record["via"], record["derived"], record["base"], record["causes"]
         assert find_enforced(site) == "avoid-public-via-private"
 
 

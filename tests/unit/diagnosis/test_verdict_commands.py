@@ -5,6 +5,7 @@ import shlex
 
 import pytest
 from pve_corosync import commands, render
+from pve_corosync.cluster.active_layout import rebase_layouts
 from pve_corosync.cluster.topology import Topology
 from pve_corosync.commands import Console
 from pve_corosync.diagnosis import verdict
@@ -45,6 +46,7 @@ def test_what_a_verdict_names_is_what_a_run_would_go(links, dead, silent):
     given = dict(word.split("=") for word in words if "=" in word)
     known_as = {"corosync.failover": commands.FAILOVER, "corosync.failback": "nominal"}
     name = words[0] if words and "=" not in words[0] else known_as[function]
+    known = rebase_layouts(known, as_cluster(observed))
     made = plan_to(known[name], observed, skip=list(filter(None, [given.get("skip")])))
     moves_names = any(item["code"] == "name-not-primary" for item in made.findings)
     assert (made.steps or moves_names) and not errors(made.findings)

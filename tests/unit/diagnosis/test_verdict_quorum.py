@@ -81,10 +81,10 @@ def test_the_way_is_the_orchestration_that_the_layout_maps_to():
     assert told["command"] == "salt-run corosync.failover spare"
 
 
-def test_on_the_other_layout_the_way_out_may_be_home():
+def test_links_that_are_no_layouts_are_the_base_of_the_failover():
     told = judge(sim({0: "public"}, dead={"public"}))
     assert told["kind"] == "no-quorum"
-    assert told["command"] == "salt-run corosync.failback"
+    assert told["command"] == "salt-run corosync.failover avoid-public-via-vrack"
 
 
 def test_a_node_that_is_cut_off_is_named_first_and_with_whom():

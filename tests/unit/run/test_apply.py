@@ -6,6 +6,7 @@ from dataclasses import replace
 import pytest
 from pve_corosync.api.errors import RunError
 from pve_corosync.cluster.active_layout import find_active_layouts
+from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.messages import format_message
 from pve_corosync.pillar.config import load_config
 from pve_corosync.plan.request import build_request
@@ -345,17 +346,17 @@ def test_quorum_that_was_lost_before_the_second_plan_is_told():
 
 def test_a_restart_keeps_the_layout_that_is_in_force():
     request = build_request(load_config(pillar()), strategy="restart")
-    request = select_active_layout(request, ["degraded"])
+    request = select_active_layout(request, Cluster(), ["degraded"])
     assert request.layout.name == "degraded"
-    request = select_active_layout(request, ["nominal", "degraded"])
+    request = select_active_layout(request, Cluster(), ["nominal", "degraded"])
     assert request.layout.name == "degraded"
 
 
 def test_a_restart_where_no_layout_is_in_force_has_to_be_told_which():
     with pytest.raises(RunError, match="degraded, nominal") as caught:
-        select_active_layout(build_request(load_config(pillar()), strategy="restart"), [])
+        select_active_layout(build_request(load_config(pillar()), strategy="restart"), Cluster(), [])
     assert caught.value.findings[0]["code"] == "layout-not-in-force"
     assert "salt-run corosync.restart nominal" in caught.value.findings[0]["remedy"]
     live = build_request(load_config(pillar()))
-    live = select_active_layout(live, [])  # who only looks goes by the pillar's
+    live = select_active_layout(live, Cluster(), [])  # who only looks goes by the pillar's
     assert live.layout.name == "nominal"

@@ -1,0 +1,174 @@
+"""The base of a failover: the configuration that ran before it. Pure.
+
+The pillar says what is wanted, and may have edits that nobody has applied. So a derived layout starts from
+the base in the record while a failover lasts, and otherwise from what runs. Networks are identified by their
+addresses. One that the pillar lacks gets a name here.
+"""
+
+from __future__ import annotations
+
+import collections
+import itertools
+from collections.abc import Collection
+from dataclasses import replace
+
+from pve_corosync import addresses as ip
+from pve_corosync.cluster import conf_copies
+from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.cluster.conf_copies import View
+from pve_corosync.cluster.layout_record import StoredBase, StoredLink, StoredNetwork
+from pve_corosync.conf.links import PRECISION, has_options
+from pve_corosync.pillar import link_options
+from pve_corosync.pillar.derived_layouts import Layouts
+from pve_corosync.pillar.layout import Layout, Link
+
+#: ``{node: address}``
+Addresses = dict[str, str]
+
+
+def resolve_base(stored: StoredBase, layouts: Layouts) -> Layout:
+    """Return a base as a layout with the pillar's nodes and names; the pillar's own layout if it is equal."""
+    defined = layouts.get(stored["layout"], layouts.home)
+    networks = dict(defined.networks)
+    links = {}
+    for row in stored["links"]:
+        network = _add_network(networks, row, defined)
+        links[row["number"]] = Link(network, networks[network], row["options"], row["optional"])
+    base = replace(
+        defined,
+        links=links,
+        primary=_add_network(networks, stored["primary"], defined),
+        networks=networks,
+        totem=stored["totem"],
+        abandoned_addresses=stored["abandoned"],
+    )
+    return defined if base == defined else base
+
+
+def read_running_base(cluster: Cluster, layouts: Layouts) -> StoredBase | None:
+    """Return the configuration that runs; None if it is not known, or no layout could describe it."""
+    view = _find_shared_view(cluster)
+    running = _read_links(cluster, view, layouts.home.nodes)
+    if 0 not in running or view.cluster_name != layouts.home.cluster_name:
+        return None
+    record = cluster.find_newest_note(layouts.home.cluster_name)
+    is_failover = record and record.wanted == layouts.wanted and record.layout in layouts
+    recorded = layouts[record.layout] if record and is_failover else layouts.home
+    candidates = [recorded, layouts.home, *layouts.values()]
+    defined = next((layout for layout in candidates if _has_links(layout, running)), recorded)
+    return {
+        "layout": defined.name,
+        "links": [_describe_link(number, running[number], view, defined, layouts) for number in running],
+        "primary": _read_primary(cluster, defined),
+        "totem": {key: view.totem.get(key) for key in defined.totem},
+        "abandoned": defined.abandoned_addresses if defined is recorded else [],
+    }
+
+
+def read_link_options(view: View, number: int) -> dict[str, str]:
+    """Return the options of a link in corosync.conf, as far as the pillar can express them."""
+    options = view.interfaces.get(number, {})
+    return {key: value for key, value in options.items() if key in link_options.PILLAR_NAMES}
+
+
+def find_free_name(stem: str, taken: Collection[str]) -> str:
+    names = itertools.chain([stem], (f"{stem}{number}" for number in itertools.count(2)))
+    return next(name for name in names if name not in taken)
+
+
+def _find_shared_view(cluster: Cluster) -> View:
+    """Return the file that the daemons run, without the links that a failover has added on some nodes.
+
+    Without quorum the cluster file cannot change, so nodes that do not reach each other agree on it.
+    """
+    if not cluster.base:
+        return View()
+    files = [text for text in cluster.parsed if any(kind == "cluster_file" for _node, kind in text.places)]
+    shared = max(files, key=lambda text: text.version, default=cluster.base)
+    has_fewer_links = all(cluster.base.links.get(number) == row for number, row in shared.links.items())
+    return shared.view if has_fewer_links and shared.version < cluster.base.version else cluster.base.view
+
+
+def _read_links(cluster: Cluster, view: View, nodes: Collection[str]) -> dict[int, Addresses]:
+    """Return the addresses of the pillar's nodes on each link, without a temporary copy of another link."""
+    reader = next((node for node in cluster.answered.values() if node.runs), None)
+    if not reader:
+        return {}
+    rows = {
+        row["name"]: {"addresses": {number: reader.address(row, number) for number in row["addresses"]}}
+        for row in view.nodes
+        if row["name"] in nodes
+    }
+    links: dict[int, Addresses] = {}
+    for number, addresses in sorted(conf_copies.by_link(rows).items()):
+        if addresses.keys() != rows.keys() or not all(map(ip.parse, addresses.values())):
+            return {}
+        if addresses not in links.values():
+            links[number] = addresses
+    return links
+
+
+def _has_links(layout: Layout, running: dict[int, Addresses]) -> bool:
+    return layout.links.keys() == running.keys() and all(
+        _is_same(link.addresses, running[number]) for number, link in layout.links.items()
+    )
+
+
+def _describe_link(
+    number: int, addresses: Addresses, view: View, defined: Layout, layouts: Layouts
+) -> StoredLink:
+    """Describe a running link, without the fast ping of a run that has not finished."""
+    options = read_link_options(view, number)
+    same = next((link for link in defined.links.values() if _is_same(link.addresses, addresses)), None)
+    fast = link_options.to_conf(layouts.fast_ping)
+    if same and has_options(options, same):
+        options = same.options
+    elif fast and fast.items() <= options.items():
+        options = {key: value for key, value in options.items() if key not in fast}
+        options |= {key: value for key, value in (same.options if same else {}).items() if key in fast}
+    if options is not (same and same.options):
+        options = dict(sorted(options.items() - PRECISION.items()))
+    return {
+        "number": number,
+        "network": defined.links[number].network if number in defined.links else f"link{number}",
+        "addresses": addresses,
+        "options": options,
+        "optional": bool(same and same.optional),
+    }
+
+
+def _read_primary(cluster: Cluster, defined: Layout) -> StoredNetwork:
+    """Return the network of the node names; the layout's if any node has it, or if none is usable."""
+    nodes = [node for name, node in sorted(cluster.answered.items()) if name in defined.nodes and node.runs]
+    counts = collections.Counter(
+        network
+        for node in nodes
+        for network, addresses in sorted(defined.networks.items())
+        if addresses.keys() == defined.nodes.keys()
+        and addresses[node.name] in (node.published.get(node.name), *node.resolved(node.name)[:1])
+    )
+    if nodes and not counts:
+        hosts = {name: rows[0] for name in defined.nodes if (rows := nodes[0].resolved(name))}
+        if len(hosts) >= len(nodes[0].nodelist) and all(hosts.get(node.name) in node.own for node in nodes):
+            return {"network": defined.primary, "addresses": hosts}
+    network = counts.most_common(1)[0][0] if counts and defined.primary not in counts else defined.primary
+    return {"network": network, "addresses": defined.networks[network]}
+
+
+def _is_same(known: Addresses, addresses: Addresses) -> bool:
+    return addresses.items() <= known.items()
+
+
+def _add_network(networks: dict[str, Addresses], stored: StoredNetwork, defined: Layout) -> str:
+    """Return the name of the network with some addresses; add it to ``networks`` if they lack it."""
+    name = stored["network"]
+    addresses = {node: address for node, address in stored["addresses"].items() if node in defined.nodes}
+    for candidate in [name, *sorted(networks)]:
+        known = networks.get(candidate, {})
+        if known.keys() == defined.nodes.keys() and _is_same(known, addresses):
+            return candidate
+    # every node needs an address, also one that has not joined yet
+    filled = defined.primary_addresses | networks.get(name, {}) | addresses
+    name = find_free_name(f"old-{name}" if name in networks else name, networks)
+    networks[name] = filled
+    return name

@@ -1,0 +1,97 @@
+"""A cluster that 0.5.0 left failed over stays so, and fails back whole."""
+
+import json
+import pathlib
+import shutil
+from unittest import mock
+
+import pytest
+from pve_corosync.tools import datacenter
+
+from tests.support import simulation
+from tests.support.incidents.world import open_world
+from tests.support.simulated_daemon import NODEIDS
+from tests.support.simulated_machine import HOSTS, Machine
+
+STORED = pathlib.Path(__file__).resolve().parents[1] / "compat/stored"
+NODE = STORED / "de1d39f4-node"
+NETS = {"vrack": "10.66.0.{}", "public": "198.51.10{}.10"}
+LAYOUT = "avoid-vrack-via-public"
+
+
+def read_backup(name):
+    return min(NODE.glob(f"var/lib/pve-corosync/backups/{name}.2*")).read_text()
+
+
+@pytest.fixture
+def world():
+    """Both nodes have the stored files of pve1, and the master has its journals."""
+    pillar = json.loads((NODE / "run/pve-corosync/back.json").read_text())["pillar"]
+    del pillar["layouts"][LAYOUT]  # the target of a rollback, which the operator's pillar lacks
+    with mock.patch.dict(simulation.NETS, NETS, clear=True), mock.patch.dict(NODEIDS, {1: 1, 2: 2}):
+        sim = simulation.Sim({0: "vrack"}, ["pve1", "pve2"])
+        hosts = {name: row["addresses"]["public"] for name, row in pillar["nodes"].items()}
+        for name, daemon in sim.daemons.items():
+            pillar["nodes"][name]["minion"] = simulation.minion(name)
+            daemon.cluster = (NODE / "etc/pve/corosync.conf").read_text()
+            daemon.start(daemon.cluster)
+            daemon.hosts, daemon.published = dict(hosts), hosts[name]
+        with open_world(sim, pillar) as world:
+            for name in ("datacenter.cfg", datacenter.RECORD, "firewall/cluster.fw"):
+                sim.write_etc_pve("pve1", name, (NODE / "etc/pve" / name).read_text())
+            for name in sim.daemons:
+                world.nodes.reached[name] = json.loads(
+                    (NODE / "var/lib/pve-corosync/reached.json").read_text()
+                )
+            shutil.copytree(STORED / "de1d39f4-master", pathlib.Path(world.cache, "pve-corosync"))
+            world.nodes.sleep(world.nodes.reached["pve1"]["time"] + 600 - world.now)
+            yield world
+
+
+@pytest.fixture
+def hosts_file(monkeypatch):
+    """The bytes of /etc/hosts on pve1, of which the simulator keeps only the addresses."""
+    file = bytearray((NODE / "etc/hosts").read_bytes())
+    read, replace = Machine.read, Machine.replace
+
+    def is_the_file(machine, path):
+        return machine.name == "pve1" and path.removeprefix(machine.root) == HOSTS
+
+    def read_bytes(machine, path, *more, **options):
+        return bytes(file) if is_the_file(machine, path) else read(machine, path, *more, **options)
+
+    def replace_bytes(machine, path, data, *more, **options):
+        if is_the_file(machine, path):
+            file[:] = data
+            data = b"".join(line for line in data.splitlines(True) if b" pve" in line and b":" not in line)
+            data = data.replace(b"pve1.lab.internal", b"").replace(b"pve2.lab.internal", b"")
+        replace(machine, path, data, *more, **options)
+
+    monkeypatch.setattr(Machine, "read", read_bytes)
+    monkeypatch.setattr(Machine, "replace", replace_bytes)
+    return file
+
+
+def test_status_highstate_and_a_repeat_keep_the_failover(world):
+    file = world.sim.daemons["pve1"].text
+    report = world.run("corosync.status")
+    assert (report["in_force"], report["planned"]["why"]) == ([LAYOUT], "ticket 4711")
+    assert all(row["result"] for name in world.running for row in world.highstate(name).values())
+    assert world.run("corosync.failover")["layout"] == LAYOUT
+    assert (world.sim.daemons["pve1"].text, world.sim.daemons["pve1"].published) == (file, "198.51.101.10")
+
+
+@pytest.mark.parametrize(
+    "line", ["salt-run corosync.failback", "salt-call --local corosync.apply nominal names=True"]
+)
+def test_the_failback_restores_every_file(world, hosts_file, line):
+    (report,) = world.type(line, ["pve1"])
+    assert report["retcode"] == 0, report["summary"]
+    files = world.sim.read_etc_pve("pve1")
+    assert files["datacenter.cfg"] == read_backup("datacenter.cfg") and datacenter.RECORD not in files
+    assert files["firewall/cluster.fw"] == read_backup("cluster.fw")
+    assert hosts_file.decode() == read_backup("hosts")
+    for daemon in world.sim.daemons.values():
+        assert daemon.links == {0: {"pve1": "10.66.0.1", "pve2": "10.66.0.2"}}
+        assert daemon.published == daemon.links[0][daemon.name]
+    assert world.run("corosync.status")["in_force"] == ["nominal"]
