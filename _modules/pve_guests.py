@@ -44,8 +44,8 @@ def list_() -> dict:
     """
     List the guests on this node. It works without quorum.
 
-    Returns ``{"100": {"kind": "vm" or "ct", "name", "runs": bool, "onboot": bool}}``, from
-    ``/etc/pve/.vmlist``, ``qm`` and ``pct``.
+    Returns ``{"100": {"kind": "vm" or "ct", "name", "runs": bool, "onboot": bool, "ids"}}``, from
+    ``/etc/pve/.vmlist``, ``qm`` and ``pct``. ``ids`` lists the guest's SMBIOS UUID and MAC addresses.
 
     CLI Example:
 
@@ -67,5 +67,7 @@ def list_() -> dict:
             paths = {vmid: f"nodes/{node}/{folder}/{vmid}.conf" for vmid in ids if vmid in listed}
             texts = read(*paths.values())
             for vmid, path in paths.items():
-                result[vmid] = listed[vmid] | {"onboot": guests.starts_at_boot(texts[path] or "")}
+                config = texts[path] or ""
+                settings = {"onboot": guests.starts_at_boot(config), "ids": guests.list_ids(config)}
+                result[vmid] = listed[vmid] | settings
     return result

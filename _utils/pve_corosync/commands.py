@@ -93,6 +93,7 @@ def salt_run(call: str) -> str:
 
 def argument(name: str, *values: str) -> str:
     """Return an argument to append to the typed command, such as ``skip=pve3``."""
+    values = tuple(dict.fromkeys(values))
     if _CONTEXT.get().orchestration:
         return f"pillar={quote_json({name: values[0] if name == 'cluster' else values})}"
     return f"{name}={','.join(map(quote_name, values))}"

@@ -20,6 +20,16 @@ PCT = """\
 VMID       Status     Lock         Name                
 103        running                 mail                
 """  # noqa: W291
+UUID = "0c2f6d1e-7a52-4b0e-9d55-3f1b8a6c9e01"
+WEB = f"""\
+name: web
+net0: virtio=BC:24:11:0A:0B:0C,bridge=vmbr0
+onboot: 1
+smbios1: uuid={UUID}
+[snap]
+net0: virtio=BC:24:11:00:00:01,bridge=vmbr0
+onboot: 0
+"""
 VMLIST = """{"version": 7, "ids": {
 "101": {"node": "pve1", "type": "qemu", "version": 2}, "102": {"node": "pve1", "type": "qemu", "version": 2},
 "103": {"node": "pve1", "type": "lxc", "version": 2}, "104": {"node": "pve1", "type": "qemu", "version": 2},
@@ -34,7 +44,7 @@ def node(tmp_path, monkeypatch):
     world.mount()
     world.file("proc/sys/kernel/random/boot_id", "boot-1\n")
     world.file("etc/pve/.vmlist", VMLIST)
-    world.file("etc/pve/nodes/pve1/qemu-server/101.conf", "name: web\nonboot: 1\n[snap]\nonboot: 0\n")
+    world.file("etc/pve/nodes/pve1/qemu-server/101.conf", WEB)
     world.file("etc/pve/nodes/pve1/qemu-server/104.conf", "name: db\n[snap]\nonboot: 1\n")
     (tmp_path / "qm").write_text(QM)
     (tmp_path / "pct").write_text(PCT)
@@ -50,10 +60,16 @@ def node(tmp_path, monkeypatch):
 
 def test_the_guests_of_this_node_and_whether_they_run_and_start_with_it(node):
     assert node.salt["pve_guests.list"]() == {
-        "101": {"kind": "vm", "name": "web", "runs": True, "onboot": True},
-        "102": {"kind": "vm", "name": "VM 102", "runs": False, "onboot": False},
-        "104": {"kind": "vm", "name": "db", "runs": True, "onboot": False},
-        "103": {"kind": "ct", "name": "mail", "runs": True, "onboot": False},
+        "101": {
+            "kind": "vm",
+            "name": "web",
+            "runs": True,
+            "onboot": True,
+            "ids": [UUID, "bc:24:11:0a:0b:0c"],
+        },
+        "102": {"kind": "vm", "name": "VM 102", "runs": False, "onboot": False, "ids": []},
+        "104": {"kind": "vm", "name": "db", "runs": True, "onboot": False, "ids": []},
+        "103": {"kind": "ct", "name": "mail", "runs": True, "onboot": False, "ids": []},
     }
 
 

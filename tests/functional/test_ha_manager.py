@@ -405,6 +405,9 @@ def test_arm_waits_until_the_services_are_managed_again(node, change):
         node.salt["ha_manager.arm"](timeout=0.01)
 
 
+CLONE = "zfs:base-900-disk-0/vm-100-disk-0"
+
+
 def bar_pve2(service, cause):
     return {"not_allowed_nodes": {"pve2": {"blocking-ha-resources": [{"sid": service, "cause": cause}]}}}
 
@@ -417,6 +420,8 @@ def bar_pve2(service, cause):
         ({"local_disks": [{"volid": "zfs:vm-100-cloudinit", "cdrom": 1}]}, [], False),
         ({"local_disks": [{"volid": "zfs:vm-100-disk-0", "cdrom": 0}]}, [], False),
         ({"local_disks": [{"volid": "/dev/disk/by-id/ata-1", "cdrom": 0}]}, ["/dev/disk/by-id/ata-1"], False),
+        ({"local_disks": [{"volid": CLONE}]}, [f"the linked clone {CLONE}"], False),
+        ({"local_disks": [{"volid": "local:7/a.raw"}]}, ["local:7/a.raw, which belongs to guest 7"], False),
         ({"mapped-resource-info": {"usb0": {}, "hostpci0": {"live-migration": 1}}}, ["usb0"], False),
         ({"not_allowed_nodes": {"pve2": {"unavailable_storages": ["fast"]}}}, ["fast"], False),
         (bar_pve2("vm:101", "resource-affinity"), [], True),
@@ -497,6 +502,8 @@ rbd: ceph
         ("mp0: /mnt/nas,mp=/data,shared=1", []),
         ("mp0: thin:vm-100-disk-1,mp=/data", []),
         ("unused0: fast:subvol-100-disk-1", ["storage fast (not on pve2)"]),
+        (f"mp0: {CLONE},mp=/data", [f"the linked clone {CLONE}"]),
+        ("mp0: ceph:base-900-disk-0/vm-100-disk-0,mp=/data", []),
         ("lock: backup", ["lock (backup)"]),
         ("[old]\nrootfs: thin:vm-100-disk-0", ["snapshot old of thin:vm-100-disk-0"]),
         ("[old]\nrootfs: zfs:subvol-100-disk-0\nmp0: /srv,mp=/srv\nmp1: ceph:vm-100-disk-1,mp=/a", []),

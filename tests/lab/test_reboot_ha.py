@@ -100,6 +100,25 @@ def test_a_guest_that_cannot_leave_is_refused_and_runs_again_after_a_forced_run(
     assert is_running(lab, "qm") and is_running(lab, "pct") and read_boots(lab) == boots
 
 
+def test_no_node_is_rebooted_after_a_container_has_not_started_on_another(three):
+    lab = three
+    lab.write("pve1", "/run/lab-coral", "")  # a device that only this node has
+    lab.exec("pve1", ["mkdir", "-p", "/etc/pve/nodes/pve1/lxc"], check=True)
+    lab.write("pve1", CONTAINER, ROOT + "dev0: /run/lab-coral\n")
+    lab.exec("pve1", ["ha-manager", "add", "ct:101", "--state", "started"], check=True)
+    lab.exec("pve1", ["ha-manager", "add", "vm:100", "--state", "started"], check=True)
+    lab.wait_minions()
+    lab.exec("pve1", ["pvesr", "run", "--id", "100-0"], check=True)
+    wait_for(lambda: is_running(lab, "qm") and is_running(lab, "pct"), 60, what="both guests to run")
+    boots = read_boots(lab)
+    status, report = run(lab, "corosync.reboot", ",".join(lab.nodes), "maintenance=True")
+    assert (status, codes(report)[0]) == (1, "reboot-failed"), report
+    assert "ct:101" in report["findings"][0]["text"], report
+    services = lab.exec("pve1", ["ha-manager", "status"], check=True).stdout
+    assert ", error)" in services and " mode" not in services
+    assert is_running(lab, "qm") and read_boots(lab) == boots
+
+
 def test_two_nodes_are_rebooted_in_one_run(lab):
     check_rolling_reboot(lab, "force=reboot-quorum")
 

@@ -1,11 +1,14 @@
 """The simulated cluster with an HA that works in rounds of 10 s, as pve-ha-manager does.
 
 Commands are queued. A failed migration is repeated at once, and a container is stopped for each attempt. A
-guest in the state ``error`` stays where it is. ``reboots`` has each rebooted node with its running guests.
+guest starts one round after it has arrived; if it cannot, it ends in the state ``error``, and stays where it
+is. ``reboots`` has each rebooted node with its running guests.
 """
 
+import json
 from dataclasses import dataclass
 
+from pve_corosync.cluster import ha_services
 from pve_corosync.members import reboot
 from pve_corosync.pillar.config import load_config
 from pve_corosync.plan.request import build_request
@@ -14,6 +17,8 @@ from tests.support import simulation
 from tests.support.simulated_cluster import ARMED, SimulatedCluster, pillar
 
 ROUND_S = 10
+#: rounds until HA gives up a guest that does not start: it restarts and relocates it once.
+START_ROUNDS = 4
 
 
 @dataclass
@@ -23,6 +28,8 @@ class Guest:
     runs: bool = True
     obstacle: str = ""  #: why its migration fails
     is_pinned: bool = False  #: HA's rules leave it no other node, and no call reports that
+    starts_on: tuple | None = None  #: the nodes that have its device; None for all
+    failed_starts: int = 0
     origin: str = ""
     target: str = ""
     attempts: int = 0
@@ -41,6 +48,10 @@ class RebootingCluster(SimulatedCluster):
         self.next_round = ROUND_S
         self.storage_delay = 0.0  # seconds after a boot until the storage "tank" is active
         self.reboots = []
+        self.unmanaged = {name: {} for name in nodes}  # as ``pve_guests.list`` has them
+        self.cards = {name: {"vmbr1": ["enp2s0"], "bond0": ["eno1", "eno2"]} for name in nodes}
+        self.inactive = set()  # (node, storage)
+        self.on_reboot = lambda name: None
         self.arrivals_without_storage = []
 
     def reboot(self, *nodes, force=(), maintenance=True):
@@ -69,14 +80,20 @@ class RebootingCluster(SimulatedCluster):
             (self.kept_free.add if enable else self.kept_free.discard)(node)
         online = [name for name in self.nodes if name not in (*self.in_maintenance, *self.away)]
         for name, guest in self.services.items():
-            if guest.state != "error":
+            if guest.state not in ("error", "stopped"):
                 self.move(name, guest, online)
 
     def move(self, name, guest, online):
+        if not (guest.target or guest.runs):
+            self.start_guest(guest)
+            return
         if guest.target and not guest.obstacle:
             guest.node = guest.target
             if not self.corosync_storage_states(guest.node)["tank"]:
                 self.arrivals_without_storage.append(name)
+            if not guest.runs:
+                guest.state, guest.target = "started", ""
+                return
         guest.target = ""
         if guest.node in self.in_maintenance and online and not guest.is_pinned:
             guest.origin, guest.target = guest.node, online[0]
@@ -86,23 +103,35 @@ class RebootingCluster(SimulatedCluster):
         guest.state = "migrate" if guest.target else "started"
         guest.runs = not (guest.target and name.startswith("ct:"))
 
+    def start_guest(self, guest):
+        guest.runs = guest.starts_on is None or guest.node in guest.starts_on
+        guest.failed_starts += not guest.runs
+        if guest.failed_starts >= START_ROUNDS:
+            guest.state = "error"
+
     def list_guests(self, node):
         return {name: guest for name, guest in self.services.items() if guest.node == node}
 
     def ha_manager_at_reboot(self, name):
-        here = self.list_guests(name)
-        coming = {key: row for key, row in self.services.items() if name in (row.origin, row.target)}
-        return {
-            "policy": self.policy,
-            "maintenance": name in self.kept_free,
-            "state": "maintenance" if name in self.in_maintenance else "online",
-            "disarmed": "freeze" if self.disarmed else "",
-            "services": {key: row.state for key, row in here.items() if row.state != "error"},
-            "failed": [key for key, row in here.items() if row.state == "error"],
-            "attempts": {key: str(row.attempts) for key, row in here.items() if row.target},
-            "unsettled": {} if name in self.kept_free else {key: row.state for key, row in coming.items()},
-            "stuck": [],
+        files = {ha_services.MANAGER: json.dumps(self.build_manager_status())}
+        return {"policy": self.policy} | ha_services.Services.read(files, self.clock).describe_node(name)
+
+    def build_manager_status(self):
+        """Return the content of ha/manager_status."""
+        services = {}
+        for name, guest in self.services.items():
+            is_frozen = self.disarmed and guest.state == "started"
+            row = {"state": "freeze" if is_frozen else guest.state, "node": guest.node}
+            optional = {"target": guest.target, "maintenance_node": guest.origin, "running": int(guest.runs)}
+            services[name] = row | {"uid": str(guest.attempts)} | {key: v for key, v in optional.items() if v}
+        states = dict.fromkeys(self.nodes, "online") | dict.fromkeys(self.away, "unknown")
+        status = {
+            "timestamp": self.clock,
+            "node_status": states | dict.fromkeys(self.in_maintenance, "maintenance"),
+            "node_request": {name: {"maintenance": 1} for name in self.kept_free},
+            "service_status": services,
         }
+        return status | {"disarm": {"mode": "freeze", "state": "disarmed"}} if self.disarmed else status
 
     def ha_manager_maintenance(self, name, node, enable, timeout):
         if enable and self.disarmed and node not in self.kept_free:
@@ -123,11 +152,20 @@ class RebootingCluster(SimulatedCluster):
         self.disarmed = False
         return {"changed": True}
 
+    def read_kept_facts(self, name):
+        return super().read_kept_facts(name) | {"cards": dict(self.cards[name])}
+
+    def pve_guests_list(self, name):
+        guests = {vmid: dict(row) for vmid, row in self.unmanaged[name].items()}
+        for service, guest in self.list_guests(name).items():
+            kind, _, vmid = service.partition(":")
+            guests[vmid] = {"kind": kind, "name": "shop", "runs": guest.runs, "onboot": False}
+            guests[vmid]["ids"] = [f"bc:24:11:00:0{vmid[0]}:{vmid[1:]}"]
+        return guests
+
     def corosync_ready_facts(self, name, brief=False):
         facts = super().corosync_ready_facts(name, brief)
         for service, guest in {} if brief else self.list_guests(name).items():
-            kind, _, vmid = service.partition(":")
-            facts["guests"][vmid] = {"kind": kind, "name": "shop", "runs": guest.runs, "onboot": False}
             if guest.obstacle:
                 facts["ha"].setdefault("obstacles", {})[service] = [guest.obstacle]
         return facts
@@ -135,11 +173,16 @@ class RebootingCluster(SimulatedCluster):
     def corosync_storage_states(self, name, timeout=None):
         daemon = self.sim.daemons[name]
         is_booting = name in dict(self.reboots) and self.clock < daemon.booted + self.storage_delay
-        return {"local": True, "tank": not is_booting, "retired": False}
+        return {
+            "local": True,
+            "tank": not is_booting and (name, "tank") not in self.inactive,
+            "retired": False,
+        }
 
     def corosync_reboot_node(self, name, boot):
         answer = super().corosync_reboot_node(name, boot)
         if name in self.away:
             assert len(self.nodes) > 2 or self.disarmed, "HA resets the other node"
             self.reboots.append((name, [key for key, row in self.list_guests(name).items() if row.runs]))
+            self.on_reboot(name)
         return answer

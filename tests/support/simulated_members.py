@@ -9,6 +9,8 @@ NO_HA = {"armed": False, "configured": False, "lrm": "active", "crm": "active", 
 class MemberFunctions:
     """A part of ``SimulatedCluster``, which has the attributes."""
 
+    machine_ids = ("bc:24:11:00:00:01",)  #: of the master
+
     # ---- HA
 
     def cmd_has_exec(self, name, cmd):
@@ -37,13 +39,16 @@ class MemberFunctions:
             refused = self.returns.get(("systemctl reboot", name), "")
             return {"boot": daemon.boot, "since": daemon.booted, "refused": refused}
         quiet = {
-            "guests": {},
+            "guests": self.pve_guests_list(name),
             "jobs": {},
             "ha": self.ha_manager_at_reboot(name),
             "packages": [],
             "problems": {},
         }
         return quiet | {"boot": daemon.boot, "tasks": self.tasks.get(name, [])}
+
+    def pve_guests_list(self, name):
+        return {}
 
     def corosync_storage_states(self, name, timeout=None):
         return {"local": True}

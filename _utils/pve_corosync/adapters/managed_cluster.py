@@ -19,7 +19,7 @@ from pve_corosync.cluster.responses import decode_cluster
 from pve_corosync.cluster.run_locks import drop_dead_locks
 from pve_corosync.findings import Finding, errors, found
 from pve_corosync.messages import format_message
-from pve_corosync.node import files
+from pve_corosync.node import files, hardware
 from pve_corosync.pillar import reader
 from pve_corosync.pillar.config import ClusterConfig, ParsedPillar, parse_pillar
 from pve_corosync.plan.broken_pillar import has_render_error
@@ -59,6 +59,11 @@ class ManagedCluster(MasterRunBackend):
         self.accepted = master.accepted(list(self.minions.values()), "list")
         self.boot = files.boot_id()  #: of this machine
         super().__init__(master, name)  # the run begins now
+
+    @property
+    def machine_ids(self) -> list[str]:
+        """The SMBIOS UUID and the MAC addresses of this machine."""
+        return hardware.list_machine_ids()
 
     @functools.cached_property
     def parsed_pillar(self) -> ParsedPillar:

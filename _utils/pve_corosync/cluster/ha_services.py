@@ -13,6 +13,7 @@ import json
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass
+from typing import Any
 
 from pve_corosync.cluster import ha, response_schemas
 from pve_corosync.texts import split_lines
@@ -100,6 +101,21 @@ class Services:
             queued=tuple(split_lines(texts.get(QUEUE) or "")),
             bound=_find_bound(texts, config),
         )
+
+    def describe_node(self, node: str) -> dict[str, Any]:
+        """Return the part of ``ha_manager.at_reboot`` that the manager's files answer."""
+        return {
+            "maintenance": node in self.in_maintenance,
+            "state": self.nodes.get(node, ""),
+            "disarmed": self.disarmed,
+            "services": self.list_on_node(node),
+            "stuck": self.list_stuck(node),
+            "unsettled": self.list_unsettled(node),
+            "attempts": self.list_attempts(node),
+            "staying": self.list_staying(node),
+            "failed": self.list_failed(node),
+            "states": {row.name: row.state for row in self.rows},
+        }
 
     def list_on_node(self, node: str) -> dict[str, str]:
         """Return the services that run on a node or are moving to it: ``{"vm:100": state}``."""

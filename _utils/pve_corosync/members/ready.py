@@ -92,16 +92,31 @@ def _from_dict(record_type: type[Row], row: dict[str, Any]) -> Row:
 
 
 @dataclass(frozen=True)
+class MasterMachine:
+    """What identifies the machine of the Salt master: as a node, or as a guest of one."""
+
+    boot: str = ""
+    ids: Collection[str] = ()  #: its SMBIOS UUID and MAC addresses
+
+
+@dataclass(frozen=True)
 class RebootReadiness:
     """Whether one node may be rebooted now, and why."""
 
     node: str
     checks: tuple[Check, ...]
     running: int = 0  #: guests
-    boot: str = ""
+    hosts_master: bool = False
     manual_steps: tuple[str, ...] = ()  #: the commands that HA needs around a reboot, in order
     needs_evacuation: bool = False  #: HA has to empty the node first
     due_jobs: tuple[str, ...] = ()  #: late replication jobs that the scheduler may be about to start
+    unchecked: tuple[str, ...] = ()  #: what only a run can see
+    unchecked_storages: tuple[str, ...] = ()  #: shared storages of which nothing shows whether they need it
+
+    def list_notes(self) -> list[Finding]:
+        """Return the warnings on what a run does not check either."""
+        storages = list(self.unchecked_storages)
+        return [found("reboot-unchecked", storages=storages)] if storages else []
 
     def find_blockers(self, force: Collection[str] = ()) -> list[Finding]:
         return errors([check.finding for check in self.checks if check.finding], force)
@@ -121,6 +136,8 @@ class RebootReadiness:
         row = {"ready": not self.find_blockers(force), "running": self.running, "checks": rows}
         if self.manual_steps:
             row["by_hand"] = list(self.manual_steps)
+        if unchecked := [*self.unchecked, *(item["text"] for item in self.list_notes())]:
+            row["unchecked"] = unchecked
         return row | {"details": commands.command("ready", self.node)}
 
 
@@ -133,6 +150,7 @@ def assess_readiness(
     maintenance: bool = False,
     disarms: bool = True,
     stage: Stage = Stage.NO_RUN,
+    master: MasterMachine = MasterMachine(),
 ) -> RebootReadiness:
     """Return whether a node may be rebooted.
 
@@ -154,15 +172,15 @@ def assess_readiness(
     guest_checks = GuestChecks(
         cluster, node, facts.problems, facts.guests, facts.ha, replicas, maintenance, disarms, stage
     )
-    return _RebootChecks(cluster, node, facts.problems, facts, guest_checks).run_checks(runs)
+    return _RebootChecks(cluster, node, facts.problems, facts, guest_checks, master).run_checks(runs)
 
 
 def build_report(
-    by_node: Mapping[str, RebootReadiness], force: Collection[str] = (), last: str = ""
+    by_node: Mapping[str, RebootReadiness], force: Collection[str] = (), skip: Collection[str] = ()
 ) -> Report:
     """Return the readiness report: which nodes may be rebooted, in which order, and what blocks the rest.
 
-    :param last: the node that hosts the master, which goes down with it.
+    :param skip: the nodes that were left out. The node that hosts the master comes last.
     """
     ready_nodes = []
     findings = []
@@ -171,17 +189,20 @@ def build_report(
         if not readiness.find_blockers(force):
             ready_nodes.append(readiness)
     first = [
-        readiness.node for readiness in sorted(ready_nodes, key=lambda row: (row.node == last, row.running))
+        readiness.node for readiness in sorted(ready_nodes, key=lambda row: (row.hosts_master, row.running))
     ]
     later = [name for name in by_node if name not in first]
     if later:
         key = "ready-some" if first else "ready-no"
     else:
         key = "ready-all" if len(first) > 1 else "ready-yes"
+    summary = format_message(key, first=first, later=later)
+    if skip:
+        summary = format_message("ready-skipped", summary=summary, skip=list(skip))
     return {
         "nodes": {name: readiness.to_dict(force) for name, readiness in by_node.items()},
         "first": first,
-        "summary": format_message(key, first=first, later=later),
+        "summary": summary,
         "findings": ordered(findings),
         "result": "not yet" if later else "ready",
         "retcode": exit_codes.FAILED if later else exit_codes.OK,
@@ -194,11 +215,13 @@ class _RebootChecks(NodeChecks):
 
     facts: RebootFacts
     guest_checks: GuestChecks
+    master: MasterMachine
 
     def run_checks(self, runs: Sequence[str]) -> RebootReadiness:
         loss = predict_loss(self.cluster, self.node)
         guests = self.guest_checks
         replicas = ReplicaChecks(self.cluster, self.node, self.problems, self.facts.jobs)
+        master_guest = guests.check_master(self.master.ids)
         checks = [
             *self._check_quorum(loss),
             guests.check_fencing(loss),
@@ -206,6 +229,8 @@ class _RebootChecks(NodeChecks):
             replicas.check_replication(),
             *StorageChecks(self.cluster, self.node, self.problems).check_served_storages(),
         ]
+        if master_guest:
+            checks.append(master_guest)
         if ceph := check_ceph(self.node.name, self.facts.ceph, self.problems.get("ceph", "")):
             checks.append(ceph)
         checks += [
@@ -219,10 +244,12 @@ class _RebootChecks(NodeChecks):
             self.node.name,
             tuple(checks),
             len(guests.list_running()),
-            self.facts.boot,
+            bool(master_guest) or self.facts.boot == self.master.boot,
             by_hand,
             guests.needs_evacuation,
             tuple(replicas.list_due()),
+            tuple(guests.list_unchecked()),
+            tuple(self.node.servers.get("unlocated") or ()),
         )
 
     # -- the other nodes

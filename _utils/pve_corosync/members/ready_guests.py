@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from enum import Enum, auto
 
+from pve_corosync import commands
 from pve_corosync.cluster import response_schemas
 from pve_corosync.cluster.ha_services import MOVING
 from pve_corosync.cluster.loss import Loss
@@ -20,12 +21,13 @@ GUESTS_SCHEMA = {
         "kind!": response_schemas.one_of("vm", "ct"),
         "name!": response_schemas.text,
         "runs! onboot!": response_schemas.flag,
+        "ids": [response_schemas.text],
     }
 }
 HA_SCHEMA = {
     "policy! disarmed": response_schemas.text,
     "maintenance!": response_schemas.flag,
-    "services! unsettled": {response_schemas.text: response_schemas.text},
+    "services! unsettled states": {response_schemas.text: response_schemas.text},
     "stuck barred unchecked failed": [response_schemas.text],
     "obstacles": {response_schemas.text: [response_schemas.text]},
 }
@@ -52,6 +54,7 @@ class Guest:
     name: str
     runs: bool
     onboot: bool  #: it is started with the node
+    ids: Sequence[str] | None = None  #: its SMBIOS UUID and MAC addresses
 
     @property
     def service(self) -> str:
@@ -152,6 +155,29 @@ class GuestChecks(NodeChecks):
             variant = "off" if not_onboot else ""
             params = {"moves": "; ".join(self._list_migration_commands(unmanaged))}
             yield self._fail("guests", "reboot-guests", variant, params, guests=names, off=not_onboot)
+
+    def check_master(self, ids: Collection[str]) -> Check | None:
+        """Check that the master outlasts the reboot, if it is one of the node's guests.
+
+        :param ids: the SMBIOS UUID and the MAC addresses of its machine.
+        """
+        guest = next((guest for guest in self.list_running() if set(guest.ids or ()) & set(ids)), None)
+        if not guest:
+            return None
+        params = {"guest": _describe_guests([guest])[0], "moves": self._list_migration_commands([guest])[0]}
+        if guest.kind == "vm" and guest in self._list_running_under_ha() and self.needs_evacuation:
+            return Check("master", format_message("ready-master/moves", **params))
+        if self.stage is Stage.NO_RUN:
+            return Check("master", format_message("ready-master", **params))
+        return self._fail("master", "reboot-master", "guest", params)
+
+    def list_unchecked(self) -> list[str]:
+        """Return what a check can only predict of HA's guests, and a run sees."""
+        managed = _describe_guests(self._list_running_under_ha())
+        if self.stage is Stage.NO_RUN and managed and self.needs_evacuation:
+            command = commands.command("reboot", self.node.name)
+            return [format_message("ready-unchecked", guests=managed, command=command)]
+        return []
 
     def _list_running_under_ha(self) -> list[Guest]:
         managed = set(self.node.ha.get("resources") or ())

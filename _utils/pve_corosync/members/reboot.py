@@ -16,9 +16,10 @@ from pve_corosync.cluster.loss import predict_loss
 from pve_corosync.cluster.response_schemas import checked
 from pve_corosync.diagnosis import verdict
 from pve_corosync.findings import Finding, check_force, found
-from pve_corosync.members import ceph_reboot, ha_reboot, ready, replicas, storage_reboot
+from pve_corosync.members import ceph_reboot, ha_reboot, ready, replicas
+from pve_corosync.members.baseline_guard import INFRASTRUCTURE, BaselineGuard
 from pve_corosync.members.procedure import WAIT, Procedure, Stopped, procedure
-from pve_corosync.members.ready import RebootFacts, RebootReadiness
+from pve_corosync.members.ready import MasterMachine, RebootFacts, RebootReadiness
 from pve_corosync.members.ready_guests import Stage
 from pve_corosync.members.reboot_changes import RebootChanges
 from pve_corosync.messages import format_message
@@ -70,7 +71,6 @@ class PriorState:
     wrong: dict[str, list[str]]  #: failed items of the exit checklist, and where each failed
     finished: bool = False  #: an interrupted run saw it return, and moved on to the next node
     ceph: Sequence[str] = ()  #: its Ceph daemons that were up
-    storages: Sequence[str] = ()  #: its storages that were active
     noout: Sequence[str] = ()  #: its OSDs on which the run has set that flag
 
     @classmethod
@@ -79,7 +79,7 @@ class PriorState:
         wrong = record.get("where")
         if wrong is None:
             wrong = dict.fromkeys(record.get("wrong") or (), ANYWHERE)
-        lists = {key: record.get(key, ()) for key in ("ceph", "storages", "noout")}
+        lists = {key: record.get(key, ()) for key in ("ceph", "noout")}
         return cls(record["boot"], wrong, finished, **lists)
 
     def excuses(self, row: ChecklistItem) -> bool:
@@ -110,9 +110,7 @@ def report_readiness(
     nodes = select_nodes(request, nodes)
     request = select_active_layout(request, observed)
     answers = gather_readiness(request, backend, observed, nodes)
-    boots = {name: answer.boot for name, answer in answers.items()}
-    last = next((name for name, boot in boots.items() if boot and boot == backend.boot), "")
-    return describe_request(request) | ready.build_report(answers, request.force, last)
+    return describe_request(request) | ready.build_report(answers, request.force, request.skip)
 
 
 def gather_readiness(
@@ -141,9 +139,18 @@ def gather_readiness(
             facts_by_node[name] = RebootFacts.from_dict(facts)
     runs = backend.list_active_runs()
     disarms = _can_disarm(request, backend, cluster)
+    master = MasterMachine(backend.boot, backend.machine_ids)
     return {
         name: ready.assess_readiness(
-            cluster, name, facts_by_node.get(name), runs, errors.get(name, ""), maintenance, disarms, stage
+            cluster,
+            name,
+            facts_by_node.get(name),
+            runs,
+            errors.get(name, ""),
+            maintenance,
+            disarms,
+            stage,
+            master,
         )
         for name in nodes
     }
@@ -184,6 +191,7 @@ def reboot(
     maintenance = maintenance and any(node.ha.get("configured") for node in cluster.answered.values())
     changes = RebootChanges(run, journal)
     changes.guard.inherit(cluster)
+    baseline = BaselineGuard(run, journal, patience)
     for node, state in earlier.items():
         if not state.finished:
             changes.resume(node, state.noout)
@@ -202,32 +210,36 @@ def reboot(
             if not prior:
                 if number:
                     ceph_reboot.wait_until_stoppable(run, node, patience)
-                readiness, storages = _prepare_node(run, node, maintenance, changes)
+                readiness = _prepare_node(run, node, maintenance, changes, baseline)
                 if readiness.find_blockers(request.force):
                     return _report_readiness(run, {node: readiness}, rebooted=nodes[:number])
+                storages = baseline.list_storages(node)
                 prior, error = _start_reboot(run, node, storages, patience, maintenance, changes)
             try:
                 _wait_for_boot(run, node, prior, patience, outage, error)
             except NotRebooted:
                 changes.rebooting.discard(node)
                 raise
-            still_failing = _wait_for_recovery(run, node, prior, patience, outage, changes)
+            still_failing = _wait_for_recovery(run, node, prior, patience, outage, changes, baseline)
+    still_failing += sorted(resource.name for resource in baseline.accepted)
     return run.ends("done", _summarize(run, nodes, [*earlier], still_failing))
 
 
 def _prepare_node(
-    run: Procedure, node: str, maintenance: bool, changes: RebootChanges
-) -> tuple[RebootReadiness, list[str]]:
-    """Have HA empty a node if it is to; return whether it may then be rebooted, and its active storages."""
+    run: Procedure, node: str, maintenance: bool, changes: RebootChanges, baseline: BaselineGuard
+) -> RebootReadiness:
+    """Note what works, and have HA empty a node if it is to; return whether it may then be rebooted."""
     readiness = _check_node(run, node, maintenance, Stage.BEFORE_EVACUATION)
     if readiness.find_blockers(run.request.force):
-        return readiness, []
-    storages = storage_reboot.list_active(run, node)
+        return readiness
+    run.add_findings(*readiness.list_notes())
+    baseline.note(node)
     if readiness.needs_evacuation:
         changes.begin_maintenance(node)
         ha_reboot.wait_until_empty(run, node)
+        baseline.demand(node)
         readiness = _check_node(run, node, maintenance, Stage.AFTER_EVACUATION)
-    return readiness, storages
+    return readiness
 
 
 def _check_node(run: Procedure, node: str, maintenance: bool, stage: Stage) -> RebootReadiness:
@@ -255,6 +267,7 @@ def _wait_for_recovery(
     patience: float,
     outage: OutageDetector,
     changes: RebootChanges,
+    baseline: BaselineGuard,
 ) -> list[str]:
     """Wait until a booted node is a full member again; return the checklist items that fail as before."""
     failing: list[ChecklistItem] = []
@@ -279,10 +292,11 @@ def _wait_for_recovery(
     changes.arm()
     ceph_reboot.wait_for_daemons(run, node, prior.ceph, patience)
     changes.unset_noout(node)
-    storage_reboot.wait_until_active(run, node, prior.storages, patience)
+    baseline.demand(node, INFRASTRUCTURE, outage.check)
     changes.end_maintenance(node)
     changes.rebooting.discard(node)
     wait("reboot/in-service", patience, _check_ha)
+    baseline.demand(node, on_wait=outage.check)
     ha_reboot.report_displaced_guests(run, node)
     _repeat_failed_replication(run, node)
     wait("reboot/checks", VERIFY_S, _check_all)

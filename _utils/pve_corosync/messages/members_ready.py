@@ -50,7 +50,14 @@ reboot-busy/packages | packages are being installed on {node}: {programs}
     -> wait for its end; then: {salt-run:corosync.ready {node}}
 reboot-master | this Salt master runs on {node}, and no run outlasts its own reboot
     -> leave {node} out, and reboot it by hand as the last one: {salt-run:corosync.ready {node}} --out=json | grep '"result": "ready"' && systemctl reboot
+reboot-master/guest | this Salt master is {guest} on {node}. It would stop with the node, and the run with it
+    -> move it first, on {node}: {moves}
+reboot-unchecked | the state of the shared storage {storages:and} is not known. If it is replicated between the nodes, as DRBD is, it must be in sync
+    -> name one node at a time, and check the storage in between
 # what does not
+ready-master | this Salt master is {guest}, and stops with the node
+ready-master/moves | this Salt master is {guest}, which HA migrates live
+ready-unchecked | whether {guests:and} really {guests:leaves|leave}, and {guests:runs|run} on another node. This command sees it: {command}
 ready-quorum | {nodes:and} {nodes:keeps|keep} it with {votes} votes, {needed} are needed
 ready-quorum/nobody | no other node has quorum together with {node}
 ready-replication-none | no job
@@ -69,6 +76,7 @@ ready-yes | {first} may be rebooted now
 ready-no | NOT YET: {later:and} may not be rebooted now
 ready-all | each node may be rebooted, one at a time: {first[0]} first
 ready-some | {first[0]} may be rebooted now; NOT YET: {later:and}
+ready-skipped | {summary}. Skipped and NOT checked: {skip:and}
 # a run
 reboot | reboot {node}
 reboot/wait | waiting for {node}, at most {minutes:g} min
@@ -87,11 +95,23 @@ reboot/ceph-back | {daemons:and} up again
 reboot/ceph-down | Ceph is not back on {node}: {missing}
 ceph-noout/left | the run has set noout on {osds:and} of {node}, so Ceph does not replace their data
 reboot/until-replicated | waiting for replication on {node}: {jobs:and} {jobs:is|are} due
-reboot/until-storage | waiting for the storages of {node}
-reboot/storage-unknown | not known which storages are active on {node}: {error}
-reboot/storage-unknown/force | {text}. To reboot without waiting for them, add {add:force=reboot-unread}
-reboot/storage | the storages of {node} are active again
-reboot/storage-down | {node} is up, but its storages are not back: {missing}
+reboot/unknown-storage | not known which storages are active on {node}: {error}
+reboot/unknown-interface | not known which interfaces work on {node}: {error}
+reboot/unknown-guest | not known which guests run on {node}: {error}
+reboot/unknown-service | not known which guests of HA run: {error}
+reboot/unknown/force | {text}. To reboot without waiting for them, add {add:force=reboot-unread}
+reboot/unreachable | {node} does not answer
+reboot/as-before | what worked before works again
+reboot/until-as-before | waiting for what worked before: {missing}
+reboot/lost | not as before the run: {missing}. To go on without that, add {add:force=reboot-lost}
+reboot/lost-service | HA has {name} in the state {state}
+reboot/lost-service/error | {name} ran, and HA now has it in the state error (see its start task; then: ha-manager set {name} --state disabled)
+reboot/lost-guest | guest {name} has not started on {node}
+reboot/lost-storage | the storage {name} is inactive on {node}
+reboot/lost-interface | {name} on {node} has {now} of its {before} {before:card|cards} with a carrier
+reboot/lost-network | {name} is not up between all nodes
+reboot-lost | not as before the run: {missing}
+    -> correct it; then: {salt-run:corosync.status}
 reboot/undo | undoing what the run has changed
 reboot/undo-failed | could not undo it: {error}
 reboot/left | {text}. To undo it: {command}
@@ -106,7 +126,7 @@ reboot-earlier | {node} was rebooted by the run that was interrupted
 rebooted | {nodes} rebooted; all checks passed
 rebooted/only | {nodes} rebooted
 rebooted/disarmed | {summary}. HA is still disarmed: {command}
-rebooted/open | {nodes} rebooted; failed checks, as before: {items}
+rebooted/open | {nodes} rebooted; not in order: {items}
 rebooted/none | all checks passed
 rebooted/earlier | {summary}; {nodes:and} {nodes:was|were} rebooted by the interrupted run, and not again
 rebooted/some | {summary}. Rebooted before: {nodes}

@@ -56,8 +56,8 @@ def query_preconditions(
             job.get("target", "") for key, job in jobs.items() if key.startswith(f"local:{name[3:]}-")
         ]
         allowed = migration.list_allowed_nodes(answer, name, targets, idle)
-        found = migration.list_obstacles(answer, targets, replicas)
-        found += migration.list_container_obstacles(config or "", storages, allowed)
+        found = migration.list_obstacles(name[3:], answer, targets, replicas)
+        found += migration.list_container_obstacles(name[3:], config or "", storages, allowed)
         group = {name, *answer.get("dependent-ha-resources", ())}
         if found:
             obstacles[name] = sorted(set(found))

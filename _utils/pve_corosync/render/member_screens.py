@@ -27,11 +27,19 @@ def format_readiness(report: Report) -> list[Block]:
         if check["remedy"]:
             lines += wrap_text(f"-> {check['remedy']}", indent + "   ", indent)
     blocks = [wrap_text(report.get("summary", "")), format_done_table(report.get("done", [])), lines]
+    blocks += _format_unchecked(report["nodes"])
     if codes := [item["code"] for item in errors(report.get("findings", [])) if item["forceable"]]:
         blocks.append(wrap_text(f"To reboot anyway: {commands.argument('force', *codes)}"))
     if manual_steps := [f"  {number}. {line}" for number, line in enumerate(node.get("by_hand", ()), 1)]:
         blocks.append(["With HA, by hand, in this order:", *manual_steps])
     return blocks
+
+
+def _format_unchecked(nodes: Mapping[str, Any]) -> Iterator[Block]:
+    """Render what could not be checked of the nodes that are ready."""
+    texts = [text for node in nodes.values() if node["ready"] for text in node.get("unchecked", ())]
+    for text in dict.fromkeys(texts):
+        yield wrap_text(text, "  ", "Not checked: ")
 
 
 def _format_overview(nodes: Mapping[str, Any]) -> Iterator[Block]:
@@ -42,5 +50,6 @@ def _format_overview(nodes: Mapping[str, Any]) -> Iterator[Block]:
             (name, format_flag(node["ready"], "yes", "NOT YET"), node["running"], ", ".join(failed) or "-")
         )
     yield format_table(("node", "reboot", "guests", "why not"), rows)
+    yield from _format_unchecked(nodes)
     if detail_commands := [node["details"] for node in nodes.values() if not node["ready"]]:
         yield format_command_lines(detail_commands[0], "details: ")

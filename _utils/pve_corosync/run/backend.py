@@ -79,6 +79,10 @@ class MasterBackend(RunBackend, Protocol):
     def boot(self) -> str:
         """The boot ID of the master's machine."""
 
+    @property
+    def machine_ids(self) -> Collection[str]:
+        """The SMBIOS UUID and the MAC addresses of the master's machine."""
+
     def gather_unlocked(self) -> Observation:
         """Like :meth:`gather`, for callers that hold no lock; the locks of dead runs are ignored.
 

@@ -1,4 +1,4 @@
-"""Parsers for ``qm list``, ``pct list`` and the ``onboot`` setting of a guest.
+"""Parsers for ``qm list``, ``pct list`` and the configuration of a guest.
 
 Sources: qemu-server 9.2.6 ``PVE/CLI/qm.pm`` and ``QemuServer.pm`` (vmstatus); pve-container 6
 ``PVE/CLI/pct.pm`` and ``LXC.pm`` (vmstatus). Both commands print nothing on a node without guests.
@@ -52,5 +52,16 @@ def starts_at_boot(text: str) -> bool:
 
     :param text: its config file; sections from the first ``[`` on are snapshots (PVE/AbstractConfig.pm).
     """
-    current = re.split(r"^\[", text, maxsplit=1, flags=re.MULTILINE)[0]
-    return re.search(r"^onboot:\s*1\s*$", current, re.MULTILINE) is not None
+    return re.search(r"^onboot:\s*1\s*$", _drop_snapshots(text), re.MULTILINE) is not None
+
+
+def list_ids(text: str) -> list[str]:
+    """Return what a guest sees of its identity: the SMBIOS UUID and the MAC addresses in its config file."""
+    current = _drop_snapshots(text)
+    uuids = re.findall(r"^smbios1:.*?\buuid=([0-9a-fA-F-]{36})", current, re.MULTILINE)
+    addresses = re.findall(r"^net\d+:.*?=((?:[0-9a-fA-F]{2}:){5}[0-9a-fA-F]{2})\b", current, re.MULTILINE)
+    return [value.lower() for value in (*uuids, *addresses)]
+
+
+def _drop_snapshots(text: str) -> str:
+    return re.split(r"^\[", text, maxsplit=1, flags=re.MULTILINE)[0]

@@ -11,16 +11,19 @@ import re
 from collections.abc import Collection, Iterable, Mapping
 from typing import Any
 
+from pve_corosync.tools.storage import is_shared
+
 #: by the kind of guest: its name in the API's paths, and the type of its migration task.
 PATHS = {"vm": "qemu", "ct": "lxc"}
 TASKS = {"vm": "qmigrate", "ct": "vzmigrate"}
 
 #: the types of local storage from which a container migrates with its snapshots.
 SNAPSHOT_TYPES = ("zfspool", "btrfs")
-#: the types of storage that are shared without ``shared 1`` (pve-storage, ``@SHARED_STORAGE``).
-SHARED_TYPES = ("iscsi", "nfs", "cifs", "rbd", "cephfs", "iscsidirect", "zfs", "drbd", "glusterfs")
 
 _CLOUD_INIT = re.compile(r"vm-\d+-cloudinit")
+#: a volume whose name has that of its base, and the guest that owns a volume (``parse_volname``).
+_LINKED_CLONE = re.compile(r"[^:]+:(?:\d+/)?base(?:vol)?-\d+-[^/]+/")
+_OWNER = re.compile(r"[^:]+:(?:(\d+)/[^/]+|(?:vm|subvol)-(\d+)-[^/]+)")
 _ERROR = re.compile(r"(?:ERROR: |(?=can't ))(.+)")
 _LOCKED = re.compile(r"\b(?:VM|CT) is locked \((\S+)\)")
 _MOUNT = re.compile(r"^(rootfs|mp\d+|unused\d+):\s*(\S.*)", re.MULTILINE)
@@ -37,7 +40,9 @@ def is_unknown_call(error: str) -> bool:
     return "handler defined for" in error
 
 
-def list_obstacles(answer: dict[str, Any], targets: Collection[str], replicas: Collection[str]) -> list[str]:
+def list_obstacles(
+    vmid: str, answer: dict[str, Any], targets: Collection[str], replicas: Collection[str]
+) -> list[str]:
     """Return the locks, devices, disks and storages that keep a running guest from all of the target nodes.
 
     :param answer: of ``GET /nodes/NODE/qemu/VMID/migrate``, or of :func:`parse_refusal`.
@@ -53,6 +58,7 @@ def list_obstacles(answer: dict[str, Any], targets: Collection[str], replicas: C
         is_image = disk.get("cdrom") and not _CLOUD_INIT.search(disk["volid"])
         if is_image or disk["volid"].startswith("/"):
             obstacles.append(disk["volid"])
+        obstacles += _list_foreign_volume(vmid, disk["volid"])
     missing = [_list_missing(answer, node, replicas) for node in targets]
     if all(missing):
         obstacles += [name for names in missing for name in names]
@@ -60,7 +66,7 @@ def list_obstacles(answer: dict[str, Any], targets: Collection[str], replicas: C
 
 
 def list_container_obstacles(
-    config: str, storages: Mapping[str, Mapping[str, str]], targets: Collection[str]
+    vmid: str, config: str, storages: Mapping[str, Mapping[str, str]], targets: Collection[str]
 ) -> list[str]:
     """Return the locks, mount points and storages that keep a container from any one of the target nodes.
 
@@ -74,13 +80,15 @@ def list_container_obstacles(
         kind, _, name = section.partition(":")
         by_name[name] = {**options, "type": kind}
     obstacles = [_format_lock(lock) for lock in re.findall(r"^lock:\s*(\S+)", current, re.MULTILINE)]
-    for key, volume, is_shared in _list_mounts(current):
+    for key, volume, is_marked_shared in _list_mounts(current):
         name = volume.partition(":")[0]
         nodes = re.findall(r"[^\s,;]+", by_name.get(name, {}).get("nodes", ""))
-        if volume.startswith("/") and not is_shared:
+        if volume.startswith("/") and not is_marked_shared:
             obstacles.append(f"{key} ({volume})")
         elif nodes and (lacking := [node for node in targets if node not in nodes]):
             obstacles.append(f"storage {name} (not on {', '.join(lacking)})")
+        elif name in by_name and not is_shared(by_name[name]):
+            obstacles += _list_foreign_volume(vmid, volume)
     for section, text in zip(rest[::2], rest[1::2]):
         if ":" in section:  # as pve:pending, which is no snapshot
             continue
@@ -144,6 +152,16 @@ def _list_snapshots(answer: dict[str, Any], has_replica: bool) -> list[str]:
     return snapshots
 
 
+def _list_foreign_volume(vmid: str, volume: str) -> list[str]:
+    """Return a local volume if it is a linked clone, or belongs to another guest. The API flags neither."""
+    if _LINKED_CLONE.match(volume):
+        return [f"the linked clone {volume}"]
+    owner = _OWNER.fullmatch(volume)
+    if owner and (number := owner[1] or owner[2]) != vmid:
+        return [f"{volume}, which belongs to guest {number}"]
+    return []
+
+
 def _list_mounts(config: str) -> list[tuple[str, str, bool]]:
     """Return the key, the volume or path, and the flag ``shared`` of each mount point of a container."""
     mounts = []
@@ -157,7 +175,7 @@ def _list_mounts(config: str) -> list[tuple[str, str, bool]]:
 
 
 def _can_keep_snapshots(storage: Mapping[str, str]) -> bool:
-    return storage["type"] in (*SNAPSHOT_TYPES, *SHARED_TYPES) or storage.get("shared", "0") != "0"
+    return storage["type"] in SNAPSHOT_TYPES or is_shared(storage)
 
 
 def _format_lock(name: str) -> str:

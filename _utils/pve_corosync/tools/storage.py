@@ -9,6 +9,7 @@ PVE/CLI/pvesm.pm; pve-common f665029, ``parse_config`` in PVE/SectionConfig.pm.
 from __future__ import annotations
 
 import re
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 
 from pve_corosync import addresses as ip
@@ -22,6 +23,12 @@ CEPH_TYPES = ("rbd", "cephfs")
 CEPH_KEYS = ("public_network", "cluster_network", "mon_host")
 #: where Proxmox VE mounts NFS and SMB storages by default.
 MOUNTS = "/mnt/pve/"
+#: the types of storage that are shared without ``shared 1`` (pve-storage, ``@SHARED_STORAGE``).
+SHARED_TYPES = ("iscsi", "nfs", "cifs", "rbd", "cephfs", "iscsidirect", "zfs", "drbd", "glusterfs")
+#: seconds that ``pvesm status`` spends on one storage whose server is silent (NFSPlugin.pm).
+SILENT_SERVER_S = 12.0
+#: the longest that it is given for such storages; the master waits 45 s for the exit checklist.
+MAX_STATUS_S = 39.0
 
 _HEADER = re.compile(r"(\S+):\s*(\S+)\s*")
 _PROPERTY = re.compile(r"\s+(\S+)(?:\s+(.*\S))?\s*")
@@ -56,9 +63,23 @@ def parse_storages(text: str, node: str) -> dict[str, Storage]:
             type=properties["type"],
             servers=_parse_servers(" ".join(base.get(key, "") for key in SERVER_KEYS)),
             path=properties.get("path", MOUNTS + name),
-            is_shared=properties.get("shared", "0") != "0",
+            is_shared=is_shared(properties),
         )
     return storages
+
+
+def is_shared(properties: Mapping[str, str]) -> bool:
+    """Return whether all nodes see the same volumes in a storage; ``type`` is among its properties."""
+    return properties["type"] in SHARED_TYPES or properties.get("shared", "0") != "0"
+
+
+def extend_status_timeout(timeout: float, storages: Iterable[Storage]) -> float:
+    """Return the seconds for ``pvesm status``, which waits for each silent server in turn.
+
+    :param timeout: the seconds that suffice for one such server.
+    """
+    further = max(0, sum(bool(row.servers) for row in storages) - 1)
+    return max(timeout, min(timeout + further * SILENT_SERVER_S, MAX_STATUS_S))
 
 
 def parse_states(text: str) -> dict[str, bool]:

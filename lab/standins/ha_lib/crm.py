@@ -86,6 +86,18 @@ def take_result(name, row):
         row["node"] = target
 
 
+def take_start(name, row):
+    """Note whether the LRM has started a guest. HA tries once more; relocating it is left out here."""
+    runs = read(f"nodes/{row['node']}/lrm_status", {}).get("running", {}).get(name)
+    if runs:
+        row["running"] = 1
+    elif runs is False and row.pop("start_failed", None):
+        record(f"crm gives up {name} on {row['node']}")
+        row["state"] = "error"
+    elif runs is False:
+        row["start_failed"] = 1
+
+
 def next_state(name, row, status, modes):
     """Take one service as far as it gets in one round (Manager.pm manage)."""
     states = status["node_status"]
@@ -151,7 +163,7 @@ def manage(status):
         if not disarm or name in moving:
             next_state(name, row, status, modes)
         if row["state"] == "started":
-            row["running"] = 1
+            take_start(name, row)
 
 
 def crm_round(watchdog, kept):

@@ -33,6 +33,12 @@ def list_local_devices(config):
     return re.findall(r"(?m)^((?:hostpci|usb)\d+):", split_snapshots(config)[0])
 
 
+def can_start(service):
+    """Return whether this node has the devices of a container (PVE/LXC.pm); no migration looks at them."""
+    config = split_snapshots(read_config(service.partition(":")[2]))[0]
+    return all(Path(path).exists() for path in re.findall(r"(?m)^dev\d+: (?:path=)?([^,\n]+)", config))
+
+
 def list_local_disks(config):
     """Return the volumes as the API does. Storages are local if their name begins with ``local``."""
     current, snapshots = split_snapshots(config)
@@ -85,6 +91,8 @@ def _list_disk_errors(config, replicated):
             why = "local file/device"
         elif disk["cdrom"] and not disk["is_cloudinit"]:
             why = "local cdrom image"
+        elif re.search(r":base-\d+-[^/]+/", disk["volid"]):
+            why = "it's a clone"
         elif "referenced_in_snapshot" in disk and not (replicated and disk["replicate"]):
             why = "online storage migration not possible if non-replicated snapshot exists"
         else:

@@ -17,19 +17,26 @@ from ha_lib.common import (
     record,
     resources,
 )
-from ha_lib.guests import get_pid_file
+from ha_lib.guests import can_start, get_pid_file
 from ha_lib.migration import Migration
 
 
 def run_guests(status):
-    """Start what is to run here, as an LRM does; a guest that has left does not run here any more."""
+    """Start what is to run here, as an LRM does; a guest that has left does not run here any more.
+
+    Returns ``{service: whether it runs}`` of those that should.
+    """
+    running = {}
     for name, row in status.get("service_status", {}).items():
         pid = get_pid_file(name)
         if row["node"] != NODE or row["state"] == "stopped":
             pid.unlink(missing_ok=True)
         elif row["state"] == "started":
-            pid.parent.mkdir(exist_ok=True)
-            pid.touch()
+            running[name] = pid.exists() or can_start(name)
+            if running[name]:
+                pid.parent.mkdir(exist_ok=True)
+                pid.touch()
+    return running
 
 
 class Lrm:
@@ -40,6 +47,7 @@ class Lrm:
         self.state = "wait_for_agent_lock"
         self.migrations = {}  # by the uid of the manager's request
         self.results = {}
+        self.running = {}
 
     def migrate(self, status):
         """Start the migrations that the manager asks for, and report those that have ended."""
@@ -109,8 +117,8 @@ def lrm():
         own.watchdog.feed(quorate())
         if quorate():
             own.migrate(status)
-            run_guests(status)
-        kept.write({"mode": mode, "state": own.state, "results": own.results})
+            own.running = run_guests(status)
+        kept.write({"mode": mode, "state": own.state, "results": own.results, "running": own.running})
         # with services it waits for the CRM to freeze them, which needs quorum and a living master
         frozen = quorate() and (manager_alive() or not resources()) and not active_services(status, NODE)
         if own.stop.asked and (not own.watchdog.held or frozen):

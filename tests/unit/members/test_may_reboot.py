@@ -1,5 +1,7 @@
 """Whether a node may be rebooted: what each fact means for the answer."""
 
+import dataclasses
+
 import pytest
 from pve_corosync import commands, render
 from pve_corosync.cluster import external_servers
@@ -390,7 +392,8 @@ def test_a_node_that_does_not_answer_is_not_ready():
 def test_the_first_to_go_has_the_fewest_guests_and_the_master_goes_last():
     world = observed(3)
     answers = {name: answer(world, name=name) for name in world["nodes"]}
-    assert ready.build_report(answers, last="pve1")["first"] == ["pve2", "pve3", "pve1"]
+    answers["pve1"] = dataclasses.replace(answers["pve1"], hosts_master=True)
+    assert ready.build_report(answers)["first"] == ["pve2", "pve3", "pve1"]
 
 
 def test_the_details_of_a_node_are_a_command_on_its_cluster():

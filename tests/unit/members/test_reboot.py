@@ -51,12 +51,13 @@ def test_nodes_are_rebooted_in_the_order_given_each_whole_before_the_next(backen
     report = reboot(backend, "pve2", "pve1")
     assert (report["result"], report["retcode"]) == ("done", 0), report
     assert rebooted(backend) == ["pve2", "pve1"]
-    assert [row["text"] for row in report["done"]][:6] == [
+    assert [row["text"] for row in report["done"]][:7] == [
         format_message("reboot", node="pve2"),
         format_message("reboot/started", node="pve2"),
         format_message("reboot/member", node="pve2"),
-        format_message("reboot/storage", node="pve2"),
+        format_message("reboot/as-before"),
         format_message("reboot/in-service", node="pve2"),
+        format_message("reboot/as-before"),
         format_message("reboot/checks", node="pve2"),
     ]
 

@@ -1,0 +1,195 @@
+"""The baseline of a rolling reboot: noted before a node is touched, and demanded before the run goes on."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Iterable, Sequence
+from typing import Any, get_args
+
+from pve_corosync.cluster import response_schemas
+from pve_corosync.findings import found
+from pve_corosync.members.baseline import (
+    Baseline,
+    Kind,
+    Resource,
+    Shortfall,
+    Survey,
+    dump_baseline,
+    extend_baseline,
+    load_baseline,
+)
+from pve_corosync.members.procedure import Procedure, Stopped
+from pve_corosync.members.ready_guests import GUESTS_SCHEMA, HA_SCHEMA
+from pve_corosync.messages import format_message
+from pve_corosync.run.ping import ping_networks
+from pve_corosync.tools import salt_errors, storage
+
+#: the event of the journal that holds a baseline, and the code that accepts a shortfall.
+NOTED = "baseline noted"
+LOST = "reboot-lost"
+#: seconds for a node's answer, and between two surveys.
+ASK_S = storage.MAX_STATUS_S + 15
+PAUSE_S = 3.0
+#: seconds for which a shortfall is waited for if the operator accepts it.
+FORCED_S = 60
+EVERYTHING: Collection[Kind] = get_args(Kind)
+#: what guests need on a node before they return to it.
+INFRASTRUCTURE: Collection[Kind] = ("storage", "interface", "network")
+STATES_SCHEMA = {response_schemas.text: response_schemas.flag}
+
+
+class BaselineGuard:
+    """What one command has seen working.
+
+    :param journal: the lines of its interrupted runs. :param patience: seconds for each wait.
+    """
+
+    def __init__(self, run: Procedure, journal: Iterable[dict], patience: float) -> None:
+        self.run = run
+        self.patience = patience
+        self.baseline: Baseline = {}
+        self.accepted: set[Resource] = set()  #: lost, and the operator has forced the run to go on
+        for row in journal:
+            if row["event"] == NOTED:
+                self.baseline = load_baseline(row["working"])
+            elif row["event"] == "reboot begins":  # earlier releases note only the storages
+                storages = {Resource("storage", name, row["node"]): 1 for name in row.get("storages", ())}
+                self.baseline = {**storages, **self.baseline}
+
+    def note(self, node: str) -> None:
+        """Add what works now to the baseline, before a node is touched; what was noted earlier must work.
+
+        :raises Stopped: it does not, or a part is not known.
+        """
+        survey = self._survey(node, EVERYTHING)
+        for (kind, name), error in survey.errors.items():
+            if name in (node, ""):
+                self._report_unknown(kind, node, error)
+        self.baseline = extend_baseline(self.baseline, survey)
+        if self._list_shortfalls(survey, EVERYTHING):
+            self.demand(node)
+        self.run.backend.write_journal(NOTED, node=node, working=dump_baseline(self.baseline))
+
+    def list_storages(self, node: str) -> list[str]:
+        """Return the storages of a node that were active."""
+        return sorted(row.name for row in self.baseline if (row.kind, row.node) == ("storage", node))
+
+    def demand(
+        self, node: str, kinds: Collection[Kind] = EVERYTHING, on_wait: Callable[[], None] | None = None
+    ) -> None:
+        """Wait until the resources of some kinds work as they did.
+
+        :param on_wait: called while something is missing.
+        :raises Stopped: it stays so, and that is not forced.
+        """
+        is_forced = LOST in self.run.request.force
+        deadline = self.run.backend.elapsed() + (min(FORCED_S, self.patience) if is_forced else self.patience)
+        started = self.run.backend.elapsed()
+        announced = ""
+        while shortfalls := self._list_shortfalls(self._survey(node, kinds), kinds):
+            missing = "; ".join(dict.fromkeys(map(_describe_shortfall, shortfalls)))
+            if self.run.backend.elapsed() >= deadline or any(row.is_final for row in shortfalls):
+                self._add_row(node, started, missing)
+                if not is_forced:
+                    raise Stopped(format_message("reboot/lost", missing=missing))
+                self._accept(node, shortfalls, missing)
+                return
+            if missing != announced:
+                announced = missing
+                self.run.backend.report_progress(format_message("reboot/until-as-before", missing=missing))
+            if on_wait:
+                on_wait()
+            self.run.stop_if_preempted()
+            self.run.backend.sleep(PAUSE_S)
+        self._add_row(node, started)
+
+    def _add_row(self, node: str, started: float, missing: str = "") -> None:
+        failures = {node: missing} if missing else {}
+        self.run.note_act(self.run.add_row(format_message("reboot/as-before"), [node], failures, started))
+
+    def _list_shortfalls(self, survey: Survey, kinds: Collection[Kind]) -> list[Shortfall]:
+        nodes = ("", *self.run.request.nodes)
+        demanded = {
+            resource: amount
+            for resource, amount in self.baseline.items()
+            if resource.kind in kinds and resource.node in nodes and resource not in self.accepted
+        }
+        return survey.list_shortfalls(demanded)
+
+    def _accept(self, node: str, shortfalls: Sequence[Shortfall], missing: str) -> None:
+        self.accepted.update(row.resource for row in shortfalls)
+        finding = found(
+            LOST, node=node, lost=[row.resource.name for row in shortfalls], words={"missing": missing}
+        )
+        self.run.mark_forced([finding])
+        self.run.add_findings(finding)
+
+    def _report_unknown(self, kind: Kind, node: str, error: str) -> None:
+        """Stop for a part that cannot be read, unless that is forced or the node has an earlier release."""
+        text = format_message(f"reboot/unknown-{kind}", node=node, error=error)
+        if (
+            salt_errors.classify_error(error) != "unavailable"
+            and "reboot-unread" not in self.run.request.force
+        ):
+            raise Stopped(format_message("reboot/unknown/force", text=text))
+        self.run.backend.report_progress(text)
+
+    def _survey(self, node: str, kinds: Collection[Kind]) -> Survey:
+        """Observe the cluster, and the guests of one node."""
+        run = self.run
+        survey = Survey()
+        cluster = run.observe_active_layout()
+        cluster = ping_networks(run.backend, run.request.view(cluster))
+        survey.add_networks(cluster)
+        reachable = [name for name in run.request.nodes if name in cluster.answered]
+        for name in run.request.nodes:
+            if name in reachable:
+                survey.add_interfaces(cluster.node(name))
+            else:
+                error = format_message("reboot/unreachable", node=name)
+                survey.errors["interface", name] = survey.errors["storage", name] = error
+        states, errors = self._ask(reachable, "corosync.storage_states", STATES_SCHEMA)
+        survey.errors.update({("storage", name): error for name, error in errors.items()})
+        for name, storages in states.items():
+            survey.add_storages(name, storages)
+        if "service" in kinds and node in reachable:
+            self._survey_guests(survey, node, cluster.node(node).ha)
+        elif "service" in kinds:
+            survey.errors["service", ""] = survey.errors["guest", node] = survey.errors["interface", node]
+        return survey
+
+    def _survey_guests(self, survey: Survey, node: str, ha_facts: dict[str, Any]) -> None:
+        reports, errors = self._ask([node], "ha_manager.at_reboot", HA_SCHEMA)
+        if errors and ha_facts.get("configured") is not False:
+            survey.errors["service", ""] = errors[node]
+        elif not errors and not reports[node].get("disarmed"):  # disarmed, HA does not know what runs
+            survey.add_services(reports[node].get("states") or {})  # an earlier release does not report them
+        guests, errors = self._ask([node], "pve_guests.list", GUESTS_SCHEMA)
+        if errors:
+            survey.errors["guest", node] = errors[node]
+        else:
+            survey.add_guests(
+                node, guests[node], {*(ha_facts.get("resources") or ()), *survey.service_states}
+            )
+
+    def _ask(
+        self, nodes: Sequence[str], function: str, schema: dict
+    ) -> tuple[dict[str, Any], dict[str, str]]:
+        """Return the valid answers and the errors, by node."""
+        responses, errors = self.run.ask(nodes, function, {}, ASK_S)
+        answers = {}
+        for name, response in responses.items():
+            answer, error = response_schemas.checked(response, schema)
+            if error:
+                errors[name] = error
+            else:
+                answers[name] = answer or {}
+        return answers, errors
+
+
+def _describe_shortfall(shortfall: Shortfall) -> str:
+    kind, name, node = shortfall.resource
+    if shortfall.now is None:
+        return format_message(f"reboot/unknown-{kind}", node=node, error=shortfall.detail)
+    key = "reboot/lost-service/error" if shortfall.is_final else f"reboot/lost-{kind}"
+    values = {"state": shortfall.detail, "before": shortfall.before, "now": shortfall.now}
+    return format_message(key, name=name, node=node, **values)

@@ -1,0 +1,21 @@
+"""The identity of this machine, as a hypervisor has configured it."""
+
+from __future__ import annotations
+
+import contextlib
+import glob
+
+from pve_corosync.node import files
+
+#: Only root may read the UUID, and a container has that of its host. So the MAC addresses count too.
+ID_FILES = ("/sys/class/dmi/id/product_uuid", "/sys/class/net/*/address")
+
+
+def list_machine_ids() -> list[str]:
+    """Return the SMBIOS UUID and the MAC addresses that this process can read, in lower case."""
+    ids = []
+    for pattern in ID_FILES:
+        for path in sorted(glob.glob(files.path(pattern))):
+            with contextlib.suppress(OSError):
+                ids.append(files.read_text(path).strip().lower())
+    return [value for value in ids if value.strip("0:-")]
