@@ -52,7 +52,7 @@ def start_bursts(name: str, networks: Iterable[dict[str, str]]) -> Callable[[], 
 
     :param name: this node. :param networks: ``{node: address}`` of each.
     """
-    sources = {}
+    sources: dict[str, str] = {}
     for addresses in networks:
         own = addresses.get(name, "")
         peers = [address for peer, address in addresses.items() if peer != name]
