@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from typing import Any
 
 from pve_corosync.cluster import quality, reach
 from pve_corosync.cluster.active_layout import list_regained_networks
@@ -22,7 +23,7 @@ def check_stability(cluster: Cluster) -> Iterator[Finding]:
     is_working = all(node.quorate for node in cluster.members.values()) and not view.failed
     for network, pairs in view.unstable.items():
         measured = view.quality(network)
-        data = {"network": network, "pairs": [list(pair) for pair in pairs]}
+        data: dict[str, Any] = {"network": network, "pairs": [list(pair) for pair in pairs]}
         data |= {"loss_percent": measured.percent, "largest_packet": measured.limit}
         words = {"fault": describe_instability(view, network), "layout": cluster.layout.name}
         if is_working and _is_entered(view, network):
