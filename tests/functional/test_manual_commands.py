@@ -164,6 +164,19 @@ def play_link_down(operator):
     operator.type("salt-run corosync.failback", "reached")
 
 
+@situation(RUNBOOK, "Network loses packets")
+def play_packet_loss(operator):
+    world = operator.start()
+    world.sim.lose("private", 20)
+    assert operator.type("salt-run corosync.status", "errors")["verdict"]["kind"] == "unstable"
+    operator.type("salt-run corosync.failover", "reached")
+    assert not world.sim.is_disturbed("pve1")
+    operator.type("salt-run corosync.failback", "refused")
+    world.sim.repair("private")
+    operator.type("salt-run corosync.failback", "reached")
+    assert operator.read_links() == ["private"]
+
+
 @situation(RUNBOOK, "Master cut off")
 def play_master_cut_off(operator):
     world = operator.start()
