@@ -1,0 +1,56 @@
+"""``corosync.step`` on a link that loses packets: the block, and the test writes of a trial."""
+
+import pytest
+from _corosync_world import PUBLIC, VRACK, step
+from _steps import BOTH, local
+
+pytestmark = pytest.mark.slow
+
+BLOCK = {"links": [0], "sockets": {"pve1": [[VRACK["pve1"], 5405]]}, "after_s": {"pve1": 1}}
+TRIAL = {"links": [2], "sockets": {name: [[address, 5407]] for name, address in PUBLIC.items()}}
+
+
+@pytest.fixture
+def read_rules(staged):
+    """Install an nft whose block lets the daemon take reloads again; return a reader of all its input."""
+    rules = staged.root / "nft-input"
+    unstick = f"sed -i \"s/'syncs_until': [0-9]*/'syncs_until': 0/\" {staged.state_file}"
+    staged.tool("nft", f"cat >>{rules}; {unstick}")
+    return lambda: rules.read_text().splitlines() if rules.exists() else []
+
+
+def test_nothing_is_blocked_if_the_reload_gets_through(staged, read_rules):
+    outcome = staged.salt["corosync.step"]("run1", local(block=BLOCK | {"after_s": {"pve1": 9}}))
+    assert outcome["ok"] and not read_rules()
+
+
+def test_a_stuck_reload_gets_a_block_that_expires_and_is_lifted(staged, read_rules):
+    staged.daemon(syncs_until=2**40)
+    outcome = staged.salt["corosync.step"]("run1", local(block=BLOCK))
+    assert outcome["ok"] and outcome["seconds"]["blocked"] < outcome["seconds"]["version"]
+    (element,) = (line for line in read_rules() if line.startswith("add element"))
+    assert "10.66.0.1 . 5405 timeout" in element and read_rules()[-1].startswith("delete table")
+
+
+def run_trial(node):
+    finish = node.distribute(reload=True)
+    outcome = node.salt["corosync.step"]("run1", step(1, "cluster", BOTH, 6, [2], trial=TRIAL), "pve1")
+    finish()
+    return outcome
+
+
+def test_a_trial_leaves_no_file(staged, read_rules):
+    outcome = run_trial(staged)
+    assert outcome["ok"] and "trial" in outcome["seconds"] and not read_rules()
+    assert not list(staged.pve.glob("priv/*sample*"))
+
+
+@pytest.mark.parametrize("dead_links", [[], [0]], ids=["the old link is up", "the old link is down"])
+def test_a_link_that_fails_its_trial_is_blocked_unless_it_is_the_last(
+    staged, read_rules, monkeypatch, dead_links
+):
+    monkeypatch.setattr("pve_corosync.node.step._write_samples", lambda: "they hang")
+    staged.daemon(dead_links=dead_links)
+    assert run_trial(staged)["code"] == "writes-stalled"
+    is_blocked = any("198.51.100.10 . 5407 timeout 30s" in line for line in read_rules()[-1:])
+    assert is_blocked == (not dead_links)
