@@ -30,8 +30,9 @@ def about() -> Report:
     """
     List the commands by task, the version on the master and on each node, and where the manual is.
 
-    ``states`` is the folder to add to ``file_roots`` after an installation with pip. It is empty for a
-    checkout and for GitFS. ``manual`` is the folder with the manual, the alert rules and the example pillar.
+    ``states`` is the folder to add to ``file_roots`` after an installation with pip; it has the states and
+    the code for the nodes. It is empty for a checkout and for GitFS. ``manual`` is the folder with the
+    manual, the alert rules and the example pillar.
 
     The exit code is 0, also if no node can be asked.
 

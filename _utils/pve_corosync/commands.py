@@ -17,8 +17,10 @@ from pve_corosync import timespec
 FAILOVER = "degraded"
 #: rejoins one node to the nodes with quorum. Without the argument, a node that has rejoined moves them all.
 REJOIN = "corosync.apply rejoin=True"
-#: whether this code is an installed package; otherwise Salt syncs it from the master's files.
-IS_PACKAGE = __file__.endswith("/saltext/pve_corosync/utils/pve_corosync/commands.py")
+#: gives a minion the code that the master serves.
+SYNC = "saltutil.sync_all"
+#: whether this code is an installed package, which works on the master even if it is not served.
+IS_PACKAGE = __file__.endswith("/saltext/pve_corosync/sls/_utils/pve_corosync/commands.py")
 #: the arguments of a planned failover.
 PLANNED = ("until", "why")
 #: the runner functions that act on one cluster and accept its name.
@@ -185,14 +187,6 @@ def salt(minions: Iterable[str], call: str, program: str = "salt") -> str:
     """Return the command line that calls a function on minions."""
     ids = list(minions)
     return f"{program} {'-L ' if len(ids) > 1 else ''}{shlex.quote(','.join(ids))} {call}"
-
-
-def get_sync_call() -> str:
-    """Return the call that makes a minion load this project's current code.
-
-    ``saltutil.sync_all`` does nothing for a package; that is installed by hand, and needs a restart.
-    """
-    return "service.restart salt-minion" if IS_PACKAGE else "saltutil.sync_all"
 
 
 @dataclass(frozen=True)

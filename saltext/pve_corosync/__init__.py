@@ -2,7 +2,6 @@
 
 import os
 import sys
-from importlib import import_module
 from importlib.abc import MetaPathFinder
 from importlib.machinery import PathFinder
 from pathlib import Path
@@ -31,7 +30,10 @@ class Core(MetaPathFinder):
 
 def loader_dirs():
     """Return the folders Salt's loader searches, by loader type; works for wheels and editable installs."""
-    folders = {kind: str(Path(import_module(f"{__name__}.{kind}").__file__).parent) for kind in KINDS}
+    here = Path(__file__).parent
+    # a wheel has the code in the folder for ``file_roots``, an editable install at the top of its checkout
+    base = here / "sls" if (here / "sls").is_dir() else here.parents[1]
+    folders = {kind: str(base / f"_{kind}") for kind in KINDS}
     if not any(isinstance(finder, Core) for finder in sys.meta_path):
         sys.meta_path.append(Core(folders["utils"]))
     return {kind: [_set_apart_from_salt(folder)] for kind, folder in folders.items()}

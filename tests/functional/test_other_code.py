@@ -38,8 +38,8 @@ def test_synced_code_is_synced(world):
 
 
 @pytest.mark.parametrize("function", ["corosync.status", "corosync.failover"])
-def test_a_package_is_installed_and_never_synced(world, monkeypatch, function):
+def test_the_nodes_of_a_master_with_the_package_are_synced(world, monkeypatch, function):
     monkeypatch.setattr(commands, "IS_PACKAGE", True)
     shown = json.dumps(world.run(function))
-    assert "salt-pip" in shown and f"salt {MINION} service.restart salt-minion" in shown
-    assert "sync_all" not in shown
+    assert f"salt {MINION} saltutil.sync_all" in shown and "salt-run corosync.about" in shown
+    assert "salt-run saltutil.sync_all" not in shown, "the master has not synced its code"

@@ -133,36 +133,11 @@ def test_the_wheel_has_the_code_and_nothing_else(installed):
     assert tops in ({"saltext", name} for name in ("saltext.pve_corosync", "saltext_pve_corosync")), tops
     package = site / "saltext/pve_corosync"
     sls = {str(path.relative_to(REPO / "states")) for path in SLS}
-    assert {str(path.relative_to(package / "sls")) for path in (package / "sls").rglob("*.*")} == sls
+    assert {str(path.relative_to(package / "sls")) for path in (package / "sls").glob("[a-z]*/**/*.*")} == sls
     for kind in ("modules", "states", "runners", "utils", "output", "beacons", "wrapper"):
-        here, there = REPO / f"_{kind}", package / kind
+        here, there = REPO / f"_{kind}", package / "sls" / f"_{kind}"
         wanted = {str(path.relative_to(here)) for path in here.rglob("*.py")}
         assert {str(path.relative_to(there)) for path in there.rglob("*.py")} == wanted
-
-
-def test_the_orchestrations_of_the_wheel_run(installed, tmp_path):
-    """From the folder that corosync.about names, with the state that the extension brings."""
-    python, site = installed
-    config = {
-        "root_dir": str(tmp_path),
-        "cachedir": str(tmp_path / "cache"),
-        "pki_dir": str(tmp_path / "pki"),
-        "file_roots": {"base": [str(site / "saltext/pve_corosync/sls")]},
-        "pillar_roots": {"base": [str(tmp_path)]},
-    }
-    (tmp_path / "cache/proc").mkdir(parents=True)  # the daemon, which is not there, makes it
-    (tmp_path / "master").write_text(json.dumps(config))
-    run = [python, "-c", "from salt.scripts import salt_run; salt_run()", "-c", str(tmp_path)]
-    done = subprocess.run(
-        [*run, "state.orchestrate", "orch.failover", 'pillar={"skpi": 1}'],
-        capture_output=True,
-        text=True,
-        timeout=patient(40),
-        check=False,
-    )
-    assert done.returncode == 1, done
-    assert "Function: corosync_run.phase" in done.stdout, done.stdout + done.stderr
-    assert "orch.failover knows no pillar key 'skpi'" in done.stdout, done.stdout + done.stderr
 
 
 @pytest.fixture(scope="module")

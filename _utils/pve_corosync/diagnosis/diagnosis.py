@@ -335,7 +335,7 @@ class Diagnosis:
 
     def sync_command(self) -> Command:
         """Return the command that syncs this project's code to the nodes that lack it."""
-        return self.node_command(self.without_code, commands.get_sync_call())
+        return self.node_command(self.without_code, commands.SYNC)
 
     def accept_key_command(self) -> Command:
         """Return the command that accepts a minion's key, and note that the minion may have been renamed."""

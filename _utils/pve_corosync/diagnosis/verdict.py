@@ -192,7 +192,7 @@ def other_code(case: Diagnosis) -> Conclusion | None:
     of_master = differing[0].get("nodes")  # one finding for all, else one a node
     nodes = sorted(of_master or {data["node"] for data in differing})
     text = case.format_message("code/master" if of_master else "code", nodes=nodes)
-    sync = case.node_command(nodes, commands.get_sync_call())
+    sync = case.node_command(nodes, commands.SYNC)
     if commands.IS_PACKAGE:
         return Conclusion("other-code", text, sync)
     if of_master:

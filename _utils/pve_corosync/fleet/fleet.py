@@ -177,8 +177,8 @@ def _without_pillar(name: str, group: dict, minions: str) -> ClusterRow:
         text = "an upgrade of this project is under way on its nodes"
     elif "no-code" in codes:
         kind = "no-code"
-        call = commands.get_sync_call()
-        text = format_message("fleet/no-package" if commands.IS_PACKAGE else "fleet/no-code")
+        call = commands.SYNC
+        text = format_message("fleet/no-code")
     else:
         kind = "no-pillar"
         call = "saltutil.refresh_pillar"

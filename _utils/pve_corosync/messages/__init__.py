@@ -15,7 +15,7 @@ Commands for the master are fields too, and may contain other fields::
     {salt-run:corosync.apply {layout}}    a command; it names the cluster if the master has several
     {add:skip={node}}                     an argument to append to the typed command
     {go-on:{command}}                     the command that resumes a run: the typed one, if any
-    {sync:{minion}}                       how minions get this project's code, by the way of installation
+    {sync:{minion}}                       how minions get this project's code
 """
 
 from __future__ import annotations
@@ -103,7 +103,7 @@ def _format_command(field: str, text: str, values: dict[str, Any]) -> str:
 
 def format_sync(minions: Iterable[str]) -> str:
     """Return how minions get this project's code."""
-    command = commands.salt(minions, commands.get_sync_call())
+    command = commands.salt(minions, commands.SYNC)
     return format_message("sync/package", command=command) if commands.IS_PACKAGE else command
 
 

@@ -33,8 +33,7 @@ code-differs/master | the master and all nodes run different versions of this pr
 code-differs/master-package | the master and all nodes run different versions of this project (here {master}, there {theirs})
     -> {sync:{minions}}
 fleet/no-code | its nodes answer, but without this project's code
-fleet/no-package | its nodes lack this project's package; install it with salt-pip, then restart the minions
-sync/package | install the same pve-corosync package as on the master with salt-pip, then: {command}
+sync/package | check that file_roots has the folder `states` from salt-run corosync.about, then: {command}
 pillar-differs | {nodes:and} {nodes:has|have} another pillar `corosync` than the master
     -> salt {target} saltutil.refresh_pillar; if that does not help, check the top file: salt-run pillar.show_pillar {minion}
 pillar-differs/none | {nodes:and} {nodes:has|have} no pillar `corosync`, the master has one
