@@ -49,7 +49,7 @@ class Lab:
         minion ids are the node names, and node ids are 1, 2 …, as in the docs; see lab.naming
     wheel
         a wheel of this project (see lab.package), for a first installation: no machine sees the checkout,
-        there is no pillar yet, and the minions have Salt's default settings
+        only the master has the package, there is no pillar yet, and the minions have Salt's default settings
 
     All methods take and return node names.
     """

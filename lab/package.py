@@ -1,4 +1,4 @@
-"""This project as a package on the machines of a lab, installed as docs/install.md describes."""
+"""This project as a package on the master of a lab, installed as docs/install.md describes."""
 
 from __future__ import annotations
 
@@ -8,15 +8,17 @@ import sys
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from lab import host
+from lab import host, runbook
+from lab.patience import patient
 from lab.shell import run
 from lab.state import MASTER
 
 if TYPE_CHECKING:
     from lab.cluster import Lab
 
-#: where the disk of each machine has the wheel.
+#: where the disk of the master has the wheel.
 FOLDER = "/root/wheel"
+ARCHIVE = "https://git.example/pve-corosync/archive/main.tar.gz"
 
 
 def build_wheel(folder: Path) -> Path:
@@ -30,15 +32,17 @@ def build_wheel(folder: Path) -> Path:
 
 
 def install(lab: Lab) -> None:
-    """Install the wheel on all machines, have the master serve its states, and restart Salt."""
-    for machine in lab.record.machines():
-        command = ["/opt/salt/bin/pip", "install", "-q", "--no-index", "--no-deps", "-f", FOLDER]
-        lab.exec(machine, [*command, "saltext.pve-corosync"], timeout=120, check=True)
+    """Type the first four steps of the page, after which the master and the nodes have the code."""
+
+    def type_line(line: str) -> None:
+        lab.exec(MASTER, ["sh", "-c", line], timeout=300, check=True, env={"PIP_NO_INDEX": "1"})
+
+    pip, restart, sync, *_ = runbook.commands("Ten steps", "install.md")
+    type_line(pip.replace(ARCHIVE, f"{FOLDER}/*.whl"))
     about = json.loads(lab.salt_run("--out=json", "corosync.about", check=True).stdout)
-    roots = {"file_roots": {"base": ["/srv/salt", about["states"]]}}
-    lab.exec(MASTER, ["mkdir", "-p", "/etc/salt/master.d"], check=True)
-    lab.write(MASTER, "/etc/salt/master.d/package.conf", json.dumps(roots))
-    lab.exec(MASTER, ["systemctl", "restart", "salt-master"], check=True)
-    for node in lab.nodes:
-        lab.exec(node, ["systemctl", "restart", "salt-minion"], check=True)
+    # the page types `salt` without a timeout, and a busy minion answers late
+    settings = {"file_roots": {"base": ["/srv/salt", about["states"]]}, "gather_job_timeout": int(patient(5))}
+    lab.write(MASTER, "/etc/salt/master.d/package.conf", json.dumps(settings))
+    type_line(restart.replace("REACTORS", about["reactors"]))
     lab.wait_minions()
+    type_line(sync)

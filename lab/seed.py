@@ -30,9 +30,10 @@ INSTALLED = {
 HOST_KEYS = {"rsa": ("-t", "rsa", "-b", "2048"), "ecdsa": ("-t", "ecdsa"), "ed25519": ("-t", "ed25519")}
 SOURCE = "/srv/pve-corosync"
 PILLAR = "/srv/pillar"
+DRAFT_PILLAR = "/srv/pillar-dev"
 MORE_PILLAR = "/etc/salt/pillar.json"
 # Salt's own packages run the master as the user `salt` (release notes of 3006.0), a Salt from PyPI
-# runs as root. Each release of the lab has one of them.
+# runs as root. Each release of the lab has one of them; a master with the wheel always has `salt`.
 USERS = {"bookworm": "salt", "trixie": "root"}
 # What those packages make and give to their user (pkg/debian/salt-master.postinst).
 OF_USER = """d /etc/salt/master.d 0755 {user} {user}
@@ -43,7 +44,7 @@ d /var/log/salt 0755
 f /var/log/salt/key 0640 {user} {user}
 f /var/log/salt/master 0640 {user} {user}
 """
-# The optional settings of docs/install.md, and some that shorten a boot.
+# The settings of the state corosync.minion, and some that shorten a boot.
 TUNED_MINION = """mine_enabled: False
 enable_gpu_grains: False
 enable_fqdns_grains: False
@@ -196,14 +197,17 @@ def seed(record, nodes, naming, root=None):
         disk.write("/etc/hostname", f"{machine}\n")
         disk.write("/etc/machine-id", f"{uuid.uuid4().hex}\n")
         disk.write("/etc/hosts", installer_hosts(machine) if wheel else hosts(nodes))
-        if wheel:
-            disk.copy(wheel, f"{package.FOLDER}/{Path(wheel).name}", 0o644)
         if machine == MASTER:
-            _seed_master(disk, master_user(record.read()["suite"]))
+            _seed_master(disk, "salt" if wheel else master_user(record.read()["suite"]))
+            if wheel:
+                disk.copy(wheel, f"{package.FOLDER}/{Path(wheel).name}", 0o644)
+                disk.link("/usr/local/bin/salt-pip", "/opt/salt/bin/pip")
         else:
             disk.write("/etc/network/interfaces", interfaces(machine, list_networks(record)))
             _seed_node(disk, machine, nodes, naming, authkey, keys, root)
-            disk.write("/etc/salt/minion", f"master: {MASTER}\n" + ("" if wheel else TUNED_MINION))
+            disk.write(
+                "/etc/salt/minion", f"master: {MASTER}\npillarenv: base\n" + ("" if wheel else TUNED_MINION)
+            )
 
 
 def master_user(suite):
@@ -232,6 +236,7 @@ file_roots:
 file_ignore_glob: ['*.pyc', '*/__pycache__/*']
 pillar_roots:
   base: [{PILLAR}]
+  dev: [{DRAFT_PILLAR}]
 # What is written there is laid over the pillar, from the next call on.
 ext_pillar:
   - cmd_json: cat {MORE_PILLAR}

@@ -15,7 +15,14 @@ from lab.cluster import Lab, LabError
 
 SUITES = os.environ.get("LAB_SUITES", base.SUITES[0]).split()
 #: the longest files, which are begun first; at the end, one alone would keep a processor waiting.
-FIRST = ("test_watch.py", "test_three_nodes.py", "test_highstate.py", "test_way_back.py", "test_rebuild.py")
+FIRST = (
+    "test_main_uses.py",
+    "test_watch.py",
+    "test_three_nodes.py",
+    "test_highstate.py",
+    "test_way_back.py",
+    "test_rebuild.py",
+)
 ARTIFACTS = Path(__file__).resolve().parents[2] / "artifacts"
 
 

@@ -4,12 +4,14 @@ import json
 import re
 
 import pytest
-from highstates import changes, highstate, layout_state, unmet
+from highstates import highstate, layout_state, unmet
 from links import files
 from phases import typed
 from reinstalled import GUESTS, reinstall, unlike
 
 from lab.cluster import wait_for
+
+pytestmark = pytest.mark.nightly
 
 
 @pytest.fixture(autouse=True)
@@ -49,33 +51,6 @@ def test_a_reinstalled_node_joins_again_and_guests_stay(lab):
     lab.reset(force=True)
 
 
-@pytest.mark.nightly
-def test_a_reinstalled_node_comes_back_by_its_own_highstate(lab):
-    """It asks the master by an event, the reactor rebuilds it, and the same highstate goes on."""
-    conf = "/etc/salt/master.d/reactor.conf"
-    lab.exec("master", ["mkdir", "-p", "/etc/salt/master.d"], check=True)
-    lab.write("master", conf, "reactor: [{'corosync/*/rebuild/*': ['salt://reactor/rebuild.sls']}]\n")
-    lab.exec("master", ["systemctl", "restart", "salt-master"], check=True)
-    try:
-        lab.wait_minions()
-        reinstall(lab, "pve2")
-        wait_for(lambda: not lab.quorate("pve1"), 30, what="pve1 to lose quorum")
-        tested = layout_state(highstate(lab, "pve2", "test=True")["pve2"])
-        assert tested["result"] is None and set(tested["changes"]) == {"rebuild"}, tested
-        states = highstate(lab, "pve2")["pve2"]
-        assert layout_state(states)["changes"] == tested["changes"], states
-        bad = {name: row for name, row in states.items() if row["result"] is not True}
-        assert not bad, bad
-        assert all(map(lab.healthy, lab.nodes)) and len(files(lab)) == 1
-        assert changes(highstate(lab, "pve2")["pve2"]) == {}
-    finally:
-        lab.exec("master", ["rm", conf], check=True)
-        lab.exec("master", ["systemctl", "restart", "salt-master"], check=True)
-        lab.wait_minions()
-        lab.reset(force=True)
-
-
-@pytest.mark.nightly
 def test_the_survivor_of_two_nodes_gets_quorum_though_its_file_has_expected_votes(lab):
     """Typed as soon as the other node is off: Corosync sees it still."""
     path = "/etc/pve/corosync.conf"

@@ -28,9 +28,9 @@ def test_the_page_of_the_watch_shows_the_defaults():
     assert shown == defaults | {"failover": "auto"}
 
 
-def test_the_page_on_installing_has_every_setting_of_the_master():
-    text = (DOCS / "install.md").read_text(encoding="utf-8").split("## Settings of the master")[1]
-    rows = re.findall(r"^\| `(\w+)` \| `?([*\d]+)`? \|", text.split("\n## ")[0], re.M)
+def test_the_manual_has_every_setting_of_the_master():
+    text = (DOCS / "settings.md").read_text(encoding="utf-8")
+    rows = re.findall(r"^\| `(\w+)` \| `?([*\d]+)`? \|", text, re.M)
     assert dict(rows) == {name: str(value) for name, value in SETTINGS.items()}
 
 
