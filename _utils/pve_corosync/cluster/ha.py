@@ -14,6 +14,7 @@ import re
 from collections.abc import Iterable
 from typing import TYPE_CHECKING, Any
 
+from pve_corosync.cluster.quality import list_disturbing_paths
 from pve_corosync.messages import format_message
 from pve_corosync.texts import split_lines
 
@@ -109,14 +110,16 @@ def guard(
     quorate: bool,
     seen: Iterable[str] = (),
     cut: Iterable[str] = (),
+    stalls: bool = False,
 ) -> dict[str, Any]:
     """Decide what must happen to HA around a plan.
 
     :param expected_loss_s: seconds without quorum that the plan expects; 0 for a live plan.
     :param ha: ``{node: facts of ha_manager.facts, or None for a node that gave none}``.
-    :param quorate: whether all nodes are quorate now.
+    :param quorate: whether all nodes are quorate now, and can write.
     :param seen: nodes whose watchdog was seen open otherwise, also without facts of ``ha_manager.facts``.
     :param cut: the nodes without quorum, where others have it.
+    :param stalls: the nodes have quorum, but their writes stall.
     :returns: ``{"action": "none"|"disarm"|"stop"|"refuse", "text", "before", "after"}``. The last two are
         lists of ``{"function", "nodes": [names], "kwargs": {}, "text"}``: each entry runs on its nodes at
         once and must be done on all of them before the next; those of ``after`` run when the work is over,
@@ -129,7 +132,7 @@ def guard(
     action = "none"
     sequence: dict[str, list[dict]] = {"before": [], "after": []}
     if expected_loss_s <= 0:
-        case = "idle" if not armed else "short" if quorate else "live"
+        case = "idle" if not armed else "short" if quorate else "live/stalls" if stalls else "live"
     elif not armed and not used and known:  # what is configured is the same on all nodes
         case = "unused"
     elif not quorate and armed:
@@ -159,7 +162,9 @@ def guard(
         case = "stop"
     words: dict[str, Any] = {"loss": expected_loss_s, "fence": FENCE_AFTER, "safe": SAFE_LOSS}
     words |= {"armed": armed, "on": armed or "unknown", "silent": unknown}
-    words["lost"] = format_message("ha-lost/cut" if cut else "ha-lost", nodes=cut)
+    words["lost"] = format_message(
+        "ha-lost/cut" if cut else "ha-lost/stalls" if stalls else "ha-lost", nodes=cut
+    )
     text = format_message(f"ha-{case}", risk=format_message("ha-risk", **words), **words)
     if case == "lost-stop" and unknown:
         text = format_message("ha-lost-silent", text=text, silent=unknown)
@@ -203,6 +208,16 @@ def list_armed_nodes(cluster: Cluster, nodes: list[str]) -> list[str]:
     return [name for name in nodes if name in answered and answered[name].armed]
 
 
+def list_stalled_nodes(cluster: Cluster) -> list[str]:
+    """Return the nodes that have quorum but whose writes stall. For the watchdog, that is the same as none.
+
+    Totem's token passes every member, so one unstable path between two of them stalls them all.
+    """
+    nodes = cluster.answered
+    members = [nodes[name].members for ends in list_disturbing_paths(cluster) for name in ends]
+    return [name for name in cluster.with_quorum if nodes[name].members in members]
+
+
 def decide_guard(
     expected_loss_s: float, ha: dict, cluster: Cluster, nodes: list[str], armed: Iterable[str] = ()
 ) -> dict[str, Any]:
@@ -214,6 +229,8 @@ def decide_guard(
     cut_off = [name for name in answered if name not in cluster.with_quorum]
     if cut_off == answered:  # no side has quorum
         return guard(expected_loss_s, ha, False, armed)
+    if not cut_off and set(answered).intersection(list_stalled_nodes(cluster)):
+        return guard(expected_loss_s, ha, False, armed, stalls=True)
     return guard(expected_loss_s, ha, not cut_off, armed, cut_off)
 
 

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from pve_corosync.cluster.ha import FENCE_AFTER
+from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.cluster.ha import FENCE_AFTER, list_armed_nodes, list_stalled_nodes
 from pve_corosync.cluster.node import Node
 from pve_corosync.diagnosis.diagnosis import Diagnosis
 from pve_corosync.messages import format_message
@@ -26,6 +27,12 @@ def describe_reset(nodes: Mapping[str, Node]) -> list[str]:
     if ages and 0 <= max(ages) < FENCE_AFTER:
         return [format_message("ha/reset", nodes=list(to_be_reset), seconds=FENCE_AFTER - max(ages))]
     return [format_message("ha/reset/untimed", nodes=list(to_be_reset), seconds=FENCE_AFTER)]
+
+
+def describe_stall(cluster: Cluster) -> list[str]:
+    """Return the line on the nodes that HA resets if their writes go on stalling, if there are any."""
+    nodes = list_armed_nodes(cluster, list_stalled_nodes(cluster))
+    return [format_message("ha/reset/stalls", nodes=nodes, seconds=FENCE_AFTER)] if nodes else []
 
 
 def describe_maintenance(diagnosis: Diagnosis) -> list[str]:

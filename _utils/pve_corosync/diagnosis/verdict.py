@@ -79,7 +79,8 @@ def judge(case: Diagnosis) -> Verdict:
     """Return the verdict on a diagnosis."""
     conclusion = next(filter(None, (rule(case) for rule in RULES)), None) or health.conclude(case)
     kind, command = conclusion.kind, conclusion.command
-    notes = [*ha_notes.describe_reset(case.nodes), *command.notes, *conclusion.notes]
+    notes = ha_notes.describe_reset(case.nodes) or ha_notes.describe_stall(case.observed)
+    notes += [*command.notes, *conclusion.notes]
     faults = [fact for fact, is_fault in health.list_objections(case) if is_fault] if kind in WELL else []
     notes += [format_message("besides", what=fact) for fact in faults if case.active_layouts]
     answer: Verdict = {

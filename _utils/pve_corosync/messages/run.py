@@ -149,11 +149,13 @@ ha-armed/unknown | armed on an unknown node; the cluster may be without quorum f
 ha-idle | nothing to do
 ha-short | stays armed ({armed}): no loss of quorum is expected, and less than {safe} s fence no node
 ha-live | quorum is lost already with the watchdog open on {armed}: nothing can be disarmed without quorum, and the plan brings it back at once, so it is carried out without delay ({fence} s in all)
+ha-live/stalls | writes stall with the watchdog open on {armed}: HA cannot be disarmed, so the plan is carried out without delay ({safe} s from the fault are safe)
 ha-unused | HA is not in use: no watchdog is open and no resource is configured, so {loss:g} s without quorum reset no node
 ha-closed | HA resources are configured, but no watchdog is open on any node: {loss:g} s without quorum reset no node
 ha-lost | there is no quorum
 ha-lost/cut | {nodes} has no quorum
-ha-lost-armed | {lost}, and the watchdog is open on {armed}: HA cannot be disarmed while a node is without quorum, and {loss:g} s more may reset a node. Use the live strategy now
+ha-lost/stalls | writes stall
+ha-lost-armed | {lost}, and the watchdog is open on {armed}: HA cannot be disarmed while a node cannot write, and {loss:g} s more may reset a node. Use the live strategy now
 ha-lost-unknown | {lost}, and no node reported its HA state: LRM and CRM cannot be stopped first. Give the nodes the master's version of this project, or use the live strategy
 ha-lost-stop | {lost}: LRM and CRM are stopped first, and started when all nodes are in one membership, because a part of the nodes that gets quorum first would fence the others
 ha-lost-silent | {text}; {silent} did not answer: keep it off, or it may be fenced

@@ -130,6 +130,7 @@ arbiter | {cluster} has quorum ({votes}), but the arbiter{host} gives no vote. C
 arbiter/idle | {cluster} has quorum ({votes}), but corosync-qdevice does not run on {nodes:and}. Start it:
 ha | {cluster} has quorum, but HA is DISARMED: no service is restarted if a node fails. Arm it:
 ha/reset | HA is armed: without quorum, {nodes:and} {nodes:resets|reset} {nodes:itself|themselves} in about {seconds:.0f} s.
+ha/reset/stalls | HA is armed: {nodes:and} {nodes:resets|reset} {nodes:itself|themselves} if no write gets through for {seconds} s.
 ha/reset/untimed | HA is armed: {nodes:and} {nodes:resets|reset} {nodes:itself|themselves} about {seconds} s after the loss of quorum.
 ha/maintenance | {node} is in HA's maintenance mode, so HA keeps its guests elsewhere. To end that:
 ha/run | {cluster} has quorum, but the last run ({run}) could not re-arm HA. Check it:

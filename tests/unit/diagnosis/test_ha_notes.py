@@ -14,15 +14,17 @@ NODES = ("pve1", "pve2")
 LAYOUTS = layouts_of(pillar(NODES))
 
 
-def observe(ha, dead=()):
-    observed = simulation.Sim({0: "vrack"}, NODES, dead=set(dead)).observed()
+def observe(ha, dead=(), loss=0):
+    sim = simulation.Sim({0: "vrack"}, NODES, dead=set(dead))
+    sim.lose("vrack", loss)
+    observed = sim.observed()
     for facts in observed["nodes"].values():
         facts |= {"ha": {"armed": True, "configured": True} | ha, "time": 1000.0}
     return as_cluster(observed)
 
 
-def list_lines(ha, dead=()):
-    return verdict.verdict(observe(ha, dead), LAYOUTS, "nominal")["also"]
+def list_lines(ha, **faults):
+    return verdict.verdict(observe(ha, **faults), LAYOUTS, "nominal")["also"]
 
 
 @pytest.mark.parametrize(
@@ -32,6 +34,12 @@ def list_lines(ha, dead=()):
 def test_a_reset_is_the_first_line_after_the_command(written, key, seconds):
     first = list_lines({"written": written}, dead=["vrack"])[0]
     assert first == format_message(key, nodes=NODES, seconds=seconds)
+
+
+def test_writes_that_stall_in_spite_of_quorum_announce_a_reset():
+    line = format_message("ha/reset/stalls", nodes=NODES, seconds=60)
+    assert list_lines({}, loss=30)[0] == line
+    assert line not in list_lines({"armed": False}, loss=30) + list_lines({}, loss=1)
 
 
 def test_no_reset_is_announced_with_quorum_or_without_a_watchdog():

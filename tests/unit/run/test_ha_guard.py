@@ -32,6 +32,14 @@ def first_steps(backend):
     return names[:cut], names[cut:]
 
 
+@pytest.mark.parametrize(("network", "action"), [("vrack", "refuse"), ("public", "disarm")])
+def test_ha_cannot_be_disarmed_while_writes_stall(network, action):
+    sim = armed().sim
+    sim.lose(network, 30)
+    facts = dict.fromkeys(NODES, ARMED)
+    assert ha.decide_guard(7, facts, as_cluster(sim), list(NODES))["action"] == action
+
+
 def test_a_restart_with_an_armed_watchdog_disarms_first_and_arms_again():
     backend = armed()
     report = run(backend)
