@@ -106,10 +106,11 @@ class History:
         """
         flapping: dict[str, dict[str, dict[str, int]]] = {}
         for (node, link), samples in self.links.items():
-            first, last = samples[0], samples[-1]
-            failures, lost = last.downs - first.downs, last.lost - first.lost
+            last = samples[-1]
+            failures, lost = last.downs - samples[0].downs, last.lost - samples[0].lost
             is_recent = any(row.downs < last.downs for row in samples if now - row.at <= RECENT_S)
             if is_recent and FLAP_FAILURES <= failures <= lost:
+                first = max(row for row in samples if row.lost <= samples[0].lost)  # before the first failure
                 counts = {"failures": failures, "sent": last.sent - first.sent, "lost": lost}
                 flapping.setdefault(node, {})[link] = counts
         return flapping

@@ -111,10 +111,14 @@ class StabilityMonitor:
                 problems.append(f"{node}: memberships {ring_ids}")
             if lost := sum(not sample.quorate for sample in samples):
                 problems.append(f"{node}: no quorum in {lost} of {len(samples)} samples")
-            longest = max(end - begin for begin, end in self._list_gaps(node, since))
+            longest = self.find_longest_gap(node, since)
             if longest >= STALL_S:
                 problems.append(f"{node}: no write for {longest:.0f} s")
         return problems
+
+    def find_longest_gap(self, node: str, since: float) -> float:
+        """Return the longest time in which a node completed no write."""
+        return max(end - begin for begin, end in self._list_gaps(node, since))
 
     def find_first_lasting_write(self, since: float, pause_s: float = 3.0) -> float | None:
         """Return since when every node writes without a longer pause; None if one does not write now."""

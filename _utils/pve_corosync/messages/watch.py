@@ -6,6 +6,7 @@ cause | {networks:and} {networks:is|are} down
 cause/pairs | {network} is down between {pairs:and}
 cause/quorum | {cause}; no quorum
 cause/quorum-of | {cause}; no quorum on {nodes:and}
+cause/stalls | {cause}; writes stall
 cause/fixed-users | {cause} (no failover can move {users:and})
 cause/no-link | some nodes have no link in common
 cause/half-way | the move to {layout} was interrupted
@@ -45,6 +46,8 @@ watch-nothing-left/no-layout | {cause}; no failover would help
     -> {salt-run:corosync.status}
 watch-same-network | {cause}; layout {layout} needs the same network
     -> {salt-run:corosync.status}
+watch-same-network/unstable | {cause}; layout {layout} prefers {network}, which is no better choice
+    -> {salt-run:corosync.status}
 watch-too-many | {cause}; {used} failovers in 24 hours, at most {most} are allowed
 watch-between | no layout of the pillar is active
     -> {salt-run:corosync.plan}
@@ -65,6 +68,7 @@ watch-backup-dead/used | {cause}; this stops {users:and}
 watch-backup-dead | {cause}; the cluster does not need it
     -> repair the network; the link comes back by itself
 watch-healing | {networks:and} {networks:is|are} up again; the cluster can fail back in {seconds:.0f} s if that lasts
+watch-healing/unstable | {cause}; layout {layout} stays
 watch-healing/dead | {networks:and} {networks:is|are} still down between some nodes; layout {layout} stays
 
 # the watch itself

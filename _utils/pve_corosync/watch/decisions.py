@@ -9,6 +9,9 @@ when its new membership has formed. When a link went down is known from the ping
 count of the answered ones last grew, and the first unanswered one was sent one interval later at the latest.
 With Proxmox VE's timers that is at most 1.3 s after a cut, and never before it. Of a link's two ends, the one
 that has waited longer counts.
+
+An unstable network counts as down. Its links come and go, so a suspicion of it lasts while each check finds
+the network unstable, whatever pings were answered in between.
 """
 
 from __future__ import annotations
@@ -25,9 +28,10 @@ from pve_corosync.messages import format_message
 from pve_corosync.pillar.config import WatchPolicy
 from pve_corosync.pillar.derived_layouts import Layouts
 from pve_corosync.pillar.layout import Layout
+from pve_corosync.pillar.link_options import rank_links
 from pve_corosync.texts import on_purpose
-from pve_corosync.watch import auto_layout
-from pve_corosync.watch.causes import describe_cause, describe_quorum_loss
+from pve_corosync.watch import auto_layout, healing
+from pve_corosync.watch.causes import classify_trouble, describe_cause, describe_quorum_loss
 from pve_corosync.watch.snapshot import ClusterSnapshot, WatchedLink
 from pve_corosync.watch.state import DAY_S, Goal, State, Suspicion
 
@@ -105,7 +109,7 @@ def decide(
     if unclear := case.unclear():
         return unclear
     case = case.noted()
-    kind, links = case.trouble()
+    kind, links = classify_trouble(seen, layouts[seen.layout] if seen.layout else None, case.may_choose)
     if case.planned and not case.plan_is_over and kind != "quorum" and not case.half_way():
         return case.stay()
     if kind in ("quorum", "primary") and not case.failed_over:
@@ -173,7 +177,9 @@ class Situation:
         """Return the case without what the day or the pillar has outdated."""
         goal = self.state.goal
         goal = goal if goal and self._may_move_to(goal.layout) else None
-        return self.keep(failovers=self.state.list_recent_failovers(self.now), goal=goal)
+        failovers = self.state.list_recent_failovers(self.now)
+        unstable = [at for at in self.state.unstable if at in failovers]
+        return self.keep(failovers=failovers, unstable=unstable, goal=goal)
 
     def _may_move_to(self, layout: str) -> bool:
         if self.may_choose:
@@ -189,7 +195,7 @@ class Situation:
     def _find_fault_time(self) -> float | None:
         """Return since when some node cannot write, None if all can. Nodes report quorum for a while more."""
         cut = self.seen.cut_pairs
-        if not cut and all(row.quorate for row in self.seen.answered.values()):
+        if not cut and not self.seen.stalling and all(row.quorate for row in self.seen.answered.values()):
             return None
         down_for: dict[tuple[str, str], list[float]] = {}
         for link in self.seen.links:
@@ -219,6 +225,8 @@ class Situation:
         held = [name for name, row in rows if row and row.busy]
         silent = [name for name, row in rows if row is None]
         states = {name: row.state for name, row in rows if row and row.state != "running"}
+        if self.seen.stalling:  # a change of the membership can last as long as the loss
+            states = {name: state for name, state in states.items() if state not in ("busy", "hung")}
         bad = [f"{name} ({state})" for name, state in states.items() if state != "busy"]
         if held or self.seen.locked:
             return case._do_nothing("watch-run-under-way", "" if held else "master", nodes=held)
@@ -231,7 +239,7 @@ class Situation:
         if states:  # as for a second around every new membership; a suspicion goes on
             return self._wait("watch-busy", BUSY_S, nodes=[*states])
         for link in self.seen.links:
-            if len(set(link.connected)) > 1:
+            if len(set(link.connected)) > 1 and link.network not in self.seen.unstable:
                 return self._wait("watch-disagree", DISAGREE_S, nodes=[*link.pair], link=link.number)
         return None
 
@@ -245,29 +253,6 @@ class Situation:
             if any(seconds is not None and seconds < LOST_S for seconds in link.dead_for):
                 return True
         return False
-
-    def trouble(self) -> tuple[str | None, list[WatchedLink]]:
-        """Return the kind of trouble, and the links that are down.
-
-        ``quorum``: a pair has no link left; ``primary``: the primary network of the active layout is down
-        between a pair, or, if the watch may choose, that of migration or replication; ``backup``: another
-        link is, or another network in use.
-        """
-        down = [link for link in self.seen.links if not any(link.connected)]
-        if cut := self.seen.cut_pairs:
-            return "quorum", [link for link in down if link.pair in cut]
-        layouts = Layouts(self.layouts, self.home)
-        if self.layout or layouts.is_edited:
-            layout = layouts[self.layout] if self.layout else layouts.base
-            if of_primary := [link for link in down if link.network == layout.primary]:
-                return "primary", of_primary
-            used = {usage.network for usage in self.seen.get_usage(down) if list_users(usage)}
-            down = [link for link in down if int(link.number) not in layout.optional or link.network in used]
-            down += self.seen.failed_pings
-            busy = {usage.network for usage in self.seen.get_usage(down) if usage.has_movable_users}
-            if self.may_choose and busy:
-                return "primary", [link for link in down if link.network in busy]
-        return ("backup" if down else None), down
 
     def report_stopped_users(self, links: list[WatchedLink]) -> Finding | None:
         """Return what has stopped with some links, but for what a failover had to leave behind."""
@@ -303,6 +288,8 @@ class Situation:
         other = {row.network for row in goal.links.values()}
         if (other <= networks) if kind == "quorum" else goal.primary in networks:
             return case._do_nothing("watch-same-network", cause=cause, layout=failover)
+        if refusal := case._check_improvement(kind, networks, goal, cause):
+            return refusal
         if fresh := self._young_daemon(cause):
             return fresh
         before = self._suspected(kind, links)
@@ -317,9 +304,25 @@ class Situation:
             most = min(most, PING_S)
         return case._wait("watch-second-look", min(most, max(0.1, suspect.due - self.now)), cause=cause)
 
+    def _check_improvement(self, kind: str, networks: set, goal: Layout, cause: str) -> Decided | None:
+        """Decide where the pillar's failover layout would be no better than an unstable network."""
+        unstable = [row for name, row in self.seen.unstable.items() if name in networks]
+        if self.may_choose or not unstable:
+            return None
+        if not any(row.has_better for row in unstable):
+            return self._do_nothing("watch-nothing-left", "no-layout", cause=cause)
+        ranked = rank_links({number: link.options for number, link in goal.links.items()})
+        network = goal.links[ranked[0]].network if kind == "quorum" else goal.primary
+        if network not in self.seen.avoided:
+            return None
+        return self._do_nothing(
+            "watch-same-network", "unstable", cause=cause, layout=goal.name, network=network
+        )
+
     def _young_daemon(self, cause: str) -> Decided | None:
         """Decide where a daemon is too young to know its links."""
-        age, name = min((row.age or 0, name) for name, row in sorted(self.seen.answered.items()))
+        running = [(name, row) for name, row in self.seen.answered.items() if row.state == "running"]
+        age, name = min(((row.age or 0, name) for name, row in running), default=(FRESH_S, ""))
         if age >= FRESH_S:
             return None
         case = self.keep(suspect=None)
@@ -331,14 +334,15 @@ class Situation:
         return self.policy.hold if kind == "quorum" else self.policy.primary_hold
 
     def _suspected(self, kind: str, links: list[WatchedLink]) -> Suspicion | None:
-        """Return the suspicion of the check before, if the same links have been down since."""
+        """Return the suspicion of the check before, if the same links have been down or unstable since."""
         before = self.state.suspect
         marks = _marks(links)
+        unstable = self.seen.unstable.keys() & {link.network for link in links}
         lasts = (
             before
             and before.kind == kind
             and before.first <= self.now <= before.seen + (PING_GAP_S if _has_pings(links) else SUSPECT_GAP_S)
-            and all(row in marks for row in before.links)
+            and (all(row in marks for row in before.links) or not unstable.isdisjoint(before.networks))
         )
         return before if lasts else None
 
@@ -358,7 +362,10 @@ class Situation:
             first = before.first
         second = max([SECOND_LOOK_S, *(SECOND_LOOK_PINGS * link.interval for link in links)])
         marks = before.links if before else _marks(links)
-        return Suspicion(kind, first, marks, self.now, since, due=max(since + hold, first + second))
+        due = max(since + hold, first + second)
+        networks = [*dict.fromkeys(link.network for link in links)]
+        is_unstable = any(name in self.seen.unstable for name in networks)
+        return Suspicion(kind, first, marks, self.now, since, due, networks, is_unstable)
 
     def _fail_over(self, cause: str) -> Decided:
         state = self.state
@@ -417,6 +424,11 @@ class Situation:
         wanted = {row.network for row in [row for row in rows if not row.optional] or rows}
         wanted.update(self.seen.left)
         networks = {number: name for number, name in self.seen.networks.items() if name in wanted}
+        if unstable := self.seen.list_unstable_paths(wanted):
+            cause = describe_cause(self.seen, unstable)
+            return case.keep(healthy=None, told=None)._do_nothing(
+                "watch-healing", "unstable", cause=cause, layout=layout
+            )
         unlinked = wanted - set(networks.values())
         if unseen := unlinked - self.seen.pinged.keys():
             return case._do_nothing("watch-unseen", layout=layout, networks=sorted(unseen))
@@ -430,27 +442,24 @@ class Situation:
         pairs = itertools.combinations(sorted(self.seen.nodes), 2)
         links = {(link.pair, link.number): link for link in self.seen.links}
         down = {name for name in unlinked if not self.seen.pinged[name]}
-        marks = []
+        up = []
         for pair, number in itertools.product(pairs, sorted(networks)):
             link = links.get((pair, number))
             if link and all(link.connected):
-                marks.append([*pair, number, link.downs])
+                up.append(link)
             else:
                 down.add(networks[number])
         if down:
             case = self.keep(healthy=None, told=None)
             return case._do_nothing("watch-healing", "dead", networks=sorted(down), layout=self.layout)
         names = sorted({*networks.values(), *unlinked})
-        kept = self.state.healthy
-        told = self.state.told
-        if not kept or kept["marks"] != marks or kept["since"] > self.now:
-            kept = {"since": self.now, "marks": marks}
-            told = None
+        kept = healing.track_health(self.state.healthy, self.seen, up, self.now)
+        told = self.state.told if kept["since"] < self.now else None
         # a daemon that is younger has forgotten what was before it
         youngest = self.now - min(row.age or 0 for row in self.seen.answered.values())
         since = max(kept["since"], youngest)
         case = self.keep(healthy=kept | {"since": since}, told=told)
-        left = since + self.policy.healthy_for - self.now
+        left = since + healing.compute_wait(self.policy.healthy_for, len(self.state.unstable)) - self.now
         if left > 0:
             again_in = min(left, LATER_S) if unlinked else left  # only a link counts its failures
             return case._wait("watch-healing", again_in, networks=names, seconds=left)
@@ -478,7 +487,7 @@ class Situation:
 
 
 def _has_pings(links: list[WatchedLink]) -> bool:
-    """Return whether some are paths on a network without a link."""
+    """Return whether some are paths that the master has measured: no beacon reports their changes."""
     return any(not link.number for link in links)
 
 
@@ -541,6 +550,7 @@ def after(state: State, decision: Decision, ok: bool, links_ok: bool, now: float
     :param links_ok: whether its layout is active.
     """
     goal = state.goal
+    was_unstable = bool(state.suspect and state.suspect.is_unstable)
     last = {"do": decision.do, "layout": decision.layout, "ok": ok, "time": now}
     state = replace(state, suspect=None, last=last, goal=None)
     if not goal:
@@ -553,7 +563,9 @@ def after(state: State, decision: Decision, ok: bool, links_ok: bool, now: float
             state = replace(state, goal=replace(goal, tries=tries, next=now + wait, links=links_ok))
     if links_ok and goal.kind == "failover":
         if not state.away or state.away.get("layout", decision.layout) != decision.layout:  # else a repeat
-            state = replace(state, failovers=[*state.failovers, now])
+            state = replace(
+                state, failovers=[*state.failovers, now], unstable=state.unstable + [now] * was_unstable
+            )
         return replace(state, away={"since": now, "layout": decision.layout}, healthy=None, told=None)
     if ok and goal.kind == "home":
         return replace(state, away=None, healthy=None, told=None)

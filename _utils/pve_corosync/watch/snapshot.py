@@ -17,6 +17,7 @@ from pve_corosync.cluster.node import Node
 from pve_corosync.cluster.responses import extract_error
 from pve_corosync.diagnosis.failover_search import search_failover
 from pve_corosync.pillar.layout import Layout
+from pve_corosync.rules.networks import describe_instability
 
 #: values by peer and link number; both keys are strings, as in the beacon's data.
 LinkValues = dict[str, dict[str, Any]]
@@ -34,7 +35,8 @@ class DaemonStatus:
     armed: bool = False  #: whether HA is armed
     links: LinkValues = field(default_factory=dict)  #: whether each link is connected
     downs: LinkValues = field(default_factory=dict)  #: how often each link went down
-    pongs: LinkValues = field(default_factory=dict)  #: how many pings were answered
+    pings: LinkValues = field(default_factory=dict)  #: how many pings were sent
+    pongs: LinkValues = field(default_factory=dict)  #: how many were answered
     dead_for: LinkValues = field(default_factory=dict)  #: seconds that each link is known to be down
     interval: dict[str, float] = field(default_factory=dict)  #: seconds between two pings, by link
 
@@ -57,7 +59,7 @@ class DaemonStatus:
             busy="" if run in dead_runs else run,
             armed=node.armed,
             dead_for=dead_for,
-            **{key: status.get(key) or {} for key in ("links", "downs", "pongs", "interval")},
+            **{key: status.get(key) or {} for key in ("links", "downs", "pings", "pongs", "interval")},
         )
 
     def get_link_values(self, peer: str, number: str) -> list[Any]:
@@ -71,7 +73,7 @@ class DaemonStatus:
 class WatchedLink:
     """A link between two nodes; each list has one value per end, None if that end did not report it.
 
-    A path on a network without a link has this form too, with "" as its number.
+    A path on an unstable network, or on one without a link, has this form too, with "" as its number.
     """
 
     pair: tuple[str, str]
@@ -86,6 +88,16 @@ class WatchedLink:
     @classmethod
     def from_failed_ping(cls, pair: tuple[str, str], network: str) -> WatchedLink:
         return cls(pair, "", network, 0, [False, False], [None, None], [None, None], [None, None])
+
+
+@dataclass(frozen=True)
+class UnstableNetwork:
+    """A network that loses packets, drops large ones or keeps failing (``cluster/reach.py``)."""
+
+    pairs: list[tuple[str, str]]
+    text: str  #: the figure and the place, as status has them
+    stalls_writes: bool = False  #: Corosync sends on it
+    has_better: bool = True  #: some other network is clearly better
 
 
 @dataclass(frozen=True)
@@ -105,11 +117,32 @@ class ClusterSnapshot:
     failed_pings: tuple[WatchedLink, ...] = ()
     pinged: dict[str, bool] = field(default_factory=dict)  #: whether each network without a link is up
     left: tuple[str, ...] = ()  #: the networks that a failback needs again, besides those of its links
+    unstable: dict[str, UnstableNetwork] = field(default_factory=dict)  #: by network
+    avoided: tuple[str, ...] = ()  #: the networks that are down, or worse than another
 
     @property
     def needs_polling(self) -> bool:
         """Whether a network is in use that has no link: no beacon reports its failure."""
         return any(usage.is_used and not usage.links for usage in self.usage.values())
+
+    @property
+    def stalling(self) -> list[str]:
+        """The unstable networks on which writes stall."""
+        return [name for name, row in self.unstable.items() if row.stalls_writes]
+
+    def list_unstable_paths(self, networks: Collection[str | None]) -> list[WatchedLink]:
+        """Return the paths on which some networks are unstable."""
+        rows = [(name, row) for name, row in self.unstable.items() if name in networks]
+        return [WatchedLink.from_failed_ping(pair, name) for name, row in rows for pair in row.pairs]
+
+    def count_pings(self, links: list[WatchedLink]) -> list[list[int]]:
+        """Return ``[sent, lost]`` of knet's pings at each end of some links; zeros if not reported."""
+        counts = []
+        for link in links:
+            for (name, peer), answered in zip((link.pair, link.pair[::-1]), link.pongs):
+                sent = self.answered[name].pings.get(peer, {}).get(link.number)
+                counts.append([0, 0] if sent is None or answered is None else [sent, sent - answered])
+        return counts
 
     def with_status(
         self, values: dict[str, dict], locked: bool = False, dead_runs: Collection[str] = ()
@@ -243,7 +276,7 @@ def build_snapshot(
     view = reach.view_networks(cluster.toward(active, home.nodes.keys() - set(nodes)))
     states = {name: view.state(name) for name, usage in view.usage.items() if not usage.links}
     failed_pings = []
-    for name in states:
+    for name in [name for name in states if name not in view.unstable]:
         failed_pings += [WatchedLink.from_failed_ping(pair, name) for pair in view.failed.get(name, ())]
     left = list_regained_networks(cluster.toward(home))
     if active.primary != home.primary:
@@ -260,6 +293,16 @@ def build_snapshot(
             if state is not reach.NetworkState.UNKNOWN
         },
         left=tuple(left),
+        unstable={
+            name: UnstableNetwork(
+                view.down.get(name, pairs),
+                describe_instability(view, name),
+                stalls_writes=name in view.disturbing,
+                has_better=name in view.down,
+            )
+            for name, pairs in view.unstable.items()
+        },
+        avoided=tuple(view.down),
     )
 
 

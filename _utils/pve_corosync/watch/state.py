@@ -24,6 +24,8 @@ class Suspicion:
     seen: float  #: when it was last detected
     since: float  #: when the links went down
     due: float  #: when the next check is due
+    networks: list[str | None] = field(default_factory=list)  #: those of the links
+    is_unstable: bool = False  #: one of them was unstable at the last check
 
 
 @dataclass(frozen=True)
@@ -45,11 +47,12 @@ class State:
     suspect: Suspicion | None = None
     goal: Goal | None = None
     away: dict[str, Any] | None = None  #: ``{"since", "layout"}`` of a failover that awaits failback
-    healthy: dict[str, Any] | None = None  #: ``{"since", "marks"}`` of the networks to fail back to
+    healthy: dict[str, Any] | None = None  #: ``{"since", "marks", "pings"}`` of the networks to fail back to
     told: float | None = None  #: when the failback command was reported
     lost: float | None = None  #: when the fault began that keeps a node from writing
     last: dict[str, Any] | None = None  #: ``{"do", "layout", "ok", "time"}`` of the last action
     failovers: list[float] = field(default_factory=list)  #: their times, for the rate limit
+    unstable: list[float] = field(default_factory=list)  #: the times of those that left an unstable network
     paused_until: float = 0.0
     said: dict[str, Any] | None = None  #: ``{"code", "text", "remedy", "time"}`` of the last event
     times: dict[str, float] = field(default_factory=dict)  #: the timeline of the last action

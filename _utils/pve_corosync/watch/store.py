@@ -35,17 +35,19 @@ _STATE_SHAPE = {
     "suspect": {
         "kind!": response_schemas.text,
         "first! seen! since! due!": response_schemas.number,
-        "links!": [response_schemas.plain],
+        "links! networks": [response_schemas.plain],
+        "is_unstable": response_schemas.flag,
     },
     "goal": {
         "layout! kind!": response_schemas.text,
         "next! tries": response_schemas.number,
         "skip": response_schemas.TEXTS,
     },
-    "away healthy": {"since!": response_schemas.number},
+    "away": {"since!": response_schemas.number},
+    "healthy": {"since!": response_schemas.number, "pings": [[response_schemas.number]]},
     "told lost": response_schemas.number,
     "last": {"do!": response_schemas.text, "time!": response_schemas.number},
-    "failovers": [response_schemas.number],
+    "failovers unstable": [response_schemas.number],
     "said": {"code!": response_schemas.text, "time!": response_schemas.number},
     "times": {response_schemas.text: response_schemas.maybe(response_schemas.number)},
 }

@@ -223,7 +223,7 @@ def test_the_third_failure_within_two_minutes_is_noted_until_it_is_long_ago(mini
     link.play(flap * 2)
     assert link.flapping == {}
     assert link.play(flap) == ["link 0 to pve2 keeps failing"]
-    assert link.flapping == {"pve2": {"0": {"failures": 3, "sent": 120, "lost": 9}}}
+    assert link.flapping == {"pve2": {"0": {"failures": 3, "sent": 89, "lost": 9}}}
     assert link.play("." * 31) == [] and link.flapping == {}
 
 

@@ -1,0 +1,180 @@
+"""The watch leaves an unstable network as it leaves a dead one. The simulated cluster is judged."""
+
+import pytest
+
+from tests.support.incidents.instability import StabilityJudge
+
+AUTO = {"failover": "auto", "home": "auto", "healthy_for": 600, "at_most": 9}
+FAULTS = {
+    "loss": lambda sim, network: sim.lose(network, 30),
+    "one cable": lambda sim, network: sim.lose(network, 20, "pve2"),
+    "large packets": lambda sim, network: sim.drop_large(network),
+}
+#: what the beacon notes of a link that is down for 3 of every 8 seconds.
+FLAPPING = {"0": {"failures": 3, "sent": 20, "lost": 9}}
+
+
+@pytest.fixture
+def watched(design_world):
+    def build(setup="guide/3/generated", **policy):
+        world = design_world(setup)
+        world.pillar["watch"] = AUTO | policy
+        return world
+
+    return build
+
+
+def look(world, after=0):
+    world.nodes.sleep(after)
+    return world.run("corosync.watch_look")["result"]
+
+
+def assert_stable(world):
+    judge = StabilityJudge(world)
+    judge.check_quorum()
+    judge.check_traffic()
+
+
+def change_looks(world, change):
+    """Have ``change(node)`` return keys that replace those of the node's look at its daemon."""
+    real = world.nodes.corosync_look_look
+    world.nodes.corosync_look_look = lambda name, **options: real(name, **options) | change(name)
+
+
+@pytest.mark.parametrize(
+    ("setup", "failover", "fault"),
+    [
+        ("guide/3/generated", "degraded", "loss"),
+        ("guide/2/bare", "auto", "large packets"),
+        ("guide/3/generated", "auto", "one cable"),
+        ("recommended/2/generated", "auto", "loss"),
+    ],
+)
+def test_it_leaves_the_network_and_returns_only_after_its_repair(watched, setup, failover, fault):
+    world = watched(setup, failover=failover)
+    network = world.design.links[0]
+    FAULTS[fault](world.sim, network)
+    assert look(world) == "watch-failover"
+    assert_stable(world)
+    assert [look(world), look(world, 700)] == ["watch-healing"] * 2
+    world.sim.repair(network)
+    assert [look(world), look(world, 600)] == ["watch-healing", "watch-home"]
+    StabilityJudge(world).check_return()
+    assert len(world.watch_runs) == 2
+
+
+def test_it_acts_after_the_hold_although_pings_are_answered(watched):
+    world = watched(hold=8)
+    world.sim.lose("private", 30)
+    times = world.run("corosync.watch_look")["times"]
+    assert 8 <= times["decided"] - times["dead_since"] < 10
+
+
+def test_one_bad_measurement_changes_nothing(watched):
+    world = watched()
+    world.sim.lose("private", 30)
+
+    def repair_after_first_check(name):
+        if world.called.count("corosync.watch_facts") > 1:
+            world.sim.repair("private")
+        return {}
+
+    change_looks(world, repair_after_first_check)
+    assert (look(world), world.watch_runs) == ("watch-healthy", [])
+
+
+@pytest.mark.parametrize(
+    ("setup", "network", "percent", "result"),
+    [
+        ("guide/2/generated", "private", 1, "watch-healthy"),
+        ("guide/2/generated", "public", 30, "watch-healthy"),
+        ("recommended/2/generated", "ring1", 30, "watch-backup-dead"),
+    ],
+    ids=["little loss", "an unused network", "a backup link"],
+)
+def test_loss_that_disturbs_nothing_moves_nothing(watched, setup, network, percent, result):
+    world = watched(setup)
+    world.sim.lose(network, percent)
+    assert (look(world), world.watch_runs) == (result, [])
+
+
+def test_the_names_leave_an_unstable_network_without_a_link(watched):
+    world = watched("rented/2/generated")
+    world.sim.lose("public", 30)
+    assert look(world) == "watch-failover"
+    assert_stable(world)
+
+
+@pytest.mark.parametrize("failover", ["auto", "degraded"])
+@pytest.mark.parametrize("percent", [25, 40])
+def test_it_takes_no_network_that_is_as_bad(watched, failover, percent):
+    world = watched("guide/2/generated", failover=failover)
+    world.sim.lose("private", 30)
+    world.sim.lose("public", percent)
+    assert (look(world), world.watch_runs) == ("watch-nothing-left", [])
+
+
+def test_a_named_layout_that_prefers_the_unstable_network_is_no_help(watched):
+    world = watched("guide/2/old", failover="degraded")
+    world.sim.lose("private", 30)
+    assert (look(world), world.watch_runs) == ("watch-same-network", [])
+
+
+def test_daemons_that_answer_nothing_because_of_the_loss_do_not_stop_it(watched):
+    """On real daemons, one change of the membership lasted as long as the loss."""
+    world = watched()
+    world.sim.lose("private", 30)
+    report_facts = world.nodes.report_facts
+    busy = {"runtime": None, "quorum": None, "links": {}}
+    world.nodes.report_facts = lambda name: (
+        report_facts(name) | (busy if world.sim.is_disturbed(name) else {})
+    )
+    change_looks(world, lambda name: {"state": "busy"} if world.sim.is_disturbed(name) else {})
+    assert look(world) == "watch-failover"
+    assert_stable(world)
+
+
+@pytest.mark.parametrize(
+    ("reports", "result"),
+    [
+        ({"pve1": {"pve2": FLAPPING}, "pve2": {"pve1": FLAPPING}}, "watch-failover"),
+        ({"pve1": {"pve2": FLAPPING}}, "watch-healthy"),
+    ],
+    ids=["at both ends", "pve2 was busy or restarted"],
+)
+def test_repeated_failures_are_an_outage_although_the_link_is_up_at_each_check(watched, reports, result):
+    world = watched("guide/2/generated")
+    change_looks(world, lambda name: {"flapping": reports.get(name, {})})
+    assert look(world) == result
+    assert world.watch_runs == [("degraded", [])] * (result == "watch-failover")
+
+
+def test_each_relapse_doubles_the_wait_for_the_failback(watched):
+    world = watched("guide/2/generated")
+    waits = []
+    for _ in range(3):
+        world.sim.lose("private", 30)
+        assert look(world) == "watch-failover"
+        world.sim.repair("private")
+        assert look(world) == "watch-healing"
+        waits.append(round(world.next_check - world.now))
+        assert look(world, waits[-1]) == "watch-home"
+    assert waits == [600, 1200, 2400]
+
+
+@pytest.mark.parametrize(("lost", "result"), [(4, "watch-home"), (100, "watch-healing")])
+def test_pings_that_were_lost_between_two_checks_start_the_wait_again(watched, lost, result):
+    world = watched("guide/2/generated")
+    world.sim.dead = {"private"}
+    look(world)
+    world.sim.repair("private")
+    missed = [0]
+
+    def count_pings(name):
+        (peer,) = {"pve1", "pve2"} - {name}
+        return {"pings": {peer: {"1": int(world.nodes.clock) + missed[0]}}}
+
+    change_looks(world, count_pings)
+    assert look(world) == "watch-healing"
+    missed[0] = lost
+    assert look(world, 600) == result
