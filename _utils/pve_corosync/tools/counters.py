@@ -26,7 +26,7 @@ class LinkCounters:
 
 @dataclass(frozen=True)
 class Counters:
-    """The stats map of one daemon, from ``corosync.cmap``."""
+    """The stats map of one daemon, as parsed by ``cmap`` of ``tools/corosync.py``."""
 
     stats: Mapping[str, Any]
 

@@ -21,7 +21,7 @@ def track_health(
     :param kept: what this returned last. :param links: they are up now.
     """
     marks = [[*link.pair, link.number, link.downs] for link in links]
-    fresh = {"since": now, "marks": marks, "pings": seen.count_pings(links)}
+    fresh: dict[str, Any] = {"since": now, "marks": marks, "pings": seen.count_pings(links)}
     if not kept or kept["marks"] != marks or kept["since"] > now:
         return fresh
     record = fresh | kept  # an earlier release kept no pings
