@@ -8,7 +8,7 @@ import releases
 
 PATH = pathlib.Path(__file__).resolve().with_name("interface.json")
 #: parts whose rows are values: nothing may be added to a row.
-EXACT = ("defaults", "derived layouts", "exit codes")
+EXACT = ("defaults", "derived layouts", "effects", "exit codes")
 #: ``{(part, name): reason}`` of recorded results that were wrong, and that a later release corrected.
 CORRECTED = {
     ("reports", "status_both_cut"): "it named a failover onto a network that was down, and now names none",

@@ -15,6 +15,8 @@ import sys
 import traceback
 import types
 
+import effects
+
 from lab.patience import patient
 
 HERE = pathlib.Path(__file__).resolve().parent
@@ -67,6 +69,10 @@ class Got:
     def findings(self, findings):
         for item in findings:
             self.add("data of findings", item["code"], item.get("data") or ())
+
+    def metrics(self, text):
+        for name, labels in re.findall(r"^(\w+)(?:\{(.*)\})? ", text, re.M):
+            self.add("labels of metrics", name, re.findall(r'(\w+)="', labels))
 
     def events(self, fired, names):
         """Events of the master; those of a run are the lines of its journal.
@@ -170,6 +176,8 @@ def modelled(folder, _patch, _runners, names):
     _members(got)
     _broken_rules(got)
     _beacon(got, folder)
+    _network_metrics(got)
+    effects.play_programs(got)
     return got
 
 
@@ -206,6 +214,16 @@ def _broken_rules(got):
         goal, world = rules_world.layout(name, nodes), rules_world.observed(nodes)
         breaker(goal, world)
         got.findings(clusters.check(world, goal, **arguments))
+
+
+def _network_metrics(got):
+    """Add the labels of a node's metrics where a network that is in use has no link."""
+    from tests.support.incidents.sequence import Sequence
+    from tests.support.incidents.world import build_world
+
+    with build_world(Sequence.parse("recommended/3/generated")) as world:
+        (text,) = world.type("salt-call corosync.metrics", ["pve1"])
+    got.metrics(text)
 
 
 def _beacon(got, folder):
@@ -450,6 +468,5 @@ def played(folder, patch, runners, names):
     for (function, _given), event in zip(calls, cluster.begin("pve1", calls)()):
         assert event["success"], (function, event["return"])
         got.add("answers", function, keys(event["return"]))
-    for name, labels in re.findall(r"^(\w+)(?:\{(.*)\})? ", event["return"], re.M):
-        got.add("labels of metrics", name, re.findall(r'(\w+)="', labels))
+    got.metrics(event["return"])
     return got

@@ -1,5 +1,6 @@
 """What programs get is what earlier releases gave them: keys of reports and answers, exit codes, events."""
 
+import copy
 import pathlib
 import sys
 
@@ -57,6 +58,13 @@ def test_a_node_has_the_exit_code_of_its_report(pair, function):
     assert not pair.context.get("retcode")
     pair.quorum(False, dead=[0])
     assert pair.call(f"corosync.{function}")["retcode"] == pair.context["retcode"] == 1
+
+
+def test_a_call_that_leaves_the_cluster_in_another_state_is_noticed():
+    now = copy.deepcopy(interface.got())
+    name = "failover and failback, 4: salt-run corosync.failback"
+    now["effects"][name] = sorted([*now["effects"][name], "names on bulk"])
+    assert list(gone(now)) == [f"effects, {name}"]
 
 
 def test_every_promised_name_is_recorded():

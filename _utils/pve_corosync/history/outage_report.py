@@ -452,7 +452,7 @@ def _describe_outcome(phase: PhaseReport) -> str:
 def _without(account: Account, node: str, lane: str) -> str:
     seconds = account.without(node, lane)
     if account.from_before(node, lane):
-        return f"for {_took(seconds)} of the run, and before it"
+        return f"for {_took(seconds)} of the run, and for an unknown time before it"
     known = all(state is not None for *_, state in account.lanes[node][lane])
     return f"for {_took(seconds)}" if seconds else "never" if known else "not known"
 

@@ -71,6 +71,11 @@ def _check_local_node(
         rows[-1].update(
             {"ok": False, "unknown": True, "seen": format_message("certificate-unread", error=read_error)}
         )
+    if request.console.over_ssh and node.published.get(node_name) == wanted[node_name] and not rows[1]["ok"]:
+        # salt-ssh runs on all nodes at once, and one of them has to finish first
+        pending = [name for name, address in sorted(wanted.items()) if node.published.get(name) != address]
+        rows[1].update({"unknown": True, "seen": format_message("names-pending", nodes=pending)})
+        failed_items.remove(rows[1]["item"])
     if not failed_items:
         return rows, []
     layout = request.layout.name

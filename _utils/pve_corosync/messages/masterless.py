@@ -88,6 +88,7 @@ nothing-changed | nothing was changed
 not-true | some checks failed
 
 # its rows of the exit checklist
+names-pending | moved here; {nodes:and} {nodes:has|have} not finished yet
 name-is | {node} is {seen}, not {wanted}
 name-is/missing | {node} is missing, not {wanted}
 names-wanted | primary network {network} in /etc/hosts

@@ -90,6 +90,7 @@ checks/failed | {bad} of {count} checks failed
 checks/unknown | {unknown} of {count} checks are unknown
 checks/both | {bad} of {count} checks failed, {unknown} are unknown
 checks/silent | {summary}; {nodes} could not be asked
+failover-active | the failover to {layout} is active, so the checks of {wanted} cannot pass
 next-other-layout | {layout} is active: {command}
 next-work | go on:   {go-on:{command}}
 next-look | look:    {command}
@@ -183,6 +184,8 @@ failover-none | {networks:and} {networks:is|are} down, and no other network can 
     -> repair {networks:and}, then check: {salt-run:corosync.status}
 failover-none/unlisted | {networks:and} {networks:is|are} down, and a failover can leave only networks of the pillar; nothing was changed
     -> add the nodes' addresses on {networks:and} to `addresses` in the pillar and run this again, or repair {networks:it|them}
+change-on-node | {text} on {node}
+phase-under-way | under way
 quorum-back | QUORUM IS BACK after {seconds:.0f} s
 writes-back | /etc/pve takes writes again after {seconds:.0f} s
 asking | {cluster} -> {layout}: asking {nodes} nodes, at most {seconds:g} s

@@ -74,8 +74,9 @@ class ProgressScreen:
         self._show_line(format_message("writes-back", seconds=seconds))
 
     def _show_detail(self, text: str) -> None:
-        self._has_details = True
-        self._show_line(text.strip())
+        if text.strip():
+            self._has_details = True
+            self._show_line(text.strip())
 
     def _show_result(self, text: str) -> None:
         if self._open_line:
@@ -84,7 +85,7 @@ class ProgressScreen:
             self._show_line(f"{self._title}: {text}")
 
     def _show_line(self, text: str) -> None:
-        self.end_line()
+        self.end_line(format_message("phase-under-way"))
         self._put(progress.wrap_line(text, self._format_clock()) + "\n")
 
     def _format_clock(self) -> str:

@@ -81,7 +81,7 @@ def _is_only_in_head(report: Report) -> bool:
 
 def _find_covered_codes(report: Report) -> set[str]:
     """Return the codes of the findings that the first lines or another finding already cover."""
-    codes = {"attention"}
+    codes = {"attention", "failover-active"}
     if any(item["code"] == "link-dead" for item in report.get("findings", [])):
         codes.add("redundancy-lost")
     if verdict := report.get("verdict"):
@@ -129,7 +129,8 @@ def format_next_steps(report: Report) -> Block:
 
 
 def format_checklist(report: Report) -> Block:
-    if report.get("checklist") is None:
+    is_other_layout = any(item["code"] == "failover-active" for item in report.get("findings", []))
+    if report.get("checklist") is None or (is_other_layout and not report.get("full")):
         return []
     return format_checklist_table(report["checklist"], not report.get("full"))
 

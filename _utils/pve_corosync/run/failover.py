@@ -24,7 +24,7 @@ from pve_corosync.plan import phases
 from pve_corosync.plan.request import Request
 from pve_corosync.render import progress
 from pve_corosync.render.progress_screen import ProgressScreen
-from pve_corosync.report import PhaseRow, Report
+from pve_corosync.report import DoneRow, PhaseRow, Report
 from pve_corosync.rules import all_rules
 from pve_corosync.run import checks, followup_phases, ping
 from pve_corosync.run.apply import NEXT, apply
@@ -260,6 +260,9 @@ class Phases:
             failed and changed and decisive["result"] == "refused"
         ):  # its own summary says that nothing changed
             report["summary"] = format_message("refused-later", phases=changed)
+        if backend.quorum_after_s and summaries[0]["result"] == "reached":
+            # the phase counts from its own start, and would contradict the progress on the screen
+            summaries[0]["summary"] = format_message("reached/after-outage", seconds=backend.quorum_after_s)
         result = results.combine_phases([(row["phase"], row["result"]) for row in summaries])
         return report | {
             "jid": backend.jid,
@@ -289,5 +292,12 @@ def _summarize_phase(function: str, report: Report) -> PhaseRow:
         "summary": report["summary"],
         "seconds": (report.get("seconds") or {}).get("total"),
         "retcode": report["retcode"],
-        "changed": [row["text"] for row in changed if row["ok"] and row.get("changed", True)],
+        "changed": [_describe_change(row) for row in changed if row["ok"] and row.get("changed", True)],
     }
+
+
+def _describe_change(row: DoneRow) -> str:
+    """Return the text of a change, with its node if it was made on only one."""
+    if len(row["nodes"]) != 1:
+        return row["text"]
+    return format_message("change-on-node", text=row["text"], node=next(iter(row["nodes"])))

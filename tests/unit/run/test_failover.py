@@ -17,6 +17,7 @@ from tests.support.simulated_cluster import NODES, cluster
 
 AGAIN = "salt-run corosync.failover"
 THREE = ("pve1", "pve2", "pve3")
+UNDER_WAY = format_message("phase-under-way")
 
 
 def run(backend, **how):
@@ -169,6 +170,13 @@ def test_a_second_run_changes_nothing():
     assert version == {name: daemon.version for name, daemon in backend.sim.daemons.items()}
 
 
+def test_the_report_gives_the_same_time_for_the_return_of_quorum_as_the_progress():
+    report, lines = run(cluster(dead={"vrack"}))
+    seconds = report["seconds"]["quorum"]
+    assert any(format_message("quorum-back", seconds=seconds) in line for line in lines)
+    assert report["phases"][0]["summary"] == format_message("reached/after-outage", seconds=seconds)
+
+
 def test_a_run_reports_as_changed_what_it_changed():
     """The links are in place already, and the cluster has no datacenter.cfg."""
     backend = cluster()
@@ -177,11 +185,12 @@ def test_a_run_reports_as_changed_what_it_changed():
     changed = {row["phase"]: row["changed"] for row in report["phases"]}
     assert report["result"] == "reached" and changed["links"] == []
     names = format_message("names-to", network="public")
-    assert changed["primary network"] == [names, *[format_message("restart-pve-cluster")] * 2]
-    assert changed["certificates"] == [
-        *[format_message("certificates/renew")] * 2,
-        format_message("reload-services"),
-    ]
+
+    def on_each_node(key):
+        return [format_message("change-on-node", text=format_message(key), node=n) for n in ("pve1", "pve2")]
+
+    assert changed["primary network"] == [names, *on_each_node("restart-pve-cluster")]
+    assert changed["certificates"] == [*on_each_node("certificates/renew"), format_message("reload-services")]
 
 
 def test_what_takes_long_shows_what_it_waits_for():
@@ -194,7 +203,7 @@ def test_what_takes_long_shows_what_it_waits_for():
     backend.report_progress("  still at work: pve2")
     backend.write_journal("ended", result="reached")
     backend.report_progress("reached and verified")
-    assert "".join(written).splitlines() == ["   0 s  links: ", "  55 s  still at work: pve2"]
+    assert "".join(written).splitlines() == [f"   0 s  links: {UNDER_WAY}", "  55 s  still at work: pve2"]
 
 
 @pytest.mark.parametrize("works", [True, False])
@@ -212,7 +221,9 @@ def test_a_phase_that_takes_long_has_its_result_all_the_same(works):
         if works
         else f"FAILED: {format_message('certificates/failed')}"
     )
-    assert shown[0] == "certificates: " and shown[-1].startswith(f"certificates: {result[:30]}"), shown
+    assert shown[0] == f"certificates: {UNDER_WAY}" and shown[-1].startswith(
+        f"certificates: {result[:30]}"
+    ), shown
 
 
 def test_slow_nodes_are_named_at_once_and_once_and_no_result_is_lost():
@@ -220,7 +231,7 @@ def test_slow_nodes_are_named_at_once_and_once_and_no_result_is_lost():
     gather, slow = backend.gather, format_message("no-answer-yet/slow", nodes=["pve2"])
     backend.gather = lambda: backend.warn(slow) or gather()
     shown = [line[8:] for line in run(backend)[1]]
-    assert shown[:2] == ["links to degraded: ", slow] and shown.count(slow) == 1
+    assert shown[:2] == [f"links to degraded: {UNDER_WAY}", slow] and shown.count(slow) == 1
     assert shown[2].startswith("links to degraded: 5 steps")
 
 

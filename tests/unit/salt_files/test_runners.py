@@ -72,7 +72,7 @@ def test_the_runs_that_the_watch_makes_of_one_outage_are_one_account(report, tmp
     (folder / "20261127.jsonl").write_text("".join(json.dumps(row) + "\n" for row in rest))
     pages = {run: report(run)["text"] for run in ("20261126", "20261127", None)}
     assert len(set(pages.values())) == 1
-    assert "Runs 20261126, 20261127." in pages[None] and "of the run, and before it" in pages[None]
+    assert "Runs 20261126, 20261127." in pages[None] and "of the run, and for an unknown time" in pages[None]
     assert report("20261127")["run"] == "20261127"
 
 

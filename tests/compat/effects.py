@@ -1,0 +1,102 @@
+"""What the calls of a program do to a cluster. Names and exit codes can stay while that changes.
+
+Each program is played on a simulated cluster, and the cluster itself is read after every call.
+"""
+
+import copy
+import re
+
+#: name -> the cluster, as ``tests.support.incidents.sequence`` writes it, and what happens to it
+PROGRAMS = {
+    "failover and failback": (
+        "guide, migration network/2/generated",
+        "cut private; salt-run corosync.failover; repair; salt-run corosync.failback",
+    ),
+    "apply moves only the links": (
+        "guide/2/generated",
+        "salt-run corosync.apply degraded; salt-run corosync.apply",
+    ),
+    "previews": (
+        "guide/2/generated",
+        "salt-run corosync.plan degraded; salt-run corosync.failover test=True; salt-run corosync.probe",
+    ),
+    "a failback is refused while the network is down": (
+        "guide/2/generated",
+        "cut private; salt-run corosync.failover degraded; salt-run corosync.failback",
+    ),
+    "a failover chooses its layout": (
+        "recommended/3/generated",
+        "cut lan; salt-run corosync.failover; repair; salt-run corosync.failback",
+    ),
+    "an unrelated pillar file does not compile": (
+        "guide/2/generated",
+        "salt-run corosync.status; break another file; salt-run corosync.status; salt-run corosync.plan;"
+        " salt-run corosync.failover degraded; salt-run corosync.failback force=pillar-render",
+    ),
+    "the pillar does not compile": (
+        "guide/2/generated",
+        "salt-run corosync.status; break the pillar; salt-run corosync.failover degraded; cut private;"
+        " salt-run corosync.failover",
+    ),
+    "highstate keeps a failover, and follows the pillar": (
+        "guide/2/generated",
+        "cut private; salt-run corosync.failover; repair; highstate; layout degraded; highstate;"
+        " layout nominal; highstate",
+    ),
+}
+DIFF = re.compile(r"^@@ ", re.M)
+
+
+def play_programs(got):
+    """Add the effects of all programs to a ``situations.Got``, with their reports and the states' changes."""
+    from tests.support.incidents.sequence import Sequence
+    from tests.support.incidents.world import build_world
+
+    for name, (cluster, lines) in PROGRAMS.items():
+        with build_world(Sequence.parse(cluster)) as world:
+            for number, line in enumerate(map(str.strip, lines.split(";")), 1):
+                if line.startswith(("salt-", "highstate")):
+                    outcome = _call(world, line, got, name)
+                    got.add("effects", f"{name}, {number}: {line}", [outcome, *describe_cluster(world.sim)])
+                else:
+                    _happen(world, *line.split())
+
+
+def describe_cluster(sim):
+    """Yield who has quorum, the networks of the links, and those of names, migration and replication."""
+    from tests.support.incidents import rules
+
+    quorate = rules.list_quorate(sim)
+    yield f"quorum on {', '.join(sorted(quorate)) or 'no node'}"
+    for daemon in sim.daemons.values():
+        for number, addresses in daemon.links.items():
+            yield from (f"link {number} on {sim.nets[address]}" for address in addresses.values())
+    for (user, *_pair), network in rules.find_routes(sim, quorate).items():
+        yield f"{user} on {network}"
+
+
+def _call(world, line, got, program):
+    """Type a line, on all nodes if it is for them; return how the last call ended."""
+    nodes = list(world.sim.daemons)
+    if line != "highstate":
+        report = world.type(line, nodes)[-1]
+        if "choice" in report:
+            got.add("reports", program, ["choice"])
+        return f"exit code {report['retcode']}"
+    results = [row for node in nodes for row in world.highstate(node).items()]
+    for state, result in results:
+        diffs = result["changes"].get("diff", {})
+        assert all(map(DIFF.search, diffs.values())), f"every key of changes:diff holds a diff: {diffs}"
+        got.add("changes of states", state, [*result["changes"], *["diff.cluster"] * ("cluster" in diffs)])
+    return "failed" if any(not result["result"] for _state, result in results) else "succeeded"
+
+
+def _happen(world, event, *words):
+    if event == "layout":
+        world.pillar["layout"] = words[0]
+    elif event == "break":
+        left = {"corosync": world.pillar} if words[0] == "another" else {}
+        world.master_fields["pillar"] = lambda minion: copy.deepcopy(left) | {"_errors": ["no such SLS"]}
+    else:
+        world.sim.dead = set(words)
+        world.settle()
