@@ -291,7 +291,9 @@ class _Lookup:
         claims: dict[Nodes, list[str]] = {}
         for minion in self._prefer_grains(minions):
             claims.setdefault(self._nodes(minion), []).append(minion)
-        if len(claims) > 1 or not proven:
+        # a retired minion may be the only one that the index lacked, and its pillar proves nothing
+        has_node = any(minion in dict(nodes).values() for nodes, have in claims.items() for minion in have)
+        if len(claims) > 1 or not proven or not has_node:
             named: set[str] = set()
             for nodes in claims:
                 named.update(dict(nodes).values())
