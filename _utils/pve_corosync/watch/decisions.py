@@ -109,7 +109,9 @@ def decide(
     if unclear := case.unclear():
         return unclear
     case = case.noted()
-    kind, links = classify_trouble(seen, layouts[seen.layout] if seen.layout else None, case.may_choose)
+    known = Layouts(layouts, case.home)
+    edited = known.base if known.is_edited else None  # what runs, while an edit of the pillar is pending
+    kind, links = classify_trouble(seen, known[seen.layout] if seen.layout else edited, case.may_choose)
     if case.planned and not case.plan_is_over and kind != "quorum" and not case.half_way():
         return case.stay()
     if kind in ("quorum", "primary") and not case.failed_over:
