@@ -5,7 +5,8 @@ on:
     branches: [main]
   pull_request:
   schedule:
-    - cron: "17 1 * * *"
+    - cron: "17 1 * * 1-6"
+    - cron: "17 1 * * 0"
   workflow_dispatch:
 
 permissions:
@@ -29,7 +30,14 @@ jobs:
       minutes: 45
 
   nightly:
-    if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
+    if: github.event.schedule == '17 1 * * 1-6' || github.event_name == 'workflow_dispatch'
+    uses: ./.github/workflows/part.yml
+    with:
+      arguments: nightly
+      minutes: 240
+
+  weekly:
+    if: github.event.schedule == '17 1 * * 0'
     strategy:
       fail-fast: false
       matrix:
@@ -39,5 +47,5 @@ jobs:
           - {part: contract, release: bookworm} # it runs once, with the machine's own Corosync
     uses: ./.github/workflows/part.yml
     with:
-      arguments: nightly ${{ matrix.part }} ${{ matrix.release }}
+      arguments: weekly ${{ matrix.part }} ${{ matrix.release }}
       minutes: 240

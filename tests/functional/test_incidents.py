@@ -1,6 +1,7 @@
 """Incidents are sequences: the rules of ``tests/support/incidents/rules.py`` hold after every event.
 
-INCIDENTS is the number of sequences, which is higher at night. A failure shows the command that replays it.
+INCIDENTS is the number of further sequences for the night, and INCIDENTS_FIRST their first seed. A failure
+shows the command that replays it.
 """
 
 import os
@@ -14,9 +15,10 @@ from tests.support.incidents.transcript import Transcript
 
 BATCH = 10
 CI_COUNT = 50
+FIRST = int(os.environ.get("INCIDENTS_FIRST", CI_COUNT))
 NIGHTLY_BATCHES = [
     pytest.param(first, marks=pytest.mark.nightly)
-    for first in range(CI_COUNT, int(os.environ.get("INCIDENTS", CI_COUNT)), BATCH)
+    for first in range(FIRST, FIRST + int(os.environ.get("INCIDENTS", 0)), BATCH)
 ]
 
 KNOWN = {

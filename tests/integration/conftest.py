@@ -89,7 +89,9 @@ def alone(tmp_path, forking):
     return configured
 
 
-@pytest.fixture(scope="session", params=["synced", pytest.param("pip", marks=pytest.mark.nightly)])
+@pytest.fixture(
+    scope="session", params=["synced", pytest.param("pip", marks=[pytest.mark.nightly, pytest.mark.weekly])]
+)
 def booted(request, tmp_path_factory):
     """Master and minions, with the code synced from file_roots, or installed by pip."""
     own, pillar = tmp_path_factory.mktemp("own"), tmp_path_factory.mktemp("pillar")

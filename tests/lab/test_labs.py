@@ -47,7 +47,7 @@ def card(lab, node, name):
     return None
 
 
-pytestmark = pytest.mark.nightly
+pytestmark = [pytest.mark.nightly, pytest.mark.weekly]
 
 
 def test_first_state(lab):

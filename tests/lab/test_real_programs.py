@@ -33,7 +33,7 @@ def executable(path, text):
     path.chmod(0o755)
 
 
-pytestmark = pytest.mark.nightly
+pytestmark = [pytest.mark.nightly, pytest.mark.weekly]
 
 
 @pytest.fixture
