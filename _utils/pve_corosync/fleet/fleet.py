@@ -24,7 +24,7 @@ from pve_corosync.watch import summary
 
 #: kinds of ``diagnosis.verdict``, the worst first; the star stands for one that is not here.
 WORST_FIRST = (
-    "halves no-quorum cut-off unreachable no-code no-facts no-pillar fresh stopped read-only pillar"
+    "halves no-quorum cut-off unstable unreachable no-code no-facts no-pillar fresh stopped read-only pillar"
     " ha-released qdevice dead-link silent lacks-code other-code last-run wrong busy *"
     " unverified away healthy"
 ).split()

@@ -163,7 +163,8 @@ class StepExecutor:
     def run_local(self) -> None:
         """Write the local file, reload this partition, and wait. A refused file is rolled back."""
         before = self.write_local()
-        if self.step.get("block") and self.reload_or_block(self.step["block"]):
+        block = self.step.get("block")  # it leaves out a node whose Corosync is stopped
+        if block and self.node in block["after_s"] and self.reload_or_block(block):
             self.wait()
             return
         refusals, text = self.reload_until_running()
@@ -197,7 +198,7 @@ class StepExecutor:
                 overdue = float("inf")
             time.sleep(0.1)
         # a link on trial does not connect any more once a peer has blocked it
-        self.wait(TRIAL_S if self.step.get("trial") else MAX_DEADLINE)
+        self.wait(max(TRIAL_S, self.remaining() / 3) if self.step.get("trial") else MAX_DEADLINE)
         if not self.outcome["missing"] and files.read(self.path) != self.data:
             text = "does not hold the bytes of the cluster file: see journalctl -u pve-cluster"
             self.fail(f"{self.path} {text}")

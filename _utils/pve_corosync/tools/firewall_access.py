@@ -173,7 +173,7 @@ def _list_lasting_lines(data: bytes) -> list[str]:
 
 
 def _find_header(entry: str) -> str:
-    return {ALIAS: "ALIASES", "IN": "RULES", "OUT": "RULES"}.get(entry.split()[0], _SET)
+    return {ALIAS: "ALIASES", "IN": "RULES", "OUT": "RULES"}.get(entry.split()[0].lstrip("|"), _SET)
 
 
 def _write_entries(data: bytes, entries: Entries) -> bytes:
