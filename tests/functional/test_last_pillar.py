@@ -138,10 +138,12 @@ def test_a_master_gets_the_last_good_pillar_and_who_that_is(minion):
     asked(minion)
     since = kept(minion)["since"]
     told = {"node": "pve1", "cluster": "prod", "pillar": kept(minion)["pillar"], "since": since}
+    told["is_good"] = True
     assert json.loads(json.dumps(minion.call("corosync.fleet_facts", brief=True))) == told
     minion.pillar, minion.more = None, ERRORS  # the minion was refreshed since
     assert minion.call("corosync.fleet_facts", brief=True) == told
     (minion.one.root / PLACE).unlink()
+    told["is_good"] = False
     assert minion.call("corosync.fleet_facts", brief=True) == told | {"pillar": None, "since": None}
     minion.pillar = json.loads(json.dumps(told["pillar"]))  # an error in a file of something else
     assert minion.call("corosync.fleet_facts", brief=True) == told | {"since": None}

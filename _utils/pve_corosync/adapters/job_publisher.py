@@ -116,7 +116,7 @@ class JobPublisher:
             deadline = Deadline(wait, patience)
             liveness = LivenessCheck(call, min(ALIVE_S, wait / 2) if patience > wait else ALIVE_S, on_silence)
             pending = set(ids)
-            events = {}
+            events: dict[str, dict] = {}
             while missing := pending - set(optional):
                 connecting = self.connecting()
                 if connecting and time.monotonic() >= call.repeat_at:

@@ -43,6 +43,7 @@ def test_each_node_has_a_version_or_a_reason_and_all_fits_one_screen(tmp_path):
         state_dir=lambda: str(tmp_path),
         accepted=lambda target, kind: set(minions),
         publish=lambda ids, function, kwarg, wait: ANSWERS,
+        collect_inputs=list,
     )
     nodes = installation.query_node_versions(master)
     assert [row["version"] or row["problem"] for row in nodes.values()] == [
