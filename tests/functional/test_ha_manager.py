@@ -277,6 +277,7 @@ def test_what_ha_does_at_a_reboot(node, text, policy):
         "unsettled": {},
         "attempts": {},
         "staying": {},
+        "states": {"vm:100": "started"},
     }
     assert node.salt["ha_manager.at_reboot"]() == own
     assert node.calls("ha-manager") == []
@@ -284,6 +285,7 @@ def test_what_ha_does_at_a_reboot(node, text, policy):
     assert node.salt["ha_manager.at_reboot"]() == own | {
         "disarmed": "freeze",
         "services": {"vm:100": "freeze"},
+        "states": {"vm:100": "freeze"},
         "stuck": ["vm:100"],
     }
 
