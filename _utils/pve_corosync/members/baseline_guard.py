@@ -24,7 +24,7 @@ from pve_corosync.run.ping import ping_networks
 from pve_corosync.tools import salt_errors, storage
 
 #: the event of the journal that holds a baseline, and the code that accepts a shortfall.
-NOTED = "baseline noted"
+NOTED = "baseline"
 LOST = "reboot-lost"
 #: seconds for a node's answer, and between two surveys.
 ASK_S = storage.MAX_STATUS_S + 15

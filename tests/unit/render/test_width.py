@@ -10,7 +10,6 @@ from pve_corosync import commands, render
 from pve_corosync.cluster import state_rows
 from pve_corosync.diagnosis import verdict
 from pve_corosync.findings import finding
-from pve_corosync.highstate.auto_failback import NO_FAILBACK
 from pve_corosync.history.journal import summarize_run as past_row
 from pve_corosync.pillar.config import load_config
 from pve_corosync.plan.request import build_request
@@ -162,7 +161,7 @@ def test_the_state_of_a_layout_fits():
     report = {"result": "refused", "findings": [item], "verdict": told, "next": [f"do it: {ORCHESTRATION}"]}
     module.__opts__ = {"test": False}
     module.__salt__ = {"corosync.proved": lambda *_, **__: {}, "corosync.apply": lambda *_, **__: report}
-    module.__salt__["corosync.failback_due"] = lambda *_: NO_FAILBACK
+    module.__salt__["corosync.failback_due"] = lambda *_: {"due": False, "waits_for": "", "text": ""}
     ret = module.ring_layout("links")
     assert ret["result"] is False and max(map(len, ret["comment"].splitlines())) <= 66
     assert "\n-> salt pve2 test.ping\n" in ret["comment"]
@@ -175,7 +174,7 @@ def test_a_state_that_leaves_the_cluster_where_it_is_says_why_and_how_it_ends():
     note |= {"by": "watch", "run": "20261222230000000000", "why": "OVH ticket 4711"}
     known = {"unproved": [], "version": 9, "away": note | {"command": ORCHESTRATION}}
     module.__opts__, module.__salt__ = {"test": False}, {"corosync.proved": lambda *_, **__: known}
-    module.__salt__["corosync.failback_due"] = lambda *_: NO_FAILBACK
+    module.__salt__["corosync.failback_due"] = lambda *_: {"due": False, "waits_for": "", "text": ""}
     lines = module.ring_layout("links")["comment"].splitlines()
     assert max(map(len, lines)) <= 66 and lines[-1] == "already active (config_version 9)"
     assert " ".join(lines).startswith(
