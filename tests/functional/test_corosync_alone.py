@@ -73,7 +73,7 @@ def test_plan_test_and_run_tell_the_same_change(pair):
     printed = [
         place for place, diff in done["changes"]["diff"].items() if "ring0_addr: 198.51.100.10" in diff
     ]
-    assert printed == ["pve1"], "the three files change alike"
+    assert sorted(printed) == ["cluster", "pve1", "pve2"], "programs read the diff under each key"
     assert len(pair.texts()) == 1 and seen.versions == sorted(seen.versions)
     links = corosync_conf.parse(pair.texts().pop()).links()
     assert {n: link["addresses"] for n, link in links.items()} == {0: PUBLIC, 1: VRACK}
