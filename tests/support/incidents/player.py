@@ -7,8 +7,8 @@ import traceback
 
 from pve_corosync.run.run import Interrupted
 
-from tests.support.incidents import absences, pillar_edits
-from tests.support.incidents.rules import BrokenRule, Judge
+from tests.support.incidents import absences, instability, pillar_edits, watch_duty
+from tests.support.incidents.rules import BrokenRule
 from tests.support.incidents.truth import check_truth
 from tests.support.incidents.world import LOCK_TTL_S, Killed, build_world
 from tests.support.simulated_cluster import TwoSides
@@ -24,7 +24,7 @@ DERIVED = re.compile(r"avoid-(.+?)(?:-via-.+)?")
 EDIT_KINDS = ("pillar-changed", "wrong")
 #: how long announced work lasts.
 WORK_HOURS = 2
-WATCH = {"failover": "auto", "home": "auto", "healthy_for": 60}
+WATCH = {"failover": "auto", "home": "auto", "healthy_for": 60, "at_most": 100}
 #: ``{pattern: method of Player}``. The events "after change N" happen during the next run.
 EVENTS = {
     r"(\w+) fails(?: (?:on|between) (\w+)(?: and (\w+))?)?": "fail_network",
@@ -44,10 +44,11 @@ EVENTS = {
     r"((?:failover|failback|apply)\b.*)": "type_unasked",
     r"expect (working|restored|refused|settled)": "expect",
     **absences.EVENTS,
+    **instability.EVENTS,
 }
 
 
-class Player(absences.Absences):
+class Player(absences.Absences, instability.Instability):
     """The events of a sequence, and the operator who responds to them.
 
     :param log: gets a line for each event and command, and the report of a command.
@@ -57,7 +58,7 @@ class Player(absences.Absences):
         self.world = world
         self.sequence = sequence
         self.log = log
-        self.judge = Judge(world)
+        self.judge = instability.StabilityJudge(world)
         self.trap = None  # (event, changes until it happens)
         self.is_disturbed = False  # the trap has sprung in this event
         self.reports = []  # of the last command
@@ -83,6 +84,7 @@ class Player(absences.Absences):
         self.holds_edit = False
         pillar_edits.choose_layout(self.world, "nominal")
         pillar_edits.install_prepared(self.world)
+        self.end_instability()
         self.world.sim.dead = {self.sequence.uncabled} - {""}
         for name in self.world.sim.daemons:
             self.world.boot(name)
@@ -121,6 +123,8 @@ class Player(absences.Absences):
         self._settle()
 
     def repair_network(self, network, node, peer):
+        if not peer:
+            self.end_instability(network, node)
         for name in [node] if node else [None, *self.world.sim.daemons]:
             self.world.sim.dead -= self._list_cuts(network, name, peer) - {self.sequence.uncabled}
         self._settle()
@@ -179,9 +183,12 @@ class Player(absences.Absences):
     def watch(self):
         """Have the watch check twice, with the time between that a failback waits for."""
         self.world.pillar["watch"] = WATCH
+        is_on_duty = watch_duty.is_on_duty(self.world)
         for _ in range(2 * self.world.has_master):
             self._type("salt-run corosync.watch_look")
             self.world.nodes.sleep(2 * WATCH["healthy_for"])
+        if is_on_duty and not self.is_disturbed:
+            watch_duty.check_duty(self.judge)
 
     # ---- the operator
 
@@ -297,7 +304,8 @@ class Player(absences.Absences):
 
     def _is_for_later(self, verdict):
         """Return whether a verdict says "repair the network, then fail back", and the repair is to come."""
-        is_down = bool(self.world.sim.dead - {self.sequence.uncabled})
+        sim = self.world.sim
+        is_down = bool(sim.dead - {self.sequence.uncabled} or sim.losses or sim.size_limits)
         return is_down and bool(verdict.get("after_repair"))
 
     def _can_know(self, consoles):

@@ -10,6 +10,8 @@ traffic   Names, migration and replication work between the nodes with quorum, i
 progress  No screen names a command that is refused, or one that has just changed nothing (``player.py``).
 truth     What a screen calls healthy, up or writable is so (``truth.py``).
 return    When all is repaired, one failback restores every file.
+
+``instability.py`` and ``watch_duty.py`` have the rules for unstable networks and for the watch.
 """
 
 import collections

@@ -1,0 +1,27 @@
+"""The rule of the watch: where docs/watch.md says that it acts, it may not stay idle."""
+
+from tests.support.incidents.rules import BrokenRule, list_quorate
+
+
+def is_on_duty(world):
+    """Return whether the watch must end an outage as an operator would. Ask this before it checks.
+
+    It leaves to the operator: nodes that a run holds, a stopped daemon, a node that the master cannot ask,
+    and a node that is off while others have quorum.
+    """
+    sim = world.sim
+    skipped = world.pillar.get("skip", ())
+    if any(world.nodes.report_facts(name)["busy"] for name in world.running):
+        return False
+    if not all(world.is_connected(name) and sim.daemons[name].runs for name in world.running):
+        return False
+    return all(name in world.running or name in skipped for name in sim.daemons) or not list_quorate(sim)
+
+
+def check_duty(judge):
+    """Judge the cluster after the watch has checked it."""
+    try:
+        judge.check_quorum()
+        judge.check_traffic()
+    except BrokenRule as broken:
+        raise BrokenRule("watch", f"it did not end this: {broken}") from None
