@@ -28,10 +28,12 @@ class Instability:
 
     def lose_packets(self, network, percent, node):
         self.world.sim.lose(network, int(percent), node)
+        self.troubled.add(network)
         self._settle()
 
     def drop_large_packets(self, network):
         self.world.sim.drop_large(network)
+        self.troubled.add(network)
         self._settle()
 
     def end_instability(self, network=None, node=None):

@@ -106,7 +106,7 @@ class Judge:
         after = self.list_uses() | {(user, network) for (user, *_pair), network in routes.items()}
         pairs = list(itertools.combinations(self.world.running, 2))
         for user, network in sorted(before - after) if list_quorate(self.sim) else ():
-            if network not in asked and all(self.sim.alive(network, *pair) for pair in pairs):
+            if network not in asked and all(self.sim.is_sound(network, *pair) for pair in pairs):
                 raise BrokenRule("restraint", f"{user} moved off {network}, which works")
 
     def check_quorum(self):
