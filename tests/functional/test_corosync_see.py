@@ -21,6 +21,7 @@ def test_another_nodes_facts_have_the_shape_of_its_own(pair):
         "code",
         "guards_moves",
         "bursts",
+        "flaps",
         "manages_firewall",
         "open_subnet",
         "hosts_changed",
@@ -68,7 +69,7 @@ def test_a_node_has_the_same_facts_whoever_asks(pair, monkeypatch, state):
     assert "package" in here and "package" not in there, "advice is the master's"
     del here["package"]
     del here["guards_moves"]  # it describes a node's code, and none of that runs over ssh
-    assert here.pop("bursts") == {} and "bursts" not in there, "a console measures its own paths"
+    assert here.pop("bursts") == here.pop("flaps") == {}, "a console measures its own paths"
     del here["hosts_changed"]  # over ssh, the address that pmxcfs publishes shows a rewrite
     del here["servers"]  # storage.cfg and ceph.conf are never sent over ssh
     # only a node's own minion asks ifupdown2

@@ -222,3 +222,19 @@ def test_a_link_that_is_down_is_not_the_last_one_left(monkeypatch):
         world.sim._groups = lambda: [world.running]
         verdict = run(world, STATUS)["verdict"]
     assert "LAST LINK" not in verdict["text"] and "corosync.failover" in verdict["command"]
+
+
+@pytest.mark.parametrize("line", [STATUS, "salt-call corosync.status"])
+def test_a_link_that_flaps_is_unstable_while_it_is_up(line):
+    with open_site("recommended") as world:
+        world.sim.flaps = {"ring0": 4}
+        report = run(world, line)
+    assert [item["data"]["failures"] for item in list_unstable(report)] == [4]
+    assert report["verdict"]["kind"] == "unstable" and "avoid-ring0" in report["verdict"]["command"]
+
+
+def test_the_failures_of_a_backup_link_delay_no_failback():
+    with open_site() as world:
+        fail_over_and_repair(world, "private")
+        world.sim.flaps = {"private": 4}
+        assert run(world, STATUS)["verdict"]["kind"] == "away"

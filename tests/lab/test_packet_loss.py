@@ -85,3 +85,17 @@ def test_no_run_moves_onto_a_network_that_loses_packets(site):
     assert report["result"] == "refused" and "network-unstable" in codes(report)
     heal(site)
     assert run(site, "corosync.failback")[0] == 0
+
+
+def test_status_sees_a_link_that_flaps_while_it_is_up(booted_three):
+    lab = booted_three
+    lab.reset(force=True)
+    lab.wait_minions()
+    for _ in range(3):
+        lab.cut("vrack", "pve2")
+        wait_for(lambda: not lab.quorate("pve2"), 30, what="the link to fail")
+        heal(lab)
+        wait_for(lambda: all(map(lab.quorate, lab.nodes)), 30, what="quorum")
+    report, (data,) = ask_status(lab)
+    assert data["failures"] >= 3 and all("pve2" in pair for pair in data["pairs"])
+    assert "corosync.failover" in report["verdict"]["command"]

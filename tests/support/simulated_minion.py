@@ -151,4 +151,4 @@ class PeerSsh:
     def parse(self, name, minion):
         if not name:
             raise self.FactsError("no output")
-        return self.machine.backend.report_facts(name) | {"minion": minion, "bursts": None}
+        return self.machine.backend.report_facts(name) | {"minion": minion, "bursts": None, "flaps": None}

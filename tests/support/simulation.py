@@ -143,6 +143,8 @@ class Sim:
     #: ``{(network, node or None): percent}`` and ``{network: bytes}``, of ``lose`` and ``drop_large``.
     losses: dict = {}
     size_limits: dict = {}
+    #: ``{network: recent failures}`` of networks that flap, and are up at the moment.
+    flaps: dict = {}
     #: ``(network, node)`` where a node drops Corosync's packets, and networks whose firewall drops ICMP.
     muted: frozenset = frozenset()
     no_echo: frozenset = frozenset()
@@ -197,6 +199,7 @@ class Sim:
         """End every fault of a network."""
         self.dead = {row for row in self.dead if net not in (row, row[0])}
         self.losses = {key: percent for key, percent in self.losses.items() if key[0] != net}
+        self.flaps = {key: count for key, count in self.flaps.items() if key != net}
         self.size_limits = {key: size for key, size in self.size_limits.items() if key != net}
 
     def loss(self, net, one, two):
@@ -475,6 +478,11 @@ class Sim:
         me, quorate = self.daemons[name], self.quorate(group)
         ids = [self.daemons[n].nodeid for n in group]
         count, total = len(self.daemons), sum(me.votes.values())
+        flaps = {
+            k: self.flaps[net]
+            for k, a in me.links.items()
+            if (net := self.nets.get(a.get(name))) in self.flaps
+        }
         token = 3000 + 650 * max(0, count - 2)
         return {
             "node": name,
@@ -506,7 +514,7 @@ class Sim:
                         "enabled": True,
                         "mtu": 1397,
                         "latency_us": 180,
-                        "down_count": 0,
+                        "down_count": flaps.get(k, 0),
                     }
                     for k in me.links
                 }
@@ -526,6 +534,7 @@ class Sim:
             },
             "addresses": self.addresses(name),
             "guards_moves": True,
+            "flaps": {peer: flaps for peer in me.votes if peer != name and flaps and quorate},
             "bursts": {
                 self.address(net, peer): self.burst(net, name, peer)
                 for net in NETS

@@ -9,11 +9,14 @@ from dataclasses import dataclass
 from pve_corosync.cluster import traffic
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.node import Burst
+from pve_corosync.tools.link_log import MIN_FAILURES
 from pve_corosync.tools.packets import SIZES
 
 #: the share of lost packets from which a path is unstable. Totem resends a lost token only after 0.7 s, and
 #: a write needs it to go round several times.
 UNSTABLE_LOSS = 0.04
+#: the loss that is as bad as a link that flaps.
+FLAPPING_LOSS = 0.3
 #: the smallest MTU of IPv6. No working network drops packets of this size, and ssh hangs on one that does.
 LOW_MTU = 1280
 #: bytes that knet's packets have at least beyond the ``mtu`` of its statistics, with the IP and UDP headers.
@@ -26,15 +29,18 @@ class Quality:
 
     loss: float = 0.0  #: the share of packets that are lost, as the mean of both directions
     limit: int | None = None  #: the largest size that passes, if larger packets are in use and get lost
+    flaps: int = 0  #: the recent failures of a link that keeps failing, if Corosync prefers it
 
     @property
     def is_unstable(self) -> bool:
-        return self.limit is not None or self.loss >= UNSTABLE_LOSS
+        return self.limit is not None or self.loss >= UNSTABLE_LOSS or self.flaps > 0
 
     @property
     def severity(self) -> float:
         """0 for a stable path, up to 1 for one on which every write hangs."""
-        return 1.0 if self.limit else self.loss if self.is_unstable else 0.0
+        if self.loss >= UNSTABLE_LOSS and not self.limit:
+            return self.loss
+        return 1.0 if self.limit else FLAPPING_LOSS if self.flaps else 0.0
 
     @property
     def percent(self) -> int:
@@ -48,12 +54,13 @@ def measure_path(cluster: Cluster, ends: Mapping[str, str]) -> Quality | None:
     :param ends: ``{node: address}`` of the two nodes.
     """
     bursts = list_bursts(cluster, ends)
+    flaps = _count_flaps(cluster, ends)
     if not bursts:
-        return None
+        return Quality(flaps=flaps) if flaps else None
     limit = min((row["limit"] for row in bursts if row["limit"]), default=None)
     if limit and limit >= LOW_MTU and not _is_exceeded_by_link(cluster, ends, limit):
         limit = None  # a tunnel or a smaller MTU, to which knet and TCP adapt
-    return Quality(estimate_loss(bursts), limit)
+    return Quality(estimate_loss(bursts), limit, flaps)
 
 
 def list_disturbing_paths(cluster: Cluster) -> list[dict[str, str]]:
@@ -77,9 +84,10 @@ def list_disturbing_paths(cluster: Cluster) -> list[dict[str, str]]:
 
 
 def has_losses(cluster: Cluster) -> bool:
-    """Return whether any burst has lost a packet."""
+    """Return whether any burst has lost a packet, or any link flaps."""
     return any(
-        row["lost"] or row["limit"] for node in cluster.answered.values() for row in node.bursts.values()
+        node.flaps or any(row["lost"] or row["limit"] for row in node.bursts.values())
+        for node in cluster.answered.values()
     )
 
 
@@ -99,10 +107,32 @@ def estimate_loss(bursts: Iterable[Burst]) -> float:
 
 
 def combine(qualities: Iterable[Quality]) -> Quality:
-    """Return the mean loss and the lowest limit of some paths."""
+    """Return the mean loss, the lowest limit and the most failures of some paths."""
     rows = list(qualities)
     limit = min((row.limit for row in rows if row.limit), default=None)
-    return Quality(sum(row.loss for row in rows) / (len(rows) or 1), limit)
+    flaps = max((row.flaps for row in rows), default=0)
+    return Quality(sum(row.loss for row in rows) / (len(rows) or 1), limit, flaps)
+
+
+def _count_flaps(cluster: Cluster, ends: Mapping[str, str]) -> int:
+    """Return the recent failures of the preferred link on a path.
+
+    Those of a backup link do not count, or a failback would have to wait after the repair. The peer must have
+    seen them too: otherwise its Corosync was restarted.
+    """
+    counts = [0]
+    for name, peer in (ends, reversed([*ends])):
+        node = cluster.node(name)
+        for number, count in node.flaps.get(peer, {}).items():
+            is_on_path = node.running.get(number, {}).get(peer) == ends[peer]
+            theirs = cluster.node(peer).measured.get(name, {}).get(number, {}).get("down_count") or 0
+            if (
+                is_on_path
+                and theirs >= MIN_FAILURES
+                and number in traffic.choose_links(node, [*node.running])
+            ):
+                counts.append(count)
+    return max(counts)
 
 
 def _is_exceeded_by_link(cluster: Cluster, ends: Mapping[str, str], limit: int) -> bool:

@@ -258,6 +258,7 @@ _FACTS = {
     "replaced": [text],
     "replaced_for": {text: text},
     "pings": PINGS,
+    "flaps": {text: {LINK: COUNT}},
     "bursts": {text: {"sent! lost!": COUNT, "limit!": maybe(COUNT)}},
     "undo": {"txn!": text, "since!": number, "undo!": [ENTRY]},
     "back": {"txn! layout!": text, "due!": number},

@@ -140,7 +140,9 @@ def _select_layouts(diagnosis: Diagnosis, failed: str) -> dict[str, Layout]:
 def _forget_pings(cluster: Cluster) -> Cluster:
     """Return the cluster without the pings that were answered: they predate the failure."""
     nodes = [
-        node.with_facts(pings={address: row for address, row in node.pings.items() if not row}, bursts=None)
+        node.with_facts(
+            pings={address: row for address, row in node.pings.items() if not row}, bursts=None, flaps=None
+        )
         for node in cluster.answered.values()
     ]
     return cluster.with_nodes(*nodes)

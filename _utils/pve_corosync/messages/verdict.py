@@ -12,6 +12,7 @@ down/from | {networks:and} {networks:is|are} down between {node} and the other n
 down/pairs | {networks:and} {networks:is|are} down between {pairs}
 unstable/loss | {network} loses about {percent} % of its packets{place}
 unstable/size | {network} drops packets above {size:,} bytes{place}
+unstable/flaps | {network} has failed {count} times within {seconds} s{place}
 unstable/node |  to and from {node}
 unstable/pairs |  between {pairs}
 stopped | Corosync does not run on {nodes:and}

@@ -28,7 +28,7 @@ from pve_corosync.node import (
     subprocesses,
     systemd_timer,
 )
-from pve_corosync.tools import bonds, corosync, firewall, firewall_access, system
+from pve_corosync.tools import bonds, corosync, firewall, firewall_access, link_log, system
 
 AUTHKEY = "/etc/corosync/authkey"
 #: exists as long as a client holds the HA watchdog open (pve-ha-manager, watchdog-mux.c).
@@ -63,6 +63,7 @@ def gather_facts(minion: str | None, timeout: float = daemon.TIMEOUT, quick: boo
     report["disk_folder"], report["disk"] = files.find_unwritable(map(files.path, files.WRITTEN))
     report["noout"] = ceph.read_undo_record()
     report["damaged"] = _find_damaged()
+    report["flaps"] = _count_flaps(node)
     report["guards_moves"] = True
     report["manages_firewall"] = _has_firewall_rules(rows[CLUSTER_FW]) if node.mounted else None
     report["open_subnet"] = _find_open_subnet(node, rows[CLUSTER_FW])
@@ -95,6 +96,19 @@ def _add_open_vswitch(report: dict[str, Any], ip_text: str) -> None:
         switches = bonds.parse_switches(subprocesses.output(bonds.OVS_COMMAND, timeout=1.0))
         report["cards"] = corosync.ip_cards(ip_text, switches.uplinks)
         report["bonds"] |= switches.bonds
+
+
+def _count_flaps(node: Node) -> dict[str, dict[int, int]]:
+    """Return ``{peer: {link: recent failures}}`` of the links that flap. Without quorum there is no time."""
+    counts = [row.get("down_count") or 0 for rows in node.measured.values() for row in rows.values()]
+    if not node.quorate or max(counts, default=0) < link_log.MIN_FAILURES:
+        return {}
+    failures = link_log.count_flaps(subprocesses.run(link_log.COMMAND, timeout=0.5).out, time.time())
+    flaps = {
+        name: {number: count for (nodeid, number), count in failures.items() if nodeid == row["nodeid"]}
+        for name, row in node.nodelist.items()
+    }
+    return {name: links for name, links in flaps.items() if links}
 
 
 def _has_firewall_rules(cluster_fw: node_facts.Row) -> bool:

@@ -11,6 +11,7 @@ from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.findings import Finding, found
 from pve_corosync.messages import format_message
 from pve_corosync.texts import parse_integer
+from pve_corosync.tools.link_log import WINDOW_S
 
 CODE = "network-unstable"
 
@@ -24,7 +25,11 @@ def check_stability(cluster: Cluster) -> Iterator[Finding]:
     for network, pairs in view.unstable.items():
         measured = view.quality(network)
         data: dict[str, Any] = {"network": network, "pairs": [list(pair) for pair in pairs]}
-        data |= {"loss_percent": measured.percent, "largest_packet": measured.limit}
+        data |= {
+            "loss_percent": measured.percent,
+            "largest_packet": measured.limit,
+            "failures": measured.flaps,
+        }
         words = {"fault": describe_instability(view, network), "layout": cluster.layout.name}
         if is_working and _is_entered(view, network):
             yield found(CODE, "entered", words=words, **data)
@@ -44,8 +49,10 @@ def describe_instability(view: reach.NetworkView, network: str) -> str:
     else:  # a console measures only its own paths
         place = format_message("unstable/pairs", pairs=["-".join(pair) for pair in pairs])
     measured = view.quality(network)
-    key = "unstable/size" if measured.limit else "unstable/loss"
-    return format_message(key, network=network, place=place, percent=measured.percent, size=measured.limit)
+    is_lossy = measured.loss >= quality.UNSTABLE_LOSS
+    key = "unstable/size" if measured.limit else "unstable/loss" if is_lossy else "unstable/flaps"
+    figures = {"percent": measured.percent, "size": measured.limit, "count": measured.flaps}
+    return format_message(key, network=network, place=place, seconds=WINDOW_S, **figures)
 
 
 def _is_entered(view: reach.NetworkView, network: str) -> bool:
