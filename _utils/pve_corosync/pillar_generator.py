@@ -128,7 +128,7 @@ def _first_plan(nominal: Cluster) -> list[str]:
 
 
 def _add_failover(exported: dict, nominal: Cluster) -> str:
-    """Add the layout to fail over to, if one is needed and would help; return what is to be known of it.
+    """Add the layout to fail over to, if there is a second network; return what is to be known of it.
 
     The first network stays in it as a backup link: it shows when that network is repaired. With equal
     priorities the lowest link number has the traffic, so the backup has none until the failback.
@@ -146,8 +146,7 @@ def _add_failover(exported: dict, nominal: Cluster) -> str:
     apart = [name for name in spares if not substitutes.find_shared_cards(nominal, name, first)]
     carrier = next((name for name in of_links if name in apart and name not in down), spares[0])
     has_names = active["primary"] == first
-    if carrier in of_links and not has_names and not find_usage(nominal)[first].has_movable_users:
-        return format_message("adopted-failover/needless", first=first, second=carrier)
+    is_redundant = carrier in of_links and not has_names and not find_usage(nominal)[first].has_movable_users
     order: list[dict] = [{"network": carrier}, {"network": first}]
     order += [{"network": name} for name in of_links if name not in (first, carrier)]
     for link in order:
@@ -159,6 +158,8 @@ def _add_failover(exported: dict, nominal: Cluster) -> str:
     more = [name for name in apart if name != second]
     cards = substitutes.find_shared_cards(nominal, second, first)
     words = {"layout": FAILOVER, "first": first, "second": second, "more": more, "cards": cards}
+    if is_redundant:
+        return format_message("adopted-failover/needless", **words)
     if cards:
         return format_message("adopted-failover/together", **words)
     return format_message("adopted-failover/more" if more else "adopted-failover", **words)

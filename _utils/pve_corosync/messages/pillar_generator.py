@@ -30,7 +30,7 @@ adopted-failover | `{layout}` is the layout to fail over to when {first} is down
 adopted-failover/more | `{layout}` is the layout to fail over to when {first} is down: {second} takes over. {more:and} could, too: choose the network that does not fail with {first}. Test its ports: {salt-run:corosync.probe {layout}}
 adopted-failover/together | `{layout}` is the layout to fail over to when {first} is down: {second} takes over. It is on the same cards ({cards:and}), so both can fail together: no network on other cards connects all nodes. Test its ports: {salt-run:corosync.probe {layout}}
 adopted-failover/none | There is no layout to fail over to: no second network beside {first} connects all nodes.
-adopted-failover/needless | No layout to fail over to is needed: if {first} fails, the link on {second} keeps quorum. For other outages, status names a derived layout.
+adopted-failover/needless | If {first} fails, the link on {second} keeps quorum without a failover. `{layout}` moves Corosync's traffic there beforehand, for planned work. For other outages, status names a derived layout.
 first-plan | Applying it would: {steps:;}.
 first-plan/refused | Applying it would be refused now:
 first-plan/empty | Applying it changes nothing.

@@ -139,7 +139,7 @@ def test_a_generated_failover_moves_something_off_the_first_network(name):
     first = design.links[0]
     with build_site(design) as site:
         is_needed = len(design.links) == 1 or first not in design.dedicated
-        assert ("degraded" in site.pillar["layouts"]) == is_needed
+        assert site.pillar["layouts"]["degraded"]["links"][0]["network"] != first
         assert not list_findings(examine(site), "layout-stale")
         if is_needed:
             site.sim.dead.add(first)

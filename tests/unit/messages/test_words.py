@@ -134,7 +134,10 @@ def test_findings_on_a_pillar(written):
         load_config(rules_world.pillar()).get_layout("spare")
     found["no such layout"] = error.value.findings
     for case, dead in {"no failover is needed": set(), "one of two links is down": {"ring0"}}.items():
-        with build_site(DESIGNS["recommended"]) as site, pytest.raises(reader.LayoutError) as error:
+        with (
+            build_site(DESIGNS["recommended"], pillar="bare") as site,
+            pytest.raises(reader.LayoutError) as error,
+        ):
             site.sim.dead = dead
             choose_layout(build_request(load_config(site.pillar)), site.backend.gather()[0])
         found[case] = error.value.findings
