@@ -159,7 +159,8 @@ def to_layout(layout: str, wanted: str, start: bool = False, **options: Any) -> 
         return command("restart", layout, **_without(options, "strategy", *PLANNED))
     if layout == wanted != FAILOVER:
         return command("failback", **_without(options, *PLANNED))
-    return command("failover", "" if layout == FAILOVER else layout, **options)
+    # without a layout, a failover would stay on the one that works
+    return command("failover", "" if layout == FAILOVER != wanted else layout, **options)
 
 
 def _without(options: dict[str, Any], *names: str) -> dict[str, Any]:

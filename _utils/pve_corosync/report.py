@@ -154,6 +154,7 @@ class PastRun(TypedDict, total=False):
     layout: str
     by: str  #: "" if the journal lacks it, as in earlier releases
     command: str  #: "" likewise
+    until: float | None  #: the end of the work that it was planned for
     result: Result
     seconds: float | None
     begun: str  #: the local time as text

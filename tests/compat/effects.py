@@ -28,6 +28,20 @@ PROGRAMS = {
         "recommended/3/generated",
         "cut lan; salt-run corosync.failover; repair; salt-run corosync.failback",
     ),
+    "degraded beside a second ring": (
+        "recommended/3/generated",
+        "salt-run corosync.failover degraded; salt-run corosync.failback",
+    ),
+    "the consoles fail over and return": (
+        "guide, migration network/2/generated",
+        "cut private; salt-call --local corosync.apply degraded degraded=True; repair;"
+        " salt-call --local corosync.apply nominal",
+    ),
+    "the consoles return without a layout": (
+        "guide/2/generated",
+        "cut private; salt-call --local corosync.apply degraded degraded=True; repair;"
+        " salt-call --local corosync.apply degraded=True",
+    ),
     "an unrelated pillar file does not compile": (
         "guide/2/generated",
         "salt-run corosync.status; break another file; salt-run corosync.status; salt-run corosync.plan;"

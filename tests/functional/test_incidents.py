@@ -56,6 +56,24 @@ KNOWN = {
         pve2 goes off; bulk fails; pve1 loses lan, the network of its minion""",
     "the names must leave a network while such a member lacks another": """recommended/3/generated:
         pve3 loses lan, the network of its minion; operator; bulk fails on pve2""",
+    "the pillar wants degraded during another failover": """minimum, migration network/3/old:
+        bulk fails; operator; bulk returns; the pillar wants degraded; operator""",
+    "the pillar wants degraded, and has an edit of nominal": """recommended/3/old:
+        drop_ring ring1 unapplied; the pillar wants degraded; failover; expect settled""",
+    "the substitute fails while the pillar wants degraded": """home lab/2/generated:
+        the pillar wants degraded; operator; cable fails; operator""",
+    "a member without a minion is on a network that loses packets": """home lab/3/bare:
+        the minion of pve1 stops; lan loses 30 %; operator""",
+    "a skipped member is on a network that loses packets": """home lab, cable as link 1/3/old:
+        the pillar skips pve3; lan drops large packets; failover; expect refused; operator""",
+    "only the cable of a member without a minion loses packets": """guide/3/generated:
+        the minion of pve2 stops; private loses 20 % on pve2; operator""",
+    "the nodes that answer have too few votes to move migration": """home lab/4/generated:
+        cable fails; pve3 goes off; the minion of pve1 stops; operator""",
+    "the consoles mend one cut cable of a mesh": """guide/4/generated:
+        the master is cut off; private fails between pve2 and pve3; operator""",
+    "the work is over before its failover succeeds": """home lab/2/generated:
+        lan fails; cable fails; work on cable is announced""",
     "a member without a minion stands in the way of a failover": """home lab/3/generated:
         the minion of pve3 stops; lan fails on pve2""",
     "a skipped member stands in the way of a failover": """home lab/4/generated:

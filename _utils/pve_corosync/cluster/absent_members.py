@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import itertools
 
-from pve_corosync.cluster import paths
+from pve_corosync.cluster import paths, quality
 from pve_corosync.cluster.cluster import Pair, in_order
 from pve_corosync.cluster.reach import NetworkView
 
@@ -25,6 +25,24 @@ def find_faults(view: NetworkView) -> dict[str, list[Pair]]:
             if check_network(view, name, node, absent) is False:
                 faults.setdefault(name, []).append(in_order(node, absent))
     return faults
+
+
+def find_stalling(view: NetworkView) -> dict[str, list[Pair]]:
+    """Return ``{network: pairs}`` of the unstable paths on which Corosync sends to such members.
+
+    No run can move these: they get a new file only through ``/etc/pve``, whose writes they keep stalling.
+    """
+    disturbing = quality.list_disturbing_paths(view.cluster)
+    stalling: dict[str, list[Pair]] = {}
+    for (name, usage), pair in itertools.product(view.usage.items(), view.topology.watched):
+        if usage.addresses.keys() >= {*pair} and view.get_ends(name, pair) in disturbing:
+            stalling.setdefault(name, []).append(pair)
+    return stalling
+
+
+def list_members(view: NetworkView, faults: dict[str, list[Pair]]) -> list[str]:
+    """Return the members of this kind in ``{network: pairs}``."""
+    return sorted(set(view.topology.unseen_members) & set[str]().union(*itertools.chain(*faults.values())))
 
 
 def check_network(view: NetworkView, network: str, node: str, absent: str) -> bool | None:

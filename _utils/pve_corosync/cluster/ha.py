@@ -214,7 +214,7 @@ def list_stalled_nodes(cluster: Cluster) -> list[str]:
     Totem's token passes every member, so one unstable path between two of them stalls them all.
     """
     nodes = cluster.answered
-    members = [nodes[name].members for ends in list_disturbing_paths(cluster) for name in ends]
+    members = [cluster.node(name).members for ends in list_disturbing_paths(cluster) for name in ends]
     return [name for name in cluster.with_quorum if nodes[name].members in members]
 
 

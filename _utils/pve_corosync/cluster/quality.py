@@ -8,7 +8,7 @@ from dataclasses import dataclass
 
 from pve_corosync.cluster import traffic
 from pve_corosync.cluster.cluster import Cluster
-from pve_corosync.cluster.node import Burst
+from pve_corosync.cluster.node import Burst, Node
 from pve_corosync.tools.link_log import MIN_FAILURES
 from pve_corosync.tools.packets import SIZES
 
@@ -70,17 +70,39 @@ def list_disturbing_paths(cluster: Cluster) -> list[dict[str, str]]:
     """
     paths = []
     for node in cluster.answered.values() if has_losses(cluster) else ():
-        for peer in filter(cluster.answered.__contains__, node.links):
+        for peer in node.links:
             unstable = {}
             for number, addresses in node.running.items():
                 ends = {name: addresses.get(name, "") for name in (node.name, peer)}
-                is_shared = ends.items() <= cluster.node(peer).running.get(number, {}).items()
-                if is_shared and (measure_path(cluster, ends) or Quality()).is_unstable:
+                if _is_measurable(cluster, node, peer, number) and _is_unstable(cluster, ends):
                     unstable[number] = ends
             connected = [number for number, is_up in node.links[peer].items() if is_up]
             chosen = traffic.choose_links(node, [*connected, *unstable])
             paths += [unstable[number] for number in chosen if number in unstable]
     return paths
+
+
+def _is_unstable(cluster: Cluster, ends: Mapping[str, str]) -> bool:
+    return (measure_path(cluster, ends) or Quality()).is_unstable
+
+
+def _is_measurable(cluster: Cluster, node: Node, peer: str, number: int) -> bool:
+    """Return whether the bursts between a node and a peer show what their link carries.
+
+    A peer that does not answer joins no UDP exchange. Its echoes count unless an exchange with the others
+    has shown that the network loses only echoes.
+    """
+    addresses = node.running[number]
+    if peer in cluster.answered:
+        theirs = cluster.node(peer).running.get(number, {})
+        return all(name in addresses and addresses[name] == theirs.get(name) for name in (node.name, peer))
+    exchanged = [
+        {node.name: addresses.get(node.name, ""), name: address}
+        for name, address in addresses.items()
+        if address in node.bursts and node.bursts[address].get("udp")
+    ]
+    is_refuted = bool(exchanged) and not any(_is_unstable(cluster, ends) for ends in exchanged)
+    return any(node.links[peer].values()) and not is_refuted
 
 
 def has_losses(cluster: Cluster) -> bool:

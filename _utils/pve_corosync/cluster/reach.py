@@ -137,9 +137,9 @@ class NetworkView:
         """Return the quality of a network between two nodes; None if nothing has measured it."""
         return measure_path(self.cluster, self.get_ends(network, pair))
 
-    def quality(self, network: str) -> Quality:
-        """Return the quality of a network where it is unstable; no loss if that is nowhere."""
-        pairs = self.unstable.get(network, ())
+    def quality(self, network: str, more: Collection[Pair] = ()) -> Quality:
+        """Return the quality of a network where it is unstable, and between more pairs; else no loss."""
+        pairs = [*self.unstable.get(network, ()), *more]
         return combine(filter(None, (self.measure(network, pair) for pair in pairs)))
 
     def get_ends(self, network: str, pair: Pair) -> dict[str, str]:

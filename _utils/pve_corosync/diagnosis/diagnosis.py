@@ -324,7 +324,7 @@ class Diagnosis:
         line = commands.to_layout(layout, self.wanted, start, skip=skipped)
         if start or layout == self.wanted != commands.FAILOVER:
             return Command(line)
-        pillar = {"layout": layout} if layout != commands.FAILOVER else {}
+        pillar = {} if layout == commands.FAILOVER != self.wanted else {"layout": layout}
         return Command(line, failover=pillar | ({"skip": list(skipped)} if skipped else {}))
 
     def apply_command(self, layout: str, skip: Iterable[str] = ()) -> Command:

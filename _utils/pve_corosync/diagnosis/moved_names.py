@@ -21,7 +21,8 @@ def diagnose_rewritten_hosts(diagnosis: Diagnosis) -> Conclusion | None:
         return None
     layout = diagnosis.layouts[record.layout]
     nodes = [name for name, node in diagnosis.nodes.items() if _is_rewritten(node, layout, record.since)]
-    if not nodes or not diagnosis.networks.is_up(layout.primary):
+    has_missed_it = any(node.version < record.version for node in diagnosis.nodes.values())
+    if not nodes or has_missed_it or not diagnosis.networks.is_up(layout.primary):
         return None
     text = diagnosis.format_message("hosts-rewritten", nodes=nodes, network=layout.primary)
     command = Command(commands.command("move_primary", layout.name, diagnosis.skip))

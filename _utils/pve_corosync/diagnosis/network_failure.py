@@ -15,6 +15,7 @@ from pve_corosync.diagnosis import failover_choice, network_users, outage
 from pve_corosync.diagnosis.advice import advise_failover
 from pve_corosync.diagnosis.diagnosis import Command, Conclusion, Diagnosis
 from pve_corosync.messages import format_message
+from pve_corosync.rules.networks import describe_instability
 
 KIND = "dead-link"
 #: Corosync sends on an unstable network.
@@ -23,11 +24,28 @@ UNSTABLE = "unstable"
 
 def diagnose_stalled_writes(diagnosis: Diagnosis) -> Conclusion | None:
     """Diagnose an unstable network that Corosync sends on, with the failover if another one is better."""
-    networks = [*diagnosis.networks.disturbing]
+    view = diagnosis.networks
+    stalling = absent_members.find_stalling(view)
+    networks = [*(view.disturbing | stalling)]
     if not networks:
         return None
-    cause = "; ".join(diagnosis.describe_down_networks())
+    others = {
+        name: pairs
+        for name, pairs in (view.disturbing | diagnosis.failed_networks).items()
+        if name not in stalling
+    }
+    causes = [describe_instability(view, name, pairs) for name, pairs in stalling.items()]
+    cause = "; ".join([*diagnosis.describe_down_networks(others), *causes])
     headline = diagnosis.format_message("unstable", place=diagnosis.describe_active_layout(), cause=cause)
+    absent = absent_members.list_members(view, stalling)
+    if skipped := [name for name in absent if name in diagnosis.skip]:
+        text = diagnosis.format_message("unstable/skipped", nodes=skipped)
+        return Conclusion(UNSTABLE, f"{headline} {text}")
+    if absent and not (diagnosis.on_node and view.disturbing):
+        command = Command(Console().command("corosync.apply degraded=True"), diagnosis.members)
+        return Conclusion(
+            UNSTABLE, f"{headline} {format_message('unstable/consoles', nodes=absent)}", command
+        )
     if diagnosis.failed_networks.keys().isdisjoint(networks):
         return Conclusion(UNSTABLE, f"{headline} {format_message('unstable/repair', networks=networks)}")
     text, command = outage.advise(diagnosis)
@@ -41,12 +59,11 @@ def diagnose_absent_member(diagnosis: Diagnosis) -> Conclusion | None:
     """
     faults = absent_members.find_faults(diagnosis.networks)
     down = diagnosis.networks.failed | faults
-    silent = [
-        node
-        for node in diagnosis.unanswered
-        if any(node in pair for pair in itertools.chain(*faults.values()))
-    ]
+    absent = absent_members.list_members(diagnosis.networks, faults)
     is_stranded = failover_choice.has_traffic_on(diagnosis, diagnosis.networks.failed)
+    if is_stranded and not absent and diagnosis.unanswered and not advise_failover(diagnosis).failover.layout:
+        absent = diagnosis.topology.unseen_members  # the others alone may have too few votes
+    silent = [node for node in diagnosis.unanswered if node in absent]
     if not silent or not failover_choice.has_traffic_on(diagnosis, down):
         return _advise_repair(diagnosis, down) if faults and not is_stranded else None
     # on the console, that node takes part with its vote

@@ -70,13 +70,15 @@ def _is_superseded(diagnosis: Diagnosis, run: PastRun) -> bool:
 
 
 def _build_resume_command(diagnosis: Diagnosis, run: PastRun) -> Command | None:
-    """Return the command that goes on with a run; None if it would be refused or do harm now."""
+    """Return the command that goes on with a run; None if it would be refused, do harm or come too late."""
     typed = run.get("command") or ""  # journals of early releases do not have it
     if not _is_to_layout(run):
         if run["does"] == "reboot" and (diagnosis.unreachable or diagnosis.down_networks):
             return None
         subject = {"restart": run["layout"], "device": ""}.get(run["does"], run.get("node") or "")
         return Command(typed or commands.command(run["does"], subject))
+    if (until := run.get("until")) and until <= diagnosis.now:
+        return None
     failover = failover_choice.try_layout(diagnosis, run["layout"], _read_option(typed, "force"))
     if not failover.layout:
         return None

@@ -456,10 +456,8 @@ def away(case: Diagnosis) -> Conclusion | None:
             layout=case.wanted,
             why=summarize_findings(refusing),
         )
-    return case.conclude(
-        "away",
+    text = case.format_message(
         "away/unseen" if unseen else "away/some" if case.topology.absent else "away",
-        case.layout_command(case.wanted),
         between=[*case.topology.members],
         place=place,
         layout=case.wanted,
@@ -467,6 +465,7 @@ def away(case: Diagnosis) -> Conclusion | None:
         time=case.describe_uptime(networks),
         probe=commands.command("probe", case.wanted),
     )
+    return Conclusion("away", text, case.layout_command(case.wanted), after_repair=unseen)
 
 
 #: the worst first: the first one that finds something makes the verdict.

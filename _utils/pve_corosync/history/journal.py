@@ -57,6 +57,7 @@ def summarize_run(lines: list[dict], has_ended: bool) -> PastRun:
         "layout": _find_layout(rows) or first.get("layout", "?"),
         "by": str(first.get("user") or first.get("by") or ""),
         "command": str(first.get("command") or ""),
+        "until": first.get("until"),
         "result": result,
         "seconds": round(seconds, 2) or None,
         "begun": time.strftime("%Y-%m-%d %H:%M:%S", time.localtime(first["time"])),

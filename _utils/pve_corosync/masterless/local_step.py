@@ -63,7 +63,7 @@ def plan_local_step(request: NodeRequest, observed: Cluster) -> LocalStep:
     local_node = nodes.pop(name)
     others = [other for other in request.layout.nodes if other != name]
     escape = find_local_escape(request, observed)
-    alone = _cut_unstable_links(local_node, escape) if escape.disturbed else local_node
+    alone = _cut_unstable_links(local_node, escape) if escape.disturbed else _cut_strangers(local_node)
     plan = planner.plan(
         Cluster({name: alone}, tuple(others)).toward(request.layout, others),
         force=[*request.force, "skip-no-quorum", "pve-not-mounted", "pve-hung"],
@@ -120,6 +120,17 @@ def _cut_unstable_links(node: Node, escape: Escape) -> Node:
     sound = [number for number in own["addresses"] if node.address(own, number) not in unstable]
     links = {peer: {n for n in sound if up.get(n)} for peer, up in node.links.items()}
     return node.left_with(links, [node.nodeid or 0], 0)
+
+
+def _cut_strangers(node: Node) -> Node:
+    """Return a node without its links to nodes of another membership, as after one cable of a mesh is cut."""
+    members = {name for name, row in node.nodelist.items() if row["nodeid"] in node.members}
+    if not node.tells_quorum or not any(
+        any(up.values()) for peer, up in node.links.items() if peer not in members
+    ):
+        return node
+    links = {peer: {n for n in up if up[n] and peer in members} for peer, up in node.links.items()}
+    return node.left_with(links, node.members, node.quorum.get("total") or 0)
 
 
 def _check_substitutes(request: NodeRequest, observed: Cluster, plan: Plan) -> list[Finding]:

@@ -117,6 +117,8 @@ read-only/off | {cluster} has quorum, but /etc/pve is not mounted on {nodes:and}
 
 read-only | {cluster} has quorum, but /etc/pve is not writable on {nodes:and}. That can take some seconds after a loss of quorum; if it lasts, check its service:
 unstable | {cluster} has quorum{place}, but writes stall: {cause}.
+unstable/skipped | Remove {nodes:and} from skip, since a failover must move {nodes:its|their} Corosync too.
+unstable/consoles | {nodes:and} {nodes:does|do} not answer, and a failover must move {nodes:its|their} Corosync too. Type on every console:
 unstable/repair | No other network is better: repair {networks:and}.
 dead-link | {cluster} has quorum{place}, but {cause}{risk}. Repair {networks:and}; {links:the link comes|the links come} back by {links:itself|themselves}.
 dead-link/risk | ; some nodes have only one link left

@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass, field, replace
 from typing import Any, Literal
 
+from pve_corosync.commands import FAILOVER
 from pve_corosync.findings import Finding, errors, found, ordered
 from pve_corosync.pillar import derived_layouts, reader
 from pve_corosync.pillar.derived_layouts import Layouts
@@ -130,7 +131,9 @@ def _build_config(
     """Build the configuration from the values that ``reader.check`` accepted."""
     default = values["layouts"][values["layout"]]
     networks = networks_of(values)
-    given_up = {name for row in values["layouts"].values() for name in _list_abandoned_networks(default, row)}
+    # the pillar's layout may be a failover away from any other, except the one that is meant for failovers
+    origins = [row for name, row in values["layouts"].items() if name != FAILOVER]
+    given_up = {name for row in origins for name in _list_abandoned_networks(default, row)}
     shared = Layout(
         cluster_name=values["cluster_name"],
         nodes={name: Member(row["nodeid"], row["minion"]) for name, row in values["nodes"].items()},

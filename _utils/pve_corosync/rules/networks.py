@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from typing import Any
 
-from pve_corosync.cluster import quality, reach
+from pve_corosync.cluster import absent_members, quality, reach
 from pve_corosync.cluster.active_layout import list_regained_networks
-from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.cluster.cluster import Cluster, Pair
 from pve_corosync.findings import Finding, found
 from pve_corosync.messages import format_message
 from pve_corosync.texts import parse_integer
@@ -37,18 +37,31 @@ def check_stability(cluster: Cluster) -> Iterator[Finding]:
             yield found(CODE, severity="warning", words=words, **data)
 
 
-def describe_instability(view: reach.NetworkView, network: str) -> str:
-    """Describe an unstable network, with its figure and the place."""
-    pairs = view.unstable[network]
+def check_skipped_members(cluster: Cluster) -> Iterator[Finding]:
+    """No step gets through while a skipped node stays a member over an unstable link."""
+    if not cluster.skip or not quality.has_losses(cluster):
+        return
+    view = reach.view_networks(cluster)
+    stalling = absent_members.find_stalling(view)
+    if nodes := [name for name in absent_members.list_members(view, stalling) if name in cluster.skip]:
+        yield found("skip-stalls", nodes=nodes, networks=[*stalling])
+
+
+def describe_instability(view: reach.NetworkView, network: str, absent: Collection[Pair] = ()) -> str:
+    """Describe an unstable network, with its figure and the place.
+
+    :param absent: its unstable paths to members that do not answer, or are skipped.
+    """
+    pairs = [*view.unstable.get(network, ()), *absent]
     common = set(pairs[0]).intersection(*pairs)
     others = [pair for pair in view.pairs[network] if common.isdisjoint(pair)]
-    if len(pairs) == len(view.pairs[network]):
+    if view.pairs[network] and view.pairs[network].keys() <= {*pairs} and not (absent and common):
         place = ""
     elif len(common) == 1 and any(view.measure(network, pair) for pair in others):
         place = format_message("unstable/node", node=common.pop())
     else:  # a console measures only its own paths
         place = format_message("unstable/pairs", pairs=["-".join(pair) for pair in pairs])
-    measured = view.quality(network)
+    measured = view.quality(network, absent)
     is_lossy = measured.loss >= quality.UNSTABLE_LOSS
     key = "unstable/size" if measured.limit else "unstable/loss" if is_lossy else "unstable/flaps"
     figures = {"percent": measured.percent, "size": measured.limit, "count": measured.flaps}

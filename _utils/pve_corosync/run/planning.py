@@ -15,6 +15,7 @@ from pve_corosync.plan import planner
 from pve_corosync.plan.broken_pillar import grade_findings
 from pve_corosync.plan.plan import Plan
 from pve_corosync.plan.request import Request
+from pve_corosync.rules.networks import check_skipped_members
 
 
 def plan_request(request: Request, observed: Cluster, findings: Iterable[Finding] = ()) -> Plan:
@@ -26,7 +27,9 @@ def plan_request(request: Request, observed: Cluster, findings: Iterable[Finding
     """
     cluster = observed.toward(request.layout, request.skip, request.strategy)
     plan = planner.plan(cluster, request.force, request.config.fast_ping, request.restart_all)
-    plan.findings = ordered([*grade_findings(findings, request, observed), *plan.findings])
+    # not among the planner's rules, by which a console still chooses the layout for its local step
+    stalling = check_skipped_members(cluster) if plan.steps and request.strategy == "live" else ()
+    plan.findings = ordered([*grade_findings(findings, request, observed), *stalling, *plan.findings])
     return plan
 
 

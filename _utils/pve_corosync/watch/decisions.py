@@ -288,7 +288,9 @@ class Situation:
         networks = {link.network for link in links}
         goal = self.layouts[failover]
         other = {row.network for row in goal.links.values()}
-        if (other <= networks) if kind == "quorum" else goal.primary in networks:
+        # of two unstable networks, the chosen layout has the better one first
+        is_ranked = self.may_choose and not networks.isdisjoint(self.seen.unstable)
+        if (other <= networks and not is_ranked) if kind == "quorum" else goal.primary in networks:
             return case._do_nothing("watch-same-network", cause=cause, layout=failover)
         if refusal := case._check_improvement(kind, networks, goal, cause):
             return refusal
@@ -478,6 +480,8 @@ class Situation:
         due = self.now + BACK_OFF_S[0]
         goal = self.state.goal or Goal(layout, do, due)
         goal = replace(goal, layout=layout, kind=kind or do, skip=[*self.seen.skipped], next=due)
+        if self.state.suspect and self.state.suspect.is_unstable:
+            goal = replace(goal, unstable=True)
         why = found(code, words={"cause": cause, "layout": layout})
         return Decision(do, why, layout), self.keep(goal=goal).state
 
@@ -552,7 +556,6 @@ def after(state: State, decision: Decision, ok: bool, links_ok: bool, now: float
     :param links_ok: whether its layout is active.
     """
     goal = state.goal
-    was_unstable = bool(state.suspect and state.suspect.is_unstable)
     last = {"do": decision.do, "layout": decision.layout, "ok": ok, "time": now}
     state = replace(state, suspect=None, last=last, goal=None)
     if not goal:
@@ -566,7 +569,9 @@ def after(state: State, decision: Decision, ok: bool, links_ok: bool, now: float
     if links_ok and goal.kind == "failover":
         if not state.away or state.away.get("layout", decision.layout) != decision.layout:  # else a repeat
             state = replace(
-                state, failovers=[*state.failovers, now], unstable=state.unstable + [now] * was_unstable
+                state,
+                failovers=[*state.failovers, now],
+                unstable=state.unstable + [now] * bool(goal.unstable),
             )
         return replace(state, away={"since": now, "layout": decision.layout}, healthy=None, told=None)
     if ok and goal.kind == "home":

@@ -38,6 +38,7 @@ class Goal:
     skip: list[str] = field(default_factory=list)
     tries: int = 0
     links: bool | None = None  #: whether the link change succeeded
+    unstable: bool | None = None  #: whether it leaves an unstable network
 
 
 @dataclass(frozen=True)

@@ -31,14 +31,18 @@ class Absences:
         self.world.pillar["skip"] = [] if node == "no node" else [node]
 
     def remove_obstacle(self):
-        """Do what the master's last screen asks in an outage that an absent member prolongs.
+        """Do what the last screen asks in an outage that an absent member prolongs.
 
         Returns the consoles on which to go on; None stands for the master.
         """
         report = self.reports[0]
-        if any(item["code"] in SKIP_OBSTACLES for item in report["findings"]):
+        is_asked = any(
+            key == "unstable/skipped" and text in report["verdict"]["text"]
+            for text, (key, *_) in self.world.messages.items()
+        )
+        if is_asked or any(item["code"] in SKIP_OBSTACLES for item in report["findings"]):
             self.skip_node("no node")
-            return [None]
+            return [None] if self.world.has_master else self.world.running
         is_sent_away = "  salt-call --local corosync.status" in report.get("verdict", {}).get("also", ())
         return self.world.running if is_sent_away and self.world.present else []
 

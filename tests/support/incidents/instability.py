@@ -61,8 +61,7 @@ class StabilityJudge(Judge):
         super().check_harm(spares_quorum)
         if spares_quorum and (stalled := [name for name in writers if name not in self.writers]):
             raise BrokenRule("no harm", f"writes now stall on {', '.join(stalled)}")
-        for (user, *pair), new in self.routes.items():
-            old = routes.get((user, *pair), new)
+        for user, pair, old, new in self.list_moves(routes):
             if self.sim.is_sound(old, *pair) and not self.sim.is_sound(new, *pair):
                 raise BrokenRule("no harm", f"{user} of {'-'.join(pair)} moved onto {new}, which is unstable")
 
@@ -75,9 +74,8 @@ class StabilityJudge(Judge):
 
     def check_traffic(self):
         super().check_traffic()
-        quorate = [name for name in list_quorate(self.sim) if name in self.world.present]
-        networks = self.list_sound(quorate)
-        for (user, *pair), network in find_routes(self.sim, quorate).items() if networks else ():
+        networks = self.list_sound(list_quorate(self.sim))
+        for (user, *pair), network in find_routes(self.sim, self.list_movable()).items() if networks else ():
             if not self.sim.is_sound(network, *pair):
                 text = (
                     f"{user} of {'-'.join(pair)} is on the unstable {network}, though {networks[0]} is sound"

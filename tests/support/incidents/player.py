@@ -183,7 +183,10 @@ class Player(absences.Absences, instability.Instability):
     def watch(self):
         """Have the watch check twice, with the time between that a failback waits for."""
         self.world.pillar["watch"] = WATCH
-        is_on_duty = watch_duty.is_on_duty(self.world)
+        is_begun = (
+            self.last and FAILOVER.search(self.last[0]) and (not self.last[2] or "skip=" in self.last[0])
+        )
+        is_on_duty = not is_begun and watch_duty.is_on_duty(self.world)
         for _ in range(2 * self.world.has_master):
             self._type("salt-run corosync.watch_look")
             self.world.nodes.sleep(2 * WATCH["healthy_for"])
@@ -277,9 +280,10 @@ class Player(absences.Absences, instability.Instability):
 
     def _ask_status(self):
         """Return ``(command, consoles)`` that status names: on the master, else on the first console."""
-        if not self.world.has_master:
-            return self._ask_status_on(self.world.running)
-        return self._ask_status_on([None]) or self._ask_status_on(self.remove_obstacle())
+        for console in [None] if self.world.has_master else self.world.running:
+            if advice := self._ask_status_on([console]) or self._ask_status_on(self.remove_obstacle()):
+                return advice
+        return None
 
     def _ask_status_on(self, consoles):
         for console in consoles:
@@ -316,6 +320,8 @@ class Player(absences.Absences, instability.Instability):
 
     def _type(self, line, consoles=()):
         uses = self.judge.list_uses()
+        verdicts = [report.get("verdict") or {} for report in self.reports]
+        applies_edit = any(row.get("kind") == "pillar-changed" and row["command"] == line for row in verdicts)
         self.reports = self.world.type(line, consoles)
         self.log(f"  $ {line}" + "".join(f" @{name}" for name in consoles if name), self.reports)
         if ASKING.search(line):
@@ -325,7 +331,8 @@ class Player(absences.Absences, instability.Instability):
             self.last = line, consoles, has_succeeded and self._describe_result()
         layouts = [(report.get("decision") or report).get("layout") or "" for report in self.reports]
         derived = DERIVED.fullmatch(layouts[0]) if layouts else None
-        if derived and not self.is_disturbed and (FAILOVER.search(line) or "watch_look" in line):
+        is_failover = "watch_look" in line or (FAILOVER.search(line) and not applies_edit)
+        if derived and is_failover and not self.is_disturbed:
             self.judge.check_restraint(uses, self._list_asked(derived[1].split("+")))
         return self.reports
 

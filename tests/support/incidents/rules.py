@@ -74,13 +74,23 @@ class Judge:
         self.accept_state()
         if spares_quorum and (lost := [name for name in quorate if name not in self.quorate]):
             raise BrokenRule("no harm", f"{', '.join(lost)} lost quorum")
-        for route, new in self.routes.items():
-            user, *pair = route
-            old = routes.get(route, new)
-            if old != new and self.sim.alive(old, *pair) and not self.sim.alive(new, *pair):
+        for user, pair, old, new in self.list_moves(routes):
+            if self.sim.alive(old, *pair) and not self.sim.alive(new, *pair):
                 raise BrokenRule(
                     "no harm", f"{user} of {'-'.join(pair)} moved from {old} onto {new}, which is down"
                 )
+
+    def list_moves(self, before):
+        """Return ``(user, pair, old network, new network)`` of the routes that have changed.
+
+        A console tests its own paths and asks no skipped node, so it cannot know the paths of that one.
+        """
+        unseen = set() if self.world.has_master else set(self.world.pillar.get("skip", ()))
+        return [
+            (user, pair, old, new)
+            for (user, *pair), new in self.routes.items()
+            if (old := before.get((user, *pair), new)) != new and unseen.isdisjoint(pair)
+        ]
 
     def list_uses(self):
         """Return ``(user, network)`` for the links and the traffic that all nodes with quorum agree on."""
@@ -121,14 +131,18 @@ class Judge:
                 raise BrokenRule("quorum", f"none, though {networks[0]} connects {', '.join(group)}")
 
     def check_traffic(self):
-        quorate = [name for name in list_quorate(self.sim) if name in self.world.present]
-        networks = self.list_connecting(quorate)
-        for (user, *pair), network in find_routes(self.sim, quorate).items() if networks else ():
+        networks = self.list_connecting(list_quorate(self.sim))
+        for (user, *pair), network in find_routes(self.sim, self.list_movable()).items() if networks else ():
             if not self.sim.alive(network, *pair):
                 text = (
                     f"{user} of {'-'.join(pair)} is on {network}, which is down, though {networks[0]} works"
                 )
                 raise BrokenRule("traffic", text)
+
+    def list_movable(self):
+        """Return the nodes whose traffic a command can move: they are within reach, and can write."""
+        quorate = list_quorate(self.sim)
+        return [name for name in quorate if name in self.world.present and not self.sim.is_disturbed(name)]
 
     def check_return(self):
         """Every file is as the pillar's layout wants it, and ``datacenter.cfg`` as it was."""

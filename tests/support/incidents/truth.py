@@ -37,6 +37,8 @@ def _check_tables(world, report):
     for name, states in (report.get("networks") or {}).items():
         peers = [peer for peer in world.running if peer != name]
         for network in [network for network, state in states.items() if state == "up"]:
+            if not _find_network(world, network):  # one that the pillar has lost
+                continue
             if peers and not any(sim.alive(_find_network(world, network), name, peer) for peer in peers):
                 yield f"{network} is shown as up on {name}, which reaches no node there"
 
@@ -78,4 +80,4 @@ def _check_health(world, skip):
 def _find_network(world, name):
     """Return the simulator's name of a network of the pillar."""
     rows = [row["addresses"] for row in world.pillar["nodes"].values()]
-    return next(world.sim.nets[addresses[name]] for addresses in rows if name in addresses)
+    return next((world.sim.nets[addresses[name]] for addresses in rows if name in addresses), None)

@@ -7,7 +7,7 @@ def is_on_duty(world):
     """Return whether the watch must end an outage as an operator would. Ask this before it checks.
 
     It leaves to the operator: nodes that a run holds, a stopped daemon, a node that the master cannot ask,
-    and a node that is off while others have quorum.
+    and a node that is off while others have quorum. The player adds a failover that the operator has begun.
     """
     sim = world.sim
     skipped = world.pillar.get("skip", ())
