@@ -1,19 +1,26 @@
 """Write the tables of the docs that the code has: python3 scripts/make_rules.py
 
-docs/rules.md is every finding code; docs/pillar.md has the keys of the pillar in its tables.
+docs/rules.md has every finding code, docs/pillar.md the keys of the pillar, and docs/states.md the state
+functions and orchestrations.
 """
 
+import ast
 import pathlib
 import re
 import sys
+import textwrap
 
 DOCS = pathlib.Path(__file__).resolve().parents[1] / "docs"
-sys.path.insert(0, str(DOCS.parent / "_utils"))
+sys.path[:0] = [str(DOCS.parent / "_utils"), str(DOCS.parent / "scripts")]
 
+import make_reference
 from pve_corosync import findings
 from pve_corosync.pillar import keys as pillar_keys
 from pve_corosync.pillar import link_options  # noqa: E402
 
+WIDTH = 120
+#: how the help of an argument ``name`` without an effect begins.
+STATE_ID = "The ID of the state."
 #: what a key takes, by its kind.
 KINDS = {
     "address": "IP address",
@@ -36,25 +43,80 @@ KINDS = {
 }
 
 
-def rules(_page: str = "") -> str:
-    """Return the page of all finding codes, by subject."""
-    lines = [
-        "# Findings",
-        "",
-        "Every code that this project prints. Your screen shows the values, the place and the command to",
-        "type; `--out=json` has them as `text`, `data` and `remedy`. An *error* refuses the work;",
-        "`force=[code]` accepts a forceable one. The severity here is the usual one: what the run corrects",
-        "is only a warning, and what keeps Corosync from starting is an error before a restart. More about:",
-        "[a split brain](safety.md#split-brain-both-sides-have-quorum), [a lost node](lost-node.md),",
-        "[the watch](watch.md).",
-        "",
-    ]
+def rules(page: str) -> str:
+    """Return the page of all finding codes: the forceable ones with their meaning, the others by name."""
+    forceable = [f"| `{code}` | {row['title']} |" for code, row in findings.CODES.items() if row["forceable"]]
+    page = replace_section(page, "What you can force", [*table("code", "what you would accept"), *forceable])
+    others = []
     for subject, rows in findings.TABLE.items():
-        lines += [f"## {subject}", "", *table("code", "severity", "what it says")]
-        for code, severity, forceable, title, _source in rows:
-            lines.append(f"| `{code}` | {severity}{', forceable' * forceable} | {title} |")
-        lines.append("")
-    return "\n".join(lines)
+        others += [f"### {subject}", ""]
+        for severity in findings.SEVERITIES:
+            if codes := [row[0] for row in rows if row[1] == severity and not row[2]]:
+                others += wrap_item(f"{severity}: {quote(sorted(codes))}")
+        others.append("")
+    return replace_section(page, "Other codes", others[:-1])
+
+
+def states(page: str) -> str:
+    """Return the page of the state functions and the orchestrations, from their help."""
+    lines = []
+    for module, files in make_reference.pages("states").items():
+        for _path, tree in files:
+            for name, function in make_reference.functions(tree):
+                if not make_reference.warning(function):
+                    lines += [f"### {module}.{name}", "", *describe_state(function), ""]
+    page = replace_section(page, "State functions", lines[:-1])
+    paths = sorted((DOCS.parent / "states/corosync/orch").glob("*.sls"))
+    rows = [describe_orchestration(path) for path in paths]
+    return replace_section(page, "Orchestrations", [*table("name", "purpose", "needs", "optional"), *rows])
+
+
+def describe_state(function: ast.FunctionDef) -> list[str]:
+    """Return the summary of a state function, and the start of the help of each argument."""
+    text = ast.get_docstring(function) or ""
+    helps = dict(re.findall(r"^(\w+)\n((?: {4}.+\n)+)", text, re.M))
+    names = [argument.arg for argument in function.args.args]
+    defaults = dict(zip(reversed(names), reversed(function.args.defaults)))
+    items = []
+    for name in names:
+        first, *rest = split_sentences(helps[name])
+        if first != STATE_ID:
+            default = getattr(defaults.get(name), "value", None)
+            label = f"{name}={default}" if default else name
+            kept = [sentence for sentence in rest if sentence.startswith("Default")]
+            items += wrap_item(" ".join([f"`{label}`:", first, *kept]))
+    return textwrap.wrap(split_sentences(text)[0], WIDTH) + ([""] + items if items else [])
+
+
+def describe_orchestration(path: pathlib.Path) -> str:
+    """Return the table row of an orchestration, from the comment at the top of its file."""
+    text = path.read_text(encoding="utf-8")
+    purpose, example = text.splitlines()[0].removeprefix("{#- ").split(":  ")
+    required = re.findall(r'"(\w+)":', example)
+    optional = re.findall(r"Optional in the pillar: ([\w, ]+)\.", text)[0].split(", ")
+    return f"| `orch.{path.stem}` | {purpose} | {quote(required)} | {quote(optional)} |"
+
+
+def split_sentences(text: str) -> list[str]:
+    """Return the sentences of a docstring, as Markdown."""
+    return re.split(r"(?<=\.) ", " ".join(text.replace("``", "`").split()))
+
+
+def quote(names: list[str]) -> str:
+    """Return names as code, with commas between them."""
+    return ", ".join(f"`{name}`" for name in names)
+
+
+def wrap_item(text: str) -> list[str]:
+    """Return the lines of an item of a list."""
+    return textwrap.wrap(text, WIDTH, initial_indent="- ", subsequent_indent="  ", break_on_hyphens=False)
+
+
+def replace_section(page: str, heading: str, lines: list[str]) -> str:
+    """Return a page with new lines below a heading of the second level."""
+    head, rest = page.split(f"\n## {heading}\n", 1)
+    _old, separator, tail = rest.partition("\n## ")
+    return "\n".join([head, f"## {heading}", "", *lines, separator + tail])
 
 
 def pillar(page: str) -> str:
@@ -94,7 +156,7 @@ def what(key: pillar_keys.Key) -> str:
     return "; ".join(filter(None, [*conf, key.description]))
 
 
-PAGES = {DOCS / "rules.md": rules, DOCS / "pillar.md": pillar}
+PAGES = {DOCS / "rules.md": rules, DOCS / "pillar.md": pillar, DOCS / "states.md": states}
 
 if __name__ == "__main__":
     for path, made in PAGES.items():
