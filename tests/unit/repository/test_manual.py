@@ -1,11 +1,13 @@
 """The manual: its links lead somewhere, and its pillars, failovers and report keys are the product's."""
 
+import ast
 import json
 import re
 from pathlib import Path
 
 import pytest
 import yaml
+from pve_corosync import findings
 from pve_corosync.pillar.config import load_config
 
 from tests.support.network_designs import DESIGNS, build_site
@@ -88,3 +90,31 @@ def test_the_keys_for_programs_are_in_the_recorded_interface():
             found = [paths for situation, paths in reports.items() if situation.split("_")[0] == name]
             wanted = keys if found else [f"{name}.{key}" for key in keys]
             assert set(wanted) <= set().union(*(found or reports.values())), name
+
+
+def test_the_table_of_versions_has_one_commit_for_each_earlier_version():
+    rows = read_rows((DOCS / "upgrade.md").read_text())
+    assert all(re.fullmatch(r"[0-9a-f]{7,}", commit) for _version, commit in rows)
+    _current, *earlier = re.findall(r"^## (\S+)", (DOCS / "changelog.md").read_text(), re.M)
+    assert [version for version, _commit in rows if ".dev" not in version] == earlier
+
+
+def test_the_reference_has_the_pillar_keys_that_each_orchestration_accepts():
+    source = ast.parse((REPO / "_states/corosync_orch.py").read_text())
+    constants = {}
+    for node in source.body:
+        if isinstance(node, ast.Assign) and node.targets[0].id in ("COMMON", "PILLAR"):
+            constants[node.targets[0].id] = eval(ast.unparse(node.value), constants)
+    listed = {
+        name.strip("`").removeprefix("orch."): set(re.findall(r"`(\w+)`", " ".join(keys)))
+        for name, _purpose, *keys in read_rows((DOCS / "states.md").read_text())
+    }
+    assert listed == {name: set(keys) for name, keys in constants["PILLAR"].items()}
+
+
+def test_the_findings_page_names_every_code_once():
+    page = (DOCS / "rules.md").read_text().split("\n## ", 1)[1]
+    forceable, others = page.split("\n## ")
+    listed = [code.strip("`") for code, _meaning in read_rows(forceable)]
+    assert set(listed) == {code for code, row in findings.CODES.items() if row["forceable"]}
+    assert sorted(listed + re.findall(r"`(.+?)`", others)) == sorted(findings.CODES)
