@@ -6,6 +6,7 @@
 from __future__ import annotations
 
 import itertools
+from collections.abc import Collection
 
 from pve_corosync.cluster import paths, quality
 from pve_corosync.cluster.cluster import Pair, in_order
@@ -38,6 +39,17 @@ def find_stalling(view: NetworkView) -> dict[str, list[Pair]]:
         if usage.addresses.keys() >= {*pair} and view.get_ends(name, pair) in disturbing:
             stalling.setdefault(name, []).append(pair)
     return stalling
+
+
+def has_substitute(view: NetworkView, failed: Collection[str]) -> bool:
+    """Return whether another network has failed no test, not even toward such members."""
+    pairs = [*itertools.product(view.topology.running, view.topology.unseen_members)]
+    return any(
+        all(check_network(view, name, *pair) is not False for pair in pairs)
+        for name, addresses in view.cluster.layout.networks.items()
+        if name not in {*failed, *view.cut, *view.unstable}
+        and addresses.keys() == view.cluster.layout.nodes.keys()
+    )
 
 
 def list_members(view: NetworkView, faults: dict[str, list[Pair]]) -> list[str]:

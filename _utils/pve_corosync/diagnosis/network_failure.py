@@ -38,6 +38,8 @@ def diagnose_stalled_writes(diagnosis: Diagnosis) -> Conclusion | None:
     cause = "; ".join([*diagnosis.describe_down_networks(others), *causes])
     headline = diagnosis.format_message("unstable", place=diagnosis.describe_active_layout(), cause=cause)
     absent = absent_members.list_members(view, stalling)
+    if absent and not absent_members.has_substitute(view, stalling):
+        return Conclusion(UNSTABLE, f"{headline} {format_message('unstable/repair', networks=networks)}")
     if skipped := [name for name in absent if name in diagnosis.skip]:
         text = diagnosis.format_message("unstable/skipped", nodes=skipped)
         return Conclusion(UNSTABLE, f"{headline} {text}")

@@ -188,6 +188,10 @@ class LocalBackend(base.BaseBackend):
         except etc_pve_client.Held as exc:
             words = {"why": exc, "seconds": exc.waited}
             raise node_run.LockHeld(found("lock-held", "cluster", words=words, holder=exc.holder)) from None
+        except etc_pve_client.NoAnswer:
+            if self.lock:  # not of the lock, but of the work under it
+                raise
+            raise node_run.LockHeld(found("pve-hung", node=self.request.node_name, quorate=True)) from None
         finally:
             self.lock = None
 

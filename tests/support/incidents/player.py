@@ -254,7 +254,8 @@ class Player(absences.Absences, instability.Instability):
             self._type(*advice)
             if self.is_disturbed:
                 return typed
-            if refused := [report for report in self.reports if report.get("result") == "refused"]:
+            refused = [report for report in self.reports if report.get("result") == "refused"]
+            if refused and self._can_know(advice[1]):
                 codes = {item["code"] for item in refused[0]["findings"] if item["severity"] == "error"}
                 raise BrokenRule(
                     "progress", f"{advice[0]} was named, and is refused: {', '.join(sorted(codes))}"
