@@ -20,8 +20,11 @@ Kind = Literal["service", "guest", "storage", "interface", "network"]
 
 #: the states of a service that an operator has asked for.
 STOPPED_ON_REQUEST = ("stopped", "request_stop")
-#: the VLAN devices and bridges that exist only while a guest needs them (PVE/Network.pm).
-_GUEST_VLAN = re.compile(r".+[.v]\d+")
+#: the states of a service between two nodes. It must arrive, and then run or be stopped on request.
+IN_TRANSIT = ("migrate", "relocate")
+#: a VLAN device, and the bridge that Proxmox VE makes for a tagged guest: the interface below, and the tag.
+_VLAN = re.compile(r"(.+)\.(\d+)")
+_TAGGED_BRIDGE = re.compile(r"(.+)v(\d+)")
 
 
 class Resource(NamedTuple):
@@ -84,12 +87,18 @@ class Survey:
         """Count the cards with a carrier below each bridge, bond and VLAN; a boot may rename a card."""
         self.nodes.add(node.name)
         for name, cards in node.cards.items():
-            is_for_guest = GUESTS.match(name) or (
-                _GUEST_VLAN.fullmatch(name) and not node.facts["addresses"].get(name)
+            if _is_for_guest(node, name):
+                continue
+            vlan = _VLAN.fullmatch(name)
+            is_named_after_card = vlan and list(cards) == [vlan[1]]
+            resource = Resource(
+                "interface", f"VLAN {vlan[2]}" if vlan and is_named_after_card else name, node.name
             )
-            if not is_for_guest:
-                working = set(cards) - {name, *node.no_carrier, *node.portless}
-                self.amounts[Resource("interface", name, node.name)] = len(working)
+            ports = set(cards) - {name, *node.no_carrier, *node.portless}
+            working = [
+                port for port in ports if not port.startswith("veth")
+            ]  # of a container, such as Docker's
+            self.amounts[resource] = self.amounts.get(resource, 0) + len(working)
 
     def add_networks(self, cluster: Cluster) -> None:
         view = reach.view_networks(cluster)
@@ -112,15 +121,22 @@ class Survey:
         return shortfalls
 
 
-def extend_baseline(baseline: Baseline, survey: Survey) -> Baseline:
-    """Return a baseline with all that works in a survey.
+def _is_for_guest(node: Node, name: str) -> bool:
+    """Return whether an interface exists only while a guest needs it (PVE/Network.pm)."""
+    bridge = _TAGGED_BRIDGE.fullmatch(name)
+    is_tagged = bool(_VLAN.fullmatch(name) or (bridge and bridge[1] in node.cards))
+    return bool(GUESTS.match(name)) or (is_tagged and not node.facts["addresses"].get(name))
 
-    A guest outside HA counts only for the reboot of its own node: nothing shows who has stopped it.
-    """
-    extended = {resource: amount for resource, amount in baseline.items() if resource.kind != "guest"}
+
+def extend_baseline(baseline: Baseline, survey: Survey) -> Baseline:
+    """Return a baseline with all that works in a survey."""
+    extended = dict(baseline)
     for resource, amount in survey.amounts.items():
         if amount > extended.get(resource, 0):
             extended[resource] = amount
+    for name, state in survey.service_states.items():
+        if state in IN_TRANSIT:
+            extended[Resource("service", name)] = 1
     return extended
 
 

@@ -5,7 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Iterable, Sequence
 from typing import Any, get_args
 
-from pve_corosync.cluster import response_schemas
+from pve_corosync.cluster import reach, response_schemas
+from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.findings import found
 from pve_corosync.members.baseline import (
     Baseline,
@@ -20,7 +21,7 @@ from pve_corosync.members.baseline import (
 from pve_corosync.members.procedure import Procedure, Stopped
 from pve_corosync.members.ready_guests import GUESTS_SCHEMA, HA_SCHEMA
 from pve_corosync.messages import format_message
-from pve_corosync.run.ping import ping_networks
+from pve_corosync.run.ping import add_pings, ping_networks
 from pve_corosync.tools import salt_errors, storage
 
 #: the event of the journal that holds a baseline, and the code that accepts a shortfall.
@@ -48,9 +49,11 @@ class BaselineGuard:
         self.patience = patience
         self.baseline: Baseline = {}
         self.accepted: set[Resource] = set()  #: lost, and the operator has forced the run to go on
+        self.unchecked: set[str] = set()  #: the nodes that were rebooted with a part not known
         for row in journal:
             if row["event"] == NOTED:
                 self.baseline = load_baseline(row["working"])
+                self.unchecked = set(row.get("unchecked", ()))
             elif row["event"] == "reboot begins":  # earlier releases note only the storages
                 storages = {Resource("storage", name, row["node"]): 1 for name in row.get("storages", ())}
                 self.baseline = {**storages, **self.baseline}
@@ -61,13 +64,18 @@ class BaselineGuard:
         :raises Stopped: it does not, or a part is not known.
         """
         survey = self._survey(node, EVERYTHING)
+        self.unchecked.discard(node)
+        # A guest outside HA counts only for one reboot of its node: nothing shows who has stopped it.
+        self.baseline = {row: amount for row, amount in self.baseline.items() if row.kind != "guest"}
         for (kind, name), error in survey.errors.items():
             if name in (node, ""):
                 self._report_unknown(kind, node, error)
-        self.baseline = extend_baseline(self.baseline, survey)
         if self._list_shortfalls(survey, EVERYTHING):
             self.demand(node)
-        self.run.backend.write_journal(NOTED, node=node, working=dump_baseline(self.baseline))
+        self.baseline = extend_baseline(self.baseline, survey)
+        self.run.backend.write_journal(
+            NOTED, node=node, working=dump_baseline(self.baseline), unchecked=sorted(self.unchecked)
+        )
 
     def list_storages(self, node: str) -> list[str]:
         """Return the storages of a node that were active."""
@@ -86,13 +94,17 @@ class BaselineGuard:
         started = self.run.backend.elapsed()
         announced = ""
         while shortfalls := self._list_shortfalls(self._survey(node, kinds), kinds):
-            missing = "; ".join(dict.fromkeys(map(_describe_shortfall, shortfalls)))
-            if self.run.backend.elapsed() >= deadline or any(row.is_final for row in shortfalls):
+            is_late = self.run.backend.elapsed() >= deadline
+            if lost := [row for row in shortfalls if is_late or row.is_final]:
+                missing = _describe_shortfalls(lost)
                 self._add_row(node, started, missing)
                 if not is_forced:
                     raise Stopped(format_message("reboot/lost", missing=missing))
-                self._accept(node, shortfalls, missing)
-                return
+                self._accept(node, lost, missing)
+                if lost == shortfalls:
+                    return
+                continue
+            missing = _describe_shortfalls(shortfalls)
             if missing != announced:
                 announced = missing
                 self.run.backend.report_progress(format_message("reboot/until-as-before", missing=missing))
@@ -131,14 +143,14 @@ class BaselineGuard:
             and "reboot-unread" not in self.run.request.force
         ):
             raise Stopped(format_message("reboot/unknown/force", text=text))
+        self.unchecked.add(node)
         self.run.backend.report_progress(text)
 
     def _survey(self, node: str, kinds: Collection[Kind]) -> Survey:
         """Observe the cluster, and the guests of one node."""
         run = self.run
         survey = Survey()
-        cluster = run.observe_active_layout()
-        cluster = ping_networks(run.backend, run.request.view(cluster))
+        cluster = self._observe_networks()
         survey.add_networks(cluster)
         reachable = [name for name in run.request.nodes if name in cluster.answered]
         for name in run.request.nodes:
@@ -157,12 +169,31 @@ class BaselineGuard:
             survey.errors["service", ""] = survey.errors["guest", node] = survey.errors["interface", node]
         return survey
 
+    def _observe_networks(self) -> Cluster:
+        """Return the cluster with pings on every network: status omits the unused ones while all is well."""
+        run = self.run
+        observed = run.observe_active_layout()
+        cluster = ping_networks(run.backend, run.request.view(observed))
+        view = reach.view_networks(cluster)
+        unknown = [name for name in view.pairs if view.state(name) is reach.NetworkState.UNKNOWN]
+        return add_pings(run.request, run.backend, cluster, unknown) if unknown else cluster
+
+    def _collect_states(self, nodes: Sequence[str]) -> dict[str, str]:
+        """Return the states of HA's services from all nodes: an earlier release reports only its own."""
+        own: dict[str, str] = {}
+        for report in self._ask(nodes, "ha_manager.at_reboot", HA_SCHEMA)[0].values():
+            if report.get("states") is not None:
+                return report["states"]
+            own |= report["services"] | dict.fromkeys(report.get("failed") or (), "error")
+        return own
+
     def _survey_guests(self, survey: Survey, node: str, ha_facts: dict[str, Any]) -> None:
         reports, errors = self._ask([node], "ha_manager.at_reboot", HA_SCHEMA)
         if errors and ha_facts.get("configured") is not False:
             survey.errors["service", ""] = errors[node]
         elif not errors and not reports[node].get("disarmed"):  # disarmed, HA does not know what runs
-            survey.add_services(reports[node].get("states") or {})  # an earlier release does not report them
+            states = reports[node].get("states")
+            survey.add_services(self._collect_states(sorted(survey.nodes)) if states is None else states)
         guests, errors = self._ask([node], "pve_guests.list", GUESTS_SCHEMA)
         if errors:
             survey.errors["guest", node] = errors[node]
@@ -184,6 +215,10 @@ class BaselineGuard:
             else:
                 answers[name] = answer or {}
         return answers, errors
+
+
+def _describe_shortfalls(shortfalls: Iterable[Shortfall]) -> str:
+    return "; ".join(dict.fromkeys(map(_describe_shortfall, shortfalls)))
 
 
 def _describe_shortfall(shortfall: Shortfall) -> str:

@@ -222,7 +222,7 @@ def reboot(
                 raise
             still_failing = _wait_for_recovery(run, node, prior, patience, outage, changes, baseline)
     still_failing += sorted(resource.name for resource in baseline.accepted)
-    return run.ends("done", _summarize(run, nodes, [*earlier], still_failing))
+    return run.ends("done", _summarize(run, nodes, [*earlier], still_failing, sorted(baseline.unchecked)))
 
 
 def _prepare_node(
@@ -303,7 +303,9 @@ def _wait_for_recovery(
     return sorted({row["item"] for row in failing})
 
 
-def _summarize(run: Procedure, nodes: Sequence[str], earlier: list[str], still_failing: list[str]) -> str:
+def _summarize(
+    run: Procedure, nodes: Sequence[str], earlier: list[str], still_failing: list[str], unchecked: list[str]
+) -> str:
     rebooted = [node for node in nodes if node not in earlier]
     arm = ha_reboot.format_arm_command(run)
     if arm:
@@ -311,10 +313,12 @@ def _summarize(run: Procedure, nodes: Sequence[str], earlier: list[str], still_f
     if still_failing:
         key = "rebooted/open"
     elif rebooted:
-        key = "rebooted/only" if arm else "rebooted"
+        key = "rebooted/only" if arm or unchecked else "rebooted"
     else:
-        key = "rebooted/none"
+        key = "rebooted/back" if unchecked else "rebooted/none"
     summary = format_message(key, nodes=rebooted, items=still_failing)
+    if unchecked:
+        summary = format_message("rebooted/unchecked", summary=summary, nodes=unchecked)
     if earlier:
         summary = format_message("rebooted/earlier", summary=summary, nodes=earlier)
     if arm:

@@ -128,6 +128,8 @@ rebooted/only | {nodes} rebooted
 rebooted/disarmed | {summary}. HA is still disarmed: {command}
 rebooted/open | {nodes} rebooted; not in order: {items}
 rebooted/none | all checks passed
+rebooted/back | all nodes are back
+rebooted/unchecked | {summary}; not every storage and guest of {nodes:and} could be checked
 rebooted/earlier | {summary}; {nodes:and} {nodes:was|were} rebooted by the interrupted run, and not again
 rebooted/some | {summary}. Rebooted before: {nodes}
 """  # noqa: E501

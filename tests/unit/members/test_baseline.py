@@ -3,11 +3,12 @@
 import pytest
 from pve_corosync import commands
 from pve_corosync.members import reboot
+from pve_corosync.messages import format_message
 from pve_corosync.pillar.config import load_config
 from pve_corosync.plan.request import build_request
 from pve_corosync.render.member_screens import format_readiness
 
-from tests.support.rebooting_cluster import RebootingCluster
+from tests.support.rebooting_cluster import Guest, RebootingCluster
 from tests.support.simulated_cluster import pillar
 
 DRBD = "drbd: mirror\n\tcontroller 10.60.0.1\n\tresourcegroup two\n"
@@ -136,3 +137,101 @@ def test_a_master_that_is_a_guest_outlasts_only_a_live_migration(address, result
     assert "master" in [row["what"] for row in readiness["nodes"]["pve1"]["checks"]]
     assert readiness["first"][-1] == "pve1"
     assert site.reboot("pve1", force=["reboot-guests"])["result"] == result
+
+
+def test_a_container_that_was_on_its_way_when_the_run_began_must_start():
+    site = RebootingCluster()
+    site.services["ct:101"].starts_on = ("pve1",)
+    site.kept_free.add("pve1")
+    site.manage()
+    assert "ct:101" in find_error(site.reboot(*site.nodes))
+    assert site.reboots == []
+
+
+def test_a_vnet_of_the_sdn_that_is_missing_after_the_boot_stops_the_run():
+    site = RebootingCluster()
+    site.cards["pve1"]["srv10"] = ["enp2s0"]
+    site.on_reboot = lambda name: site.cards["pve1"].pop("srv10", None)
+    assert "srv10" in find_error(site.reboot(*site.nodes))
+    assert list_rebooted(site) == ["pve1"]
+
+
+def test_a_guest_of_ha_on_another_node_that_fails_during_the_reboot_stops_the_run():
+    site = RebootingCluster()
+    guest = site.services["vm:102"] = Guest("pve3")
+    site.on_reboot = lambda name: vars(guest).update(runs=False, starts_on=())
+    assert "vm:102" in find_error(site.reboot(*site.nodes))
+    assert list_rebooted(site) == ["pve1"]
+
+
+def test_a_vlan_may_be_renamed_with_its_card_but_not_vanish():
+    def reboot_with(cards):
+        site = RebootingCluster()
+        site.cards["pve1"] = {"eno1.50": ["eno1"]}
+        read_facts = site.sim.facts
+
+        def with_address(name, group):
+            facts = read_facts(name, group)
+            own = dict.fromkeys(site.cards[name], ["10.50.0.1/24"]) if name == "pve1" else {}
+            return facts | {"addresses": facts["addresses"] | own}
+
+        site.sim.facts = with_address
+        site.on_reboot = lambda name: site.cards.update(pve1=cards)
+        return site.reboot("pve1")
+
+    assert reboot_with({"nic0.50": ["nic0"]})["findings"] == []
+    assert "VLAN 50" in find_error(reboot_with({}))
+
+
+def test_the_containers_on_a_bridge_of_docker_are_no_cards():
+    site = RebootingCluster()
+    site.cards["pve1"]["docker0"] = ["veth1a2b3c4"]
+    site.on_reboot = lambda name: site.cards["pve1"].update(docker0=["docker0"])
+    assert site.reboot("pve1")["result"] == "done"
+
+
+@pytest.mark.parametrize("earlier", [["pve1"], ["pve1", "pve2", "pve3"]], ids=["one", "all"])
+def test_a_container_that_does_not_start_is_seen_with_nodes_of_an_earlier_release(earlier):
+    site = RebootingCluster()
+    site.services["ct:101"].starts_on = ("pve1",)
+    report_ha = site.ha_manager_at_reboot
+    site.ha_manager_at_reboot = lambda name: {
+        key: value for key, value in report_ha(name).items() if key != "states" or name not in earlier
+    }
+    assert "ct:101" in find_error(site.reboot(*site.nodes))
+    assert site.reboots == []
+
+
+def test_a_forced_run_still_waits_for_what_may_come_back():
+    site = RebootingCluster()
+    guest = site.services["vm:102"] = Guest("pve3")
+    slow = site.unmanaged["pve2"]["200"] = {"kind": "vm", "name": "db", "runs": True, "onboot": True}
+    list_guests = site.pve_guests_list
+    asked = []
+
+    def start_late(name):
+        if site.reboots:
+            asked.append(name)
+            slow["runs"] = len(asked) > 3
+        return list_guests(name)
+
+    site.pve_guests_list = start_late
+    site.on_reboot = lambda name: vars(guest).update(runs=False, state="error")
+    report = site.reboot("pve2", force=["reboot-guests", "reboot-lost"])
+    assert [item["data"]["lost"] for item in report["findings"]] == [["vm:102"]] and slow["runs"]
+
+
+def test_the_last_line_names_a_node_that_could_not_be_checked():
+    site = RebootingCluster()
+    site.returns["corosync.storage_states", "pve1"] = "pvesm status: no answer in time"
+    rebooted = format_message("rebooted/only", nodes=["pve1", "pve2"])
+    summary = site.reboot("pve1", "pve2", force=["reboot-unread"])["summary"]
+    assert summary == format_message("rebooted/unchecked", summary=rebooted, nodes=["pve1"])
+
+
+@pytest.mark.parametrize("fails, result", [(True, "failed"), (False, "done")])
+def test_a_network_that_only_a_failover_would_use_is_demanded_too(fails, result):
+    site = RebootingCluster()
+    site.on_reboot = lambda name: fails and site.sim.dead.add("public")
+    assert site.reboot("pve1", "pve2")["result"] == result
+    assert len(site.reboots) == (1 if fails else 2)
