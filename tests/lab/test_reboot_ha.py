@@ -87,7 +87,8 @@ def test_a_guest_that_cannot_leave_is_refused_and_runs_again_after_a_forced_run(
         wait_for(lambda: is_running(lab, "qm") and is_running(lab, "pct"), 15, what="both guests to run")
         seconds = time.monotonic() - begun
         print(f"{case}: both guests run on pve1 {seconds:.0f} s after the command")
-        assert seconds < 120 + patient(5)  # HA's rounds do not depend on the machine
+        # HA's rounds do not depend on the machine. The command waits one more, until HA has seen them run.
+        assert seconds < 120 + 10 + patient(10)
         assert " mode" not in lab.exec("pve1", ["ha-manager", "status"], check=True).stdout
         lab.write("pve1", path, config)
 
@@ -110,6 +111,11 @@ def test_no_node_is_rebooted_after_a_container_has_not_started_on_another(three)
     lab.wait_minions()
     lab.exec("pve1", ["pvesr", "run", "--id", "100-0"], check=True)
     wait_for(lambda: is_running(lab, "qm") and is_running(lab, "pct"), 60, what="both guests to run")
+    wait_for(
+        lambda: lab.read("pve1", "/etc/pve/ha/manager_status").count('"running"') == 2,
+        60,
+        what="HA to see them run",
+    )
     boots = read_boots(lab)
     status, report = run(lab, "corosync.reboot", ",".join(lab.nodes), "maintenance=True")
     assert (status, codes(report)[0]) == (1, "reboot-failed"), report
