@@ -9,6 +9,7 @@ import pytest
 from _corosync_world import PUBLIC, VRACK, conf, step
 from pve_corosync import conf as corosync_conf
 from pve_corosync.api.settings import FACTS_MARGIN_S, FACTS_S, compute_facts_timeout, parse_settings
+from pve_corosync.node import files, subprocesses
 from pve_corosync.tools import system
 from salt.exceptions import CommandExecutionError, SaltInvocationError
 
@@ -71,6 +72,27 @@ def test_the_storages_are_asked_with_a_time_limit(node):
     node.tool("pvesm", "exec sleep 60")
     with pytest.raises(CommandExecutionError, match="pvesm status"):
         node.salt["corosync.storage_states"](timeout=0.2)
+
+
+@pytest.mark.parametrize("count", [2, 3])
+def test_silent_nfs_servers_leave_the_other_storages_known(node, monkeypatch, count):
+    names = [f"nas{number}" for number in range(count)]
+    (node.root / "etc/pve/storage.cfg").write_text(
+        "".join(f"nfs: {name}\n\tserver {name}\n\n" for name in names)
+    )
+    rows = "".join(f"{name} nfs inactive 0\n" for name in names)
+    output = subprocesses.output
+
+    def ask_each_in_turn(command, timeout, **options):
+        """Each silent server of NFS 4 costs 12 s (NFSPlugin.pm)."""
+        if command[0] != "pvesm":
+            return output(command, timeout, **options)
+        if timeout <= 12 * count:
+            raise files.Failed("pvesm status: no answer in time")
+        return f"Name Type Status Total\nlocal dir active 9\n{rows}"
+
+    monkeypatch.setattr(subprocesses, "output", ask_each_in_turn)
+    assert node.salt["corosync.storage_states"]() == {"local": True} | dict.fromkeys(names, False)
 
 
 def test_ifquery_is_asked_once_for_a_file_and_never_in_a_hurry(node, network):

@@ -334,6 +334,16 @@ def test_a_retired_minion_causes_no_finding_and_no_second_wait(prod, left, has_g
     assert prod.find() == PROD and not prod.asked
 
 
+@pytest.mark.parametrize("wanted", [None, "prod"])
+def test_the_pillar_of_a_retired_minion_that_only_the_index_lacks_is_not_taken(prod, wanted):
+    """Before the pillar was written, the index noted the nodes as minions of no cluster."""
+    lookup.put(prod.state_dir(), lookup.FILE, dict.fromkeys(["pve1", "pve2"]))
+    nodes = whole("pve1", "pve2")
+    prod.give(nodes, "pve1", "pve2")
+    prod.give({"corosync": nodes["corosync"] | {"layout": "draft"}}, "pve0")
+    assert lookup.cluster(prod, "*", wanted)[1:] == (nodes["corosync"], [])
+
+
 def test_an_offline_node_without_grains_yields_to_a_node_that_has_them(prod):
     prod.give(pillar("prod", "pve1") | BROKEN, "pve1")
     prod.give(whole("pve1", "pve2"), "pve2")
