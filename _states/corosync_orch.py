@@ -254,7 +254,9 @@ def _called(function: str, call: dict) -> BriefReport:
     name = f"corosync.{function}"
     try:
         if name not in runners:
-            raise CommandExecutionError("the master lacks the runner corosync\n  salt-run saltutil.sync_all")
+            saltenv = [word for word in _list_environments() if word.startswith("saltenv=")]
+            sync = shlex.join(["salt-run", commands.SYNC, *saltenv])
+            raise CommandExecutionError(f"the master lacks the runner corosync\n  {sync}")
         return runners[name](**call)
     except CommandExecutionError as exc:
         return {"retcode": 1, "result": "failed", "report": state_comments.wrap_comment(str(exc))}

@@ -65,20 +65,25 @@ class _CommandContext:
     orchestration: str = ""
     #: the typed command line, of any kind.
     line: str = ""
+    #: the environment that serves this code to the master, unless it is Salt's default.
+    saltenv: str = ""
 
 
 _CONTEXT = contextvars.ContextVar("reader", default=_CommandContext())
 
 
 @contextlib.contextmanager
-def for_cluster(name: str | None, orchestration: str = "", line: str = "") -> Iterator[None]:
+def for_cluster(
+    name: str | None, orchestration: str = "", line: str = "", saltenv: str = ""
+) -> Iterator[None]:
     """Make all commands that are built in this context refer to a cluster.
 
     :param name: None if the master has only one.
     :param orchestration: the typed command line, if it is an orchestration.
     :param line: the typed command line otherwise.
+    :param saltenv: the environment that serves this code, unless it is ``base``.
     """
-    token = _CONTEXT.set(_CommandContext(name, orchestration, orchestration or line))
+    token = _CONTEXT.set(_CommandContext(name, orchestration, orchestration or line, saltenv))
     try:
         yield
     finally:
@@ -87,6 +92,8 @@ def for_cluster(name: str | None, orchestration: str = "", line: str = "") -> It
 
 def salt_run(call: str) -> str:
     """Return the command line that calls a function of a runner."""
+    if call == SYNC and (saltenv := _CONTEXT.get().saltenv):  # from ``base``, it would remove this code
+        return f"salt-run {call} saltenv={quote_name(saltenv)}"
     cluster = _CONTEXT.get().cluster
     function = call.split()[0].removeprefix("corosync.")
     cluster_argument = f" cluster={quote_name(cluster)}" if cluster and function in CLUSTER_FUNCTIONS else ""

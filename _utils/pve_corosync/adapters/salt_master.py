@@ -14,6 +14,7 @@ import shlex
 import sys
 import time
 from collections.abc import Callable, Iterator, Mapping, MutableMapping
+from pathlib import Path
 from typing import Any
 
 import salt.client
@@ -251,6 +252,19 @@ class TextReturn(dict):
         return key != "data" and super().__contains__(key)
 
 
+def _find_saltenv(opts: Mapping[str, Any]) -> str:
+    """Return the environment from which the master has synced this code last; "" for ``base``, or if none.
+
+    A sync copies through ``files/SALTENV`` of the cache (salt/utils/extmods.py).
+    """
+    copies = Path(opts["cachedir"]).glob("files/*/_runners/corosync.py") if opts.get("cachedir") else ()
+    try:
+        saltenv = max(copies, key=os.path.getmtime).parts[-3]
+    except (OSError, ValueError):  # the cache is being cleared, or has no copy
+        return ""
+    return "" if saltenv == "base" else saltenv
+
+
 def public(work: Callable) -> Callable:
     """Make a function public in the runner ``corosync``: arguments are checked, expected errors are a report.
 
@@ -288,7 +302,8 @@ def public(work: Callable) -> Callable:
         schedule = kwargs.get("__pub_schedule")
         user = f"schedule {schedule}" if schedule else ""
         done = terminal.handle_interrupt(do, run["command"] if run else typed)
-        with commands.for_cluster(given.get("cluster"), run["command"] if run else "", line):
+        saltenv = _find_saltenv(work.__globals__.get("__opts__") or {})
+        with commands.for_cluster(given.get("cluster"), run["command"] if run else "", line, saltenv):
             report = reported(function.name, done, context, run, line, user=user)
             if given.get("brief"):
                 return _shorten(function.name, report, context)

@@ -197,7 +197,7 @@ def other_code(case: Diagnosis) -> Conclusion | None:
     if commands.IS_PACKAGE:
         return Conclusion("other-code", text, sync)
     if of_master:
-        return Conclusion("other-code", text, Command(f"salt-run saltutil.sync_all && {sync.line}"))
+        return Conclusion("other-code", text, Command(f"{commands.salt_run(commands.SYNC)} && {sync.line}"))
     return Conclusion("other-code", text, sync, [format_message("code/again")])
 
 

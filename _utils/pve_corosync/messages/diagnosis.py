@@ -29,7 +29,7 @@ node-misnamed/known |
 code-differs | {node} and the master run different versions of this project (there {theirs}, here {master})
     -> {sync:{minion}}
 code-differs/master | the master and all nodes run different versions of this project (here {master}, there {theirs})
-    -> salt-run saltutil.sync_all, then: {sync:{minions}}
+    -> {salt-run:saltutil.sync_all}, then: {sync:{minions}}
 code-differs/master-package | the master and all nodes run different versions of this project (here {master}, there {theirs})
     -> {sync:{minions}}
 fleet/no-code | its nodes answer, but without this project's code

@@ -34,7 +34,7 @@ unreachable/console | Otherwise, on a node's console:
 unknown | {cluster}: {unheard}. Nothing else is known.
 code | {cluster} {quorum}, but {nodes:and} {nodes:runs|run} another version of this project than the master. No run starts until this is fixed.
 code/master | {cluster} {quorum}, but the master runs another version of this project than the nodes. No run starts until this is fixed.
-code/again | If that changes nothing, the master has the older version: salt-run saltutil.sync_all
+code/again | If that changes nothing, the master has the older version: {salt-run:saltutil.sync_all}
 code/installed | Check that file_roots has the folder `states` from salt-run corosync.about, then sync:
 upgrade | {cluster}: an upgrade of this project is under way on {nodes:and}. Check again in a few seconds:
 silent | {cluster} has quorum, but {unheard}.
