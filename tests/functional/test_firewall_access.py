@@ -195,6 +195,14 @@ def test_after_a_move_for_good_the_old_subnet_has_no_access_and_the_preview_says
     assert site.cluster_fw == ON and site.list_visitors() == site.on_all("cable")
 
 
+def test_the_masters_failback_ends_the_access_of_the_old_subnet_too(build):
+    site = build("home lab")
+    site.pillar["layouts"]["moved"] = {"links": {0: {"network": "cable"}}, "primary": "cable"}
+    assert site.run("failover moved")["retcode"] == 0
+    site.pillar["layout"] = "moved"
+    assert site.run("failback")["retcode"] == 0 and site.cluster_fw == ON
+
+
 def test_a_new_primary_network_in_the_pillar_gets_the_access_and_preview_and_run_say_so(build):
     site = build("home lab, cable as link 1")
     site.pillar["layouts"]["nominal"]["primary"] = "cable"

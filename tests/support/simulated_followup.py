@@ -71,19 +71,23 @@ class FollowupFunctions:
             return str(error)
 
     def pve_node_names(self, name, addresses, test=False, force=()):
-        pillar = self.request.config.raw_pillar
+        pillar = self.get_pillar()
         return self.run_on_node(name, primary_network.update_hosts, addresses, test, force, pillar)
 
     def pve_node_data_network(self, name, layout, home, left, test=False, primary=None, **more):
         function = data_network.switch_networks
         return self.run_on_node(name, function, layout, home, left, test, names=primary, **more)
 
+    def get_pillar(self):
+        """Return the pillar that the minions have now."""
+        return self.request.config.raw_pillar
+
     def pve_node_services_due(self, name):
         if name in self.due:
             return "pve-cluster was restarted"
         return (
             "cluster.fw has old entries"
-            if self.run_on_node(name, firewall_access.list_expired_nodes, self.request.config.raw_pillar)
+            if self.run_on_node(name, firewall_access.list_expired_nodes, self.get_pillar())
             else ""
         )
 
@@ -107,7 +111,7 @@ class FollowupFunctions:
         due = always or self.pve_node_services_due(name)
         self.due.discard(name)
         if due:
-            self.run_on_node(name, firewall_access.release_expired_entries, self.request.config.raw_pillar)
+            self.run_on_node(name, firewall_access.release_expired_entries, self.get_pillar())
         return {"due": "yes" if due else "", "done": {"tasks": {"gone": []}, "services": {}} if due else None}
 
     def pve_certs_update(self, name, force=None):

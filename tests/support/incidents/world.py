@@ -184,6 +184,7 @@ class World:
         self.pillar = pillar
         self.nodes = Nodes(build_request(load_config(pillar)), sim)
         self.nodes.on_step = lambda: self.is_on_node and self.on_change()
+        self.nodes.get_pillar = lambda: self.pillar
         self.cache = cache
         self.node_of = {row["minion"]: name for name, row in self.pillar["nodes"].items()}
         self.jids = itertools.count(20261218000000000001)
