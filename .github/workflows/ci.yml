@@ -33,8 +33,17 @@ jobs:
     if: github.event.schedule == '17 1 * * 1-6' || github.event_name == 'workflow_dispatch'
     uses: ./.github/workflows/part.yml
     with:
-      arguments: nightly
+      arguments: nightly trixie bookworm
       minutes: 240
+
+  # Salt 3008's own packages bring Python 3.14.
+  nightly-python:
+    if: github.event.schedule == '17 1 * * 1-6' || github.event_name == 'workflow_dispatch'
+    uses: ./.github/workflows/part.yml
+    with:
+      arguments: nightly python3.14
+      image: python:3.14-slim-bookworm
+      minutes: 20
 
   weekly:
     if: github.event.schedule == '17 1 * * 0'

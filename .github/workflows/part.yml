@@ -11,6 +11,10 @@ on:
         description: The time limit
         type: number
         required: true
+      image:
+        description: The container, which must be a Debian 12
+        type: string
+        default: debian:12
 
 permissions:
   contents: read
@@ -20,7 +24,7 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: ${{ inputs.minutes }}
     container:
-      image: debian:12
+      image: ${{ inputs.image }}
       # The lab boots its nodes with systemd-nspawn: it needs mounts, cgroups and network namespaces.
       # Its overlay mounts cannot lie on the container's own overlay, hence the volumes.
       options: --privileged --init --cgroupns=host --volume /var/cache --volume /var/lib/pve-corosync-lab
