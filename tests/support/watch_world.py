@@ -19,6 +19,7 @@ POLICY = {
     "healthy_for": 600,
     "at_most": 3,
 }
+CUT = {"dead": ["vrack"]}
 LINKS = {"nominal": {0: "vrack"}, "degraded": {0: "public", 1: "vrack"}, "double": {0: "vrack", 1: "public"}}
 
 
@@ -96,3 +97,19 @@ class Watch:
         self.state = decisions.after(
             State.from_dict(self.state), self.decision, ok, links_ok, self.now
         ).to_dict()
+
+
+def failing_over(made=None):
+    """A watch that has just decided to fail over."""
+    made = made or Watch()
+    made.look(seen(**CUT))
+    decision = made.look(seen(**CUT), 5)
+    assert decision["do"] == "failover", decision
+    return made
+
+
+def failed_over(made=None):
+    """A watch whose failover was carried out."""
+    made = failing_over(made)
+    made.after()
+    return made

@@ -1,0 +1,225 @@
+"""What the watch does after a failover: the daily limit, the failback, and runs that stopped half-way."""
+
+import pytest
+from pve_corosync.pillar.config import WatchPolicy
+from pve_corosync.watch import decisions, summary
+from pve_corosync.watch.state import State
+
+from tests.support.clusters import with_link
+from tests.support.watch_world import CUT, Watch, failed_over, failing_over, seen
+
+
+def test_only_so_many_failovers_in_a_day():
+    made = Watch(at_most=2)
+    for _ in range(2):
+        failed_over(made)
+        made.now += 3600
+    made.look(seen(**CUT))
+    assert made.code(seen(**CUT), 5) == "watch-too-many"
+    made.now += 86400
+    made.look(seen(**CUT))
+    assert made.look(seen(**CUT), 5)["do"] == "failover"
+
+
+def test_home_by_itself_only_after_a_time_without_a_flap():
+    made = failed_over()
+    assert made.code(seen(layout="degraded", dead=["vrack"]), 10) == "watch-healing"
+    assert made.look(seen(layout="degraded"), 10)["again_in"] == 600
+    flapped = seen(layout="degraded")
+    flapped["nodes"]["pve2"]["downs"]["pve1"]["1"] = 7
+    assert made.look(flapped, 599)["again_in"] == 600, "a flap that no look has seen"
+    decision = made.look(flapped, 600)
+    assert (decision["do"], decision["layout"]) == ("home", "nominal")
+    made.after()
+    assert made.code(seen()) == "watch-healthy" and made.state["away"] is None
+
+
+@pytest.mark.parametrize("why", ["pause", "silent", "run", "hung"])
+def test_what_stands_in_the_way_home_for_a_moment_does_not_end_it(why):
+    """A healthy cluster sends signs of life only, and these start a look where one is due."""
+    made, found = failed_over(), seen(layout="degraded")
+    assert made.look(found)["again_in"] == 600
+    if why == "pause":
+        made.state["paused_until"] = made.now + 900
+    rows = {"silent": None, "run": found["nodes"]["pve2"] | {"busy": "20261126"}}
+    rows["hung"] = found["nodes"]["pve2"] | {"state": "hung"}
+    found["nodes"]["pve2"] = rows.get(why, found["nodes"]["pve2"])
+    decision = made.look(found, 600)
+    assert decision["do"] == "nothing", decision
+    assert 0 <= made.due() <= (300 if why == "pause" else 60)
+    assert made.look(seen(layout="degraded"), 900)["do"] == "home"
+
+
+def test_where_nothing_may_be_done_it_looks_rarely_and_says_the_same():
+    made = Watch(at_most=0)
+    made.look(seen(**CUT))
+    told = [made.look(seen(**CUT), 5)]
+    for _ in range(3):
+        assert made.due() == 15
+        told.append(made.look(seen(**CUT), 25))
+    assert {decision["code"] for decision in told} == {"watch-too-many"}, "one event in 5 minutes"
+
+
+def test_a_cluster_that_nothing_is_to_be_done_for_is_looked_at_once_a_day():
+    made = Watch()
+    made.look(seen())
+    assert made.due() == 86400
+    made = failed_over()
+    made.policy["home"] = "ask"
+    made.look(seen(layout="degraded"))
+    made.look(seen(layout="degraded"), 600)
+    assert made.due() == 86400, "it was told, and waits for someone"
+
+
+def test_home_may_be_asked_for_with_the_command():
+    made = failed_over()
+    made.policy["home"] = "ask"
+    made.look(seen(layout="degraded"))
+    decision = made.look(seen(layout="degraded"), 600)
+    assert (decision["do"], decision["code"]) == ("nothing", "watch-home-ready")
+    assert decision["remedy"] == "salt-run corosync.failback"
+    kept = State.from_dict(made.state | {"said": decision | {"time": 7}})
+    told = summary.build_watch_status(WatchPolicy(**made.policy), kept, 10)["last_check"]
+    assert told.endswith(f"{decision['text']} -> salt-run corosync.failback"), told
+
+
+def test_a_layout_without_the_network_shows_nothing_of_it():
+    made = failed_over()
+    assert made.code(seen(layout="degraded", links={0: "public"})) == "watch-unseen"
+
+
+def test_a_link_that_may_be_down_is_no_warning_and_keeps_nobody_from_home():
+    made = Watch(home="double")
+    made.layouts["double"] = with_link(made.layouts["double"], 1, optional=True)
+    assert made.code(seen(layout="double", dead=["public"])) == "watch-healthy"
+    failed_over(made)
+    found = seen(layout="degraded", dead=["public"])
+    made.look(found)
+    decision = made.look(found, 600)
+    assert (decision["do"], decision["layout"]) == ("home", "double")
+    assert "public" not in decision["text"]
+
+
+def test_what_is_named_as_dead_is_dead_and_what_is_not_seen_is_not():
+    made = failed_over(Watch(home="double"))
+    assert made.look(seen(layout="degraded", dead=["vrack"]))["text"].startswith("vrack is ")
+    assert "public and vrack are " in made.look(seen(layout="degraded"))["text"]
+    assert "public" not in made.look(seen(layout="degraded", links={0: "public"}))["text"]
+
+
+def test_a_layout_that_somebody_else_chose_stays():
+    made = Watch()
+    assert made.code(seen(layout="degraded")) == "watch-by-hand"
+    assert made.code(seen(layout="degraded"), 6000) == "watch-by-hand"
+
+
+def test_a_move_that_ended_half_way_is_gone_on_with_and_backs_off():
+    made = failing_over()
+    made.after(ok=False)
+    between = seen(layout=None, links={0: "vrack", 2: "public"}, dead=["vrack"])
+    assert made.code(between, 1) == "watch-back-off"
+    decision = made.look(between, 10)
+    assert (decision["do"], decision["layout"], decision["code"]) == ("go-on", "degraded", "watch-go-on")
+    made.after(ok=False)
+    assert made.look(between, 1)["again_in"] == 19, "the next wait is longer"
+    decision = made.look(between, 19)
+    made.after()
+    assert made.state["goal"] is None and len(made.state["failovers"]) == 1
+    assert made.code(seen(layout="degraded", dead=["vrack"])) == "watch-healing"
+
+
+def test_what_follows_the_links_is_tried_some_times_only():
+    made = failing_over()
+    for _ in range(decisions.REST_TRIES):
+        made.after(ok=False, links_ok=True)
+        decision = made.look(seen(layout="degraded", dead=["vrack"]), 600)
+    assert decision["code"] == "watch-healing" and made.state["away"]
+
+
+def test_what_follows_the_links_has_tries_of_its_own():
+    """The public network was dead, too, for some minutes: five tries of the links had failed by then."""
+    made = failing_over()
+    for _ in range(decisions.REST_TRIES):
+        made.after(ok=False)
+    made.after(ok=False, links_ok=True)
+    assert made.look(seen(layout="degraded", dead=["vrack"]), 10)["do"] == "go-on"
+
+
+def test_a_refused_failover_is_forgotten_when_the_network_is_back():
+    made = failing_over()
+    made.after(ok=False)
+    assert made.code(seen()) == "watch-healthy" and made.state["goal"] is None
+
+
+def test_a_failover_of_which_nothing_came_is_not_counted():
+    """Three that HA refused, each healed by itself, must not take the night's last one."""
+    made = Watch(at_most=1)
+    for _ in range(3):
+        made.look(seen(**CUT), 60)
+        decision = made.look(seen(**CUT), 5)
+        assert decision["do"] == "failover"
+        made.after(ok=False)
+        assert made.code(seen()) == "watch-healthy" and made.state["failovers"] == []
+    failed_over(made)
+    assert len(made.state["failovers"]) == 1
+    made.look(seen(**CUT), 60)
+    assert made.code(seen(**CUT), 5) == "watch-too-many"
+
+
+def test_a_failover_that_brought_the_links_stays_counted():
+    """Also where what follows failed and someone went home by hand; nor does a second one give it back."""
+    made = failing_over(Watch(at_most=1))
+    made.after(ok=False, links_ok=True)
+    assert made.code(seen(), 60) == "watch-healthy" and len(made.state["failovers"]) == 1
+    made = failed_over(Watch(at_most=1))
+    between = seen(layout=None, links={0: "vrack"}, dead=["vrack"])
+    made.look(between, 60)
+    made.look(between, 5)
+    made.after(ok=False)
+    assert made.code(seen(), 60) == "watch-healthy" and len(made.state["failovers"]) == 1
+
+
+def test_what_it_brought_and_something_half_undid_is_brought_again():
+    """A node that was fenced comes back with its old file: no layout is in force, and no number is used."""
+    made = failed_over(Watch(at_most=1))
+    between = seen(layout=None, links={0: "vrack"}, dead=["vrack"])
+    assert made.code(between, 60) == "watch-second-look"
+    assert made.look(between, 5)["do"] == "failover" and len(made.state["failovers"]) == 1
+
+
+def test_the_network_dies_again_on_the_way_home():
+    made = failed_over(Watch(at_most=1))
+    made.look(seen(layout="degraded"))
+    decision = made.look(seen(layout="degraded"), 600)
+    made.after(ok=False)
+    between = seen(layout=None, links={0: "vrack"}, dead=["vrack"])
+    assert made.code(between) == "watch-second-look"
+    decision = made.look(between, 5)
+    assert (decision["do"], decision["layout"]) == ("failover", "degraded"), "its own way home is not counted"
+
+
+def test_a_process_that_died_in_an_act_leaves_a_goal():
+    made = failing_over()  # nothing is told to `after`: the master lost its power
+    between = seen(layout=None, links={0: "vrack", 2: "public"}, dead=["vrack"])
+    assert made.look(between, 60)["do"] == "go-on"
+
+
+@pytest.mark.parametrize("policy", [{"failover": None}, {"failover": "double"}])
+def test_a_move_to_a_layout_that_the_pillar_no_longer_wants_is_not_gone_on_with(policy):
+    """The layout may not even be there any more: each look would end in an error that nobody reads."""
+    made = failing_over()
+    made.after(ok=False)
+    made.policy |= policy
+    between = seen(layout=None, links={0: "vrack", 2: "public"})
+    assert made.code(between, 60) == "watch-between" and made.state["goal"] is None
+
+
+def test_a_way_home_that_failed_leads_to_the_layout_that_is_home_now():
+    made = failed_over()
+    made.look(seen(layout="degraded"))
+    made.look(seen(layout="degraded"), 600)
+    made.after(ok=False)
+    made.home = "double"
+    made.look(seen(layout="degraded"), 60)
+    decision = made.look(seen(layout="degraded"), 600)
+    assert (decision["do"], decision["layout"]) == ("home", "double")
