@@ -1,16 +1,31 @@
 """A rollback returns to the configuration that ran before, whether a layout has its name or not."""
 
+import functools
+
 import pytest
 from pve_corosync import conf, render
+from pve_corosync.masterless import rollback_timer
 
 from tests.support.network_designs import DESIGNS, build_site
-from tests.support.simulated_master import SimulatedMaster
+from tests.support.simulated_minion import Minion
 
 
 @pytest.fixture
-def master(request, tmp_path, monkeypatch):
+def site(request):
     with build_site(DESIGNS[getattr(request, "param", "guide")]) as site:
-        yield SimulatedMaster(site, tmp_path, monkeypatch)
+        yield site
+
+
+def let_confirmation_expire(site):
+    """Start on each node what its rollback timer starts; return the reports."""
+    reports = []
+    for name, record in dict(site.backend.ready).items():
+        site.backend.ready[name] = None
+        site.backend.sleep(record["due"])
+        minion = Minion(site.backend, name, site.pillar, is_local=True)
+        functions = {"corosync.apply": functools.partial(minion.call, "corosync.apply")}
+        reports.append(rollback_timer._roll_back(functions, record, RuntimeError))
+    return reports
 
 
 def read_configuration(site):
@@ -52,71 +67,68 @@ def remove_network(pillar):
         del node["addresses"]["ring1"]
 
 
-@pytest.mark.parametrize("master", ["recommended"], indirect=True)
+@pytest.mark.parametrize("site", ["recommended"], indirect=True)
 @pytest.mark.parametrize(
     "edit", [add_link, move_link, remove_link, change_priority, set_token, remove_network]
 )
-def test_an_edit_that_is_not_confirmed_is_undone(master, edit):
-    before = read_configuration(master.site)
-    edit(master.site.pillar)
-    report = master.run("apply", confirm=120)
+def test_an_edit_that_is_not_confirmed_is_undone(site, edit):
+    before = read_configuration(site)
+    edit(site.pillar)
+    report = site.world.run("corosync.apply", confirm=120)
     assert report["result"] == "reached", report["summary"]
-    assert read_configuration(master.site) != before
+    assert read_configuration(site) != before
     assert report["confirm"]["target"] in " ".join(render.format_report(report))
 
-    assert [row["result"] for row in master.let_confirmation_expire()] == ["reached", "already", "already"]
-    assert read_configuration(master.site) == before
-    assert {record["layout"] for record in master.site.backend.reached.values()} == {"nominal"}
+    assert [row["result"] for row in let_confirmation_expire(site)] == ["reached", "already", "already"]
+    assert read_configuration(site) == before
+    assert {record["layout"] for record in site.backend.reached.values()} == {"nominal"}
 
 
-def test_a_rollback_restores_the_earlier_token(master):
-    master.site.pillar["token"] = 5000
-    assert master.run("apply")["result"] == "reached"
-    master.site.pillar["token"] = 8000
-    assert master.run("apply", confirm=120)["result"] == "reached"
-    master.let_confirmation_expire()
-    assert {token for _links, token, _running in read_configuration(master.site).values()} == {"5000"}
+def test_a_rollback_restores_the_earlier_token(site):
+    site.pillar["token"] = 5000
+    assert site.world.run("corosync.apply")["result"] == "reached"
+    site.pillar["token"] = 8000
+    assert site.world.run("corosync.apply", confirm=120)["result"] == "reached"
+    let_confirmation_expire(site)
+    assert {token for _links, token, _running in read_configuration(site).values()} == {"5000"}
 
 
-def test_an_earlier_failover_is_not_the_target(master):
-    assert [master.run(name)["retcode"] for name in ("failover", "failback")] == [0, 0]
-    before = read_configuration(master.site)
-    master.site.pillar["layouts"]["nominal"]["links"][1] = {"network": "public"}
-    assert master.run("apply", confirm=120)["confirm"]["layout"] == "nominal"
-    master.let_confirmation_expire()
-    assert read_configuration(master.site) == before
+def test_an_earlier_failover_is_not_the_target(site):
+    assert [site.world.run(f"corosync.{name}")["retcode"] for name in ("failover", "failback")] == [0, 0]
+    before = read_configuration(site)
+    site.pillar["layouts"]["nominal"]["links"][1] = {"network": "public"}
+    assert site.world.run("corosync.apply", confirm=120)["confirm"]["layout"] == "nominal"
+    let_confirmation_expire(site)
+    assert read_configuration(site) == before
 
 
-def test_an_edit_during_a_failover_is_undone_without_a_failback(master):
-    site = master.site
+def test_an_edit_during_a_failover_is_undone_without_a_failback(site):
     site.sim.dead = {"private"}
-    assert master.run("failover", "degraded")["retcode"] == 0
+    assert site.world.run("corosync.failover", "degraded")["retcode"] == 0
     before = read_configuration(site)
     del site.pillar["layouts"]["degraded"]["links"][1]
-    assert master.run("apply", "degraded", confirm=120)["confirm"]["layout"] == "degraded"
-    reports = master.let_confirmation_expire()
+    assert site.world.run("corosync.apply", "degraded", confirm=120)["confirm"]["layout"] == "degraded"
+    reports = let_confirmation_expire(site)
     assert [row["retcode"] for row in reports] == [0, 0, 0], reports[0]["findings"]
     assert read_configuration(site) == before and site.has_quorum()
 
 
-def test_an_edit_that_costs_quorum_is_rolled_back_by_the_master(master):
-    site = master.site
+def test_an_edit_that_costs_quorum_is_rolled_back_by_the_master(site):
     site.pillar["layouts"]["nominal"]["links"][0] = {"network": "public"}
-    site.backend.cuts = {len(master.run("plan")["steps"]): "public"}
-    report = master.run("apply")
+    site.backend.cuts = {len(site.world.run("corosync.plan")["steps"]): "public"}
+    report = site.world.run("corosync.apply")
     assert (report["result"], report["back"]["result"]) == ("failed", "reached")
     assert site.links() == ["private"] and site.has_quorum()
 
 
-def test_a_rollback_does_not_move_the_node_names(master):
-    site = master.site
-    assert master.run("apply", "degraded")["result"] == "reached"
-    assert master.run("apply", confirm=120)["confirm"]["layout"] == "degraded"
-    master.let_confirmation_expire()
+def test_a_rollback_does_not_move_the_node_names(site):
+    assert site.world.run("corosync.apply", "degraded")["result"] == "reached"
+    assert site.world.run("corosync.apply", confirm=120)["confirm"]["layout"] == "degraded"
+    let_confirmation_expire(site)
     assert (site.links()[0], site.traffic()["names"]) == ("public", "private")
 
 
-def test_a_restart_arms_no_rollback(master):
-    assert master.run("restart")["result"] == "reached"
-    staged = [kwarg for function, _nodes, kwarg in master.site.backend.calls if function == "corosync.stage"]
-    assert staged and not any("back" in kwarg for kwarg in staged)
+def test_a_restart_arms_no_rollback(site):
+    assert site.world.run("corosync.restart")["result"] == "reached"
+    staged = [names for function, _nodes, names in site.world.calls if function == "corosync.stage"]
+    assert staged and not any("back" in names for names in staged)

@@ -3,15 +3,14 @@
 import pytest
 
 from tests.support.network_designs import DESIGNS, build_site
-from tests.support.simulated_master import SimulatedMaster
 
 
 @pytest.mark.parametrize(
     "nodes, result, first",
     [("pve2,pve3", "ready", ["pve2", "pve3"]), (["pve1", "pve3"], "not yet", ["pve3"])],
 )
-def test_the_runner_checks_a_list_of_nodes(tmp_path, monkeypatch, nodes, result, first):
+def test_the_runner_checks_a_list_of_nodes(nodes, result, first):
     with build_site(DESIGNS["recommended"]) as site:
         site.backend.tasks["pve1"] = ["UPID:pve1:1:vzdump:100:root@pam:"]
-        report = SimulatedMaster(site, tmp_path, monkeypatch).run("ready", nodes)
+        report = site.world.run("corosync.ready", nodes)
     assert (report["result"], report["first"], len(report["nodes"])) == (result, first, 2)

@@ -1,24 +1,21 @@
-"""Simulated clusters with the networks that real ones have, and an operator who types commands on them."""
+"""Simulated clusters with the networks that real ones have, and their pillars."""
 
 import contextlib
 import dataclasses
+import functools
 import ipaddress
-import shlex
+import json
+import pathlib
+import sys
 from unittest import mock
 
 import pytest
 from pve_corosync import pillar_generator
-from pve_corosync.cluster.active_layout import rebase_config
-from pve_corosync.diagnosis import status, verdict
-from pve_corosync.masterless import local_step, node_request
-from pve_corosync.masterless.node_run import NameScope
-from pve_corosync.pillar.config import load_config, parse_pillar
-from pve_corosync.plan.request import BEST_FAILOVER, build_request
-from pve_corosync.render.progress_screen import ProgressScreen
-from pve_corosync.run import failover, ping
+from pve_corosync.pillar.config import load_config
+from pve_corosync.plan.request import build_request
 
 from tests.support import simulation
-from tests.support.simulated_cluster import SimulatedCluster, run
+from tests.support.simulated_cluster import SimulatedCluster
 
 #: the networks are named like their interfaces, as ``corosync.pillar`` names them.
 ADDRESSES = {
@@ -87,16 +84,18 @@ PILLARS = ("generated", "old", "bare")
 @contextlib.contextmanager
 def build_site(design, count=3, pillar="generated"):
     """Yield a :class:`Site`; the simulation has the design's networks meanwhile."""
-    with mock.patch.dict(simulation.NETS, {name: ADDRESSES[name] for name in design.networks}, clear=True):
-        yield Site(design, count, pillar)
+    networks = {name: ADDRESSES[name] for name in design.networks}
+    with mock.patch.dict(simulation.NETS, networks, clear=True), Site(design, count, pillar) as site:
+        yield site
 
 
-class Site:
+class Site(contextlib.ExitStack):
     """A cluster of a design: ``sim`` has its daemons and networks, ``backend`` what its nodes keep."""
 
     def __init__(self, design, count, pillar):
+        super().__init__()
         self.design = design
-        self.progress = []  # what the last command of the master wrote while it ran
+        self._calls = []
         self.nodes = [f"pve{number}" for number in range(1, count + 1)]
         self.sim = simulation.Sim(dict(enumerate(design.links)), self.nodes)
         self.sim.interfaces = {name: name for name in design.networks}
@@ -104,9 +103,9 @@ class Site:
         for name, daemon in self.sim.daemons.items():
             daemon.hosts, daemon.published = dict(hosts), hosts[name]
         self.pillar = pillar_generator.adopt(self.sim.observed()["nodes"], "pve*")[0]
-        self.backend = SimulatedCluster(build_request(load_config(self.pillar)), self.sim)
-        self.backend.datacenter_cfg = design.datacenter_cfg
-        self.backend.cluster_fw = CLUSTER_FW
+        self._reader = SimulatedCluster(build_request(load_config(self.pillar)), self.sim)
+        self._reader.datacenter_cfg = design.datacenter_cfg
+        self._reader.cluster_fw = CLUSTER_FW
         self.adopt()
         if pillar != "generated":
             self.pillar["layouts"].pop("degraded", None)
@@ -120,78 +119,48 @@ class Site:
         links = [{"network": spare[0]}, {"network": first, "priority": 10}]
         return {"links": dict(enumerate(links)), "primary": spare[0]}
 
-    def _backend_for(self, request):
-        self.backend.request, self.backend.own = request, getattr(request, "node_name", None)
-        self.backend.jid = str(int(self.backend.jid) + 1)  # nodes keep the outcomes of a run by its id
-        self.sim.skipped = set()
-        return self.backend
-
-    def _node_request(self, name, layout=None, **lists):
-        lists["read_facts"] = lambda: self.backend.report_facts(name)
-        return node_request.build_node_request(self.pillar, simulation.minion(name), name, layout, **lists)
-
-    # ---- what an operator types
-
     def adopt(self):
         """Replace the pillar by that of ``corosync.pillar``; return the comment above it, as one line."""
-        answers = {simulation.minion(name): self.backend.report_facts(name) for name in self.nodes}
-        self.pillar, head = pillar_generator.adopt(answers, "pve*")
-        self.backend.request = build_request(load_config(self.pillar))
+        answers = {simulation.minion(name): self._reader.report_facts(name) for name in self.nodes}
+        pillar, head = pillar_generator.adopt(answers, "pve*")
+        self.pillar.clear()  # the world has the same dict
+        self.pillar.update(pillar)
         return " ".join(line.removeprefix("# ") for line in head)
 
+    # ---- commands run in a World
+
+    @functools.cached_property
+    def world(self):
+        """The ``World`` of this cluster, opened at its first use. It needs Salt."""
+        worlds = pytest.importorskip("tests.support.incidents.world")
+        stderr = sys.stderr
+        world = self.enter_context(worlds.open_world(self.sim, self.pillar, self.design))
+        self.enter_context(contextlib.redirect_stderr(stderr))  # for capsys
+        self._reader = world.nodes
+        call = world.nodes.call
+
+        def record_call(name, function, kwarg, args=()):
+            self._calls.append((function, name, kwarg))
+            return call(name, function, kwarg, args)
+
+        world.nodes.call = record_call
+        return world
+
+    @property
+    def backend(self):
+        return self.world.nodes
+
     def status(self):
-        """Return the report of ``corosync.status``."""
-        request = build_request(load_config(self.pillar))
-        backend = self._backend_for(request)
-        return status.build_status(
-            "prod", parse_pillar(self.pillar), ping.add_pings(request, backend, backend.gather()[0]), []
-        )
+        return self.world.run("corosync.status")
 
-    def verdict_on(self, name):
-        """Return the verdict of ``corosync.status`` on a node's console."""
-        request = self._node_request(name)
-        observed = self._backend_for(request).gather()[0]
-        findings = status.compare_layouts(
-            request.config.layouts, request.layout.name, observed, request.skip
-        )[1]
-        turn = local_step.diagnose_pending_nodes(request, observed)
-        return turn or verdict.of_request(request, observed, findings, on_node=request.console)
-
-    def type(self, command):
-        """Run a command line of the master that fails over or back, and return its report."""
-        program, function, *words = shlex.split(command)
-        assert (program, function) in {("salt-run", f"corosync.fail{way}") for way in ("over", "back")}, (
-            command
-        )
-        lists = {key: value.split(",") for key, value in (word.split("=") for word in words if "=" in word)}
-        default = BEST_FAILOVER if function == "corosync.failover" else None
-        layout = next((word for word in words if "=" not in word), default)
-        config = load_config(self.pillar)
-        if config.layouts.may_derive_later(layout):
-            config = rebase_config(config, self.backend.gather()[0])
-        request = build_request(config, layout, **lists)
-        backend = self._backend_for(request)
-        self.progress = []
-        return failover.run_failover(
-            request, backend, ProgressScreen(self.progress.append, backend.elapsed), command, by="root"
-        )
-
-    def type_on(self, name, command):
-        """Run a command line with ``corosync.apply`` on a node, and return its report."""
-        words = shlex.split(command.partition("corosync.apply")[2])
-        layout = next((word for word in words if "=" not in word), None)
-        given = dict(word.split("=") for word in words if "=" in word)
-        lists = {key: given.pop(key).split(",") for key in ("skip", "force") if key in given}
-        flags = {key: value == "True" for key, value in given.items()}
-        flags["names"] = NameScope.ALL if flags.get("names", flags.get("degraded")) else NameScope.NONE
-        return run(self._backend_for(self._node_request(name, layout, **lists)), **flags)
+    def type(self, command, console=None):
+        """Return the report of a command line, typed on the master or on the console of a node."""
+        (report,) = self.world.type(command, [console])
+        return report
 
     def highstate(self):
-        """Apply the product's states on each node in turn. It needs Salt."""
-        minions = pytest.importorskip("tests.support.simulated_minion")
         for name in self.nodes:
-            self.backend.sleep(1)  # a run on a node is named by its second
-            minions.Minion(self.backend, name, self.pillar).highstate()
+            self.world.highstate(name)
 
     def reboot(self):
         """Start every daemon anew, from its file."""
@@ -214,7 +183,7 @@ class Site:
         """Return the network of the names, of migration and of replication, as Proxmox VE chooses them."""
         daemons = self.sim.daemons.values()
         (names,) = {self.sim.nets[a] for row in daemons for a in (row.published, *row.hosts.values())}
-        lines = dict(line.split(": ") for line in self.backend.datacenter_cfg.splitlines())
+        lines = dict(line.split(": ") for line in self._reader.datacenter_cfg.splitlines())
         used = {"names": names}
         for user in ("migration", "replication"):
             parts = lines.get(user, lines.get("migration", "")).split(",")
@@ -225,7 +194,16 @@ class Site:
     def state(self):
         """Return all that a failover can move."""
         links = {name: dict(daemon.links) for name, daemon in self.sim.daemons.items()}
-        return links, self.links(), self.traffic(), self.backend.datacenter_cfg, self.backend.cluster_fw
+        return links, self.links(), self.traffic(), self._reader.datacenter_cfg, self._reader.cluster_fw
+
+    def list_calls(self, function):
+        """Return ``(node, arguments)`` of each call of a function that ``SimulatedCluster`` simulates."""
+        return [(name, kwarg) for called, name, kwarg in self._calls if called == function]
 
     def count_restarts(self):
-        return sum(call[0] == "pve_node.restart_pve_cluster" for call in self.backend.calls)
+        return len(self.list_calls("pve_node.restart_pve_cluster"))
+
+    def read_journal(self):
+        """Return the lines of the master's journal of its only run."""
+        (path,) = pathlib.Path(self.world.cache).rglob("*.jsonl")
+        return [json.loads(line) for line in path.read_text().splitlines()]

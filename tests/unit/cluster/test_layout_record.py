@@ -20,7 +20,7 @@ def edit(site, *replacements):
     text = json.dumps(site.pillar)
     for old, new in replacements:
         text = text.replace(old, new)
-    site.pillar = json.loads(text)
+    site.pillar.update(json.loads(text))
 
 
 def find_enforced(site):

@@ -6,12 +6,7 @@ import pytest
 from pve_corosync import results
 from pve_corosync.history import journal, outage_report
 
-from tests.support.journal_notes import HEAD
 from tests.support.network_designs import DESIGNS, build_site
-
-
-def read_journal(site):
-    return [HEAD | line for line in site.backend.notes]
 
 
 def test_every_result_has_a_meaning():
@@ -27,7 +22,7 @@ def test_a_failover_that_moves_only_the_node_names_is_a_change_everywhere():
     with build_site(DESIGNS["recommended"]) as site:
         site.sim.dead = {"lan"}
         report = site.type(site.status()["verdict"]["command"])
-        past = journal.summarize_run(read_journal(site), has_ended=True)
+        past = journal.summarize_run(site.read_journal(), has_ended=True)
     assert report["phases"][0]["result"] == "already"
     assert report["result"] == past["result"] == "reached"
 
@@ -37,7 +32,7 @@ def test_the_report_names_the_network_that_was_down(design, network):
     with build_site(DESIGNS[design]) as site:
         site.sim.dead = {network}
         site.type(site.status()["verdict"]["command"])
-        account = outage_report.Account(read_journal(site))
+        account = outage_report.Account(site.read_journal())
     assert account.down == [network]
     assert f"Network {network} was down." in outage_report.html(account)
 
@@ -45,4 +40,4 @@ def test_the_report_names_the_network_that_was_down(design, network):
 def test_the_report_of_planned_work_names_no_network():
     with build_site(DESIGNS["guide"]) as site:
         site.type("salt-run corosync.failover")
-        assert outage_report.Account(read_journal(site)).down == []
+        assert outage_report.Account(site.read_journal()).down == []

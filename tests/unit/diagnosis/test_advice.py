@@ -1,7 +1,6 @@
 """What status names in the course of an incident. Each command is typed, and the cluster is judged."""
 
 import contextlib
-import shlex
 
 import pytest
 from pve_corosync import render
@@ -17,19 +16,13 @@ USERS = ("names", "migration", "replication")
 class Operator:
     """Somebody who reads status and types what it names."""
 
-    def __init__(self, site, master):
+    def __init__(self, site):
         self.site = site
         self.sim = site.sim
-        self.master = master
+        self.type = site.type
 
     def verdict(self):
-        return self.master.run("status")["verdict"]
-
-    def type(self, command):
-        _program, function, *words = shlex.split(command)
-        options = dict(word.split("=") for word in words if "=" in word)
-        arguments = [word for word in words if "=" not in word]
-        return self.master.run(function.removeprefix("corosync."), *arguments, **options)
+        return self.site.status()["verdict"]
 
     def follow(self):
         """Type the command that status names, which must succeed; return it."""
@@ -40,19 +33,19 @@ class Operator:
 
     def interrupt(self, command, function):
         """Type a command, and press Ctrl-C when it is about to call a function on the nodes."""
-        backend = self.site.backend
-        call_nodes = backend.call_nodes
+        world = self.site.world
+        publish = world.publish
 
-        def call_or_interrupt(nodes, called, *args, **kwargs):
+        def publish_or_interrupt(minions, called, *args):
             if called == function:
-                del backend.call_nodes
+                del world.publish
                 raise KeyboardInterrupt
-            return call_nodes(nodes, called, *args, **kwargs)
+            return publish(minions, called, *args)
 
-        backend.call_nodes = call_or_interrupt
+        world.publish = publish_or_interrupt
         with contextlib.suppress(KeyboardInterrupt, SystemExit):
             self.type(command)
-        assert "call_nodes" not in vars(backend), f"{function} was not called"
+        assert "publish" not in vars(world), f"{function} was not called"
 
     def cut_off(self, network, node):
         self.sim.dead |= {(network, node, peer) for peer in self.site.nodes if peer != node}
@@ -64,13 +57,12 @@ class Operator:
 
 
 @pytest.fixture
-def operate(tmp_path, monkeypatch):
-    masters = pytest.importorskip("tests.support.simulated_master")  # it needs Salt
+def operate():
     with contextlib.ExitStack() as stack:
 
         def build(design, count=3, pillar="generated"):
             site = stack.enter_context(build_site(DESIGNS.get(design, design), count, pillar))
-            return Operator(site, masters.SimulatedMaster(site, tmp_path, monkeypatch))
+            return Operator(site)
 
         yield build
 
@@ -201,7 +193,7 @@ def test_a_routed_network_that_stays_silent_is_not_failed_back_to(operate, desig
     operator.sim.routed = {routed}
     operator.sim.dead = {routed}
     operator.follow()
-    report = operator.master.run("status")
+    report = operator.site.status()
     assert (report["verdict"]["kind"], report["retcode"]) == ("dead-link", 1)
     assert operator.type(FAILBACK)["result"] == "refused"
     assert routed not in operator.site.traffic().values()
@@ -237,7 +229,7 @@ def test_a_repair_that_nothing_shows_is_not_announced(operate):
 def test_status_has_a_column_for_each_network_while_one_is_down(operate, down):
     operator = operate("recommended")
     operator.sim.dead = {down}
-    rows = [line.split() for line in render.format_report(operator.master.run("status"), 110)]
+    rows = [line.split() for line in render.format_report(operator.site.status(), 110)]
     head = next(row for row in rows if row[:2] == ["node", "corosync"])
     cells = dict(zip(head, rows[rows.index(head) + 2]))
     states = {"ring0": "up", "ring1": "up", "lan": "ready", "bulk": "ready", down: "DOWN"}
@@ -247,15 +239,15 @@ def test_status_has_a_column_for_each_network_while_one_is_down(operate, down):
 def test_a_network_that_one_node_has_lost_is_down_in_its_row_only(operate):
     operator = operate("recommended")
     operator.cut_off("ring0", "pve2")
-    networks = operator.master.run("status")["networks"]
+    networks = operator.site.status()["networks"]
     assert [networks[node]["ring0"] for node in operator.site.nodes] == ["up", "DOWN", "up"]
 
 
-def test_a_refusal_gives_its_reason_once(operate, capfd):
+def test_a_refusal_gives_its_reason_once(operate, capsys):
     operator = operate("recommended")
     operator.sim.harm("pve3", "it is off")
     report = operator.type(FAILBACK)
-    screen = " ".join([*capfd.readouterr(), *render.format_report(report, 110)])
+    screen = " ".join([*capsys.readouterr(), *render.format_report(report, 110)])
     assert " ".join(screen.split()).count(report["findings"][0]["text"]) == 1
 
 
@@ -264,7 +256,7 @@ def test_a_run_that_does_not_help_names_the_command_that_status_names(operate):
     operator.cut_off("public", "pve1")
     operator.sim.dead.add("private")
     command = operator.verdict()["command"]
-    assert operator.master.run("plan")["verdict"]["command"] == command
+    assert operator.type("salt-run corosync.plan")["verdict"]["command"] == command
     assert operator.type(FAILBACK)["verdict"]["command"] == command
 
 
@@ -272,7 +264,7 @@ def test_the_preview_of_a_failback_is_refused_like_the_run(operate):
     operator = operate("recommended")
     operator.sim.dead = {"bulk"}
     operator.follow()
-    assert operator.master.run("failback", test=True)["result"] == "refused"
+    assert operator.type(f"{FAILBACK} test=True")["result"] == "refused"
 
 
 def test_networks_that_are_down_between_the_same_nodes_are_named_in_one_clause(operate):

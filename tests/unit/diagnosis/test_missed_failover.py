@@ -32,8 +32,7 @@ def test_after_the_repair_one_failback_is_enough_and_its_names_never_move(design
         assert command == "salt-run corosync.failback"
         assert site.type(command)["retcode"] == 0
         assert site.state() == before and site.status()["verdict"]["kind"] == "healthy"
-        restarted = [nodes for name, nodes, _ in site.backend.calls if name == "pve_node.restart_pve_cluster"]
-        assert ["pve3"] not in restarted
+        assert "pve3" not in dict(site.list_calls("pve_node.restart_pve_cluster"))
 
 
 def test_before_the_repair_it_follows_the_failover():

@@ -27,8 +27,8 @@ ON_ONE_BOND = {"ring": ["nic2", "nic3"], "bulk": ["nic2", "nic3"], "vmbr0": ["en
 def build_cabled_site(networks, links, names="", datacenter_cfg="", storage_cfg="", **facts):
     """Yield a site with its generated pillar. Networks are ``{interface[:label]: address/prefix}``."""
     hosts = {network: pattern.partition("/")[0] for network, pattern in networks.items()}
-    with mock.patch.dict(simulation.NETS, hosts, clear=True):
-        site = Site(Design(links, names or links[0]), 3, "bare")
+    design = Design(links, names or links[0])
+    with mock.patch.dict(simulation.NETS, hosts, clear=True), Site(design, 3, "bare") as site:
         sim = site.sim
         sim.interfaces = {network: network.partition(":")[0] for network in networks}
         sim.storage_cfg = storage_cfg
@@ -51,7 +51,8 @@ def build_cabled_site(networks, links, names="", datacenter_cfg="", storage_cfg=
 
 
 def prepare(site):
-    return site._backend_for(build_request(load_config(site.pillar)))
+    site.backend.request = build_request(load_config(site.pillar))
+    return site.backend
 
 
 def examine(site):

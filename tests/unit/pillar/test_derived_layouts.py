@@ -15,10 +15,10 @@ def test_one_command_on_every_console_leads_to_a_derived_layout_that_lasts(desig
     with build_site(DESIGNS[design], count, "bare") as site:
         before = site.state()
         site.sim.dead = set(site.design.links)
-        command = site.verdict_on("pve1")["command"]
+        command = site.world.ask_status("pve1")["command"]
         assert f"corosync.apply {layout}" in command
         for name in site.nodes:
-            site.type_on(name, command)
+            site.type(command, name)
         assert site.has_quorum()
         site.reboot()
         site.highstate()

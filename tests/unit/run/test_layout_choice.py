@@ -4,17 +4,17 @@ import itertools
 
 import pytest
 from pve_corosync import render
+from pve_corosync.api import exit_codes
 from pve_corosync.history import journal
 from pve_corosync.pillar.config import load_config
-from pve_corosync.pillar.reader import LayoutError
 from pve_corosync.plan.request import BEST_FAILOVER, build_request
 from pve_corosync.run import failover, ping
 from pve_corosync.run.layout_choice import choose_layout, choose_next_layout
 
 from tests.support.network_designs import DESIGNS, Design, build_site
-from tests.support.simulated_cluster import step_calls
 
 PLAIN = "salt-run corosync.failover"
+STEP = "corosync.step"
 #: the guide's cluster, with migration on a third network.
 THIRD = Design(("private",), "private", "bulk", unused=("public",))
 #: a link on a VLAN of the LAN's bridge, and two networks that Ceph uses.
@@ -53,8 +53,8 @@ def test_one_run_ends_the_outage_and_a_second_changes_nothing(design, down):
         site.sim.dead = set(down)
         was_working = is_working(site)
         if was_working and "degraded" not in site.pillar["layouts"]:
-            with pytest.raises(LayoutError, match="avoid-ring0"):
-                site.type(PLAIN)
+            report = site.type(PLAIN)
+            assert report["retcode"] == exit_codes.USAGE and "avoid-ring0" in report["findings"][0]["remedy"]
             return
         report = site.type(PLAIN)
         assert is_working(site) and (was_working or report["retcode"] == 0), report
@@ -64,18 +64,19 @@ def test_one_run_ends_the_outage_and_a_second_changes_nothing(design, down):
         assert site.state() == state and (was_working or again["result"] == "already"), again
 
 
-def test_both_rings_lost_says_first_which_layout_and_why():
+def test_both_rings_lost_says_first_which_layout_and_why(capsys):
     with build_site(DESIGNS["recommended"]) as site:
         site.sim.dead = {"ring0", "ring1"}
         named = site.status()["verdict"]["command"].split()[-1]
         request = build_request(load_config(site.pillar), BEST_FAILOVER)
         preview = failover.preview_failover(request, site.backend)
-        assert (preview["result"], preview["layout"], step_calls(site.backend)) == ("test", named, [])
+        assert (preview["result"], preview["layout"], site.list_calls(STEP)) == ("test", named, [])
         assert named in render.format_report({"do": "failover"} | preview)[0]
+        capsys.readouterr()
         report = site.type(PLAIN)
         assert report["layout"] == named == "avoid-ring0+ring1-via-lan"
         assert report["choice"] == preview["choice"] and "ring0 and ring1" in report["choice"]
-        assert named in site.progress[0]
+        assert named in capsys.readouterr().err.splitlines()[0]
 
 
 @pytest.mark.parametrize("down", [(), ("private",)])
@@ -88,8 +89,7 @@ def test_degraded_is_taken_where_it_works(down):
 
 def test_a_pillar_without_degraded_fails_over_only_in_an_outage():
     with build_site(DESIGNS["guide"], pillar="bare") as site:
-        with pytest.raises(LayoutError):
-            site.type(PLAIN)
+        assert site.type(PLAIN)["retcode"] == exit_codes.USAGE
         site.sim.dead = {"private"}
         assert site.type(PLAIN)["layout"] == "avoid-private-via-public" and is_working(site)
 
@@ -100,7 +100,7 @@ def test_nodes_that_do_not_answer_are_no_proof_that_no_failover_is_needed(silent
         for name in silent:
             site.sim.harm(name, "it is off")
         report = site.type(PLAIN)
-        assert (report["result"], step_calls(site.backend)) == ("refused", [])
+        assert (report["result"], site.list_calls(STEP)) == ("refused", [])
         assert "node-silent" in list_codes(report)
 
 
@@ -118,15 +118,14 @@ def test_pings_that_came_with_the_facts_spare_the_call_before_quorum():
     with build_site(DESIGNS["guide"]) as site:
         site.sim.dead = {"private"}
         public = {name: row["addresses"]["public"] for name, row in site.pillar["nodes"].items()}
-        observed, findings = site.backend.gather()
-        pinged = [
-            node.with_facts(pings={at: True for peer, at in public.items() if peer != name})
-            for name, node in observed.answered.items()
-        ]
-        gather, first = site.backend.gather, [(observed.with_nodes(*pinged), findings)]
-        site.backend.gather = lambda: first.pop() if first else gather()
+        report_facts = site.backend.report_facts
+
+        def report_with_pings(name):
+            return report_facts(name) | {"pings": {at: True for peer, at in public.items() if peer != name}}
+
+        site.backend.report_facts = report_with_pings
         site.type(PLAIN)
-        assert [call[0] for call in site.backend.calls[:2]] == ["corosync.stage", "corosync.step"]
+        assert site.world.called[:3] == ["corosync.facts", "corosync.stage", "corosync.step"]
 
 
 def test_a_dead_substitute_is_passed_over_or_refused_before_any_step():
@@ -134,10 +133,10 @@ def test_a_dead_substitute_is_passed_over_or_refused_before_any_step():
         substitute = site.pillar["layouts"]["degraded"]["primary"]
         site.sim.dead = {"private", substitute}
         refused = site.type(f"{PLAIN} degraded")
-        assert (refused["result"], refused["layout"], step_calls(site.backend)) == ("refused", "degraded", [])
+        assert (refused["result"], refused["layout"], site.list_calls(STEP)) == ("refused", "degraded", [])
         report = site.type(PLAIN)
         assert is_working(site) and refused["verdict"]["command"] == f"{PLAIN} {report['layout']}"
-        assert all(substitute not in call[2]["step"]["links"].values() for call in step_calls(site.backend))
+        assert all(substitute not in call["step"]["links"].values() for _, call in site.list_calls(STEP))
 
 
 def test_a_named_layout_is_kept_and_its_verdict_names_the_next_command():
@@ -162,8 +161,7 @@ def test_a_network_that_fails_during_the_run_is_left_by_the_same_run(substitute)
         report = site.type(PLAIN)
         assert (report["result"], report["layout"]) == ("reached", "avoid-bulk+private-via-public")
         assert is_working(site) and site.count_restarts() == len(site.nodes)
-        lines = [row | {"jid": "1", "cluster": "prod"} for row in site.backend.notes]
-        past = journal.summarize_run(lines, has_ended=True)
+        past = journal.summarize_run(site.read_journal(), has_ended=True)
         assert (past["result"], past["layout"]) == ("reached", report["layout"])
 
 
@@ -202,8 +200,16 @@ def test_the_same_command_resumes_a_run_that_stopped(step):
 def test_the_locks_of_a_dead_run_do_not_spoil_the_choice():
     with build_site(DESIGNS["recommended"]) as site:
         site.sim.dead = {"ring0", "ring1"}
-        site.backend.busy = dict.fromkeys(site.nodes, "20261122")
-        site.backend.finished_runs = frozenset(["20261122"])
+        stage = site.backend.corosync_stage
+
+        def stage_and_kill(name, **call):
+            site.world.is_killed = True
+            return stage(name, **call)
+
+        site.backend.corosync_stage = stage_and_kill
+        site.type(PLAIN)
+        del site.backend.corosync_stage
+        assert list(site.backend.busy) == site.nodes
         assert site.type(PLAIN)["result"] == "reached" and is_working(site)
 
 
@@ -217,7 +223,7 @@ def test_a_master_that_reaches_no_node_does_not_call_a_failover_needless():
 def test_the_verdict_is_of_the_last_look():
     """The links have moved, and the names have not."""
     with build_site(DESIGNS["guide"]) as site:
-        site.type_on("pve1", "corosync.apply degraded")
+        site.type("salt-call --local corosync.apply degraded", "pve1")
         assert "name-not-primary" in list_codes(site.status())
         report = site.type(PLAIN)
         assert (report["retcode"], report["verdict"]["kind"]) == (0, "away")

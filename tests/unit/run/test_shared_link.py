@@ -5,7 +5,7 @@ from pve_corosync.cluster.shared_link import find_shared_link
 from pve_corosync.messages import format_message
 from pve_corosync.pillar.config import load_config
 from pve_corosync.plan.request import BEST_FAILOVER, build_request
-from pve_corosync.run import failover, followup_phases
+from pve_corosync.run import failover
 
 from tests.support.checklist_facts import JOB
 from tests.support.network_designs import DESIGNS, build_site
@@ -19,7 +19,7 @@ def preview(site):
 
 
 def count_replications(site):
-    return sum(call[0] == "pvesr.run_all" for call in site.backend.calls)
+    return site.world.called.count("pvesr.run_all")
 
 
 def arm_ha(site):
@@ -63,7 +63,7 @@ def test_jobs_are_started_on_the_last_link_only_without_ha_or_on_request(is_arme
         report = site.type(PLAIN)
         assert report["retcode"] == 0 and count_replications(site) == (not is_armed)
         assert ("replication-held" in [item["code"] for item in report["findings"]]) == is_armed
-        followup_phases.replicate(site.backend.request, site.backend)
+        site.type("salt-run corosync.replicate degraded")
         assert count_replications(site) == 1 + (not is_armed)
 
 
