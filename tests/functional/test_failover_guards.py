@@ -1,0 +1,131 @@
+"""Guards that keep a failover from doing harm. Each test fails if its guard is removed."""
+
+import functools
+
+import pytest
+from pve_corosync.cluster import compat, ha
+from pve_corosync.diagnosis.failover_search import Failover, search_failover
+from pve_corosync.pillar.config import load_config
+from pve_corosync.plan.request import build_request
+from pve_corosync.watch import auto_layout, check
+
+from tests.support import simulation
+from tests.support.clusters import as_cluster
+from tests.support.network_designs import DESIGNS, build_site
+
+ARMED = {"armed": True, "configured": True}
+
+
+def observe(site):
+    return build_request(load_config(site.pillar)), site.backend.gather()[0]
+
+
+def stop_corosync(site, *nodes):
+    for name in nodes:
+        site.sim.harm(name, "corosync is stopped")
+
+
+@pytest.mark.parametrize(("fault", "nodes"), [("it is off", ["pve3"]), ("the minion is silent", [])])
+def test_the_watch_moves_traffic_without_a_node_only_if_that_is_off(fault, nodes):
+    """One that runs would keep its guests on the network that the others have left."""
+    with build_site(DESIGNS["recommended"]) as site:
+        site.sim.dead = {"bulk"}
+        site.sim.harm("pve3", fault)
+        failover = Failover(layout="avoid-bulk", skip=("pve3",))
+        assert auto_layout.list_dispensable_nodes(failover, *observe(site)) == nodes
+
+
+def test_the_watch_neither_takes_nor_names_a_failover_that_needs_a_restart():
+    with build_site(DESIGNS["guide"]) as site:
+        site.sim.dead = {"private"}
+        assert auto_layout.choose_failover(*observe(site)).layout == "degraded"
+        stop_corosync(site, *site.nodes)
+        assert "restart" in site.status()["verdict"]["command"]
+        assert not auto_layout.choose_failover(*observe(site)).layout
+        assert not auto_layout.format_advised_command(*observe(site))
+
+
+@pytest.mark.parametrize("is_armed", [True, False])
+def test_the_watch_carries_out_no_plan_that_would_outlast_the_watchdog(monkeypatch, is_armed):
+    """Only a restart has an expected loss of quorum, so the watch is made to ask for one."""
+    monkeypatch.setattr(check, "build_request", functools.partial(build_request, strategy="restart"))
+    with build_site(DESIGNS["guide"]) as site:
+        site.pillar["watch"] = {"failover": "degraded", "hold": 5}
+        for daemon in site.sim.daemons.values():
+            daemon.ha = ARMED if is_armed else {}
+        site.sim.dead = {"private"}
+        monkeypatch.setattr(ha, "SAFE_LOSS", 1)
+        report = site.world.run("corosync.watch_look", minion=simulation.minion("pve1"))
+        assert ("watch-ha" in [item["code"] for item in report["findings"]]) == is_armed
+        assert bool(site.world.watch_runs) != is_armed
+
+
+def needs_restart(site, layout):
+    request, observed = observe(site)
+    return (
+        search_failover({layout: request.config.get_layout(layout)}, observed, layout).strategy == "restart"
+    )
+
+
+def test_no_restart_is_offered_while_some_nodes_have_quorum():
+    with build_site(DESIGNS["guide"]) as site:
+        stop_corosync(site, "pve3")
+        assert not needs_restart(site, "nominal")
+        stop_corosync(site, "pve2")
+        assert needs_restart(site, "nominal")
+
+
+def test_no_restart_is_offered_while_a_watchdog_waits_for_quorum():
+    with build_site(DESIGNS["guide"]) as site:
+        stop_corosync(site, "pve2", "pve3")
+        site.sim.daemons["pve1"].ha = ARMED
+        assert not needs_restart(site, "nominal")
+
+
+@pytest.mark.parametrize("is_stopped", [True, False])
+def test_a_restart_is_offered_only_if_a_daemon_is_stopped(is_stopped):
+    """A restart would help in both cases: it makes the daemon take the cluster's key."""
+    sim = simulation.Sim({0: "vrack"}, ("pve1", "pve2"))
+    sim.daemons["pve2"].crypt = simulation.OTHER_KEY
+    if is_stopped:
+        sim.harm("pve2", "corosync is stopped")
+    layouts = {"nominal": simulation.layout({0: "vrack"}, ("pve1", "pve2"), name="nominal")}
+    failover = search_failover(layouts, as_cluster(sim.observed()), "nominal")
+    assert (failover.strategy == "restart") == is_stopped
+
+
+@pytest.mark.parametrize("is_cut", [True, False])
+def test_a_link_is_blocked_only_if_the_others_connect_all_nodes(is_cut):
+    with build_site(DESIGNS["minimum"]) as site:
+        site.sim.lose("ring0", 30)
+        site.sim.dead = {("lan", "pve1", "pve3")} if is_cut else set()
+        site.pillar["layouts"]["spare"] = {
+            "links": {0: {"network": "ring0"}, 1: {"network": "lan", "priority": 20}},
+            "primary": "lan",
+        }
+        report = site.type("salt-run corosync.plan spare force=primary-dead,substitute-down")
+        assert report["steps"], report["findings"]
+        assert any("block" in step for step in report["steps"]) != is_cut
+
+
+@pytest.mark.parametrize("has_written", [True, False])
+def test_a_trial_that_ends_late_counts_only_with_its_test_writes(has_written):
+    with build_site(DESIGNS["guide"]) as site:
+        assert site.type("salt-run corosync.failover")["retcode"] == 0
+        carry_out = site.backend.carry_out
+
+        def end_late(name, step, writer, phase):
+            outcome = carry_out(name, step, writer, phase)
+            if step.get("trial"):
+                outcome |= {
+                    "ok": False,
+                    "code": compat.TIMED_OUT,
+                    "missing": ["quorate"],
+                    "error": "not seen",
+                }
+                outcome["seconds"] = outcome["seconds"] if has_written else {}
+            return outcome
+
+        site.backend.carry_out = end_late
+        assert (site.type("salt-run corosync.failback")["retcode"] == 0) == has_written
+        assert ("public" in site.links()) != has_written
