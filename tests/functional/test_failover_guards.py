@@ -83,14 +83,21 @@ def test_no_restart_is_offered_while_a_watchdog_waits_for_quorum():
 
 
 @pytest.mark.parametrize("is_stopped", [True, False])
-def test_a_restart_is_offered_only_if_a_daemon_is_stopped(is_stopped):
-    """A restart would help in both cases: it makes the daemon take the cluster's key."""
-    sim = simulation.Sim({0: "vrack"}, ("pve1", "pve2"))
-    sim.daemons["pve2"].crypt = simulation.OTHER_KEY
+def test_a_restart_is_offered_only_if_a_daemon_is_stopped(monkeypatch, is_stopped):
+    """All eight links change places, which no live plan can do, and no node has quorum to lose."""
+    networks = simulation.NETS | {f"n{number}": f"10.{number}.0.{{}}" for number in range(5)}
+    monkeypatch.setattr(simulation, "NETS", networks)
+    first, *others = networks
+    sim = simulation.Sim(dict(enumerate(networks)), ("pve1", "pve2"))
     if is_stopped:
         sim.harm("pve2", "corosync is stopped")
-    layouts = {"nominal": simulation.layout({0: "vrack"}, ("pve1", "pve2"), name="nominal")}
-    failover = search_failover(layouts, as_cluster(sim.observed()), "nominal")
+    turned = dict(enumerate([*others, first]))
+    layouts = {"nominal": simulation.layout(turned, ("pve1", "pve2"), name="nominal")}
+    observed = sim.observed()
+    for facts in observed["nodes"].values():
+        if facts["quorum"]:
+            facts["quorum"]["quorate"] = False
+    failover = search_failover(layouts, as_cluster(observed), "nominal")
     assert (failover.strategy == "restart") == is_stopped
 
 
