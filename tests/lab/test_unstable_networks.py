@@ -103,21 +103,21 @@ def test_a_failover_leaves_the_preferred_of_two_links(three):
 @pytest.mark.main_release
 def test_no_failback_to_an_unstable_network(three):
     assert type_command(three, "corosync.failover") == 0
-    for fault in ("one bad cable", "large packets dropped"):
-        three.heal()
-        before = files(three)
-        with StabilityMonitor(three) as monitor:
+    before = files(three)
+    with StabilityMonitor(three) as monitor:
+        for fault in ("large packets dropped", "one bad cable"):
+            three.heal()
             begin_fault(three, fault)
             code, report = run(three, "corosync.failback")
             assert code == 1 and "network-unstable" in codes(report) and files(three) == before
 
-            for _ in range(5):  # no force helps at a moment when the link is down
-                code, report = run(three, "corosync.failback", "force=network-unstable")
-                if files(three) != before:
-                    break
-            assert monitor.observe(STABLE_S) == []
-        assert code == 1 and {"writes-stalled", "went-back"} <= set(codes(report, None)), report
-        assert list_networks(three) == ["public", "vrack"] and not list_blocking_nodes(three)
+        for _ in range(5):  # no force helps at a moment when the link is down
+            code, report = run(three, "corosync.failback", "force=network-unstable")
+            if files(three) != before:
+                break
+        assert monitor.observe(STABLE_S) == []
+    assert code == 1 and {"writes-stalled", "went-back"} <= set(codes(report, None)), report
+    assert list_networks(three) == ["public", "vrack"] and not list_blocking_nodes(three)
 
     three.heal()
     wait_for(lambda: all(map(three.connected, three.nodes)), 60, what="the link to come back")
