@@ -176,9 +176,21 @@ class _Choice:
         return not self._is_excessive(layout) and not self.has_side_effects(layout)
 
     def has_side_effects(self, layout: Layout) -> bool:
-        """Return whether a layout applies an edit of the pillar, or returns to a network under work."""
-        layouts = self.diagnosis.layouts
-        return (layout is layouts.home and layouts.is_edited) or self._ends_work(layout)
+        """Return whether a layout applies an edit, returns to a network under work, or takes a detour."""
+        return self._applies_edit(layout) or self._ends_work(layout) or self._is_detour(layout)
+
+    def _applies_edit(self, layout: Layout) -> bool:
+        """Return whether a layout is the edited one, or has a link on a network that got new addresses."""
+        home = self.diagnosis.layouts.home
+        replaced = [n for n, link in self.base.links.items() if link.network not in home.networks]
+        renumbered = {home.links[n].network for n in replaced if n in home.links}
+        has_link = any(link.network in renumbered for link in layout.links.values())
+        return self.diagnosis.layouts.is_edited and (layout is home or has_link)
+
+    def _is_detour(self, layout: Layout) -> bool:
+        """Return whether a layout changes links while writes stall, though new priorities would end that."""
+        has_spare = any(usage.links and self.networks.is_up(name) for name, usage in self.usage.items())
+        return bool(self.networks.disturbing) and has_spare and not runs_links_of(self.cluster, layout)
 
     def _ends_work(self, layout: Layout) -> bool:
         abandoned = set(layout.abandoned_addresses)

@@ -130,7 +130,7 @@ def _cut_strangers(node: Node) -> Node:
     ):
         return node
     links = {peer: {n for n in up if up[n] and peer in members} for peer, up in node.links.items()}
-    return node.left_with(links, node.members, node.quorum.get("total") or 0)
+    return node.left_with(links, sorted(node.members), node.quorum.get("total") or 0)
 
 
 def _check_substitutes(request: NodeRequest, observed: Cluster, plan: Plan) -> list[Finding]:
