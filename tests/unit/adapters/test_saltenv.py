@@ -4,8 +4,10 @@ import os
 
 import pytest
 from pve_corosync import commands
-from pve_corosync.adapters import salt_master
 from pve_corosync.report import Report
+
+pytest.importorskip("salt")
+salt_master = pytest.importorskip("pve_corosync.adapters.salt_master")
 
 
 @pytest.mark.parametrize(
