@@ -82,6 +82,7 @@ def test_the_plain_command_ends_the_loss_of_both_rings(recommended):
     assert run(lab, "corosync.failover")[1]["result"] == "already"
 
 
+@pytest.mark.nightly
 def test_one_run_ends_the_loss_of_the_link_and_the_migration_network(guide):
     lose_quorum(guide, "third", "vrack")
     code, report = run(guide, "corosync.failover")
