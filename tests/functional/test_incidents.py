@@ -74,6 +74,8 @@ KNOWN = {
         the master is cut off; private fails between pve2 and pve3; operator""",
     "the work is over before its failover succeeds": """home lab/2/generated:
         lan fails; cable fails; work on cable is announced""",
+    "the substitute loses packets after the repair, without a master": """guide/3/bare:
+        private fails; operator; private returns; the master is cut off; public loses 20 %; operator""",
     "a member without a minion stands in the way of a failover": """home lab/3/generated:
         the minion of pve3 stops; lan fails on pve2""",
     "a skipped member stands in the way of a failover": """home lab/4/generated:

@@ -312,7 +312,7 @@ class Diagnosis:
 
     def masterless_command(self, layout: str, skip: Sequence[str] = ()) -> Command:
         """Return the command for a masterless failover; without quorum, each node runs it for itself."""
-        is_failback = layout == self.wanted and not self.list_inquorate()
+        is_failback = layout == self.wanted and not self.list_inquorate() and not self.networks.disturbing
         call = f"{commands.call('apply', layout, skip)} {'names=True' if is_failback else 'degraded=True'}"
         nodes = [name for name in self.members if name not in skip]
         return Command((self.on_node or Console()).command(call, nodes))
