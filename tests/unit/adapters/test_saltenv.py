@@ -6,7 +6,6 @@ import pytest
 from pve_corosync import commands
 from pve_corosync.report import Report
 
-pytest.importorskip("salt")
 salt_master = pytest.importorskip("pve_corosync.adapters.salt_master")
 
 
