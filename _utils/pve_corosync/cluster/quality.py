@@ -87,7 +87,7 @@ def _is_unstable(cluster: Cluster, ends: Mapping[str, str]) -> bool:
 
 
 def _is_measurable(cluster: Cluster, node: Node, peer: str, number: int) -> bool:
-    """Return whether the bursts between a node and a peer show what their link carries.
+    """Return whether the bursts between a node and a peer measure the quality of their link.
 
     A peer that does not answer joins no UDP exchange. Its echoes count unless an exchange with the others
     has shown that the network loses only echoes.
