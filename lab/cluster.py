@@ -123,11 +123,11 @@ class Lab:
             note("the nodes become a cluster, with keys, certificates and a guest that is replicated")
             self._all(lambda machine: self._wait_healthy(machine.name), self.nodes)
             self._join()
-            note("the Salt master and its minions get the code of this repository")
             if self.wheel:
+                note("the Salt master and its minions get the code of this repository")
                 package.install(self)
             else:
-                self.sync()
+                self.wait_minions()
             self.check_units()
         except BaseException:
             if stay:

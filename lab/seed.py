@@ -40,6 +40,7 @@ OF_USER = """d /etc/salt/master.d 0755 {user} {user}
 d /etc/salt/pki/master 0700 {user} {user}
 d /run/salt/master 0755 {user} {user}
 d /var/cache/salt/master 0755 {user} {user}
+Z /var/cache/salt/master - {user} {user}
 d /var/log/salt 0755
 f /var/log/salt/key 0640 {user} {user}
 f /var/log/salt/master 0640 {user} {user}
@@ -60,6 +61,11 @@ scheduler_before_connect: True
 """
 
 
+#: the folders of code that ``saltutil.sync_all`` brings to a minion, and to the master.
+MINION_CODE = ("beacons", "modules", "output", "states", "utils")
+MASTER_CODE = ("modules", "output", "runners", "states", "utils")
+
+
 class Disk:
     """Write files below the overlay's upper layer of a machine that is not running."""
 
@@ -76,6 +82,15 @@ class Disk:
     def copy(self, source, path, mode):
         """Copy a file of the host."""
         self.write(path, Path(source).read_bytes(), mode)
+
+    def copy_code(self, cache: str, kinds: tuple[str, ...]) -> None:
+        """Fill one of Salt's caches as ``saltutil.sync_all`` does, which takes most of a boot's time."""
+        compiled = shutil.ignore_patterns("__pycache__")
+        for kind in kinds:
+            for target in (f"files/base/_{kind}", f"extmods/{kind}"):
+                shutil.copytree(
+                    host.REPO / f"_{kind}", self.root / cache.lstrip("/") / target, ignore=compiled
+                )
 
     def unit(self, name):
         """Install and enable a unit of lab/units."""
@@ -202,12 +217,16 @@ def seed(record, nodes, naming, root=None):
             if wheel:
                 disk.copy(wheel, f"{package.FOLDER}/{Path(wheel).name}", 0o644)
                 disk.link("/usr/local/bin/salt-pip", "/opt/salt/bin/pip")
+            else:
+                disk.copy_code("/var/cache/salt/master", MASTER_CODE)
         else:
             disk.write("/etc/network/interfaces", interfaces(machine, list_networks(record)))
             _seed_node(disk, machine, nodes, naming, authkey, keys, root)
             disk.write(
                 "/etc/salt/minion", f"master: {MASTER}\npillarenv: base\n" + ("" if wheel else TUNED_MINION)
             )
+            if not wheel:
+                disk.copy_code("/var/cache/salt/minion", MINION_CODE)
 
 
 def master_user(suite):
