@@ -20,6 +20,7 @@ def test_a_pmxcfs_that_is_killed_in_a_failover(lab):
 
 
 @pytest.mark.nightly
+@pytest.mark.weekly
 def test_a_short_campaign_of_faults_ends_right(lab):
     runs = [
         ("planned", "kill salt-run", "pve1", 6, 0.4),

@@ -73,6 +73,7 @@ class RealCeph:
         return subprocesses.run_all({key: [*start, *words] for key, words in commands.items()}, 20)
 
 
+@pytest.mark.weekly
 def test_real_ceph_keeps_the_contract_of_the_stand_in(site):
     check_contract(RealCeph(site))
 

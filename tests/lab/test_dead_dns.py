@@ -3,6 +3,7 @@
 import contextlib
 
 import pytest
+from repeats import repeat_weekly
 
 from lab.seed import MASTER
 
@@ -58,8 +59,8 @@ def ran(lab, *words):
 
 @pytest.mark.parametrize(
     "words",
-    [("corosync.status",), ("state.orchestrate", "orch.failover", "test=True")],
-    ids=["status", "failover"],
+    repeat_weekly(("state.orchestrate", "orch.failover", "test=True"), ("corosync.status",)),
+    ids=["failover", "status"],
 )
 def test_with_the_masters_name_in_its_hosts_file_nothing_is_asked_of_a_dead_name_server(lab, words):
     name = lab.exec(MASTER, ["hostname", "-f"], check=True).stdout.strip()

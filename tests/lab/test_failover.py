@@ -7,6 +7,7 @@ import time
 import pytest
 from links import DEGRADED, addresses, cut_off, healthy, reach, version
 from phases import PUBLIC, codes, heal, logins, run, typed
+from repeats import repeat_weekly
 
 from lab.cluster import wait_for
 from lab.runbook import commands
@@ -140,7 +141,7 @@ CALLERS = {
 }
 
 
-@pytest.mark.parametrize("caller", CALLERS)
+@pytest.mark.parametrize("caller", repeat_weekly(*CALLERS))
 def test_a_node_that_is_not_installed_yet_keeps_nobody_from_a_failover(cluster, caller):
     """The pillar has it already; and there is one journal of one run, whoever calls."""
     new = {"nodeid": 3, "addresses": {"vrack": "10.66.0.3", "public": "198.51.103.10"}}

@@ -11,7 +11,7 @@ from lab.faults import Fault
 from lab.network import address
 from lab.shell import run
 
-pytestmark = pytest.mark.nightly
+pytestmark = [pytest.mark.nightly, pytest.mark.weekly]
 
 #: a closed port answers each datagram that arrives with "connection refused".
 COUNT_ARRIVALS = """

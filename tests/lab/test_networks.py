@@ -11,7 +11,7 @@ from phases import flat, heal, run, texts
 from lab.cluster import MASTER, Lab, wait_for
 from lab.seed import MORE_PILLAR
 
-pytestmark = [pytest.mark.nightly, pytest.mark.main_release]
+pytestmark = pytest.mark.main_release
 
 DATACENTER = "/etc/pve/datacenter.cfg"
 MIGRATION = "migration: secure,network=10.67.0.0/24\n"
@@ -59,6 +59,7 @@ def edit_nominal(lab, **layout):
     lab.salt("pve*", "saltutil.refresh_pillar", "wait=True", check=True)
 
 
+@pytest.mark.nightly
 def test_status_notices_the_migration_network_without_a_link(site):
     for node in site.nodes:  # as Proxmox's firewall does
         rules = 'table inet shut { chain in { type filter hook input priority 0; iifname "fourth0" drop; }; }'
@@ -85,11 +86,18 @@ def test_a_second_ring_is_added_by_following_the_screen(site):
     assert show_status(site)[0] == 0
 
 
+@pytest.mark.nightly
 @pytest.mark.parametrize(
     ("links", "primary", "down"),
     [
         pytest.param({}, "vrack", ["third"], id="migration without a link"),
-        pytest.param({1: {"network": "third"}}, "vrack", ["third"], id="migration with a link"),
+        pytest.param(
+            {1: {"network": "third"}},
+            "vrack",
+            ["third"],
+            id="migration with a link",
+            marks=pytest.mark.weekly,
+        ),
         pytest.param({1: {"network": "fourth"}}, "public", ["vrack", "fourth"], id="both dedicated links"),
     ],
 )

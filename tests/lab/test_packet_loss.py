@@ -4,6 +4,7 @@ import json
 
 import pytest
 from phases import codes, heal, run
+from repeats import repeat_weekly
 
 from lab.cluster import wait_for
 
@@ -21,7 +22,7 @@ FIREWALL = """table inet strict {
 """
 
 
-@pytest.fixture(params=[False, True], ids=["echoes", "firewall"])
+@pytest.fixture(params=repeat_weekly(True, False), ids=["firewall", "echoes"])
 def site(booted_three, request):
     lab = booted_three
     lab.reset(force=True)  # Totem can stay stuck after packet loss

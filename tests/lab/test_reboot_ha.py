@@ -125,6 +125,7 @@ def test_no_node_is_rebooted_after_a_container_has_not_started_on_another(three)
     assert is_running(lab, "qm") and read_boots(lab) == boots
 
 
+@pytest.mark.weekly
 def test_two_nodes_are_rebooted_in_one_run(lab):
     check_rolling_reboot(lab, "force=reboot-quorum")
 

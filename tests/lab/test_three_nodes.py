@@ -9,6 +9,7 @@ from highstates import changes, highstate, unmet
 from links import PUBLIC, VRACK, addresses, cut_off, files, healthy, reach, version
 from phases import arm_ha, codes, flat, heal, members, ready, run, starts, typed
 from reinstalled import GUESTS, reinstall, unlike
+from repeats import repeat_weekly
 from watching import acted, brought, forgotten, in_force, restart_master, said
 
 from lab.cluster import MASTER, wait_for
@@ -180,7 +181,7 @@ def types_what_status_names(lab):
     return told["command"], flat(done.stdout)
 
 
-@pytest.mark.parametrize("failover", ["corosync.failover", "state.orchestrate orch.failover"])
+@pytest.mark.parametrize("failover", repeat_weekly("corosync.failover", "state.orchestrate orch.failover"))
 def test_a_dead_pve_cluster_of_the_third_keeps_two_from_nothing(three, failover):
     """They have names and replication on the public network; what the screen names then does the rest."""
     left = ["pve1", "pve2"]
@@ -274,7 +275,7 @@ def test_a_tab_in_the_pillar_does_not_keep_the_cluster_from_its_failover(three):
         restart_master(three)
 
 
-@pytest.mark.parametrize("fault", ["off", "corosync stopped"])
+@pytest.mark.parametrize("fault", repeat_weekly("off", "corosync stopped"))
 def test_two_of_three_fail_over_by_themselves_without_the_third(three, fault):
     with brought(three):
         forgotten(three)
