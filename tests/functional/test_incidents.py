@@ -135,6 +135,20 @@ KNOWN = {
         cable fails on pve3; operator; the master is cut off; lan fails on pve1""",
     "a console ends a failover that has removed the dead link": """home lab, cable as link 1/3/generated:
         lan fails; Ctrl-C after change 2; operator; the master is cut off""",
+    "the only way to a cut-off node loses packets": """guide/3/bare:
+        public loses 30 % on pve3; private fails on pve3""",
+    "the same without a master": """guide/3/bare:
+        public loses 10 % on pve3; the master is cut off; private fails between pve2 and pve3""",
+    "two networks connect all nodes only together": """guide, migration network/4/generated:
+        bulk fails between pve1 and pve2; operator; public fails; private fails between pve1 and pve4""",
+    "a pair's only network is unstable elsewhere": """guide, migration network/3/bare/routed=public:
+        private loses 30 % on pve2; operator; private fails between pve2 and pve3; the master is cut off;
+        bulk fails between pve1 and pve3""",
+    "the others go on without a console that has begun": """rented, private migration/4/old/routed=public:
+        the master is cut off; the pillar skips pve1; private fails""",
+    "a backup link is unstable toward a silent member": """minimum, migration network/3/bare/routed=bulk:
+        bulk loses 30 % on pve2; operator; pve2 goes off; ring0 drops large packets; operator;
+        pve3 loses lan, the network of its minion""",
 }
 
 

@@ -41,13 +41,25 @@ def find_stalling(view: NetworkView) -> dict[str, list[Pair]]:
     return stalling
 
 
+def list_unstable(view: NetworkView) -> list[str]:
+    """Return the networks that are unstable toward such members, whether Corosync sends on them or not."""
+    return [
+        name
+        for name, usage in view.usage.items()
+        if any(
+            usage.addresses.keys() >= {*pair} and (view.measure(name, pair) or quality.Quality()).is_unstable
+            for pair in view.topology.watched
+        )
+    ]
+
+
 def has_substitute(view: NetworkView, failed: Collection[str]) -> bool:
     """Return whether another network has failed no test, not even toward such members."""
     pairs = [*itertools.product(view.topology.running, view.topology.unseen_members)]
     return any(
         all(check_network(view, name, *pair) is not False for pair in pairs)
         for name, addresses in view.cluster.layout.networks.items()
-        if name not in {*failed, *view.cut, *view.unstable}
+        if name not in {*failed, *view.cut, *view.unstable, *list_unstable(view)}
         and addresses.keys() == view.cluster.layout.nodes.keys()
     )
 

@@ -46,6 +46,8 @@ def list_pending_nodes(
 ) -> list[str]:
     """Return the nodes of ``cut_off`` whose step is pending: they do not run this node's file yet.
 
+    One that has quorum with a later file has gone on without this node.
+
     :param step: the step that this node has executed since the cluster was observed.
     """
 
@@ -54,7 +56,8 @@ def list_pending_nodes(
         return node.copies["local"].raw, node.version
 
     own = (step.conf, step.version) if step else get_file_and_version(request.node_name)
-    return [name for name in cut_off if get_file_and_version(name) != own]
+    ahead = [name for name in observed.with_quorum if observed.node(name).version > own[1]]
+    return [name for name in cut_off if get_file_and_version(name) != own and name not in ahead]
 
 
 def add_advised_skips(request: NodeRequest, observed: Cluster) -> NodeRequest:

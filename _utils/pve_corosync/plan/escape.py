@@ -35,7 +35,8 @@ class Escape:
 def find_escape(topology: Topology) -> Escape:
     """Return the unstable networks that the topology's layout leaves.
 
-    One that is unstable between some nodes is left by all: a measurement can miss a pair.
+    One that is unstable between some nodes is left by all: a measurement can miss a pair. While writes get
+    through, two nodes that have nothing else still rely on it.
     """
     networks = reach.NetworkView(topology)
     paths: dict[Pair, set[Addresses]] = {}
@@ -44,13 +45,20 @@ def find_escape(topology: Topology) -> Escape:
         own = networks.usage[network].addresses.items()
         sets = {rows for rows in address_sets(topology.goal, *topology.current.values()) if own >= set(rows)}
         leaving = [pair for pair in topology.pairs if _prefers_other_network(topology, pair, sets)]
-        for pair in leaving:
-            paths.setdefault(pair, set()).update(sets)
         busy = [pair for pair in unstable if any(map(is_presumed, map(topology.cluster.node, pair)))]
         if pairs := [pair for pair in leaving if pair in (*networks.disturbing.get(network, ()), *busy)]:
             disturbed[network] = pairs
+        for pair in leaving:
+            if pairs or pair in unstable or not _is_last_path(topology, pair, sets):
+                paths.setdefault(pair, set()).update(sets)
     ends = [set(pair) for pairs in disturbed.values() for pair in pairs]
     return Escape(paths, disturbed, sorted(set.intersection(*ends) or set.union(*ends)) if ends else [])
+
+
+def _is_last_path(topology: Topology, pair: Pair, sets: set[Addresses]) -> bool:
+    """Return whether only links on these address sets connect a pair."""
+    connected = {topology.current[pair[0]][number].addresses for number in topology.connected[pair]}
+    return bool(connected) and connected <= sets
 
 
 def _prefers_other_network(topology: Topology, pair: Pair, unstable: set[Addresses]) -> bool:

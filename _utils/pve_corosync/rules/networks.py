@@ -10,6 +10,7 @@ from pve_corosync.cluster.active_layout import list_regained_networks
 from pve_corosync.cluster.cluster import Cluster, Pair
 from pve_corosync.findings import Finding, found
 from pve_corosync.messages import format_message
+from pve_corosync.pillar.link_options import rank_links
 from pve_corosync.texts import parse_integer
 from pve_corosync.tools.link_log import WINDOW_S
 
@@ -17,7 +18,10 @@ CODE = "network-unstable"
 
 
 def check_stability(cluster: Cluster) -> Iterator[Finding]:
-    """A cluster that works does not move onto an unstable network. Any other instability is a warning."""
+    """A cluster that works does not move onto an unstable network, and no majority gives up its writes.
+
+    Any other instability is a warning.
+    """
     if not quality.has_losses(cluster):
         return
     view = reach.view_networks(cluster)
@@ -31,7 +35,7 @@ def check_stability(cluster: Cluster) -> Iterator[Finding]:
             "failures": measured.flaps,
         }
         words = {"fault": describe_instability(view, network), "layout": cluster.layout.name}
-        if is_working and _is_entered(view, network):
+        if (is_working and _is_entered(view, network)) or _would_stall_writes(view, network):
             yield found(CODE, "entered", words=words, **data)
         else:
             yield found(CODE, severity="warning", words=words, **data)
@@ -66,6 +70,23 @@ def describe_instability(view: reach.NetworkView, network: str, absent: Collecti
     key = "unstable/size" if measured.limit else "unstable/loss" if is_lossy else "unstable/flaps"
     figures = {"percent": measured.percent, "size": measured.limit, "count": measured.flaps}
     return format_message(key, network=network, place=place, seconds=WINDOW_S, **figures)
+
+
+def _would_stall_writes(view: reach.NetworkView, network: str) -> bool:
+    """Return whether a majority can write now, and Corosync would send on a network where it is unstable."""
+    topology = view.topology
+    can_write = not view.disturbing and any(
+        all(topology.members[name].quorate for name in group)
+        and 2 * sum(topology.votes[name] for name in group) > sum(topology.votes.values())
+        for group in topology.partitions
+    )
+    links = view.cluster.links
+    ranked = rank_links({number: link.options for number, link in links.items()})
+    for pair in view.unstable[network] if can_write else ():
+        usable = [n for n in ranked if topology.goal[n].addresses in topology.carries.get(pair, ())]
+        if usable and links[usable[0]].network == network:
+            return True
+    return False
 
 
 def _is_entered(view: reach.NetworkView, network: str) -> bool:

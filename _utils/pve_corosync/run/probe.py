@@ -11,6 +11,7 @@ afterwards.
 
 from __future__ import annotations
 
+import copy
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import asdict, dataclass, replace
 from itertools import combinations, permutations
@@ -384,6 +385,8 @@ def before(run: Run, plan: Plan, observed: Cluster) -> tuple[list[Finding], Clus
         return [], None
     run.backend.report_progress(format_message("probing/new", count=len(links), links=links))
     tested = measure(run, links)
+    if plan.path != "planned":
+        tested = _drop_known_gaps(reach.view_networks(request.view(observed)), links, tested[0]), tested[1]
     ways = judge(links, observed, *tested)["ways"]
     links = _drop_backups_down(request.layout, observed, links, ways, plan.partitions)
     if not links:
@@ -404,6 +407,17 @@ def before(run: Run, plan: Plan, observed: Cluster) -> tuple[list[Finding], Clus
     run.backend.report_progress(summary)
     run.mark_forced(verdict["findings"])
     return [*verdict["findings"], found("link-probed", links=list(links), words={"summary": summary})], later
+
+
+def _drop_known_gaps(view: reach.NetworkView, links: dict[str, LinkTest], results: dict) -> dict:
+    """Return a test's results without the paths that the plan knew to be down, and has another link for."""
+    kept = [view.linked[link.network] for link in view.cluster.layout.links.values()]
+    remaining = copy.deepcopy(results)
+    for key, link in links.items():
+        for pair in view.cut.get(link.network, ()):
+            for node, peer in permutations(pair) if any(linked.get(pair) for linked in kept) else ():
+                ((remaining[key].get(node) or {}).get("peers") or {}).pop(peer, None)
+    return remaining
 
 
 def _drop_backups_down(

@@ -7,7 +7,6 @@ stability  If a sound network connects the nodes, their writes do not stall, and
 """
 
 import dataclasses
-import itertools
 import random
 import re
 
@@ -81,13 +80,6 @@ class StabilityJudge(Judge):
                     f"{user} of {'-'.join(pair)} is on the unstable {network}, though {networks[0]} is sound"
                 )
                 raise BrokenRule("stability", text)
-
-    def list_sound(self, nodes):
-        """Return the networks that connect some nodes without loss."""
-        pairs = list(itertools.combinations(nodes, 2))
-        return [
-            net for net in self.list_connecting(nodes) if all(self.sim.is_sound(net, *row) for row in pairs)
-        ]
 
 
 def add_instability(sequence, seed):

@@ -20,6 +20,7 @@ ASKING = re.compile(r"^ssh | test\.ping$| corosync\.(facts|journal|probe|status)
 FAILBACK = re.compile(r"corosync\.(failback|apply nominal)\b")
 FAILOVER = re.compile(r"corosync\.failover\b| degraded=True")
 DERIVED = re.compile(r"avoid-(.+?)(?:-via-.+)?")
+SUBSTITUTE = re.compile(r"(?<=-via-)\w+")
 #: the verdicts that ask for an edit of the pillar to be applied.
 EDIT_KINDS = ("pillar-changed", "wrong")
 #: how long announced work lasts.
@@ -63,8 +64,10 @@ class Player(absences.Absences, instability.Instability):
         self.is_disturbed = False  # the trap has sprung in this event
         self.reports = []  # of the last command
         self.last = None  # the last command that changes something: (line, consoles, cluster if it succeeded)
-        self.holds_edit = False  # the operator leaves an edit of the pillar unapplied
+        self.held_edits = set()  # the edits of the pillar that the operator leaves unapplied
         self.has_announced_work = False
+        self.substitutes = set()  # of the failovers that were typed
+        self.is_over = False  # all is repaired
         self.troubled = set()  # the networks that have failed, or on which work was announced
         world.on_change = self._count_change
         world.on_report = self._judge_screen
@@ -78,10 +81,10 @@ class Player(absences.Absences, instability.Instability):
         self.trap = None
         self.happen("operator")
         self.log("all is repaired")
-        self.world.has_master = True
+        self.is_over = self.world.has_master = True
         self.end_absences()
         self.world.nodes.sleep(3600 * WORK_HOURS * self.has_announced_work)
-        self.holds_edit = False
+        edits, self.held_edits = self.held_edits, set()
         pillar_edits.choose_layout(self.world, "nominal")
         pillar_edits.install_prepared(self.world)
         self.end_instability()
@@ -90,6 +93,9 @@ class Player(absences.Absences, instability.Instability):
             self.world.boot(name)
         self._settle()
         typed = self.operate()
+        if "move_names" in edits and not self.reports[0].get("in_force", True):
+            # other links and other names look like a failover by hand, so status guesses no command
+            self._type("salt-run corosync.failback")
         self.judge.check_return()
         if sum(bool(FAILBACK.search(line)) for line in typed) > 1:
             raise BrokenRule("return", "it took more than one failback")
@@ -139,7 +145,8 @@ class Player(absences.Absences, instability.Instability):
 
     def edit_pillar(self, edit, network, is_unapplied):
         getattr(pillar_edits, edit)(self.world, network)
-        self.holds_edit = self.holds_edit or bool(is_unapplied)
+        if is_unapplied:
+            self.held_edits.add(edit)
 
     def change_layout(self, layout):
         pillar_edits.choose_layout(self.world, layout)
@@ -252,19 +259,28 @@ class Player(absences.Absences, instability.Instability):
                 break
             before = self._describe_cluster()
             self._type(*advice)
+            if (
+                advice[1] and "run-busy" in self._list_refusals()
+            ):  # only the master knows that its run has died
+                self.world.nodes.sleep(LOCK_TTL_S + 1)
+                self._type(*advice)
             if self.is_disturbed:
                 return typed
-            refused = [report for report in self.reports if report.get("result") == "refused"]
-            if refused and self._can_know(advice[1]):
-                codes = {item["code"] for item in refused[0]["findings"] if item["severity"] == "error"}
-                raise BrokenRule(
-                    "progress", f"{advice[0]} was named, and is refused: {', '.join(sorted(codes))}"
-                )
+            if (codes := self._list_refusals()) and self._can_know(advice[1]):
+                raise BrokenRule("progress", f"{advice[0]} was named, and is refused: {', '.join(codes)}")
             in_vain = advice if before == self._describe_cluster() else None
         if self.world.has_master:
             self.world.type("salt-run corosync.fleet")
         self.expect("working")
         return typed
+
+    def _list_refusals(self):
+        """Return the errors of the first screen that has refused the last command."""
+        for report in self.reports:
+            if report.get("result") == "refused":
+                errors = {item["code"] for item in report["findings"] if item["severity"] == "error"}
+                return sorted(errors) or ["without an error"]
+        return []
 
     def expect(self, state):
         """Judge the cluster now, without an operator."""
@@ -301,7 +317,8 @@ class Player(absences.Absences, instability.Instability):
         command = verdict and verdict["command"]
         if not command or ASKING.search(command) or self._is_for_later(verdict):
             return None
-        if self.holds_edit and verdict["kind"] in EDIT_KINDS:
+        is_repair = "move_primary" in command and "move_names" not in self.held_edits
+        if self.held_edits and verdict["kind"] in EDIT_KINDS and not is_repair:
             return None
         if not self.world.has_master and not command.startswith("salt-call"):
             return None
@@ -311,7 +328,8 @@ class Player(absences.Absences, instability.Instability):
         """Return whether a verdict says "repair the network, then fail back", and the repair is to come."""
         sim = self.world.sim
         is_down = bool(sim.dead - {self.sequence.uncabled} or sim.losses or sim.size_limits)
-        return is_down and bool(verdict.get("after_repair"))
+        awaited = verdict.get("after_repair") or ()
+        return bool(awaited) and (is_down or (self.sequence.uncabled in awaited and not self.is_over))
 
     def _can_know(self, consoles):
         """Return whether any console can see what was typed on these: a network leads to each of them."""
@@ -321,6 +339,7 @@ class Player(absences.Absences, instability.Instability):
 
     def _type(self, line, consoles=()):
         uses = self.judge.list_uses()
+        given_up = self._list_given_up(line)
         verdicts = [report.get("verdict") or {} for report in self.reports]
         applies_edit = any(row.get("kind") == "pillar-changed" and row["command"] == line for row in verdicts)
         self.reports = self.world.type(line, consoles)
@@ -334,8 +353,15 @@ class Player(absences.Absences, instability.Instability):
         derived = DERIVED.fullmatch(layouts[0]) if layouts else None
         is_failover = "watch_look" in line or (FAILOVER.search(line) and not applies_edit)
         if derived and is_failover and not self.is_disturbed:
-            self.judge.check_restraint(uses, self._list_asked(derived[1].split("+")))
+            self.judge.check_restraint(uses, self._list_asked(derived[1].split("+")) | given_up)
         return self.reports
+
+    def _list_given_up(self, line):
+        """Return the earlier substitutes, if a failover is unfinished, or announced work names another."""
+        earlier = self.substitutes
+        self.substitutes = earlier | set(SUBSTITUTE.findall(line))
+        is_unfinished = self.last and not self.last[2]
+        return earlier if is_unfinished or ("until=" in line and SUBSTITUTE.search(line)) else set()
 
     def _judge_screen(self, report):
         try:

@@ -5,7 +5,7 @@ no harm   No command, highstate or watch takes quorum from a node. None moves na
 restraint A derived failover moves nothing off a working network that it was not asked to leave. A failover
           that is repeated while all works changes nothing (``player.py``).
 quorum    If a network connects a majority of the nodes, there is quorum. If one connects all running nodes,
-          each has it.
+          each has it; not an unstable one, which would stall the writes of the majority.
 traffic   Names, migration and replication work between the nodes with quorum, if a network connects those.
 progress  No screen names a command that is refused, or one that has just changed nothing (``player.py``).
 truth     What a screen calls healthy, up or writable is so (``truth.py``).
@@ -123,7 +123,9 @@ class Judge:
         running = self.world.present
         majority = len(self.sim.daemons) // 2 + 1
         quorate = list_quorate(self.sim)
-        if len(running) >= majority and (networks := self.list_connecting(self.world.running)):
+        can_write = any(not self.sim.is_disturbed(name) for name in quorate)
+        networks = (self.list_sound if can_write else self.list_connecting)(self.world.running)
+        if len(running) >= majority and networks:
             if lacking := [name for name in running if name not in quorate]:
                 raise BrokenRule("quorum", f"none on {', '.join(lacking)}, though {networks[0]} connects all")
         for group in () if quorate else itertools.combinations(running, majority):
@@ -177,3 +179,10 @@ class Judge:
         ]
         pairs = list(itertools.combinations(nodes, 2))
         return [network for network in known if all(self.sim.alive(network, *pair) for pair in pairs)]
+
+    def list_sound(self, nodes):
+        """Return the networks that connect some nodes without loss."""
+        pairs = list(itertools.combinations(nodes, 2))
+        return [
+            net for net in self.list_connecting(nodes) if all(self.sim.is_sound(net, *row) for row in pairs)
+        ]

@@ -28,6 +28,8 @@ def _check_tables(world, report):
     for row in report.get("state") or ():
         if (row["quorate"] or row["writable"]) and not sim.has_quorum(row["node"]):
             yield f"{row['node']} is shown as quorate or writable, and has no quorum"
+        if row["writable"] and sim.is_disturbed(row["node"]):
+            yield f"{row['node']} is shown as writable, and its writes stall"
     for name, peers in (report.get("matrix") or {}).items():
         for peer, links in (peers or {}).items():
             if shown := {number for number, state in links.items() if state == "connected"} - sim.up(
@@ -67,9 +69,11 @@ def _check_health(world, skip):
     for name in nodes:
         if not sim.has_quorum(name):
             yield f"it is called healthy, and {name} has no quorum"
+        if sim.is_disturbed(name):
+            yield f"it is called healthy, and the writes of {name} stall"
     for (user, *pair), network in find_routes(sim, nodes).items():
-        if not sim.alive(network, *pair):
-            yield f"it is called healthy, and {user} of {'-'.join(pair)} is on {network}, which is down"
+        if not sim.is_sound(network, *pair):
+            yield f"it is called healthy, and {user} of {'-'.join(pair)} is on {network}, which fails"
     layout = world.pillar["layouts"][world.pillar["layout"]]
     needed = {link["network"] for link in layout["links"].values() if not link.get("optional")}
     for network, pair in itertools.product(sorted(needed), itertools.combinations(nodes, 2)):
