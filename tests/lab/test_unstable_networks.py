@@ -8,6 +8,7 @@ import subprocess
 import time
 
 import pytest
+from highstates import all_unmet, highstate
 from links import addresses, files
 from phases import codes, run
 
@@ -44,6 +45,24 @@ def type_command(lab, *words):
     return done.returncode
 
 
+def enable_firewall(lab, program):
+    """Turn on one of Proxmox VE's two firewalls, with the rules of the state."""
+    lab.write("pve1", "/etc/pve/firewall/cluster.fw", "[OPTIONS]\nenable: 1\n")
+    for node in lab.nodes if program == "proxmox-firewall" else ():
+        lab.write(node, f"/etc/pve/nodes/{node}/host.fw", "[OPTIONS]\nnftables: 1\n")
+
+    def read_rules():
+        return [lab.exec(node, ["nft", "list", "table", "ip", "pvefw"]).stdout for node in lab.nodes]
+
+    wait_for(lambda: all(read_rules()), 60, what="the firewall to start")
+    for node in lab.nodes:  # the firewall drops a connection that is older than its rules
+        lab.exec(node, ["lab-reset", "minion"], check=True)
+    lab.wait_minions()
+    assert all_unmet(highstate(lab, "pve*", "corosync.firewall")) == {}
+    rule = f"saddr {address('pve1', 'public')} "
+    wait_for(lambda: all(rule in rules for rules in read_rules()), 60, what="the rules to be loaded")
+
+
 def begin_fault(lab, fault):
     FAULTS[fault](lab)
     time.sleep(NOTICE_S)
@@ -78,15 +97,17 @@ def test_two_nodes_leave_a_network_that_loses_packets(lab):
 @nightly
 @pytest.mark.main_release
 @pytest.mark.parametrize(
-    ("fault", "command"),
+    ("fault", "command", "firewall"),
     [
-        ("20 % loss", "corosync.failover"),
-        ("40 % loss", "state.orchestrate orch.failover"),
-        ("large packets dropped", "corosync.failover"),
-        ("one bad cable", "corosync.failover"),
+        ("20 % loss", "corosync.failover", "proxmox-firewall"),
+        ("40 % loss", "state.orchestrate orch.failover", None),
+        ("large packets dropped", "corosync.failover", "pve-firewall"),
+        ("one bad cable", "corosync.failover", None),
     ],
 )
-def test_a_failover_leaves_the_only_link(three, fault, command):
+def test_a_failover_leaves_the_only_link(three, fault, command, firewall):
+    if firewall:
+        enable_firewall(three, firewall)
     check_failover(three, fault, *command.split())
 
 
