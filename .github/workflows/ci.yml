@@ -23,7 +23,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        part: [unit contract, functional, integration, lab trixie, lab bookworm]
+        part: [unit contract, functional, integration, lab]
     uses: ./.github/workflows/part.yml
     with:
       arguments: ${{ matrix.part }}
@@ -58,3 +58,10 @@ jobs:
     with:
       arguments: weekly ${{ matrix.part }} ${{ matrix.release }}
       minutes: 240
+
+  benchmarks:
+    if: github.event.schedule == '17 1 * * 0'
+    uses: ./.github/workflows/part.yml
+    with:
+      arguments: benchmarks
+      minutes: 45
