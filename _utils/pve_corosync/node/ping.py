@@ -12,7 +12,7 @@ import errno
 import socket
 import struct
 import time
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
 from concurrent.futures import ThreadPoolExecutor, wait
 
 from pve_corosync import addresses as ip
@@ -23,8 +23,9 @@ from pve_corosync.node import ssh_ports
 NEIGHBOUR_TIMEOUT_S = 0.3
 RETRY_INTERVAL_S = 0.1
 SSH_TIMEOUT_S = 0.3
-#: seconds that the facts of a node wait for pings.
+#: seconds that the facts of a node wait for pings, and for those on a network that has returned echoes.
 BRIEF_S = 0.1
+PROMISING_S = 0.4
 
 ETH_P_ARP = 0x0806
 ARPHRD_ETHER = 1
@@ -55,18 +56,28 @@ def ping_all(node: Node, networks: list[dict[str, str]]) -> dict[str, bool | Non
     return results
 
 
-def ping_briefly(node: Node, networks: list[dict[str, str]]) -> dict[str, bool | None]:
+def ping_briefly(
+    node: Node, networks: list[dict[str, str]], echoing: Collection[str] = ()
+) -> dict[str, bool | None]:
     """Return the results of :func:`ping_all` for the networks whose pings all end within :data:`BRIEF_S`.
 
     A network that is up answers within milliseconds. One that is down is left out, and delays nothing.
+
+    :param echoing: the addresses that have answered a burst. A busy node waits longer for their networks,
+        since the master would need another call to all nodes.
     """
     if not networks:
         return {}
     pool = ThreadPoolExecutor(len(networks))
     futures = [pool.submit(ping_all, node, [addresses]) for addresses in networks]
     pool.shutdown(wait=False)
+    promising = [
+        future for future, row in zip(futures, networks) if any(at in echoing for at in row.values())
+    ]
+    wait(futures, BRIEF_S)
+    wait(promising, PROMISING_S - BRIEF_S)
     results: dict[str, bool | None] = {}
-    for future in wait(futures, BRIEF_S).done:
+    for future in wait(futures, 0).done:
         results |= future.result()
     return results
 

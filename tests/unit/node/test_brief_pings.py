@@ -1,6 +1,7 @@
 """The pings that a node without quorum sends with its facts."""
 
 import threading
+import time
 
 from pve_corosync.cluster.node import Node
 from pve_corosync.node import ping
@@ -39,3 +40,14 @@ def test_an_invalid_pillar_gives_the_addresses_that_it_has():
     nodes = {"pve1": {"addresses": {"lan": "192.0.2.1", "san": 7, "wan": "host"}}, "pve2": None, "pve3": {}}
     assert reader.list_networks({"nodes": nodes}) == [{"pve1": "192.0.2.1"}]
     assert reader.list_networks(None) == reader.list_networks({"nodes": []}) == []
+
+
+def test_a_busy_node_waits_longer_for_a_network_that_has_returned_echoes(monkeypatch):
+    def ping_slowly(_node, networks):
+        time.sleep(0.2)
+        return {networks[0]["pve2"]: True}
+
+    monkeypatch.setattr(ping, "ping_all", ping_slowly)
+    monkeypatch.setattr(ping, "BRIEF_S", 0)
+    monkeypatch.setattr(ping, "PROMISING_S", 60)
+    assert ping.ping_briefly(Node("pve1", {}), [UP], [UP["pve2"]]) == {UP["pve2"]: True}
