@@ -178,3 +178,21 @@ def test_pings_that_were_lost_between_two_checks_start_the_wait_again(watched, l
     assert look(world) == "watch-healing"
     missed[0] = lost
     assert look(world, 600) == result
+
+
+def test_it_fails_back_if_writes_stall_on_the_substitute_and_home_is_repaired(watched):
+    world = watched(failover="degraded")
+    world.sim.lose("private", 30)
+    assert look(world) == "watch-failover"
+    world.sim.repair("private")
+    assert look(world) == "watch-healing"
+    world.sim.lose("public", 30)
+    assert look(world, 7200) == "watch-home"
+    assert_stable(world)
+
+
+def test_a_skipped_member_whose_cable_stalls_all_writes_is_not_called_healthy(watched):
+    world = watched()
+    world.pillar["skip"] = ["pve3"]
+    world.sim.lose("private", 30, "pve3")
+    assert look(world) == "watch-nothing-left"

@@ -42,6 +42,8 @@ watch-only-tells | {cause}; report only, as corosync:watch:failover is not set
     -> {salt-run:corosync.status}
 watch-nothing-left | {cause}; layout {layout} is active already
     -> {salt-run:corosync.status}
+watch-nothing-left/skipped | {cause}; no failover can move a node that is skipped
+    -> {salt-run:corosync.status}
 watch-nothing-left/no-layout | {cause}; no failover would help
     -> {salt-run:corosync.status}
 watch-same-network | {cause}; layout {layout} needs the same network

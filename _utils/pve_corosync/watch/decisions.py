@@ -112,6 +112,9 @@ def decide(
     known = Layouts(layouts, case.home)
     edited = known.base if known.is_edited else None  # what runs, while an edit of the pillar is pending
     kind, links = classify_trouble(seen, known[seen.layout] if seen.layout else edited, case.may_choose)
+    if seen.stalled_by_skipped and kind != "quorum":
+        cause = format_message("cause/stalls", cause=seen.stalled_by_skipped)
+        return case._do_nothing("watch-nothing-left", "skipped", cause=cause)
     if case.planned and not case.plan_is_over and kind != "quorum" and not case.half_way():
         return case.stay()
     if kind in ("quorum", "primary") and not case.failed_over:
@@ -415,7 +418,12 @@ class Situation:
         goal = self.state.goal
         layout = self.layout
         case = self
-        if kind == "quorum":
+        rows = self.layouts[self.home].links.values()
+        wanted = {row.network for row in [row for row in rows if not row.optional] or rows}
+        wanted.update(self.seen.left)
+        # if writes stall on the substitute alone, the failback is the way out
+        is_home_sound = wanted.isdisjoint([*self.seen.avoided, *self.seen.unstable])
+        if kind == "quorum" and (self.seen.cut_pairs or not (self.state.away and is_home_sound)):
             cause = describe_quorum_loss(self.seen, links)
             return self._do_nothing("watch-nothing-left", cause=cause, layout=layout)
         if goal and goal.kind == "failover":
@@ -424,9 +432,6 @@ class Situation:
             case = self.keep(away={"since": self.planned["until"], "layout": layout})
         if not case.state.away:
             return self._do_nothing("watch-by-hand", layout=layout)
-        rows = self.layouts[self.home].links.values()
-        wanted = {row.network for row in [row for row in rows if not row.optional] or rows}
-        wanted.update(self.seen.left)
         networks = {number: name for number, name in self.seen.networks.items() if name in wanted}
         if unstable := self.seen.list_unstable_paths(wanted):
             cause = describe_cause(self.seen, unstable)

@@ -9,7 +9,7 @@ from dataclasses import dataclass, field, replace
 from typing import Any
 
 from pve_corosync import addresses as ip
-from pve_corosync.cluster import reach, response_schemas
+from pve_corosync.cluster import absent_members, reach, response_schemas
 from pve_corosync.cluster.active_layout import find_active_layouts, list_regained_networks
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.network_usage import Usage
@@ -119,6 +119,7 @@ class ClusterSnapshot:
     left: tuple[str, ...] = ()  #: the networks that a failback needs again, besides those of its links
     unstable: dict[str, UnstableNetwork] = field(default_factory=dict)  #: by network
     avoided: tuple[str, ...] = ()  #: the networks that are down, or worse than another
+    stalled_by_skipped: str = ""  #: the unstable paths on which Corosync sends to skipped members, in words
 
     @property
     def needs_polling(self) -> bool:
@@ -303,6 +304,10 @@ def build_snapshot(
             for name, pairs in view.unstable.items()
         },
         avoided=tuple(view.down),
+        stalled_by_skipped="; ".join(
+            describe_instability(view, name, pairs)
+            for name, pairs in absent_members.find_stalling(view).items()
+        ),
     )
 
 
