@@ -44,10 +44,8 @@ def diagnose_stalled_writes(diagnosis: Diagnosis) -> Conclusion | None:
         text = diagnosis.format_message("unstable/skipped", nodes=skipped)
         return Conclusion(UNSTABLE, f"{headline} {text}")
     if absent and not (diagnosis.on_node and view.disturbing):
-        command = Command(Console().command("corosync.apply degraded=True"), diagnosis.members)
-        return Conclusion(
-            UNSTABLE, f"{headline} {format_message('unstable/consoles', nodes=absent)}", command
-        )
+        text, command = outage.advise_consoles(diagnosis, absent)
+        return Conclusion(UNSTABLE, f"{headline} {text}", command)
     if diagnosis.failed_networks.keys().isdisjoint(networks):
         return Conclusion(UNSTABLE, f"{headline} {format_message('unstable/repair', networks=networks)}")
     text, command = outage.advise(diagnosis)

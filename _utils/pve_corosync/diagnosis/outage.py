@@ -6,7 +6,7 @@ import itertools
 from dataclasses import replace
 
 from pve_corosync import commands
-from pve_corosync.cluster import loss
+from pve_corosync.cluster import absent_members, loss
 from pve_corosync.cluster.cluster import components
 from pve_corosync.cluster.node import Presence
 from pve_corosync.diagnosis import rejoin
@@ -81,6 +81,10 @@ def advise(diagnosis: Diagnosis) -> tuple[str, Command]:
     is_live = failover.strategy == "live"
     if not failover.layout or (diagnosis.hung and (not is_live or advice.need == "traffic")):
         return _advise_without_failover(diagnosis, failover)
+    view = diagnosis.networks
+    stalling = absent_members.list_members(view, absent_members.find_stalling(view))
+    if not diagnosis.on_node and (silent := [name for name in stalling if name in failover.skip_reasons]):
+        return advise_consoles(diagnosis, silent)
     # A restart of all would miss unreachable nodes, and is not needed while some daemons run. But a
     # node can start alone only if it reaches all running ones, which a network that is down may prevent.
     start_alone = diagnosis.unreachable or (diagnosis.topology.running and not diagnosis.down_networks)
@@ -116,6 +120,12 @@ def advise(diagnosis: Diagnosis) -> tuple[str, Command]:
             on_master = commands.to_layout(failover.layout, diagnosis.wanted, not is_live, skip=failover.skip)
             notes += Command(on_master).format_note("failover/master")
     return f"{text}:", replace(command, notes=notes)
+
+
+def advise_consoles(diagnosis: Diagnosis, silent: list[str]) -> tuple[str, Command]:
+    """Return the advice if members that do not answer would stall every step of a run without them."""
+    line = commands.Console().command("corosync.apply degraded=True")
+    return format_message("unstable/consoles", nodes=silent), Command(line, diagnosis.members)
 
 
 def advise_restart(diagnosis: Diagnosis) -> tuple[str, Command]:
