@@ -233,8 +233,29 @@ def test_a_link_that_flaps_is_unstable_while_it_is_up(line):
     assert report["verdict"]["kind"] == "unstable" and "avoid-ring0" in report["verdict"]["command"]
 
 
-def test_the_failures_of_a_backup_link_delay_no_failback():
+def test_a_node_to_which_all_links_keep_failing_is_no_fault_of_a_network():
+    with open_site("recommended") as world:
+        world.sim.flaps = {"ring0": 4, "ring1": 4}
+        assert list_unstable(run(world, STATUS)) == []
+
+
+@pytest.mark.parametrize("line", [FAILBACK, "salt-call corosync.apply nominal names=True"])
+@pytest.mark.parametrize("is_repaired", [True, False])
+def test_a_failback_waits_to_see_whether_a_link_has_stopped_flapping(line, is_repaired):
     with open_site() as world:
         fail_over_and_repair(world, "private")
         world.sim.flaps = {"private": 4}
-        assert run(world, STATUS)["verdict"]["kind"] == "away"
+        assert run(world, STATUS)["verdict"]["after_repair"] == ["private"]
+        calm_at = world.nodes.clock + 30
+        sleep = world.nodes.sleep
+
+        def sleep_and_forget(seconds):
+            sleep(seconds)
+            if is_repaired and world.nodes.clock >= calm_at:
+                world.sim.flaps = {}
+
+        world.nodes.sleep = sleep_and_forget
+        report = run(world, line)
+    assert (report["result"], bool(list_unstable(report))) == (
+        ("reached", False) if is_repaired else ("refused", True)
+    )

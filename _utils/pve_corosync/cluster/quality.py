@@ -29,7 +29,7 @@ class Quality:
 
     loss: float = 0.0  #: the share of packets that are lost, as the mean of both directions
     limit: int | None = None  #: the largest size that passes, if larger packets are in use and get lost
-    flaps: int = 0  #: the recent failures of a link that keeps failing, if Corosync prefers it
+    flaps: int = 0  #: the recent failures of a link that keeps failing
 
     @property
     def is_unstable(self) -> bool:
@@ -137,22 +137,21 @@ def combine(qualities: Iterable[Quality]) -> Quality:
 
 
 def _count_flaps(cluster: Cluster, ends: Mapping[str, str]) -> int:
-    """Return the recent failures of the preferred link on a path.
+    """Return the recent failures of a link on a path.
 
-    Those of a backup link do not count, or a failback would have to wait after the repair. The peer must have
-    seen them too: otherwise its Corosync was restarted.
+    The peer must have counted them too: otherwise its Corosync was restarted. If all of several links keep
+    failing, the cause is a node.
     """
     counts = [0]
     for name, peer in (ends, reversed([*ends])):
         node = cluster.node(name)
-        for number, count in node.flaps.get(peer, {}).items():
+        flaps = node.flaps.get(peer, {})
+        if len(flaps) > 1 and flaps.keys() >= node.running.keys():
+            return 0
+        for number, count in flaps.items():
             is_on_path = node.running.get(number, {}).get(peer) == ends[peer]
             theirs = cluster.node(peer).measured.get(name, {}).get(number, {}).get("down_count") or 0
-            if (
-                is_on_path
-                and theirs >= MIN_FAILURES
-                and number in traffic.choose_links(node, [*node.running])
-            ):
+            if is_on_path and theirs >= MIN_FAILURES:
                 counts.append(count)
     return max(counts)
 

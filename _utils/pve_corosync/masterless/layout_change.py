@@ -37,6 +37,7 @@ from pve_corosync.run.plan_report import describe_plan, describe_steps
 from pve_corosync.run.request_commands import format_command, format_master_command
 from pve_corosync.run.rollback import Rollback, build_rollback_request
 from pve_corosync.run.split_brain import Merge
+from pve_corosync.run.steady_links import await_steady_links
 from pve_corosync.verification import checklist
 from pve_corosync.verification.acceptance import check_layout
 
@@ -101,6 +102,7 @@ def _change_with_quorum(run: NodeRun, findings: list[Finding]) -> Result:
             # no other run can change anything now
             run.observed, findings = run.backend.gather_when_idle()
             run.select_layout()
+            findings = await_steady_links(run, findings)
             run.observed = ping.add_pings_for_rules(run.request, run.backend, run.observed, findings)
             run.observed = ping.check_abandoned(run.request, run.backend, run.observed)
             local_step = _plan_quorate_step(run, run.make_plan(findings))

@@ -192,6 +192,7 @@ asking | {cluster} -> {layout}: asking {nodes} nodes, at most {seconds:g} s
 planning-again | a network went down: planning again
 saving | split brain: {nodes:and} {nodes:saves|save} /etc/pve first
 files-refused | a node refused the new files
+steady/waiting | {networks:and} kept failing until just now: waiting up to {seconds} s to see that it has stopped
 files-accepted | all nodes accept the new files
 step-begins | step {number}/{count} {act}: {text} (waits for {waits}, at most {seconds:g} s)
 step-begins/some | step {number}/{count} {act} on {nodes}: {text} (waits for {waits}, at most {seconds:g} s)

@@ -30,6 +30,7 @@ from pve_corosync.run.pillar_refresh import check_before_change, refresh_pillars
 from pve_corosync.run.rollback import Rollback, build_rollback_request
 from pve_corosync.run.run import texts_by_node
 from pve_corosync.run.split_brain import Merge
+from pve_corosync.run.steady_links import await_steady_links
 
 #: what the names of a run's second attempt, of its rollback and of its change to a second layout end in.
 AGAIN = "-again"
@@ -76,6 +77,7 @@ def apply(
 
 def attempt(run: LayoutRun, rollback: Rollback, findings: list[Finding]) -> Result:
     """Plan from what was seen last, carry the plan out, and prove the layout; return the result."""
+    findings = await_steady_links(run, findings)
     run.observed = ping.add_pings_for_rules(run.request, run.backend, run.observed, findings)
     run.observed = ping.check_substitutes(run.request, run.backend, run.observed)
     plan = run.record_plan(findings)
