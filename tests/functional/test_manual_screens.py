@@ -20,10 +20,6 @@ HEADING_OR_EXAMPLE = re.compile(r"^### ([^\n]+)$|^```console\n\$ ([^\n]+)\n.*?^`
 EVENTS = {
     "On an ordinary day": lambda world: None,
     "Both rings are down": lambda world: world.sim.dead.update({"ring0", "ring1"}),
-    "The rings are repaired": lambda world: world.sim.dead.clear(),
-    "The pillar has a third link": lambda world: world.pillar["layouts"]["nominal"]["links"].update(
-        {2: {"network": "lan"}}
-    ),
 }
 
 
