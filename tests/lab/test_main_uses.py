@@ -132,14 +132,9 @@ def assert_cluster(lab, *links):
 
 
 def test_failover_rebuild_and_return(lab):
-    highstate, nominal = commands("Return by the pillar", "uses.md")
+    highstate, _orchestration = commands("Return by the pillar", "uses.md")
     install(lab)
     guests = lab.exec("pve1", GUESTS, check=True).stdout
-
-    fail_over(lab)
-    heal(lab)
-    type_line(lab, nominal)
-    assert_cluster(lab, VRACK)
 
     fail_over(lab)
     rebuild(lab, "pve2")

@@ -142,7 +142,7 @@ def test_no_failback_to_an_unstable_network(three):
 
     three.heal()
     wait_for(lambda: all(map(three.connected, three.nodes)), 60, what="the link to come back")
-    assert type_command(three, "corosync.failback") == 0
+    assert type_command(three, "state.orchestrate", "orch.nominal") == 0
     assert list_networks(three) == ["vrack"]
 
 
