@@ -175,3 +175,19 @@ def test_the_test_writes_can_be_forced_away():
         fail_over_and_repair(world, "private")
         assert run(world, f"{FAILBACK} force=writes-stalled")["retcode"] == 0
         assert not any("trial" in step for step in world.steps)
+
+
+@pytest.mark.parametrize("pillar", ["generated", "bare"])
+@with_each_fault
+def test_a_console_joins_the_failover_that_another_has_begun_while_writes_stall(pillar, fault):
+    with open_site("guide, migration network", pillar) as world:
+        FAULTS[fault](world.sim, "private")
+        first, second = (world.type(CONSOLE, [node])[0] for node in ("pve1", "pve2"))
+    assert second["layout"] == first["layout"]
+
+
+def test_a_link_that_a_console_has_just_added_is_no_spare_link():
+    with open_site() as world:
+        world.sim.lose("private", 30)
+        first, second = (world.type(CONSOLE, [node])[0] for node in ("pve1", "pve2"))
+    assert first["layout"] == second["layout"] == "degraded" and "unstable" in first["choice"]

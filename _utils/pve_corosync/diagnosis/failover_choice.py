@@ -189,7 +189,7 @@ class _Choice:
 
     def _is_detour(self, layout: Layout) -> bool:
         """Return whether a layout changes links while writes stall, though new priorities would end that."""
-        has_spare = any(usage.links and self.networks.is_up(name) for name, usage in self.usage.items())
+        has_spare = any(self.networks.is_up(link.network) for link in self.base.links.values())
         return bool(self.networks.disturbing) and has_spare and not runs_links_of(self.cluster, layout)
 
     def _ends_work(self, layout: Layout) -> bool:

@@ -7,7 +7,7 @@ decides, and the others join its failover.
 from __future__ import annotations
 
 from pve_corosync import commands
-from pve_corosync.cluster import compat, pinned_layout
+from pve_corosync.cluster import compat, pinned_layout, quality
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.layout_record import LayoutRecord
 from pve_corosync.diagnosis import failover_choice
@@ -64,11 +64,10 @@ def _has_moved_names(record: LayoutRecord) -> bool:
 
 def _find_peers_failover(request: NodeRequest, observed: Cluster) -> str:
     """Return the best layout with a link that another node has added in its local step; "" if none has."""
-    peers = [
-        node for name, node in observed.answered.items() if name != request.node_name and not node.quorate
-    ]
+    can_write = set() if quality.list_disturbing_paths(observed) else set(observed.with_quorum)
+    peers = [node for name, node in observed.answered.items() if name not in {request.node_name, *can_write}]
     added = {network for node in peers for network in list_added_networks(request, node)}
-    if not added or request.get_local_node(observed).quorate:
+    if not added or request.node_name in can_write:
         return ""
     diagnosis = diagnose_request(request, observed)
     added = {network for network in added if not diagnosis.networks.is_cut_off(network, request.node_name)}

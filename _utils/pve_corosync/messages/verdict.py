@@ -107,6 +107,7 @@ repair/votes | No layout helps now.
 
 # why a failover is named
 advice/down | {networks:and} {networks:is|are} down
+advice/unstable | {networks:and} {networks:is|are} unstable
 advice/quorum | not all nodes have quorum
 advice/none | no network is down
 

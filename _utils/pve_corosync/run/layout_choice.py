@@ -68,7 +68,9 @@ def choose_layout(request: Request, observed: Cluster, usual: str = FAILOVER) ->
     if is_served and not down:
         return LayoutChoice(layout, format_message("choice/stays", layout=layout))
     key = "choice" if usual == FAILOVER and usual in request.config.layouts else "choice/only"
-    why = format_message("advice/down", networks=down) if down else format_message("advice/quorum")
+    is_unstable = networks.unstable.keys() - networks.cut.keys() >= {*down}
+    fault = format_message("advice/unstable" if is_unstable else "advice/down", networks=down)
+    why = fault if down else format_message("advice/quorum")
     return LayoutChoice(
         layout, format_message("choice/begun" if is_served else key, layout=layout, usual=usual, why=why)
     )
