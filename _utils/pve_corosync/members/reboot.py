@@ -459,8 +459,10 @@ class OutageDetector:
 
     def _find_failover(self, cluster: Cluster) -> str:
         """Return the failover command that status names to regain quorum; "" if there is none."""
-        self.diagnosis = verdict.of_request(self.run.request, cluster)
         self.last_check = self.run.backend.elapsed()
+        if all(node.quorate for node in cluster.answered.values()):
+            return ""
+        self.diagnosis = verdict.of_request(self.run.request, cluster)
         command = self.diagnosis["command"]
         return command if self.diagnosis["kind"] in NO_QUORUM and "corosync." in command else ""
 
