@@ -54,7 +54,7 @@ def choose_layout(request: Request, observed: Cluster, usual: str = FAILOVER) ->
         stranded = [name for name in down if failover_choice.has_traffic_on(diagnosis, [name])]
         variant = "" if diagnosis.layouts.base.networks.keys() >= set(stranded) else "unlisted"
         raise RunError(found("failover-none", variant, networks=stranded), exit_codes.FAILED)
-    if not layout and is_served and usual == diagnosis.wanted and diagnosis.layouts.is_edited:
+    if not layout and is_served and FAILOVER != usual == diagnosis.wanted and diagnosis.layouts.is_edited:
         return LayoutChoice("", format_message("choice/none"))
     if not layout and not diagnosis.layouts.has(usual):
         if is_served and not diagnosis.unreachable:
