@@ -5,6 +5,8 @@ import salt.pillar
 from pve_corosync import render
 from pve_corosync.render import wrapping
 
+pytestmark = pytest.mark.slow
+
 DEGRADED = "salt-call --local corosync.apply degraded degraded=True"
 
 

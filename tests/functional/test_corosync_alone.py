@@ -61,6 +61,7 @@ def test_a_stranger_is_told_so(pair):
 # ---- quorate
 
 
+@pytest.mark.nightly
 def test_plan_test_and_run_tell_the_same_change(pair):
     planned = pair.call("corosync.plan", "degraded")
     tested = pair.state("corosync.ring_layout", "links", test=True, layout="degraded")
@@ -105,6 +106,7 @@ def test_a_file_that_another_node_could_not_check_is_not_used(pair):
     assert no_link_added(pair) and told["diffs"] == {}
 
 
+@pytest.mark.nightly
 def test_a_step_that_failed_and_did_write_is_among_the_changes(pair, monkeypatch):
     def short(request, observed, findings):
         made = plan_on_node(request, observed, findings)
@@ -124,6 +126,7 @@ def test_a_step_that_failed_and_did_write_is_among_the_changes(pair, monkeypatch
     assert "config_version: 6" in diffs["pve1"] and diffs != planned["diffs"], "what is there, not the plan"
 
 
+@pytest.mark.nightly
 def test_a_step_that_another_node_does_not_show_stops_the_run(pair):
     pair.two.daemon(hang=False)
     with pair.pmxcfs():
@@ -203,6 +206,7 @@ def drift_cluster_file(pair):
         node.daemon(version=8)
 
 
+@pytest.mark.nightly
 @pytest.mark.parametrize(
     "drift", [drift_local, drift_same_version, drift_newer_local, drift_runtime, drift_cluster_file]
 )
@@ -225,6 +229,7 @@ def stop(pair, text):
     pair.one.local.write_text(text)
 
 
+@pytest.mark.nightly
 def test_a_stopped_daemon_with_the_file_of_the_others_is_started(pair):
     stop(pair, conf(5, extra=INTERFACES))
     tested = pair.state("corosync.ring_layout", "links", test=True)
@@ -245,6 +250,7 @@ def test_a_quorum_device_is_started_with_the_daemon(pair):
     assert pair.one.calls("systemctl start --no-block corosync-qdevice")
 
 
+@pytest.mark.nightly
 def test_the_change_of_layout_after_a_start_is_told_before(pair):
     stop(pair, conf(4, extra=INTERFACES))
     pair.one.mount(writable=True)
@@ -255,6 +261,7 @@ def test_the_change_of_layout_after_a_start_is_told_before(pair):
     assert ret["result"] is True and ret["changes"] == tested["changes"], ret
 
 
+@pytest.mark.nightly
 def test_nothing_to_change_and_a_false_checklist_is_told_before_as_it_is_after(pair, monkeypatch):
     monkeypatch.setattr(
         checklist, "ITEMS", checklist.ITEMS | {"quorum": lambda world: checklist.Seen(False, "1", "2")}
@@ -275,6 +282,7 @@ def test_a_daemon_that_cannot_be_asked_is_left_alone(pair, state):
     assert pair.one.local.read_text() == conf(5, extra=INTERFACES)
 
 
+@pytest.mark.nightly
 def test_the_other_nodes_are_asked_again_just_before_the_start(pair, monkeypatch):
     stop(pair, conf(4, extra=INTERFACES))
     pair.one.mount(writable=True)
@@ -297,6 +305,7 @@ def test_the_other_nodes_are_asked_again_just_before_the_start(pair, monkeypatch
     assert len(pair.one.calls("systemctl start")) == 1
 
 
+@pytest.mark.nightly
 @pytest.mark.parametrize("version", [5, 4])
 def test_the_one_of_two_nodes_that_is_stopped_starts_without_quorum_of_the_other(pair, version):
     stop(pair, conf(version, extra=INTERFACES))
@@ -429,6 +438,7 @@ def test_a_part_that_another_node_did_is_taken_over_as_it_is(pair):
     assert pair.one.local.read_text() == ahead
 
 
+@pytest.mark.nightly
 def test_a_higher_file_that_drops_a_running_link_is_not_taken_but_passed_in_version(pair):
     pair.quorum(False, dead=[0])
     pair.two.local.write_text(conf(9, {0: PUBLIC}, INTERFACES))

@@ -16,6 +16,8 @@ from salt.exceptions import CommandExecutionError, SaltInvocationError
 from lab.patience import patient
 from lab.pve import STANDINS
 
+pytestmark = pytest.mark.slow
+
 
 def test_facts_of_a_healthy_node(node):
     told = node.salt["corosync.facts"]()

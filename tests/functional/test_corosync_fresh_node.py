@@ -73,6 +73,7 @@ def test_a_fresh_node_asks_the_master_and_goes_on_when_it_has_joined(pair):
     assert ret["result"] is True and set(ret["changes"]) == {"rebuild"}, ret
 
 
+@pytest.mark.nightly
 @pytest.mark.parametrize(("end", "wait"), [("rebuilt", 60), ("failed", 60), (None, 3)])
 def test_a_node_that_is_quorate_waits_for_the_end_of_the_masters_work(pair, end, wait):
     """The state succeeds only if that work does, and shows its report. A master may die meanwhile."""
@@ -113,6 +114,7 @@ def test_a_question_without_an_answer_is_asked_again(pair):
     assert len({data["nonce"] for _, data in events}) == len(events) > 1, ret
 
 
+@pytest.mark.nightly
 def test_a_fresh_node_that_nobody_brings_back_fails_with_the_command(pair):
     reinstalled(pair)
     events, ret = asked(pair, lambda: None, rebuild=0.5)
@@ -135,6 +137,7 @@ def test_a_fresh_node_tells_what_the_master_answers(pair):
     assert "did not join within 0.1 s" in ret["comment"]
 
 
+@pytest.mark.nightly
 def test_a_master_that_never_answers_is_not_waited_for_to_the_end(pair):
     """Where it has answered, the wait goes on for as long as the join may take."""
     reinstalled(pair)

@@ -7,7 +7,7 @@ from _corosync_world import VRACK
 from _pve_world import put
 from _two_nodes import Pair, members
 
-pytestmark = pytest.mark.releases
+pytestmark = [pytest.mark.slow, pytest.mark.releases]
 
 LINKS = {"1": ["pve1", {"0": VRACK["pve1"]}], "2": ["pve2", {"0": VRACK["pve2"]}]}
 

@@ -114,6 +114,7 @@ def moved(scene):
     return scene
 
 
+@pytest.mark.nightly
 def test_highstate_leaves_the_cluster_where_a_failover_took_it(moved):
     for test in (True, False, False):
         ret = highstate(moved, test=test)
@@ -137,6 +138,7 @@ def test_a_node_without_a_note_goes_by_that_of_another_and_keeps_it(moved):
     assert noted(moved.one) | {"time": 0} == told | {"time": 0}
 
 
+@pytest.mark.nightly
 def test_a_damaged_note_ends_no_failover(moved):
     told = noted(moved.one)
     moved.one.file(PLACE, '{"format": 1, "lay')
@@ -162,6 +164,7 @@ def test_highstate_repairs_drift_towards_the_active_layout(moved):
     assert links(moved) == {0: PUBLIC, 1: VRACK}
 
 
+@pytest.mark.nightly
 def test_a_changed_layout_in_the_pillar_is_gone_to(moved):
     moved.pillar["layouts"]["spare"] = {"links": {0: {"network": "vrack"}, 1: {"network": "public"}}} | {
         "primary": "vrack"
@@ -172,6 +175,7 @@ def test_a_changed_layout_in_the_pillar_is_gone_to(moved):
     assert links(moved) == {0: VRACK, 1: PUBLIC}
 
 
+@pytest.mark.nightly
 @pytest.mark.parametrize("by", ["pillar", "state"])
 def test_a_layout_that_the_configuration_names_is_no_failover(moved, by):
     """The pillar or the state names the failover layout for a time, and then no more."""
@@ -183,6 +187,7 @@ def test_a_layout_that_the_configuration_names_is_no_failover(moved, by):
     assert highstate(moved)["changes"] and links(moved) == {0: VRACK}
 
 
+@pytest.mark.nightly
 def test_home_takes_the_cluster_back(moved):
     tested = highstate(moved, test=True, home=True)
     assert tested["result"] is None and tested["changes"]
@@ -193,6 +198,7 @@ def test_home_takes_the_cluster_back(moved):
     assert (ret["changes"], "stays" in ret["comment"]) == ({}, False), "it is over"
 
 
+@pytest.mark.nightly
 def test_a_planned_failover_lasts_in_spite_of_what_each_highstate_repeats(moved):
     """The state may say `home: True` or name a layout. A person changes the pillar, or types failback."""
     until = time.time() + 60
@@ -205,6 +211,7 @@ def test_a_planned_failover_lasts_in_spite_of_what_each_highstate_repeats(moved)
     assert highstate(moved, home=True)["changes"] and links(moved) == {0: VRACK}
 
 
+@pytest.mark.nightly
 def test_a_typed_apply_means_the_pillars_layout(moved):
     with moved.pmxcfs():
         told = moved.call("corosync.apply")
@@ -233,6 +240,7 @@ def known(moved):
     return moved
 
 
+@pytest.mark.nightly
 def test_a_pillar_that_names_the_failover_layout_for_a_time_is_heard(known):
     """Also where there is nothing to do: without a note of it, the return would be no change."""
     known.pillar["layout"] = "degraded"

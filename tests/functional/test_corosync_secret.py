@@ -5,6 +5,8 @@ from _corosync_world import PUBLIC, VRACK, Node, conf, step
 from pve_corosync import conf as corosync_conf
 from salt.exceptions import CommandExecutionError
 
+from tests.support.repeats import repeat_nightly
+
 KEY = "Marker/" + "k3y+" * 32
 BOTH = {0: VRACK, 2: PUBLIC}
 
@@ -62,7 +64,7 @@ def test_the_key_is_taken_from_the_cluster_file_or_a_backup_where_the_local_file
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("quorate", [True, False])
+@pytest.mark.parametrize("quorate", repeat_nightly(True, False))
 def test_a_run_without_a_master_shows_no_key_and_keeps_it(pair, quorate):
     text = pair.one.local.read_text().replace("totem {\n", f"totem {{\n  key: {KEY}\n")
     for node in pair.both:

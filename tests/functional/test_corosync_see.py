@@ -11,6 +11,8 @@ from pve_corosync.cluster.node import Node
 from pve_corosync.diagnosis import status
 from pve_corosync.pillar.config import parse_pillar
 
+pytestmark = pytest.mark.slow
+
 
 def test_another_nodes_facts_have_the_shape_of_its_own(pair):
     own, begin = pair.call("corosync.facts"), time.time()

@@ -160,6 +160,7 @@ def test_what_the_run_itself_wrote_is_no_hand_edit(staged):
     assert told["ok"], told
 
 
+@pytest.mark.nightly
 def test_a_pmxcfs_that_stands_still_for_some_seconds_does_not_fail_a_step(staged, monkeypatch):
     """Reads had 3 s, whatever time the step had."""
     staged.before_the_program(monkeypatch, "time.sleep(4)")

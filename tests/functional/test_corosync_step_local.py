@@ -183,6 +183,7 @@ def test_a_file_that_is_there_already_is_reloaded_and_not_backed_up(staged):
     assert staged.backups == backups
 
 
+@pytest.mark.nightly
 def test_only_the_last_twenty_backups_stay(node):
     node.salt["corosync.stage"]("run1", [local()], ttl=60)
     for version in range(6, 29):

@@ -11,6 +11,8 @@ from _corosync_world import PUBLIC, VRACK, conf, step
 from pve_corosync.node import files, runs
 from salt.exceptions import CommandExecutionError, SaltInvocationError
 
+pytestmark = pytest.mark.slow
+
 FOLDERS = ("etc/corosync", "run/pve-corosync", "var/lib/pve-corosync")
 BOTH = conf(6, {0: VRACK, 2: PUBLIC})
 STEP = step(1, "local", BOTH, 6, [0, 2])

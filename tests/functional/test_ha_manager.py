@@ -6,6 +6,8 @@ import pytest
 from _pve_world import World
 from salt.exceptions import CommandExecutionError, SaltInvocationError
 
+pytestmark = pytest.mark.slow
+
 ARMED = """\
 quorum OK
 master pve1 (active, Tue Nov 18 10:00:00 2025)

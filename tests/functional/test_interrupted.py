@@ -16,6 +16,8 @@ from pve_corosync.api.arguments import Flag, Name
 from pve_corosync.adapters.salt_master import public
 from pve_corosync.run.run import at_work
 
+pytestmark = pytest.mark.slow
+
 @public
 def failover(layout: Name | None = None, brief: Flag = False) -> dict:
     """Move the links."""
@@ -24,6 +26,7 @@ def failover(layout: Name | None = None, brief: Flag = False) -> dict:
 '''
 
 
+@pytest.mark.nightly
 @pytest.mark.parametrize(
     "number", ["SIGINT", *(pytest.param(name, marks=pytest.mark.nightly) for name in ("SIGTERM", "SIGHUP"))]
 )

@@ -6,6 +6,8 @@ import time
 import pytest
 from pve_corosync import render
 
+pytestmark = pytest.mark.slow
+
 PLACE = "var/lib/pve-corosync/pillar.json"
 ERRORS = {"_errors": ["Rendering SLS 'corosync' failed: found character '\\t', line 5"]}
 
@@ -100,6 +102,7 @@ def test_a_pillar_that_does_not_compile_is_named_and_the_copy_is_used(minion):
     assert item["severity"] == "warning" and "line 5" in item["text"] and "last good one" in item["text"]
 
 
+@pytest.mark.nightly
 def test_a_pillar_that_lost_a_layout_with_the_file_that_failed_is_not_used(minion):
     """The key passes its own checks then, and lacks the layout to fail over to."""
     asked(minion)

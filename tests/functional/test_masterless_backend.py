@@ -12,6 +12,8 @@ from pve_corosync.masterless import node_request
 from pve_corosync.masterless.backend import LocalBackend
 from salt.exceptions import SaltInvocationError
 
+pytestmark = pytest.mark.slow
+
 LINKS = {"0 public": {"port": 5405, "addresses": {"pve1": "198.51.100.10", "pve2": "203.0.113.20"}}}
 
 
@@ -78,6 +80,7 @@ class Gone(io.StringIO):
         raise OSError(5, "Input/output error")
 
 
+@pytest.mark.nightly
 def test_the_run_goes_on_when_its_terminal_is_closed(pair, monkeypatch):
     """The operator's ssh may die of what the run does: it came over the network that is left."""
     told, idle = [], LocalBackend.gather_when_idle

@@ -11,6 +11,8 @@ from _pve_world import REPO
 from pve_corosync.adapters import salt_master, salt_pillar
 from pve_corosync.fleet import parallel_runs
 
+pytestmark = pytest.mark.slow
+
 OWN = """
 include: [orch.failover]
 a look of mine:
@@ -65,6 +67,7 @@ def test_an_operators_own_sls_includes_and_requires_what_it_did(master):
     assert rows["1 links"] == (False, "One or more requisite failed: own.a veto of mine"), rows
 
 
+@pytest.mark.nightly
 def test_an_operators_own_sls_imports_what_it_did(master):
     """The first release had no second argument."""
     (master / "own.sls").write_text(
@@ -77,6 +80,7 @@ def test_an_operators_own_sls_imports_what_it_did(master):
     assert "clusters=''" in orchestrate(master, "own")["nominal of many clusters"][1]
 
 
+@pytest.mark.nightly
 def test_what_somebody_else_serves_as_orch_failover_is_not_what_the_program_calls(master):
     (master / "orch/failover.sls").write_text("the database: test.nop\n")
     assert list(orchestrate(master, "orch.failover")) == ["the database"]
@@ -128,12 +132,14 @@ def test_a_gitfs_that_does_not_work_is_one_line_and_no_traceback(master, monkeyp
     assert "going on without GitFS" in line and "the address is wrong" in line
 
 
+@pytest.mark.nightly
 @pytest.mark.parametrize(("given", "code"), [({"until": "soon"}, "until='soon'"), ({"why": ""}, "why=''")])
 def test_a_planned_failover_is_refused_before_anything_is_asked(master, given, code):
     said = orchestrate(master, "orch.failover", f"pillar={json.dumps(given)}")["1 links"][1]
     assert code in said and "allowed:" in said
 
 
+@pytest.mark.nightly
 def test_time_and_reason_of_an_orchestration_reach_its_first_phase_as_typed(master):
     why = """a "new" switch, it's 😀\nand a line"""
     given = json.dumps({"until": "23:30", "why": why}, ensure_ascii=False)

@@ -18,7 +18,7 @@ from pve_corosync.node import etc_pve_client
 from pve_corosync.tools import firewall
 from salt.exceptions import CommandExecutionError, SaltInvocationError
 
-pytestmark = pytest.mark.releases
+pytestmark = [pytest.mark.slow, pytest.mark.releases]
 
 
 @pytest.fixture

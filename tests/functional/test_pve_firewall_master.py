@@ -17,7 +17,7 @@ from _firewall_node import MANAGEMENT, apply, build_node, turn_on
 from _pve_world import REPO
 from salt.exceptions import CommandExecutionError, SaltInvocationError
 
-pytestmark = pytest.mark.releases
+pytestmark = [pytest.mark.slow, pytest.mark.releases]
 
 
 @pytest.fixture

@@ -8,6 +8,8 @@ from pve_corosync.adapters import salt_module
 from pve_corosync.node import data_network
 from salt.exceptions import CommandExecutionError, SaltInvocationError
 
+pytestmark = pytest.mark.slow
+
 HOSTS = """\
 127.0.0.1 localhost
 # the cluster

@@ -10,7 +10,7 @@ from pve_corosync.cluster.pinned_layout import build_record
 from pve_corosync.pillar.config import load_config
 from pve_corosync.plan import phases
 
-pytestmark = pytest.mark.releases
+pytestmark = [pytest.mark.slow, pytest.mark.releases]
 
 
 @pytest.fixture
@@ -58,6 +58,7 @@ def test_the_move_is_told_before_done_once_and_then_held(pair, refreshed):
     assert (again["result"], again["changes"]) == (True, {}), again
 
 
+@pytest.mark.nightly
 def test_replication_follows_from_its_network_and_comes_back(pair, refreshed):
     pair.pillar["layout"] = "nominal"
     pinned = "replication: secure,network=10.66.0.0/24\n"
@@ -75,7 +76,6 @@ def test_replication_follows_from_its_network_and_comes_back(pair, refreshed):
     assert config.read_text() == pinned
 
 
-@pytest.mark.slow
 def test_a_datacenter_cfg_that_cannot_be_written_does_not_hide_what_was_changed(pair, refreshed):
     pair.pillar["layout"] = "nominal"
     pair.one.file("etc/pve/datacenter.cfg", "replication: secure,network=10.66.0.0/24\n")
@@ -117,6 +117,7 @@ def test_a_restart_that_fails_does_not_hide_the_changed_names(pair):
     assert ret["result"] is False and set(ret["changes"]) == {"hosts"}, ret
 
 
+@pytest.mark.nightly
 def test_a_certificate_for_the_address_to_come_is_told_before_and_loaded(pair, refreshed):
     tested = pair.state("pve_node.trusted", "keys", test=True)
     assert tested["result"] is None and "198.51.100.10 is not among" in tested["comment"], tested

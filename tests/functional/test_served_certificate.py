@@ -12,6 +12,8 @@ from _two_nodes import members
 from pve_corosync.node import pveproxy
 from salt.exceptions import CommandExecutionError
 
+pytestmark = pytest.mark.slow
+
 HOME = "10.66.0.1"
 AWAY = "198.51.100.10"
 
@@ -119,6 +121,7 @@ def test_a_port_without_a_listener_is_no_alarm(node):
     assert (facts["served"], facts["not_served"]) == (None, "")
 
 
+@pytest.mark.nightly
 def test_each_network_gets_its_earlier_certificate_back(node, proxy):
     first = node.pem.read_text()
     away = move(node, AWAY)

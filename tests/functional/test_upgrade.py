@@ -8,13 +8,14 @@ import sys
 import pytest
 
 from lab.patience import patient
+from tests.support.repeats import repeat_nightly, repeat_weekly
 
 REPO = pathlib.Path(__file__).resolve().parents[2]
 sys.path.insert(0, str(REPO / "tests/compat"))
 
 import releases  # noqa: E402
 
-pytestmark = pytest.mark.releases
+pytestmark = [pytest.mark.slow, pytest.mark.releases]
 
 
 def ended(folder, *trees):
@@ -38,7 +39,7 @@ def fresh(tmp_path_factory):
     return found
 
 
-@pytest.mark.parametrize("release", releases.IN_MEMORY)
+@pytest.mark.parametrize("release", repeat_nightly(*reversed(releases.IN_MEMORY)))
 def test_a_minion_that_was_not_restarted_has_the_new_code_and_nothing_else(release, fresh, tmp_path):
     old = releases.unpack(release, tmp_path / release)
     assert ended(tmp_path / "x", old, REPO) == fresh
@@ -65,20 +66,18 @@ def failed_over(tmp_path, master, *nodes, force=""):
     return json.loads(done.stdout.split("TOLD")[1])
 
 
-@pytest.mark.slow
 def test_a_node_that_was_not_synced_does_not_keep_the_cluster_without_quorum(tmp_path):
     report = failed_over(tmp_path, "today", "today", "4a41133")
     assert (report["result"], report["quorate"]) == ("reached", [True, True]), report["summary"]
 
 
-@pytest.mark.slow
 def test_a_master_that_was_not_synced_moves_the_nodes_if_that_is_forced(tmp_path):
     report = failed_over(tmp_path, "4a41133", "today", "today", force="code-differs")
     assert (report["result"], report["quorate"]) == ("reached", [True, True]), report["summary"]
 
 
 @pytest.mark.nightly
-@pytest.mark.parametrize("release", releases.IN_MEMORY)
+@pytest.mark.parametrize("release", repeat_weekly(*reversed(releases.IN_MEMORY)))
 @pytest.mark.parametrize("place", [0, 1])
 def test_every_release_works_with_every_other(release, place, tmp_path):
     fleet = [release, "today", "today"] if place == 0 else ["today", release, release]

@@ -38,6 +38,7 @@ def test_minions_see_nothing_but_states_and_code(site):
     assert tops - CODE == {"tree", "corosync", "orch", "reactor"}
 
 
+@pytest.mark.nightly
 def test_facts_of_both_nodes_and_the_status_with_its_exit_code(site):
     facts = site.salt("*", "corosync.facts").data
     assert {row["node"] for row in facts.values()} == set(site.nodes)
@@ -56,6 +57,7 @@ def test_facts_of_both_nodes_and_the_status_with_its_exit_code(site):
     assert (ret.returncode, errors) == (0, []), ret
 
 
+@pytest.mark.nightly
 def test_the_state_changes_the_layout_once_and_then_nothing(site):
     before = site.versions()
     row = states(site, "pve1")["pve1"]
@@ -83,6 +85,7 @@ def test_without_quorum_the_state_touches_nothing_and_names_the_command(site):
     assert site.files() == before
 
 
+@pytest.mark.nightly
 def test_the_pillar_of_the_cluster_is_what_its_first_plan_leaves_empty(site):
     ret = site.text("corosync.pillar", "pve*", out="txt")
     assert ret.returncode == 0 and "# Applying it changes nothing." in ret.stdout, ret
@@ -102,6 +105,7 @@ def test_salt_api_learns_whether_the_pillar_was_generated(site, target, success)
     assert ("cluster_name: prod" in str(job["return"])) is success, job
 
 
+@pytest.mark.nightly
 def test_a_rebuild_is_told_and_refused_before_anything_is_changed(site):
     told = site.run("corosync.rebuild", "pve2", "test=True")
     assert (told.returncode, told.data["result"]) == (0, "test"), told

@@ -49,6 +49,7 @@ def test_failover_a_second_run_and_the_way_home(site):
     assert ret.stderr.splitlines()[-1].startswith("prod is healthy on nominal"), ret.stderr
 
 
+@pytest.mark.nightly
 def test_a_failure_is_the_report_and_stands_once(site):
     site.cut("vrack")
     site.fault("pve2", refusals=2)

@@ -130,6 +130,7 @@ def test_what_is_typed_wrong_changes_nothing(site):
     assert ret.data["findings"][0]["remedy"] and site.files() == before
 
 
+@pytest.mark.nightly
 def test_a_silent_node_is_refused_and_can_be_skipped(site):
     before = site.files()
     with site.silent("pve2"):
@@ -160,6 +161,7 @@ def test_a_failing_step_is_told_and_the_same_command_goes_on(site):
     assert (ret.returncode, ret.data["result"]) == (0, "reached"), ret
 
 
+@pytest.mark.nightly
 def test_a_run_that_is_to_be_confirmed_and_its_confirmation(site):
     ret = site.run("corosync.apply", "degraded", "confirm=600")
     assert ret.returncode == 0 and ret.data["confirm"]["layout"] == "nominal", ret

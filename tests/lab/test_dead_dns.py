@@ -3,9 +3,9 @@
 import contextlib
 
 import pytest
-from repeats import repeat_weekly
 
 from lab.seed import MASTER
+from tests.support.repeats import repeat_weekly
 
 # Notes each question (name and type), and answers none.
 DEAF = r"""

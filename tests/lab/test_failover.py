@@ -7,11 +7,11 @@ import time
 import pytest
 from links import DEGRADED, addresses, cut_off, healthy, reach, version
 from phases import PUBLIC, codes, heal, logins, run, typed
-from repeats import repeat_weekly
 
 from lab.cluster import wait_for
 from lab.runbook import commands
 from lab.seed import MASTER, MORE_PILLAR
+from tests.support.repeats import repeat_weekly
 
 pytestmark = pytest.mark.nightly
 

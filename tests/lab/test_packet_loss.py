@@ -4,9 +4,9 @@ import json
 
 import pytest
 from phases import codes, heal, run
-from repeats import repeat_weekly
 
 from lab.cluster import wait_for
+from tests.support.repeats import repeat_weekly
 
 pytestmark = [pytest.mark.nightly, pytest.mark.main_release]
 

@@ -9,11 +9,11 @@ from highstates import changes, highstate, unmet
 from links import PUBLIC, VRACK, addresses, cut_off, files, healthy, reach, version
 from phases import arm_ha, codes, flat, heal, members, ready, run, starts, typed
 from reinstalled import GUESTS, reinstall, unlike
-from repeats import repeat_weekly
 from watching import acted, brought, forgotten, in_force, restart_master, said
 
 from lab.cluster import MASTER, wait_for
 from lab.runbook import commands
+from tests.support.repeats import repeat_weekly
 
 pytestmark = pytest.mark.nightly
 

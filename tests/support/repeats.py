@@ -1,6 +1,11 @@
-"""Variants of a lab test that differ too little to play each of them every night."""
+"""Variants of a test that differ too little to play each of them in every run."""
 
 import pytest
+
+
+def repeat_nightly(first, *others):
+    """Return the values of a parameter, of which CI plays only the first."""
+    return [first, *(pytest.param(value, marks=pytest.mark.nightly) for value in others)]
 
 
 def repeat_weekly(first, *others):

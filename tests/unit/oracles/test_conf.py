@@ -162,14 +162,14 @@ def test_our_parser_agrees(tmp_path, text):
     agree(text.encode("latin-1"), tmp_path)
 
 
-@pytest.mark.slow
+@pytest.mark.nightly
 @given(TEXTS)
 @CHECKS
 def test_our_parser_agrees_on_many_more(tmp_path, text):
     agree(text.encode("latin-1"), tmp_path)
 
 
-@pytest.mark.slow
+@pytest.mark.nightly
 @given(st.data())
 @CHECKS
 def test_our_parser_agrees_on_a_damaged_file(tmp_path, data):

@@ -89,6 +89,7 @@ def find_faults(outages):
     return faults
 
 
+@pytest.mark.slow
 def test_a_sample_of_outages_ends_right():
     assert find_faults(SAMPLE) == {}
 

@@ -19,6 +19,7 @@ from pve_corosync.pillar.layout import choose_reference_layout
 
 from tests.support import simulated_daemon, simulation
 from tests.support.clusters import as_cluster
+from tests.support.repeats import repeat_nightly
 from tests.support.simulated_cluster import pillar
 from tests.support.simulation import Sim
 
@@ -175,7 +176,7 @@ def report(wrong, count):
     return "\n".join([f"answers: {dict(count)}, wrong: {sum(map(len, wrong.values()))}", *rows])
 
 
-@pytest.mark.parametrize("part", range(PARTS))
+@pytest.mark.parametrize("part", repeat_nightly(*range(PARTS)))
 def test_a_reboot_does_what_ready_says(part):
     wrong, count = run(range(FIRST + part, FIRST + CASES, PARTS))
     assert not wrong, report(wrong, count)
@@ -183,6 +184,7 @@ def test_a_reboot_does_what_ready_says(part):
 
 
 @pytest.mark.nightly
+@pytest.mark.weekly
 def test_a_reboot_does_what_ready_says_in_many_clusters():
     wrong, count = run(range(100_000, 110_000))
     assert not wrong, report(wrong, count)

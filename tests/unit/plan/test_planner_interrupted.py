@@ -43,7 +43,7 @@ def stops_in_time(sim, plan, layout):
         pytest.param(("public",), id="no-public", marks=pytest.mark.slow),
     ],
 )
-@pytest.mark.parametrize("count", [2, pytest.param(3, marks=pytest.mark.slow)])
+@pytest.mark.parametrize("count", [2, pytest.param(3, marks=pytest.mark.nightly)])
 def test_every_pair_of_layouts(count, dead):
     for current in maps((0, 1, 2), NETS, ring0=False):
         for goal in maps((0, 1, 2), NETS, ring0=True):
@@ -177,7 +177,7 @@ def scenes(draw):
 MANY = settings(max_examples=60, suppress_health_check=list(HealthCheck))
 
 
-@pytest.mark.slow
+@pytest.mark.nightly
 @MANY
 @given(scene=scenes(), data=st.data())
 def test_random_clusters(scene, data):

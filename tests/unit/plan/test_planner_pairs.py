@@ -10,6 +10,7 @@ those of the pairs over three that leave one out.
 import pytest
 
 from tests.support import simulation
+from tests.support.repeats import repeat_nightly
 from tests.support.replay import NETS, NODES, maps, replay, talks
 
 THREE = ("vrack", "public", "third")
@@ -43,7 +44,7 @@ def test_no_pair_is_left_out():
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("start", STARTS, ids=told)
+@pytest.mark.parametrize("start", repeat_nightly(*STARTS), ids=told)
 def test_every_pair_from_every_interruption(start):
     seen = set()
     for goal in maps((0, 1, 2), THREE, ring0=True):

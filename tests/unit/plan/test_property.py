@@ -17,6 +17,7 @@ from pve_corosync.plan import planner
 
 from tests.support import simulated_daemon, simulation
 from tests.support.clusters import as_cluster, with_link
+from tests.support.repeats import repeat_nightly
 
 FIRST = int(os.environ.get("PLAN_FIRST", 0))
 CASES = int(os.environ.get("PLAN_CASES", 1000))
@@ -434,7 +435,7 @@ def run(numbers):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("part", range(PARTS))
+@pytest.mark.parametrize("part", [*range(4), *repeat_nightly(*range(4, PARTS))])
 def test_random_clusters_interrupted_anywhere(part):
     ends, failed = run(range(FIRST + part, FIRST + CASES, PARTS))
     assert not failed, f"{len(failed)} cases:\n\n" + "\n\n".join(failed[:3])

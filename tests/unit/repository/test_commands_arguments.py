@@ -188,6 +188,7 @@ def printed(number):
         yield from ((pillar, None, line) for line in lines_of(judged))
 
 
+@pytest.mark.slow
 def test_the_commands_of_an_outage_reach_their_function_whole(tmp_path):
     """Whatever layouts and clusters are called: a real shell reads each line, and does nothing."""
     rows = [row for number in range(CASES) for row in printed(number)]

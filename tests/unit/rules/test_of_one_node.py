@@ -5,6 +5,7 @@ Every fault that the cases of the rules know is given to one of three nodes with
 
 import copy
 
+import pytest
 from pve_corosync.diagnosis import failover_search
 
 from tests.support import rules_world
@@ -50,6 +51,7 @@ def with_faults():
                 yield name, node, world
 
 
+@pytest.mark.slow
 def test_a_fault_of_one_node_costs_that_node_at_most(monkeypatch):
     # the cases write files of as many nodes as the cluster has
     monkeypatch.setattr(rules_world.conf, "__defaults__", (None, NODES, 5, "prod", None))
