@@ -149,6 +149,8 @@ KNOWN = {
     "a backup link is unstable toward a silent member": """minimum, migration network/3/bare/routed=bulk:
         bulk loses 30 % on pve2; operator; pve2 goes off; ring0 drops large packets; operator;
         pve3 loses lan, the network of its minion""",
+    "a console cannot see the path on which writes still stall": """rented/4/bare:
+        work on public is announced; private loses 30 % on pve2; the minion of pve1 stops""",
 }
 
 

@@ -191,3 +191,11 @@ def test_a_link_that_a_console_has_just_added_is_no_spare_link():
         world.sim.lose("private", 30)
         first, second = (world.type(CONSOLE, [node])[0] for node in ("pve1", "pve2"))
     assert first["layout"] == second["layout"] == "degraded" and "unstable" in first["choice"]
+
+
+def test_no_link_is_preferred_that_loses_packets_toward_a_skipped_member():
+    with open_site() as world:
+        world.sim.lose("public", 30, "pve3")
+        report = run(world, f"{FAILOVER} skip=pve3")
+        assert not any(map(world.sim.is_disturbed, world.running))
+    assert report["result"] == "refused" and "network-unstable" in list_codes(report)

@@ -41,16 +41,19 @@ def find_stalling(view: NetworkView) -> dict[str, list[Pair]]:
     return stalling
 
 
-def list_unstable(view: NetworkView) -> list[str]:
-    """Return the networks that are unstable toward such members, whether Corosync sends on them or not."""
-    return [
-        name
-        for name, usage in view.usage.items()
-        if any(
-            usage.addresses.keys() >= {*pair} and (view.measure(name, pair) or quality.Quality()).is_unstable
-            for pair in view.topology.watched
-        )
-    ]
+def find_unstable(view: NetworkView) -> dict[str, list[Pair]]:
+    """Return ``{network: pairs}`` of the unstable paths to such members, used by Corosync or not."""
+    unstable: dict[str, list[Pair]] = {}
+    for (name, usage), pair in itertools.product(view.usage.items(), view.topology.watched):
+        measured = usage.addresses.keys() >= {*pair} and view.measure(name, pair)
+        node = view.cluster.node(next(end for end in pair if end in view.topology.running))
+        if (
+            measured
+            and measured.is_unstable
+            and not quality.loses_only_echoes(view.cluster, node, usage.addresses)
+        ):
+            unstable.setdefault(name, []).append(pair)
+    return unstable
 
 
 def has_substitute(view: NetworkView, failed: Collection[str]) -> bool:
@@ -59,7 +62,7 @@ def has_substitute(view: NetworkView, failed: Collection[str]) -> bool:
     return any(
         all(check_network(view, name, *pair) is not False for pair in pairs)
         for name, addresses in view.cluster.layout.networks.items()
-        if name not in {*failed, *view.cut, *view.unstable, *list_unstable(view)}
+        if name not in {*failed, *view.cut, *view.unstable, *find_unstable(view)}
         and addresses.keys() == view.cluster.layout.nodes.keys()
     )
 

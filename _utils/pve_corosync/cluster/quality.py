@@ -96,13 +96,20 @@ def _is_measurable(cluster: Cluster, node: Node, peer: str, number: int) -> bool
     if peer in cluster.answered:
         theirs = cluster.node(peer).running.get(number, {})
         return all(name in addresses and addresses[name] == theirs.get(name) for name in (node.name, peer))
+    return any(node.links[peer].values()) and not loses_only_echoes(cluster, node, addresses)
+
+
+def loses_only_echoes(cluster: Cluster, node: Node, addresses: Mapping[str, str]) -> bool:
+    """Return whether a node has exchanged UDP packets on a network, and found it stable.
+
+    :param addresses: ``{node: address}`` of the network.
+    """
     exchanged = [
         {node.name: addresses.get(node.name, ""), name: address}
         for name, address in addresses.items()
         if address in node.bursts and node.bursts[address].get("udp")
     ]
-    is_refuted = bool(exchanged) and not any(_is_unstable(cluster, ends) for ends in exchanged)
-    return any(node.links[peer].values()) and not is_refuted
+    return bool(exchanged) and not any(_is_unstable(cluster, ends) for ends in exchanged)
 
 
 def has_losses(cluster: Cluster) -> bool:

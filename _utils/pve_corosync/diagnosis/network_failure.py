@@ -67,7 +67,7 @@ def diagnose_absent_member(diagnosis: Diagnosis) -> Conclusion | None:
     if not silent or not failover_choice.has_traffic_on(diagnosis, down):
         return _advise_repair(diagnosis, down) if faults and not is_stranded else None
     # on the console, that node takes part with its vote
-    avoided = [*down, *absent_members.list_unstable(diagnosis.networks)]
+    avoided = [*down, *absent_members.find_unstable(diagnosis.networks)]
     failover = failover_choice.choose_move(diagnosis.without(silent), avoided, ["skip-no-quorum"])
     if is_stranded and not failover.layout:
         return None

@@ -314,6 +314,12 @@ def _announce_next_nodes(run: NodeRun, pending: list[str], command: str) -> None
     run.backend.announce(format_message("go-to/waiting", seconds=run.patience))
 
 
+def _record_hanging_writes(run: NodeRun) -> Cluster:
+    """Return the cluster without "writable" in this node's membership, where a write has just failed."""
+    members = [node for node in run.observed.answered.values() if node.nodeid in run.local_node.members]
+    return run.observed.with_nodes(*(node.with_facts(exit={"write_hangs": True}) for node in members))
+
+
 def _continue_after_local_step(run: NodeRun, local_step: LocalStep, failed: list[Finding]) -> Result:
     """Continue to the layout if the cut-off nodes do their steps in time, or else report them."""
     if failed:
@@ -330,6 +336,8 @@ def _continue_after_local_step(run: NodeRun, local_step: LocalStep, failed: list
         run.backend.report_progress(format_message("joined", nodes=local_step.cut_off))
         return _change_with_quorum(run, findings)
     request = run.request
+    if missing:
+        run.observed = _record_hanging_writes(run)
     pending = list_pending_nodes(request, run.observed, local_step.cut_off)
     run.verdict = build_waiting_verdict(request, pending, run.observed)
     details = {"summary": local_step.summary, "seconds": run.patience, "missing": missing}

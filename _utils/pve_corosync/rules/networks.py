@@ -26,18 +26,22 @@ def check_stability(cluster: Cluster) -> Iterator[Finding]:
         return
     view = reach.view_networks(cluster)
     is_working = all(node.quorate for node in cluster.members.values()) and not view.failed
-    for network, pairs in view.unstable.items():
-        measured = view.quality(network)
+    toward_absent = absent_members.find_unstable(view)
+    for network in view.unstable | toward_absent:
+        absent = toward_absent.get(network, [])
+        pairs = [*view.unstable.get(network, ()), *absent]
+        measured = view.quality(network, absent)
         data: dict[str, Any] = {"network": network, "pairs": [list(pair) for pair in pairs]}
         data |= {
             "loss_percent": measured.percent,
             "largest_packet": measured.limit,
             "failures": measured.flaps,
         }
-        words = {"fault": describe_instability(view, network), "layout": cluster.layout.name}
-        if (is_working and _is_entered(view, network)) or _would_stall_writes(view, network):
+        words = {"fault": describe_instability(view, network, absent), "layout": cluster.layout.name}
+        is_entered = is_working and network in view.unstable and _is_entered(view, network)
+        if is_entered or _would_stall_writes(view, network, pairs):
             yield found(CODE, "entered", words=words, **data)
-        else:
+        elif network in view.unstable:
             yield found(CODE, severity="warning", words=words, **data)
 
 
@@ -72,17 +76,17 @@ def describe_instability(view: reach.NetworkView, network: str, absent: Collecti
     return format_message(key, network=network, place=place, seconds=WINDOW_S, **figures)
 
 
-def _would_stall_writes(view: reach.NetworkView, network: str) -> bool:
-    """Return whether a majority can write now, and Corosync would send on a network where it is unstable."""
+def _would_stall_writes(view: reach.NetworkView, network: str, pairs: list[Pair]) -> bool:
+    """Return whether a majority can write now, and Corosync would send on a network between some pairs."""
     topology = view.topology
-    can_write = not view.disturbing and any(
+    can_write = not quality.list_disturbing_paths(view.cluster) and any(
         all(topology.members[name].quorate for name in group)
         and 2 * sum(topology.votes[name] for name in group) > sum(topology.votes.values())
         for group in topology.partitions
     )
     links = view.cluster.links
     ranked = rank_links({number: link.options for number, link in links.items()})
-    for pair in view.unstable[network] if can_write else ():
+    for pair in pairs if can_write else ():
         usable = [n for n in ranked if topology.goal[n].addresses in topology.carries.get(pair, ())]
         if usable and links[usable[0]].network == network:
             return True

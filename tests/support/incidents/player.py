@@ -379,7 +379,8 @@ class Player(absences.Absences, instability.Instability):
 
     def _describe_result(self):
         """Return what a failover leaves behind, and what it goes by besides the networks."""
-        return repr([sorted(self.judge.list_uses()), self.world.pillar["layouts"], self.world.running])
+        pillar = self.world.pillar
+        return repr([sorted(self.judge.list_uses()), pillar["layouts"], pillar["nodes"], self.world.running])
 
     def _describe_cluster(self):
         nodes = self.world.nodes

@@ -7,11 +7,14 @@ def is_on_duty(world):
     """Return whether the watch must end an outage as an operator would. Ask this before it checks.
 
     It leaves to the operator: nodes that a run holds, a stopped daemon, a node that the master cannot ask,
-    and a node that is off while others have quorum. The player adds a failover that the operator has begun.
+    a skipped node that stalls writes, and a node that is off while others have quorum. The player adds a
+    failover that the operator has begun.
     """
     sim = world.sim
     skipped = world.pillar.get("skip", ())
     if any(world.nodes.report_facts(name)["busy"] for name in world.running):
+        return False
+    if any(name in world.running and sim.is_disturbed(name) for name in skipped):
         return False
     if not all(world.is_connected(name) and sim.daemons[name].runs for name in world.running):
         return False
