@@ -12,7 +12,6 @@ from dataclasses import dataclass, field
 from pve_corosync.cluster import reach
 from pve_corosync.cluster.busy_daemon import is_presumed
 from pve_corosync.cluster.topology import Addresses, Pair, Topology, address_sets
-from pve_corosync.pillar.link_options import rank_links
 
 
 @dataclass(frozen=True)
@@ -63,8 +62,5 @@ def _is_last_path(topology: Topology, pair: Pair, sets: set[Addresses]) -> bool:
 
 def _prefers_other_network(topology: Topology, pair: Pair, unstable: set[Addresses]) -> bool:
     """Return whether the layout's best link that can connect a pair is on none of these address sets."""
-    ranked = rank_links({number: link.options for number, link in topology.layout.links.items()})
-    usable = [
-        topology.goal[n].addresses for n in ranked if topology.goal[n].addresses in topology.carries[pair]
-    ]
-    return bool(usable) and usable[0] not in unstable
+    number = topology.find_preferred_link(pair)
+    return number is not None and topology.goal[number].addresses not in unstable

@@ -10,7 +10,6 @@ from pve_corosync.cluster.active_layout import list_regained_networks
 from pve_corosync.cluster.cluster import Cluster, Pair
 from pve_corosync.findings import Finding, found
 from pve_corosync.messages import format_message
-from pve_corosync.pillar.link_options import rank_links
 from pve_corosync.texts import parse_integer
 from pve_corosync.tools.link_log import WINDOW_S
 
@@ -84,13 +83,8 @@ def _would_stall_writes(view: reach.NetworkView, network: str, pairs: list[Pair]
         and 2 * sum(topology.votes[name] for name in group) > sum(topology.votes.values())
         for group in topology.partitions
     )
-    links = view.cluster.links
-    ranked = rank_links({number: link.options for number, link in links.items()})
-    for pair in pairs if can_write else ():
-        usable = [n for n in ranked if topology.goal[n].addresses in topology.carries.get(pair, ())]
-        if usable and links[usable[0]].network == network:
-            return True
-    return False
+    on_network = {number for number, link in view.cluster.links.items() if link.network == network}
+    return can_write and any(topology.find_preferred_link(pair) in on_network for pair in pairs)
 
 
 def _is_entered(view: reach.NetworkView, network: str) -> bool:
