@@ -59,11 +59,11 @@ def find_unstable(view: NetworkView) -> dict[str, list[Pair]]:
 def has_substitute(view: NetworkView, failed: Collection[str]) -> bool:
     """Return whether another network has failed no test, not even toward such members."""
     pairs = [*itertools.product(view.topology.running, view.topology.unseen_members)]
+    unfit = {*failed, *view.cut, *view.unstable, *find_unstable(view)}
     return any(
         all(check_network(view, name, *pair) is not False for pair in pairs)
         for name, addresses in view.cluster.layout.networks.items()
-        if name not in {*failed, *view.cut, *view.unstable, *find_unstable(view)}
-        and addresses.keys() == view.cluster.layout.nodes.keys()
+        if name not in unfit and addresses.keys() == view.cluster.layout.nodes.keys()
     )
 
 

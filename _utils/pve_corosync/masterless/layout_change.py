@@ -315,7 +315,7 @@ def _announce_next_nodes(run: NodeRun, pending: list[str], command: str) -> None
 
 
 def _record_hanging_writes(run: NodeRun) -> Cluster:
-    """Return the cluster without "writable" in this node's membership, where a write has just failed."""
+    """Return the cluster with this node's membership as not writable, after its wait for a write failed."""
     members = [node for node in run.observed.answered.values() if node.nodeid in run.local_node.members]
     return run.observed.with_nodes(*(node.with_facts(exit={"write_hangs": True}) for node in members))
 

@@ -415,8 +415,11 @@ def _drop_known_gaps(view: reach.NetworkView, links: dict[str, LinkTest], result
     remaining = copy.deepcopy(results)
     for key, link in links.items():
         for pair in view.cut.get(link.network, ()):
-            for node, peer in permutations(pair) if any(linked.get(pair) for linked in kept) else ():
-                ((remaining[key].get(node) or {}).get("peers") or {}).pop(peer, None)
+            if not any(linked.get(pair) for linked in kept):
+                continue
+            for node, peer in permutations(pair):
+                peers = (remaining[key].get(node) or {}).get("peers") or {}
+                peers.pop(peer, None)
     return remaining
 
 

@@ -28,5 +28,6 @@ def _list_flapping(run: LayoutRun, observed: Cluster) -> list[str]:
     rows = [
         item["data"] for item in errors([*check_stability(run.request.view(observed))], run.request.force)
     ]
-    is_calm = all(row["failures"] and not row["loss_percent"] and not row["largest_packet"] for row in rows)
-    return [row["network"] for row in rows] if is_calm else []
+    if any(row["loss_percent"] or row["largest_packet"] or not row["failures"] for row in rows):
+        return []
+    return [row["network"] for row in rows]

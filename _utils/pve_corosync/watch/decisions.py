@@ -421,7 +421,7 @@ class Situation:
         rows = self.layouts[self.home].links.values()
         wanted = {row.network for row in [row for row in rows if not row.optional] or rows}
         wanted.update(self.seen.left)
-        # if writes stall on the substitute alone, the failback is the way out
+        # if writes stall on the substitute alone, a failback ends that
         is_home_sound = wanted.isdisjoint([*self.seen.avoided, *self.seen.unstable])
         if kind == "quorum" and (self.seen.cut_pairs or not (self.state.away and is_home_sound)):
             cause = describe_quorum_loss(self.seen, links)

@@ -259,9 +259,8 @@ class Player(absences.Absences, instability.Instability):
                 break
             before = self._describe_cluster()
             self._type(*advice)
-            if (
-                advice[1] and "run-busy" in self._list_refusals()
-            ):  # only the master knows that its run has died
+            # only the master knows that its run has died
+            if advice[1] and "run-busy" in self._list_refusals():
                 self.world.nodes.sleep(LOCK_TTL_S + 1)
                 self._type(*advice)
             if self.is_disturbed:
@@ -340,6 +339,7 @@ class Player(absences.Absences, instability.Instability):
     def _type(self, line, consoles=()):
         uses = self.judge.list_uses()
         given_up = self._list_given_up(line)
+        self.substitutes.update(SUBSTITUTE.findall(line))
         verdicts = [report.get("verdict") or {} for report in self.reports]
         applies_edit = any(row.get("kind") == "pillar-changed" and row["command"] == line for row in verdicts)
         self.reports = self.world.type(line, consoles)
@@ -358,10 +358,10 @@ class Player(absences.Absences, instability.Instability):
 
     def _list_given_up(self, line):
         """Return the earlier substitutes, if a failover is unfinished, or announced work names another."""
-        earlier = self.substitutes
-        self.substitutes = earlier | set(SUBSTITUTE.findall(line))
         is_unfinished = self.last and not self.last[2]
-        return earlier if is_unfinished or ("until=" in line and SUBSTITUTE.search(line)) else set()
+        if is_unfinished or ("until=" in line and SUBSTITUTE.search(line)):
+            return set(self.substitutes)
+        return set()
 
     def _judge_screen(self, report):
         try:
