@@ -133,6 +133,7 @@ def test_no_failback_to_an_unstable_network(three):
             assert code == 1 and "network-unstable" in codes(report) and files(three) == before
 
         for _ in range(5):  # no force helps at a moment when the link is down
+            wait_for(lambda: all(map(three.connected, three.nodes)), 120, what="the link to be up")
             code, report = run(three, "corosync.failback", "force=network-unstable")
             if files(three) != before:
                 break
