@@ -127,7 +127,7 @@ class Lab:
                 note("the Salt master and its minions get the code of this repository")
                 package.install(self)
             else:
-                self.wait_minions()
+                self.wait_first_answer()
             self.check_units()
         except BaseException:
             if stay:
@@ -417,6 +417,22 @@ class Lab:
         if stuck or connections != self._answered:
             wait_for(answer, 60, every=0.5, what="all minions to answer the master")
             self._answered = connections
+
+    def wait_first_answer(self) -> None:
+        """Wait for the minions of a new master; if they stay silent, show Salt's logs and restart it once.
+
+        On a busy machine, Salt's first start can leave a minion connected but silent for good.
+        """
+        try:
+            self.wait_minions()
+        except LabError as error:
+            note(f"{error}: Salt is restarted")
+            for name in self.record.machines():
+                log = self.exec(name, ["journalctl", "--no-pager", "--lines=20", "--unit=salt-*"]).stdout
+                note(f"{name}:\n{log}")
+            self.exec(MASTER, ["systemctl", "restart", "salt-master"], timeout=120, check=True)
+            self._all(lambda machine: machine.exec(["lab-reset", "minion"]), self.nodes)
+            self.wait_minions()
 
     def _connections(self, machine, end):
         """Return the connections to the master's publisher: [received, unsent, local, peer] (ss(8))."""

@@ -44,5 +44,5 @@ def install(lab: Lab) -> None:
     settings = {"file_roots": {"base": ["/srv/salt", about["states"]]}, "gather_job_timeout": int(patient(5))}
     lab.write(MASTER, "/etc/salt/master.d/package.conf", json.dumps(settings))
     type_line(restart.replace("REACTORS", about["reactors"]))
-    lab.wait_minions()
+    lab.wait_first_answer()
     type_line(sync)
