@@ -187,6 +187,7 @@ def test_it_fails_back_if_writes_stall_on_the_substitute_and_home_is_repaired(wa
     world.sim.repair("private")
     assert look(world) == "watch-healing"
     world.sim.lose("public", 30)
+    assert look(world) == "watch-nothing-left"
     assert look(world, 7200) == "watch-home"
     assert_stable(world)
 

@@ -114,6 +114,7 @@ def decide(
     kind, links = classify_trouble(seen, known[seen.layout] if seen.layout else edited, case.may_choose)
     if seen.stalled_by_skipped and kind != "quorum":
         cause = format_message("cause/stalls", cause=seen.stalled_by_skipped)
+        cause = f"{describe_cause(seen, links)}; {cause}" if links else cause
         return case._do_nothing("watch-nothing-left", "skipped", cause=cause)
     if case.planned and not case.plan_is_over and kind != "quorum" and not case.half_way():
         return case.stay()
@@ -121,6 +122,10 @@ def decide(
         return case.down(kind, links)
     case = case.keep(suspect=None)
     decision, state = case.away(kind, links) if case.is_away else case.at_home(kind, links)
+    if kind == "quorum" and decision.layout is None and decision.why["severity"] == "info":
+        cause = describe_quorum_loss(seen, links)  # waiting to fail back does not make stalled writes go on
+        why = found("watch-nothing-left", words={"cause": cause, "layout": seen.layout})
+        return replace(decision, why=why), state
     if decision.do == "nothing" and kind != "quorum" and (stopped := case.report_stopped_users(links)):
         return Decision("nothing", stopped), state
     return decision, state
