@@ -236,7 +236,9 @@ def test_a_link_that_flaps_is_unstable_while_it_is_up(line):
 def test_a_node_to_which_all_links_keep_failing_is_no_fault_of_a_network():
     with open_site("recommended") as world:
         world.sim.flaps = {"ring0": 4, "ring1": 4}
-        assert list_unstable(run(world, STATUS)) == []
+        report = run(world, STATUS)
+    assert list_unstable(report) == []
+    assert report["verdict"]["kind"] == "wrong"
 
 
 @pytest.mark.parametrize("line", [FAILBACK, "salt-call corosync.apply nominal names=True"])

@@ -7,7 +7,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 
 from pve_corosync.cluster import traffic
-from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.cluster.cluster import Cluster, in_order
 from pve_corosync.cluster.node import Burst, Node
 from pve_corosync.tools.link_log import MIN_FAILURES
 from pve_corosync.tools.packets import SIZES
@@ -143,24 +143,43 @@ def combine(qualities: Iterable[Quality]) -> Quality:
     return Quality(sum(row.loss for row in rows) / (len(rows) or 1), limit, flaps)
 
 
-def _count_flaps(cluster: Cluster, ends: Mapping[str, str]) -> int:
-    """Return the recent failures of a link on a path.
+def list_flapping_pairs(cluster: Cluster) -> list[tuple[str, str]]:
+    """Return the pairs of members between which all of several links keep failing."""
+    pairs = {
+        in_order(node.name, peer)
+        for node in cluster.members.values()
+        for peer in node.flaps
+        if peer in cluster.members and _flaps_on_all_links(node, peer) and _confirm_flaps(cluster, node, peer)
+    }
+    return sorted(pairs)
 
-    The peer must have counted them too: otherwise its Corosync was restarted. If all of several links keep
-    failing, the cause is a node.
-    """
+
+def _count_flaps(cluster: Cluster, ends: Mapping[str, str]) -> int:
+    """Return the recent failures of a link on a path. If all of several keep failing, the cause is a node."""
     counts = [0]
     for name, peer in (ends, reversed([*ends])):
         node = cluster.node(name)
-        flaps = node.flaps.get(peer, {})
-        if len(flaps) > 1 and flaps.keys() >= node.running.keys():
+        if _flaps_on_all_links(node, peer):
             return 0
-        for number, count in flaps.items():
-            is_on_path = node.running.get(number, {}).get(peer) == ends[peer]
-            theirs = cluster.node(peer).measured.get(name, {}).get(number, {}).get("down_count") or 0
-            if is_on_path and theirs >= MIN_FAILURES:
+        for number, count in _confirm_flaps(cluster, node, peer).items():
+            if node.running.get(number, {}).get(peer) == ends[peer]:
                 counts.append(count)
     return max(counts)
+
+
+def _flaps_on_all_links(node: Node, peer: str) -> bool:
+    flaps = node.flaps.get(peer, {})
+    return len(flaps) > 1 and flaps.keys() >= node.running.keys()
+
+
+def _confirm_flaps(cluster: Cluster, node: Node, peer: str) -> dict[int, int]:
+    """Return ``{link: failures}`` that the peer has counted too: otherwise its Corosync was restarted."""
+    theirs = cluster.node(peer).measured.get(node.name, {})
+    return {
+        number: count
+        for number, count in node.flaps.get(peer, {}).items()
+        if (theirs.get(number, {}).get("down_count") or 0) >= MIN_FAILURES
+    }
 
 
 def _is_exceeded_by_link(cluster: Cluster, ends: Mapping[str, str], limit: int) -> bool:

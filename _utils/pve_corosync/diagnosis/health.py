@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from pve_corosync import commands
+from pve_corosync.cluster.quality import list_flapping_pairs
 from pve_corosync.cluster.reach import NetworkState
 from pve_corosync.diagnosis.diagnosis import Command, Conclusion, Diagnosis
 from pve_corosync.messages import format_message
@@ -17,12 +18,14 @@ Objections = Iterator[tuple[str, bool]]
 
 
 def _check_nodes(diagnosis: Diagnosis) -> Objections:
-    """Each node that is not skipped has reported quorum and a writable ``/etc/pve``, in one membership."""
+    """Each node that is not skipped has reported quorum and a writable ``/etc/pve``, and stays a member."""
     nodes = map(diagnosis.observed.node, diagnosis.members)
     if lacking := [node.name for node in nodes if not (node.quorate and node.writable)]:
         yield format_message("health/nodes", nodes=lacking), True
     elif not diagnosis.topology.whole:
         yield format_message("health/membership"), True
+    elif pairs := list_flapping_pairs(diagnosis.topology.cluster):
+        yield format_message("health/flaps", pairs=["-".join(pair) for pair in pairs]), True
 
 
 def _check_layout(diagnosis: Diagnosis) -> Objections:

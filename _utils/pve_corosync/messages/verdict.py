@@ -178,6 +178,7 @@ skipped | {node} is skipped, and is no member now: no guest can start there. The
 skipped/member | {node} is skipped, but votes as a member. It is not checked, and no failover moves its node name.
 health/nodes | {nodes:and} {nodes:has|have} not reported quorum and a writable /etc/pve
 health/membership | not all nodes see each other
+health/flaps | all links keep failing between {pairs:and}, as on an overloaded node
 health/layout | it runs {links:and}, which is no layout of the pillar
 health/compare | No node has a record of a failover. To compare the links with the pillar:
 health/network | {network} does not work between all nodes
