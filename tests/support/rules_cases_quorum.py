@@ -2,8 +2,9 @@
 
 from pve_corosync.pillar.layout import QuorumDevice
 
-from tests.support.rules_cases import breaks, edit, everywhere
-from tests.support.rules_world import conf, rewrite
+from tests.support.rules_cases import breaks, edit, everywhere, two
+from tests.support.rules_cases_links import lose_packets
+from tests.support.rules_world import PUBLIC, conf, rewrite
 
 
 @breaks("warning expected-votes", data={"node": "pve2", "value": 1, "nodelist": 2})
@@ -123,6 +124,15 @@ def a_cut_in_which_the_device_votes_for_one_half(goal, world):
         row["quorum"] |= {"ring_id": f"{number}.2a", "total": 3 - number, "members": [number]}
     world["nodes"]["pve2"]["quorum"] |= {"quorate": False, "qdevice_votes": 0}
     world["nodes"]["pve2"]["pmxcfs"]["writable"] = False
+
+
+@breaks("info qdevice", "warning cluster-split", "warning no-quorum", "error network-unstable")
+def the_only_way_to_the_half_with_the_device_loses_packets(goal, world):
+    a_cut_in_which_the_device_votes_for_one_half(goal, world)
+    for node, peer in (("pve1", "pve2"), ("pve2", "pve1")):
+        world["nodes"][node]["links"][peer][0]["connected"] = False
+    goal["links"][1] = {"network": "public", "addresses": two(PUBLIC), "options": {}}
+    lose_packets(world, PUBLIC["pve2"], lost=50)
 
 
 @breaks(

@@ -78,11 +78,15 @@ def describe_instability(view: reach.NetworkView, network: str, absent: Collecti
 def _would_stall_writes(view: reach.NetworkView, network: str, pairs: list[Pair]) -> bool:
     """Return whether a majority can write now, and Corosync would send on a network between some pairs."""
     topology = view.topology
-    can_write = not quality.list_disturbing_paths(view.cluster) and any(
-        all(topology.members[name].quorate for name in group)
-        and 2 * sum(topology.votes[name] for name in group) > sum(topology.votes.values())
-        for group in topology.partitions
-    )
+
+    def keeps_quorum(group: list[str]) -> bool:
+        """A node that was just cut off reports its quorum for some seconds more."""
+        nodes = [topology.members[name] for name in group]
+        device_votes = min(node.quorum.get("qdevice_votes") or 0 for node in nodes)
+        return all(node.quorate for node in nodes) and topology.has_majority(group, device_votes)
+
+    is_disturbed = bool(quality.list_disturbing_paths(view.cluster))
+    can_write = not is_disturbed and any(map(keeps_quorum, topology.partitions))
     on_network = {number for number, link in view.cluster.links.items() if link.network == network}
     return can_write and any(topology.find_preferred_link(pair) in on_network for pair in pairs)
 

@@ -47,7 +47,7 @@ def add_pings_for_rules(
     """Add the pings that decide whether a run is refused.
 
     A failback needs the networks that were left. A pillar that does not compile is used only in an outage.
-    Lost echoes refuse nothing before an exchange has confirmed them.
+    An exchange confirms lost echoes, except toward a member that does not answer.
     """
     if list_regained_networks(observed.toward(request.layout)) or quality.has_losses(observed):
         return add_pings(request, backend, observed)
