@@ -180,6 +180,15 @@ def test_reset_renews_the_minions_after_a_cut_from_the_master_that_was_healed(la
     assert lab.exec("pve2", main_pid, check=True).stdout == renewed
 
 
+def test_salt_is_restarted_if_a_connected_minion_stays_silent(lab, monkeypatch, capsys):
+    monkeypatch.setattr("lab.shell.patient", lambda seconds: seconds)
+    monkeypatch.setattr(lab, "_answered", None)
+    lab.exec("pve2", ["systemctl", "kill", "--signal=STOP", "salt-minion"], check=True)
+    lab.wait_first_answer()
+    assert "Started salt-minion" in capsys.readouterr().err
+    assert lab.call("*", "test.ping") == dict.fromkeys(lab.nodes, True)
+
+
 def test_salt_answers_with_the_modules_of_this_tree(lab):
     """The minions have the lab's pillar and the tree's modules; the master serves nothing else of it."""
     pillar = lab.salt("--out=txt", "*", "config.get", "corosync:cluster_name", check=True).stdout
