@@ -8,6 +8,8 @@ import sys
 import pytest
 from _pve_world import REPO
 
+pytestmark = [pytest.mark.slow, pytest.mark.nightly]
+
 RUN = "from salt.scripts import salt_run; salt_run()"
 #: a function of the runner in whose work Ctrl-C is pressed.
 RUNNER = '''
@@ -15,8 +17,6 @@ import os, signal
 from pve_corosync.api.arguments import Flag, Name
 from pve_corosync.adapters.salt_master import public
 from pve_corosync.run.run import at_work
-
-pytestmark = pytest.mark.slow
 
 @public
 def failover(layout: Name | None = None, brief: Flag = False) -> dict:
@@ -26,10 +26,7 @@ def failover(layout: Name | None = None, brief: Flag = False) -> dict:
 '''
 
 
-@pytest.mark.nightly
-@pytest.mark.parametrize(
-    "number", ["SIGINT", *(pytest.param(name, marks=pytest.mark.nightly) for name in ("SIGTERM", "SIGHUP"))]
-)
+@pytest.mark.parametrize("number", ["SIGINT", "SIGTERM", "SIGHUP"])
 @pytest.mark.parametrize("typed", ["corosync.failover degraded", "state.orchestrate orch.failover"])
 def test_one_sentence_says_how_to_go_on(tmp_path, typed, number):
     for name in ("runners", "cache/proc", "pillar"):
