@@ -151,6 +151,9 @@ KNOWN = {
         pve3 loses lan, the network of its minion""",
     "a console cannot see the path on which writes still stall": """rented/4/bare:
         work on public is announced; private loses 30 % on pve2; the minion of pve1 stops""",
+    "the substitute fails, and the failback would return migration to it": """home lab/3/bare:
+        pve2 loses cable, the network of its minion; operator; lan fails; operator; lan returns;
+        cable fails""",
 }
 
 

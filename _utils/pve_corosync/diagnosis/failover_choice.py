@@ -214,21 +214,23 @@ class _Choice:
         """Return whether names, migration and replication are on no network that is down with a layout."""
         if layout.name == self.diagnosis.wanted and self.down.intersection(self.networks.left):
             return False
-        if self._restores_down_network(layout):
+        if self._list_restored(layout):
             return False
         return layout.primary not in self.suspect and all(_is_abandoned(layout, row) for row in self.pinned)
 
-    def _restores_down_network(self, layout: Layout) -> bool:
-        """Return whether a layout puts a network that is down back into datacenter.cfg."""
+    def _list_restored(self, layout: Layout) -> set[str]:
+        """Return the networks that are down, and that a layout puts back into datacenter.cfg."""
         records = [row for node in self.cluster.members.values() for row in node.replaced_for.items()]
-        lost = [
-            at for name, usage in self.usage.items() if name in self.down for at in usage.addresses.values()
-        ]
-        return any(owner == layout.name and datacenter.leads_to(subnet, lost) for subnet, owner in records)
+        subnets = [subnet for subnet, owner in records if owner == layout.name]
+        return {
+            name
+            for name in self.down & self.usage.keys()
+            if any(datacenter.leads_to(subnet, self.usage[name].addresses.values()) for subnet in subnets)
+        }
 
     def is_helpful(self, layout: Layout) -> bool:
         """Return whether a layout moves at least one of them off a network that is down."""
-        if layout.primary in self.suspect or self._restores_down_network(layout):
+        if layout.primary in self.suspect or self._list_restored(layout):
             return False
         has_names = any(usage.names for name, usage in self.usage.items() if name in self.down)
         return has_names or any(_is_abandoned(layout, row) for row in self.pinned)
@@ -279,6 +281,7 @@ class _Choice:
         left = set(self.networks.left)
         used = {base.primary, *(link.network for link in base.links.values())}
         avoided = self.down & (used | left) | {usage.network for usage in self.pinned}
+        avoided |= self._list_restored(base)
         if not avoided & base.networks.keys():
             return []
         doubtful = {name for name in left if not self._is_up(name)}
