@@ -154,6 +154,9 @@ KNOWN = {
     "the substitute fails, and the failback would return migration to it": """home lab/3/bare:
         pve2 loses cable, the network of its minion; operator; lan fails; operator; lan returns;
         cable fails""",
+    "a console overtakes a run that was broken off": """recommended, replication apart/2/generated:
+        lan loses 40 %; operator; lan returns; kill after change 5; operator; ring0 loses 20 %;
+        hasty operator; pve2 loses lan, the network of its minion""",
 }
 
 

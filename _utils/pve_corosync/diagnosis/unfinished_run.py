@@ -9,7 +9,7 @@ import shlex
 from dataclasses import replace
 
 from pve_corosync import commands
-from pve_corosync.cluster.active_layout import list_replaced_networks
+from pve_corosync.cluster.active_layout import find_record, list_replaced_networks
 from pve_corosync.diagnosis import failover_choice
 from pve_corosync.diagnosis.diagnosis import Command, Conclusion, Diagnosis
 from pve_corosync.history import journal
@@ -64,9 +64,13 @@ def _is_to_layout(run: PastRun) -> bool:
 
 
 def _is_superseded(diagnosis: Diagnosis, run: PastRun) -> bool:
-    """Return whether a run to another layout has left the cluster on the pillar's, so nothing is open."""
+    """Return whether the cluster is not on the run's layout, but on the pillar's or that of a later run."""
     active = diagnosis.active_layouts
-    return _is_to_layout(run) and diagnosis.wanted in active and run["layout"] not in active
+    if not _is_to_layout(run) or run["layout"] in active:
+        return False
+    record = find_record(diagnosis.observed, diagnosis.layouts)  # a console's run is in no journal here
+    is_overtaken = record is not None and record.layout in active and record.since > run["begun_at"]
+    return is_overtaken or diagnosis.wanted in active
 
 
 def _build_resume_command(diagnosis: Diagnosis, run: PastRun) -> Command | None:
