@@ -63,7 +63,8 @@ def test_a_failure_shows_what_the_machine_lost(tmp_path, folder, good, told):
     (tmp_path / "test_it.py").write_text(TEST.format(good=good), encoding="ascii")
     done = subprocess.run(
         [sys.executable, "-m", "pytest", "-q", f"--rootdir={tmp_path}", str(tmp_path)],
-        env=os.environ | {"PYTHONPATH": str(TESTS), "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1"},
+        env=os.environ
+        | {"PYTHONPATH": str(TESTS), "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1", "PYTEST_ADDOPTS": ""},
         capture_output=True,
         text=True,
         timeout=patient(120),
