@@ -82,8 +82,13 @@ def test_no_run_moves_onto_a_network_that_loses_packets(site):
 
     assert run(site, "corosync.failover")[0] == 0
     site.lose_packets("vrack", 20, "pve2")
-    report = run(site, "corosync.failback")[1]
-    assert report["result"] == "refused" and "network-unstable" in codes(report)
+    for _ in range(5):  # at a moment when the link is down, that refuses it before any test
+        wait_for(lambda: all(map(site.connected, site.nodes)), 120, what="the link to be up")
+        report = run(site, "corosync.failback")[1]
+        assert report["result"] == "refused"
+        if codes(report) != ["goal-cannot-carry"]:
+            break
+    assert "network-unstable" in codes(report)
     heal(site)
     assert run(site, "corosync.failback")[0] == 0
 
