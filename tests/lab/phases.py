@@ -50,6 +50,15 @@ def codes(report, severity="error"):
     return [item["code"] for item in report["findings"] if severity in (None, item["severity"])]
 
 
+def fail_back_while_connected(lab, *words):
+    """Repeat a failback that is refused because its lossy link is down, as it is most of the time."""
+    for _ in range(60):
+        code, report = run(lab, "corosync.failback", *words)
+        if report["result"] != "refused" or "goal-cannot-carry" not in codes(report):
+            break
+    return code, report
+
+
 def texts(report):
     return " | ".join(item["text"] for item in report["findings"])
 

@@ -3,7 +3,7 @@
 import json
 
 import pytest
-from phases import codes, heal, run
+from phases import codes, fail_back_while_connected, heal, run
 
 from lab.cluster import wait_for
 from tests.support.repeats import repeat_weekly
@@ -82,13 +82,8 @@ def test_no_run_moves_onto_a_network_that_loses_packets(site):
 
     assert run(site, "corosync.failover")[0] == 0
     site.lose_packets("vrack", 20, "pve2")
-    for _ in range(5):  # at a moment when the link is down, that refuses it before any test
-        wait_for(lambda: all(map(site.connected, site.nodes)), 120, what="the link to be up")
-        report = run(site, "corosync.failback")[1]
-        assert report["result"] == "refused"
-        if codes(report) != ["goal-cannot-carry"]:
-            break
-    assert "network-unstable" in codes(report)
+    report = fail_back_while_connected(site)[1]
+    assert report["result"] == "refused" and "network-unstable" in codes(report)
     heal(site)
     assert run(site, "corosync.failback")[0] == 0
 

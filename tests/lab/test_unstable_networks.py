@@ -10,7 +10,7 @@ import time
 import pytest
 from highstates import all_unmet, highstate
 from links import addresses, files
-from phases import codes, run
+from phases import codes, fail_back_while_connected, run
 
 from lab.cluster import MASTER, wait_for
 from lab.consoles import type_in_turn
@@ -132,11 +132,7 @@ def test_no_failback_to_an_unstable_network(three):
             code, report = run(three, "corosync.failback")
             assert code == 1 and "network-unstable" in codes(report) and files(three) == before
 
-        for _ in range(5):  # no force helps at a moment when the link is down
-            wait_for(lambda: all(map(three.connected, three.nodes)), 120, what="the link to be up")
-            code, report = run(three, "corosync.failback", "force=network-unstable")
-            if files(three) != before:
-                break
+        code, report = fail_back_while_connected(three, "force=network-unstable")
         assert monitor.observe(STABLE_S) == []
     assert code == 1 and {"writes-stalled", "went-back"} <= set(codes(report, None)), report
     assert list_networks(three) == ["public", "vrack"] and not list_blocking_nodes(three)
