@@ -421,7 +421,7 @@ class Lab:
     def wait_first_answer(self) -> None:
         """Wait for the minions of a new master; if they stay silent, show Salt's logs and restart it once.
 
-        On a busy machine, Salt's first start can leave a minion connected but silent for good.
+        On a busy machine, a new minion can be connected and not answer for minutes; the cause is not known.
         """
         try:
             self.wait_minions()

@@ -80,7 +80,7 @@ def _would_stall_writes(view: reach.NetworkView, network: str, pairs: list[Pair]
     topology = view.topology
 
     def keeps_quorum(group: list[str]) -> bool:
-        """A node that was just cut off reports its quorum for some seconds more."""
+        """Count the votes too: a node that was just cut off reports its quorum for some seconds more."""
         nodes = [topology.members[name] for name in group]
         device_votes = min(node.quorum.get("qdevice_votes") or 0 for node in nodes)
         return all(node.quorate for node in nodes) and topology.has_majority(group, device_votes)
