@@ -45,11 +45,26 @@ def test_a_trial_leaves_no_file(staged, read_rules):
     assert not list(staged.pve.glob("priv/*sample*"))
 
 
+@pytest.mark.parametrize(("failures", "code"), [(1, None), (99, "writes-stalled")], ids=["a blip", "always"])
+def test_writes_during_which_the_link_failed_do_not_count(staged, read_rules, monkeypatch, failures, code):
+    counts = []
+
+    def write_over_other_link(count, _end):
+        counts.append(count)
+        staged.daemon(down_count=min(len(counts), failures))
+        return ""
+
+    monkeypatch.setattr("pve_corosync.node.trial._write_samples", write_over_other_link)
+    monkeypatch.setattr("pve_corosync.node.trial.TRIAL_S", 3)
+    assert run_trial(staged).get("code") == code
+    assert counts[:2] == [6, 24] and bool(read_rules()) == bool(code)
+
+
 @pytest.mark.parametrize("dead_links", [[], [0]], ids=["the old link is up", "the old link is down"])
 def test_a_link_that_fails_its_trial_is_blocked_unless_it_is_the_last(
     staged, read_rules, monkeypatch, dead_links
 ):
-    monkeypatch.setattr("pve_corosync.node.step._write_samples", lambda: "they hang")
+    monkeypatch.setattr("pve_corosync.node.trial._write_samples", lambda *_: "they hang")
     staged.daemon(dead_links=dead_links)
     assert run_trial(staged)["code"] == "writes-stalled"
     is_blocked = any("198.51.100.10 . 5407 timeout 30s" in line for line in read_rules()[-1:])

@@ -170,6 +170,24 @@ def test_a_network_that_begins_to_lose_packets_after_its_test_is_left_again():
         assert {"writes-stalled", "went-back"} <= set(list_codes(report)) and is_stable(world)
 
 
+@with_each_fault
+def test_a_network_that_fails_after_its_test_writes_is_left_again(fault):
+    with open_site() as world:
+        fail_over_and_repair(world, "private")
+        before = conf.parse(world.sim.daemons["pve1"].local).links()
+        execute = world.nodes.corosync_step
+
+        def break_and_execute(name, **call):
+            if call["step"]["number"] == 2:
+                FAULTS[fault](world.sim, "private")
+            return execute(name, **call)
+
+        world.nodes.corosync_step = break_and_execute
+        report = run(world, FAILBACK)
+        assert report["retcode"] == 1 and "went-back" in list_codes(report)
+        assert is_stable(world) and conf.parse(world.sim.daemons["pve1"].local).links() == before
+
+
 def test_the_test_writes_can_be_forced_away():
     with open_site() as world:
         fail_over_and_repair(world, "private")

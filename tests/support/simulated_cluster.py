@@ -32,7 +32,7 @@ from pve_corosync.highstate.enforced_layout_run import HighstateRun
 from pve_corosync.masterless import node_request, node_run
 from pve_corosync.masterless.apply import apply_on_node
 from pve_corosync.node import data_network, link_block, ping, runs
-from pve_corosync.node import step as step_executor
+from pve_corosync.node.trial import TRIAL_S
 from pve_corosync.pillar.config import load_config
 from pve_corosync.plan.plan import Step
 from pve_corosync.plan.request import build_request, list_participants
@@ -468,10 +468,10 @@ class SimulatedCluster(FollowupFunctions, MemberFunctions):
                     for n in links
                 },
             }
-            outcome["seconds"] = {"quorate": 0.1, "total": 0.2}
+            outcome["seconds"] = {"version": 0.1, "quorate": 0.1, "total": 0.2}
             if step.get("trial"):
-                if self.sim.write_seconds(name) > step_executor.TRIAL_S:
-                    self.clock += step_executor.TRIAL_S
+                if self.sim.write_seconds(name) > TRIAL_S:
+                    self.clock += TRIAL_S
                     self.block(name, step["trial"], link_block.ABANDONED_S)
                     return outcome | {"error": "the test writes hang", "code": WRITES_STALLED}
                 outcome["seconds"]["trial"] = 0.2

@@ -26,6 +26,7 @@ from pve_corosync.node import (
     syslog,
     systemd_timer,
 )
+from pve_corosync.node.trial import TRIAL_S, write_over_links
 from pve_corosync.node.wait import MAX_DEADLINE, wait
 from pve_corosync.tools.corosync import OutputError
 
@@ -41,10 +42,6 @@ GRACE_S = 15.0
 #: seconds for a new link to connect, before a step that may block links counts as stuck.
 CONNECT_S = 1.5
 BUSY_DAEMON_S = 0.5
-#: the test writes over a link that takes over the traffic, and the seconds for all of them. Each lost token
-#: costs almost a second, and a sound link loses none.
-TRIAL_WRITES = {"do": "write_samples", "count": 6, "size": 8192}
-TRIAL_S = 10.0
 #: seconds for knet to notice a blocked link, so that the rollback finds it down.
 RECOVERY_S = 5.0
 
@@ -83,21 +80,6 @@ def _require_stage(txn: str, data: bytes) -> set[str]:
             run["checked"].append(digest)
         runs.renew(run)
         return set(run["checked"])
-
-
-def _write_samples() -> str:
-    """Make the test writes of a trial; return why they did not get through, "" if they did."""
-    end = time.monotonic() + TRIAL_S
-    while True:
-        try:
-            etc_pve_client.ask(TRIAL_WRITES, max(1.0, end - time.monotonic()))
-        except etc_pve_client.NoAnswer as exc:
-            if time.monotonic() >= end:
-                reason = "" if exc.late else f" ({exc})"
-                return f"the test writes to /etc/pve did not get through within {TRIAL_S:g} s{reason}"
-            time.sleep(0.5)  # pmxcfs may be joining its group again
-        else:
-            return ""
 
 
 class StepExecutor:
@@ -285,9 +267,11 @@ class StepExecutor:
 
     def try_links(self, trial: dict) -> None:
         """Test the links that have taken over the traffic with writes, and block them if these stall."""
-        error = _write_samples()
+        is_ready = not self.outcome["missing"]  # otherwise the writes may take another link
+        awaited = self.list_awaited_peers().items() if is_ready else ()
+        error = write_over_links({int(link): peers for link, peers in awaited if int(link) in trial["links"]})
         if not error:
-            if not self.outcome["missing"]:  # otherwise the writes may have taken another link
+            if is_ready:
                 self.record_time("trial")
             return
         self.outcome["code"] = WRITES_STALLED

@@ -12,7 +12,7 @@ from typing import Any
 
 from pve_corosync import commands
 from pve_corosync.api.settings import compute_facts_timeout
-from pve_corosync.cluster import pinned_layout
+from pve_corosync.cluster import pinned_layout, quality
 from pve_corosync.cluster.node import Node
 from pve_corosync.cluster.response_schemas import FACTS, checked
 from pve_corosync.findings import Finding, errors
@@ -60,7 +60,9 @@ def apply(
     rollback = Rollback(run, back, confirm)
     with run.recorded(**about):
         result = attempt(run, rollback, run.refresh_facts(seen))
-        if result == "failed" and not rollback.has_stalled and run.has_lost_network():
+        if result == "failed" and quality.has_losses(run.observed):  # a filter may have lost the echoes
+            run.observed = ping.add_pings(run.request, backend, run.observed)
+        if result == "failed" and not rollback.has_hurt_writes and run.has_lost_network():
             result = _try_again(run, rollback)
         if result == "failed" and rollback.is_due and rollback.target:
             way = LayoutRun(

@@ -12,6 +12,7 @@ from functools import cached_property
 from typing import Any, TypeVar
 
 from pve_corosync import commands
+from pve_corosync.cluster import quality
 from pve_corosync.cluster.ha import list_armed_nodes
 from pve_corosync.findings import Finding, found
 from pve_corosync.messages import format_message
@@ -84,9 +85,17 @@ class Rollback:
         return any(step_effects.has_stalled(done.failed) for done in self.run.rounds)
 
     @property
+    def has_hurt_writes(self) -> bool:
+        """Whether the test writes hung, or the network that they tested disturbs the cluster now."""
+        trials = [done.step.trial for done in self.run.rounds if done.step.trial]
+        tried = {address for trial in trials for rows in trial["sockets"].values() for address, _port in rows}
+        paths = quality.list_disturbing_paths(self.run.observed)
+        return self.has_stalled or any(tried.issuperset(ends.values()) for ends in paths)
+
+    @property
     def is_due(self) -> bool:
         """Whether a run that has failed must be rolled back."""
-        return self.wanted and (self.has_stalled or bool(self.find_lost_quorum()))
+        return self.wanted and (self.has_hurt_writes or bool(self.find_lost_quorum()))
 
     def carry_out(self, target: RollbackTarget, way: LayoutRun, attempt: Callable[[], Result]) -> None:
         """Take the cluster to the configuration that the run came from, and report it.
@@ -98,9 +107,7 @@ class Rollback:
         run = self.run
         lost = self.find_lost_quorum()
         data: dict[str, Any] = {"layout": target.layout, "lost": lost}
-        cause = (
-            format_message("why-back/writes") if self.has_stalled else format_message("why-back", lost=lost)
-        )
+        cause = format_message("why-back/writes" if self.has_hurt_writes else "why-back", lost=lost)
         words: dict[str, Any] = {"target": describe_target(target), "cause": cause}
         run.backend.report_progress(format_message("going-back", **words))
         run.backend.write_journal("going back", **data)

@@ -199,8 +199,12 @@ def is_only_late(failed: list[Finding], by_node: Mapping[str, StepOutcome]) -> b
 
 
 def is_tried(step: Step, by_node: Mapping[str, StepOutcome]) -> bool:
-    """Tell whether a step needs no test writes, or a node has made them. Facts cannot replace them."""
-    return not step.trial or any("trial" in outcome["seconds"] for outcome in by_node.values())
+    """Tell whether a step needs no test writes, or all nodes that took it in time have made them.
+
+    Facts cannot replace them.
+    """
+    punctual = [outcome["seconds"] for outcome in by_node.values() if "version" in outcome["seconds"]]
+    return not step.trial or (bool(punctual) and all("trial" in seconds for seconds in punctual))
 
 
 def has_stalled(failed: Iterable[Finding]) -> bool:

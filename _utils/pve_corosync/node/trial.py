@@ -1,0 +1,67 @@
+"""The test writes over links that have taken over the traffic.
+
+While such a link is down, knet sends on the next one, and the writes get through at once. A link that loses a
+fifth of its packets is down most of the time. So writes count only if the link was connected throughout.
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Iterable, Mapping
+
+from pve_corosync.node import daemon, etc_pve_client
+from pve_corosync.node.wait import CHECK_TIMEOUT
+
+#: the seconds for all writes. Each lost token costs almost a second, and a sound link loses none.
+TRIAL_S = 10.0
+#: the number and the size of the writes.
+WRITES = 6
+SIZE = 8192
+#: by this factor the writes grow if a link has failed during them: a blip is forgiven, and luck is no proof.
+GROWTH = 4
+PAUSE_S = 0.2
+
+#: ``{link: peers}``
+Paths = Mapping[int, Iterable[str]]
+
+
+def write_over_links(paths: Paths) -> str:
+    """Make the test writes; return why these paths have not carried them, "" if they have."""
+    end = time.monotonic() + TRIAL_S
+    count = WRITES
+    while time.monotonic() < end:
+        before = _count_failures(paths)
+        if before is None:
+            time.sleep(PAUSE_S)
+            continue
+        if error := _write_samples(count, end):
+            return error
+        if _count_failures(paths) == before:
+            return ""
+        count *= GROWTH
+    return f"the link did not stay connected for the test writes to /etc/pve within {TRIAL_S:g} s"
+
+
+def _count_failures(paths: Paths) -> int | None:
+    """Return how often the paths have gone down so far; None unless all are connected now."""
+    results = daemon.query("cmap", "stats", timeout=CHECK_TIMEOUT)
+    links = daemon.parse_links(results, daemon.parse_runtime(results))
+    rows = [links.get(peer, {}).get(number, {}) for number, peers in paths.items() for peer in peers]
+    if not all(row.get("connected") for row in rows):
+        return None
+    return sum(row["down_count"] or 0 for row in rows)
+
+
+def _write_samples(count: int, end: float) -> str:
+    """Write until a time on the monotonic clock; return why the writes did not get through, or ""."""
+    request = {"do": "write_samples", "count": count, "size": SIZE}
+    while True:
+        try:
+            etc_pve_client.ask(request, max(1.0, end - time.monotonic()))
+        except etc_pve_client.NoAnswer as exc:
+            if time.monotonic() >= end:
+                reason = "" if exc.late else f" ({exc})"
+                return f"the test writes to /etc/pve did not get through within {TRIAL_S:g} s{reason}"
+            time.sleep(PAUSE_S)  # pmxcfs may be joining its group again
+        else:
+            return ""
