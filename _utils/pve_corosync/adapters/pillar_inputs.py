@@ -4,10 +4,14 @@ The master needs all three to compile the pillar that the minion gets (``_pillar
 caches grains, unless ``minion_data_cache`` is off, and never the environments. So the minions are asked for
 what the master lacks, with Salt's own functions: a new node has no others. A master with one pillar
 environment and cached grains asks nothing.
+
+A minion reads its environments when it starts, and then requests its pillar. So its answer holds until it
+requests one again, or a peer does: the minion may be dead, and the others may have moved on.
 """
 
 from __future__ import annotations
 
+import time
 from collections.abc import Callable, Iterable
 from typing import Any
 
@@ -16,6 +20,7 @@ from pve_corosync.cluster import response_schemas
 
 ENVIRONMENTS = ("saltenv", "pillarenv")
 _FORM = {"saltenv! pillarenv!": response_schemas.maybe(response_schemas.text)}
+_STORED_FORM = _FORM | {"asked!": response_schemas.number}
 _OPTIONS = {"value": "[ps]*env", "wildcard": True, "omit_grains": True, "omit_pillar": True}
 #: seconds for the first answer.
 WAIT_S = 5.0
@@ -34,6 +39,7 @@ class PillarInputs:
 
     :param publish: as ``JobPublisher.publish``.
     :param read_grains: returns a minion's grains from the master's cache.
+    :param read_request_time: returns the second of a minion's last request for its pillar, if that is known.
     :param asks_environments: see :func:`has_environments`.
     """
 
@@ -41,17 +47,21 @@ class PillarInputs:
         self,
         publish: Callable[..., dict[str, dict]],
         read_grains: Callable[[str], dict | None],
+        read_request_time: Callable[[str], float | None],
         state_dir: str,
         asks_environments: bool,
     ):
         self.publish = publish
         self.read_grains = read_grains
+        self.read_request_time = read_request_time
         self.state_dir = state_dir
         self.asks_environments = asks_environments
-        #: ``{minion: its environments}`` as reported now, and as reported to earlier commands
+        #: ``{minion: its environments, and when it was "asked"}``: the answers that hold, and earlier ones
         self.reported: dict[str, dict] = {}
         stored = lookup.get(state_dir, lookup.ENVIRONMENTS) if asks_environments else {}
-        self.stored = {name: row for name, row in stored.items() if _parse_environments(row)}
+        self.stored = {
+            name: row for name, row in stored.items() if not response_schemas.checked(row, _STORED_FORM)[1]
+        }
         self.grains: dict[str, dict] = {}
         self.offline: set[str] = set()
 
@@ -81,25 +91,40 @@ class PillarInputs:
         An offline minion has those that it reported last, or else those that all others agree on.
         """
         known = self.stored | self.reported
-        others = list(self.reported.values() or known.values())
+        others = [_parse_environments(row) or {} for row in self.reported.values() or known.values()]
         is_unanimous = others and all(row == others[0] for row in others)
-        return known.get(minion) or (others[0] if is_unanimous else dict.fromkeys(ENVIRONMENTS))
+        row = known.get(minion) or (others[0] if is_unanimous else {})
+        return {key: row.get(key) for key in ENVIRONMENTS}
 
     def _rank(self, minion: str) -> tuple[bool, ...]:
         lacks_grains = not self.get_grains(minion)
         return minion in self.offline, minion not in self.reported, lacks_grains, minion not in self.stored
 
     def _collect_environments(self, minions: list[str], one_is_enough: bool) -> None:
+        if self.reported.keys().isdisjoint(minions):
+            self.reported |= self._find_valid_answers(minions)
         if one_is_enough and not self.reported.keys().isdisjoint(minions):
             return
         lacking = [minion for minion in minions if minion not in self.reported]
+        asked = time.time()
         answers = self._ask(lacking, "config.option", _OPTIONS, one_is_enough)
-        self.reported |= {name: row for name, value in answers.items() if (row := _parse_environments(value))}
+        for name, value in answers.items():
+            if row := _parse_environments(value):
+                self.reported[name] = row | {"asked": asked}
         stored = self.stored | self.reported
         if one_is_enough and answers and lacking[0] in self.offline:
             stored.pop(lacking[0], None)  # the next command waits for another one
         if stored != self.stored:
             lookup.put(self.state_dir, lookup.ENVIRONMENTS, stored)
+
+    def _find_valid_answers(self, minions: list[str]) -> dict[str, dict]:
+        """Return the stored answers that are newer than the last pillar request of all these minions."""
+        requests = {name: self.read_request_time(name) for name in minions if self.get_grains(name)}
+        times = [at for at in requests.values() if at is not None]
+        if not times or len(times) < len(requests):
+            return {}
+        rows = {name: row for name, row in self.stored.items() if name in requests}
+        return {name: row for name, row in rows.items() if max(times) + 1 < row["asked"] < time.time()}
 
     def _ask(self, minions: list[str], function: str, kwarg: dict, one_is_enough: bool) -> dict[str, dict]:
         """Return the minions' answers; a minion that was waited for in vain is not asked again."""

@@ -96,8 +96,9 @@ def of(runner: dict) -> master.Master:
         reached=lambda minions: _reached(opts, minions),
     )
     read_grains = functools.partial(salt_pillar.read_grains, opts)
+    read_request_time = functools.partial(salt_pillar.read_request_time, opts)
     inputs = pillar_inputs.PillarInputs(
-        publish, read_grains, built.state_dir(), pillar_inputs.has_environments(opts)
+        publish, read_grains, read_request_time, built.state_dir(), pillar_inputs.has_environments(opts)
     )
     return built
 

@@ -13,12 +13,15 @@ import logging
 import re
 from typing import Any
 
+import salt.cache
 import salt.fileserver
 import salt.pillar
 import salt.utils.minions
+import salt.version
 from pve_corosync.findings import Finding, found
 from pve_corosync.node import last_pillar as last
 from pve_corosync.pillar import last_good
+from salt.exceptions import SaltCacheError
 
 log = logging.getLogger(__name__)
 
@@ -75,6 +78,19 @@ def read_grains(opts: dict, minion: str) -> dict | None:
     (salt/utils/minions.py get_minion_data), and never with ``minion_data_cache: False``.
     """
     return salt.utils.minions.get_minion_data(minion, opts)[1]
+
+
+def read_request_time(opts: dict, minion: str) -> float | None:
+    """Return when a minion whose grains are cached has last requested its pillar; None if that is not known.
+
+    The master stores the grains at each request (``_pillar`` in salt/master.py). The time has whole seconds.
+    """
+    is_banked = salt.version.__saltstack_version__.major >= 3008
+    bank, key = ("grains", minion) if is_banked else (f"minions/{minion}", "data")
+    try:
+        return salt.cache.factory(opts).updated(bank, key)
+    except (KeyError, SaltCacheError):  # not every cache driver keeps times
+        return None
 
 
 def of_node(opts: dict, grains: dict, own: dict, compiled: Any) -> tuple[Any, list[Finding]]:

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import contextlib
 import logging
+import math
 import os
 import time
 from collections.abc import Iterator
@@ -35,6 +36,8 @@ log = logging.getLogger(__name__)
 #: pmxcfs writes the local files and reloads the partition 1 s later. After this many seconds, that reload
 #: counts as missed on this node.
 RELOAD_OVERDUE = 2.5
+#: seconds between two looks for that reload while it is due.
+POLL_S = 0.03
 #: grace period after the step's deadline for a write or restart in progress. After that it keeps running, and
 #: the outcome reports this. The runner polls for the outcome for 33 s after the deadline (``api``:
 #: step_margin, outcome_patience); the final checks and the journal of a failed step take up to 14 s of that.
@@ -177,8 +180,8 @@ class StepExecutor:
                 reason = "" if answer["accepted"] else f": {answer['text']}"
                 text = f"pmxcfs wrote the local file but no reload came: reloaded here{reason}"
                 self.outcome["notes"].append(text)
-                overdue = float("inf")
-            time.sleep(0.1)
+                overdue = math.inf
+            time.sleep(POLL_S if overdue and overdue < math.inf else 0.1)
         # a link on trial does not connect any more once a peer has blocked it
         self.wait(max(TRIAL_S, self.remaining() / 3) if self.step.get("trial") else MAX_DEADLINE)
         if not self.outcome["missing"] and files.read(self.path) != self.data:

@@ -1,5 +1,7 @@
 """The master asks minions only for what it lacks to compile their pillars."""
 
+import time
+
 import pytest
 from pve_corosync.adapters import pillar_inputs
 
@@ -16,6 +18,7 @@ class Minions:
         self.folder = str(folder)
         self.environments = {"pve1": BASE, "pve2": BASE}
         self.cache = dict.fromkeys(MINIONS, GRAINS)
+        self.requests = {}
         self.awaited = []
 
     def publish(self, ids, function, kwarg, wait, optional, grace):  # noqa: PLR0913
@@ -27,7 +30,8 @@ class Minions:
 
     def begin_command(self, asks_environments=True):
         self.awaited.clear()
-        return pillar_inputs.PillarInputs(self.publish, self.cache.get, self.folder, asks_environments)
+        readers = self.cache.get, self.requests.get
+        return pillar_inputs.PillarInputs(self.publish, *readers, self.folder, asks_environments)
 
 
 @pytest.fixture
@@ -59,6 +63,22 @@ def test_a_change_of_the_environment_counts_at_once(minions):
     inputs = minions.begin_command()
     assert inputs.collect(MINIONS, one_is_enough=True)[0] == "pve1"
     assert inputs.get_environments("pve1") == PROD
+
+
+@pytest.mark.parametrize("one_is_enough", [False, True])
+@pytest.mark.parametrize("online", [["pve1", "pve2"], ["pve2"]])
+def test_an_answer_holds_until_a_minion_requests_its_pillar_again(minions, one_is_enough, online):
+    nodes = ["pve1", "pve2"]
+    minions.requests = dict.fromkeys(nodes, time.time() - 60)
+    minions.begin_command().collect(nodes)
+    inputs = minions.begin_command()
+    assert inputs.get_environments(inputs.collect(nodes, one_is_enough)[0]) == BASE
+    assert not minions.awaited
+
+    minions.environments = dict.fromkeys(online, PROD)
+    minions.requests |= dict.fromkeys(online, int(time.time()))
+    inputs = minions.begin_command()
+    assert inputs.get_environments(inputs.collect(nodes, one_is_enough)[0]) == PROD
 
 
 def test_a_minion_is_asked_once_for_each_command(minions):
