@@ -196,4 +196,7 @@ def test_a_skipped_member_whose_cable_stalls_all_writes_is_not_called_healthy(wa
     world = watched()
     world.pillar["skip"] = ["pve3"]
     world.sim.lose("private", 30, "pve3")
-    assert look(world) == "watch-nothing-left"
+    report = world.run("corosync.watch_look")
+    assert report["result"] == "watch-nothing-left"
+    assert "no failover can move a node that is skipped" in str(report)
+    assert "corosync.failover" not in str(report)

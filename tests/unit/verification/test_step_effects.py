@@ -27,6 +27,17 @@ def outcome(ok=True, version=6, connected=True, quorate=True, **more):
     return make_outcome("pve1", 2, "local", "") | {"ok": ok, "seconds": {"quorate": 0.5}, "seen": seen} | more
 
 
+@pytest.mark.parametrize(
+    ("seconds", "is_tried"),
+    [({"version": 1, "trial": 2}, True), ({}, True), ({"version": 1}, False)],
+    ids=["it wrote too", "it took the step late", "its link was down"],
+)
+def test_the_test_writes_of_one_node_do_not_stand_for_a_peer_that_lacked_its_link(seconds, is_tried):
+    step = replace(STEP, trial={"links": [2], "sockets": {}})
+    outcomes = {"pve1": outcome(seconds={"version": 1, "trial": 2}), "pve2": outcome(seconds=seconds)}
+    assert step_effects.is_tried(step, outcomes) is is_tried
+
+
 def test_a_good_outcome_lacks_nothing():
     assert step_effects.list_missing_effects("pve1", STEP, outcome()) == []
 
