@@ -188,6 +188,45 @@ def test_a_network_that_fails_after_its_test_writes_is_left_again(fault):
         assert is_stable(world) and conf.parse(world.sim.daemons["pve1"].local).links() == before
 
 
+def hide_loss(world, links_up, quorate=True):
+    """Filter the echoes, and have only some nodes see their links connected, as happens by chance."""
+    world.sim.no_echo = frozenset(world.design.networks)
+    report_facts = world.nodes.report_facts
+
+    def report_moment(name):
+        facts = report_facts(name)
+        if not world.steps:
+            for links in facts["links"].values():
+                links[0]["connected"] = name in links_up
+            facts["quorum"]["quorate"] = quorate
+        return facts
+
+    world.nodes.report_facts = report_moment
+
+
+@pytest.mark.parametrize(
+    "line", [FAILOVER, f"{FAILOVER} degraded", "salt-run corosync.apply degraded", CONSOLE]
+)
+@pytest.mark.parametrize(
+    ("links_up", "quorate"),
+    [(("pve1", "pve2", "pve3"), True), (("pve1", "pve2"), False), (("pve1",), False), ((), True)],
+)
+def test_loss_behind_a_firewall_is_not_taken_for_a_clean_cut(line, links_up, quorate):
+    with open_site() as world:
+        world.sim.lose("private", 30)
+        hide_loss(world, links_up, quorate)
+        assert world.type(line, ["pve1", "pve2", "pve3"] if line == CONSOLE else ["pve1"])[-1]["retcode"] == 0
+        assert world.steps[0].get("block") and is_stable(world)
+
+
+def test_a_failover_that_met_loss_without_any_sign_plans_again():
+    with open_site() as world:
+        world.sim.lose("private", 30)
+        hide_loss(world, links_up=(), quorate=False)
+        assert run(world, "salt-run corosync.apply degraded")["retcode"] == 0
+        assert not world.steps[0].get("block") and is_stable(world)
+
+
 def test_the_test_writes_can_be_forced_away():
     with open_site() as world:
         fail_over_and_repair(world, "private")

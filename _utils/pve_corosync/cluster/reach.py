@@ -133,6 +133,34 @@ class NetworkView:
                 failed[name] = pairs
         return failed
 
+    def has_sign_of_life(self, network: str, pair: Pair) -> bool:
+        """Return whether a network connects a pair, or carries some packets although its link is down."""
+        if self.pairs[network][pair] in (NetworkState.UP, NetworkState.UNSTABLE):
+            return True
+        ends = self.get_ends(network, pair)
+        for name, peer in itertools.permutations(pair) if pair in self.linked[network] else ():
+            node = self.cluster.node(name)
+            numbers = [number for number, row in node.running.items() if row.get(peer) == ends[peer]]
+            if node.pings.get(ends[peer]) or any(node.seen(peer, number) for number in numbers):
+                return True
+        return False
+
+    @cached_property
+    def unheard(self) -> list[str]:
+        """The networks whose links may be down from a cut or from loss, and that nobody has pinged.
+
+        Echoes tell the two apart, unless a firewall drops them all. It matters to a pair without any link.
+        """
+
+        def is_unheard(network: str, pair: Pair) -> bool:
+            nodes = [self.cluster.node(name) for name in pair]
+            addresses = self.get_ends(network, pair).values()
+            is_deaf = any(node.sends_bursts for node in nodes) and not any(node.bursts for node in nodes)
+            is_pinged = any(address in node.pings for node in nodes for address in addresses)
+            return is_deaf and not is_pinged and not self.topology.connected[pair]
+
+        return [name for name, pairs in self.linked.items() if any(is_unheard(name, pair) for pair in pairs)]
+
     def measure(self, network: str, pair: Pair) -> Quality | None:
         """Return the quality of a network between two nodes; None if nothing has measured it."""
         return measure_path(self.cluster, self.get_ends(network, pair))
@@ -257,7 +285,7 @@ def view_networks(cluster: Cluster) -> NetworkView:
 
 
 def choose_ping_targets(cluster: Cluster, networks: Collection[str] | None = None) -> list[dict[str, str]]:
-    """Return ``{node: address}`` of each network to ping; none whose state the links show.
+    """Return ``{node: address}`` of each network to ping; none whose state links or echoes show.
 
     :param networks: the networks of interest. By default all, since the next command may lead onto any of
         them; but none while all is well and links show every network that matters.
@@ -272,6 +300,7 @@ def choose_ping_targets(cluster: Cluster, networks: Collection[str] | None = Non
         is_well = view.topology.whole and not view.failed
         needed = {*view.left, *(link.network for link in cluster.layout.links.values())}
         is_relevant = any(view.usage[name].is_used or name in needed for name in unwatched)
+        unwatched += [name for name in view.unheard if name not in unwatched]
         networks = unwatched if is_relevant or not is_well else ()
     return [
         {

@@ -123,7 +123,7 @@ class NodeRun(LayoutRun):
         """Gather the facts, call :meth:`select_layout`, add the pings of the rules; return the findings."""
         findings = self.refresh_facts()
         self.select_layout()
-        if self.local_node.quorate and not self.touched:
+        if not self.touched and (self.local_node.quorate or ping.may_hide_loss(self.request, self.observed)):
             self.observed = ping.add_pings_for_rules(self.request, self.backend, self.observed, findings)
         return findings
 

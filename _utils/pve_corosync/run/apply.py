@@ -12,7 +12,7 @@ from typing import Any
 
 from pve_corosync import commands
 from pve_corosync.api.settings import compute_facts_timeout
-from pve_corosync.cluster import pinned_layout, quality
+from pve_corosync.cluster import pinned_layout
 from pve_corosync.cluster.node import Node
 from pve_corosync.cluster.response_schemas import FACTS, checked
 from pve_corosync.findings import Finding, errors
@@ -60,7 +60,7 @@ def apply(
     rollback = Rollback(run, back, confirm)
     with run.recorded(**about):
         result = attempt(run, rollback, run.refresh_facts(seen))
-        if result == "failed" and quality.has_losses(run.observed):  # a filter may have lost the echoes
+        if result == "failed" and run.rounds:  # is the cause a network that loses packets?
             run.observed = ping.add_pings(run.request, backend, run.observed)
         if result == "failed" and not rollback.has_hurt_writes and run.has_lost_network():
             result = _try_again(run, rollback)
@@ -135,7 +135,9 @@ def _try_again(run: LayoutRun, rollback: Rollback) -> Result:
     summary = run.report.get("summary", "")
     run.report["first"] = {"summary": summary, "findings": run.report["findings"]}
     run.txn = f"{run.jid}{AGAIN}"
-    result = attempt(run, rollback, run.refresh_facts(own_ids=frozenset({run.jid})))
+    findings = run.refresh_facts(own_ids=frozenset({run.jid}))
+    run.observed = ping.add_pings(run.request, run.backend, run.observed)
+    result = attempt(run, rollback, findings)
     if result != "refused" or not run.touched:
         return result
     _report_next(run)  # steps of the first plan are done

@@ -25,7 +25,7 @@ GRACE_S = 2.0
 
 
 def list_doubtful(view: reach.NetworkView) -> list[str]:
-    """Return the networks that connect some two nodes, and that no burst has shown to be stable there."""
+    """Return the networks that carry packets between two nodes, and that no burst has shown to be stable."""
     cluster = view.cluster
 
     def is_doubtful(ends: dict[str, str]) -> bool:
@@ -35,11 +35,10 @@ def list_doubtful(view: reach.NetworkView) -> list[str]:
         is_final = any(row.get("udp") for row in quality.list_bursts(cluster, ends))
         return not is_final and (measured is None or measured.is_unstable)
 
-    connected = (reach.NetworkState.UP, reach.NetworkState.UNSTABLE)
     return [
         name
         for name, pairs in view.pairs.items()
-        if any(state in connected and is_doubtful(view.get_ends(name, pair)) for pair, state in pairs.items())
+        if any(view.has_sign_of_life(name, pair) and is_doubtful(view.get_ends(name, pair)) for pair in pairs)
     ]
 
 

@@ -99,7 +99,8 @@ def choose_tested_layout(
         """The locks of a dead run would refuse every layout; the link change takes them over."""
         return choose_layout(request, drop_dead_locks(cluster, backend.finished_runs)[0])
 
-    if not all(node.quorate for node in request.view(observed).members.values()):
+    is_outage = not all(node.quorate for node in request.view(observed).members.values())
+    if is_outage and not ping.may_hide_loss(request, observed):
         choice = choose(observed)
         if not ping.list_untested(request.with_chosen_layout(choice.layout), observed, with_used=True):
             return choice, observed

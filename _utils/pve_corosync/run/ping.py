@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection
 
 from pve_corosync.cluster import quality, reach
-from pve_corosync.cluster.active_layout import list_regained_networks
+from pve_corosync.cluster.active_layout import list_regained_networks, runs_links_of
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.findings import Finding
 from pve_corosync.plan.broken_pillar import is_pillar_broken
@@ -49,11 +49,24 @@ def add_pings_for_rules(
     A failback needs the networks that were left. A pillar that does not compile is used only in an outage.
     An exchange confirms lost echoes, except toward a member that does not answer.
     """
-    if list_regained_networks(observed.toward(request.layout)) or quality.has_losses(observed):
+    may_lose_packets = quality.has_losses(observed) or may_hide_loss(request, observed)
+    if list_regained_networks(observed.toward(request.layout)) or may_lose_packets:
         return add_pings(request, backend, observed)
     if is_pillar_broken(findings) and all(node.quorate for node in observed.answered.values()):
         return add_pings(request, backend, observed)
     return observed
+
+
+def may_hide_loss(request: Request, observed: Cluster) -> bool:
+    """Return whether links are to change, and no echo shows if they lose packets, as behind a firewall.
+
+    Nodes that have neither links nor quorum take a reload even then, so that failover is not delayed.
+    """
+    if quality.has_losses(observed) or runs_links_of(observed, request.layout):
+        return False
+    view = reach.view_networks(request.view(observed))
+    has_doubtful_link = any(view.linked[name] for name in exchange.list_doubtful(view))
+    return has_doubtful_link or bool(view.unheard and observed.with_quorum)
 
 
 def list_untested(request: Request, observed: Cluster, with_used: bool = False) -> list[str]:
