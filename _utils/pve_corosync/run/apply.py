@@ -60,7 +60,7 @@ def apply(
     rollback = Rollback(run, back, confirm)
     with run.recorded(**about):
         result = attempt(run, rollback, run.refresh_facts(seen))
-        if result == "failed" and run.rounds:  # is the cause a network that loses packets?
+        if result == "failed" and run.rounds:  # both decisions below need the networks' loss
             run.observed = ping.add_pings(run.request, backend, run.observed)
         if result == "failed" and not rollback.has_hurt_writes and run.has_lost_network():
             result = _try_again(run, rollback)

@@ -60,7 +60,8 @@ def add_pings_for_rules(
 def may_hide_loss(request: Request, observed: Cluster) -> bool:
     """Return whether links are to change, and no echo shows if they lose packets, as behind a firewall.
 
-    Nodes that have neither links nor quorum take a reload even then, so that failover is not delayed.
+    Without links and quorum it counts as a cut, so that the usual failover is not delayed. If that is wrong,
+    the first step may hang; see ``LayoutRun.has_lost_network``.
     """
     if quality.has_losses(observed) or runs_links_of(observed, request.layout):
         return False
