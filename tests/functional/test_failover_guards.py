@@ -104,7 +104,7 @@ def test_a_restart_is_offered_only_if_a_daemon_is_stopped(monkeypatch, is_stoppe
 @pytest.mark.parametrize("is_cut", [True, False])
 def test_a_link_is_blocked_only_if_the_others_connect_all_nodes(is_cut):
     with build_site(DESIGNS["minimum"]) as site:
-        site.sim.lose("ring0", 30)
+        site.sim.lose("ring0", 10)
         site.sim.dead = {("lan", "pve1", "pve3")} if is_cut else set()
         site.pillar["layouts"]["spare"] = {
             "links": {0: {"network": "ring0"}, 1: {"network": "lan", "priority": 20}},

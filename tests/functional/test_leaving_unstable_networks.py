@@ -151,6 +151,7 @@ def test_a_failback_whose_writes_hang_is_rolled_back(design, network, fault, lin
         fail_over_and_repair(world, network)
         before = conf.parse(world.sim.daemons["pve1"].local).links()
         FAULTS[fault](world.sim, network)
+        world.sim.down_share = 0  # a link that is found down refuses the run
         report = run(world, f"{line} force=network-unstable")
         assert report["retcode"] == 1 and "writes-stalled" in list_codes(report)
         assert is_stable(world) and conf.parse(world.sim.daemons["pve1"].local).links() == before

@@ -556,12 +556,13 @@ class SimulatedCluster(FollowupFunctions, MemberFunctions):
             network = self.sim.nets[link["addresses"][name]]
             ways = set(itertools.permutations(link["addresses"], 2))
             alive = {way for way in ways if self.sim.alive(network, *way) and (key, *way) not in self.shut}
-            arrives = alive if link["port"] not in self.sim.blocked else set()
+            arrives = alive if self.sim.is_port_open(network, link["port"]) else set()
             peers = {}
             for peer in set(link["addresses"]) - {name}:
                 here, there = (peer, name) in arrives, (name, peer) in arrives
-                row = {"in": here, "out": here and there, "latency_us": 300, "mtu": 1500, "answers": 3}
+                row = {"in": here, "out": here and there, "latency_us": 300, "answers": 3}
                 burst = self.sim.burst(network, name, peer) if row["out"] else {"sent": 0, "lost": 0}
-                peers[peer] = row | burst | {"mtu": burst.get("limit") or 1500}
+                peers[peer] = row | burst | {"mtu": self.sim.get_path_mtu(network)}
             found[key] = {"busy": "", "peers": peers, "seconds": 0.3 if arrives == ways else 4.0}
+            found[key]["interface_mtu"] = self.sim.get_interface_mtu(network)
         return {"links": found}

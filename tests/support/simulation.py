@@ -13,8 +13,8 @@ the local file. A reload reads the cluster's key again: without one it is refuse
 node no longer understands its peers (exec/totemconfig.c totem_reread_crypto_config). A link goes down for a
 moment if a reload makes its ping interval reach its old timeout (tests/contract/test_ping_timers.py).
 
-A link that loses packets, or drops large ones, stays connected and keeps quorum. knet sends on the preferred
-one all the same. Then writes take 16 s if a sound link is there for the moments when the other is down;
+A link that loses packets, or drops large ones, keeps quorum, though a node mostly finds a lossy one down.
+knet sends on the preferred one all the same. Then writes take 16 s if a sound link is there for the gaps;
 otherwise, and in a black hole, no write or reload gets through (measured on 3.1.9).
 """
 
@@ -25,6 +25,7 @@ from pve_corosync.cluster.external_servers import describe_servers
 from pve_corosync.pillar.layout import Layout, Link, Member
 
 from tests.support.simulated_daemon import Daemon, file_facts, nodeid, version_of
+from tests.support.simulated_network import DEFAULT_MTU, STALLING_LOSS, Networks
 
 TEMPLATE = """logging {{
   debug: off
@@ -51,6 +52,8 @@ totem {{
 NOW = 1763900000.0
 #: the seconds that a write takes if the preferred of two links loses packets.
 STALL_S = 16
+#: the bytes of a full packet that the ``mtu`` in knet's statistics leaves out.
+KNET_HEADERS = 103
 NETS = {"vrack": "10.66.0.{}", "public": "198.51.100.{}", "third": "192.0.2.{}"}
 
 
@@ -119,7 +122,7 @@ FAULTS = {
 }
 
 
-class Sim:
+class Sim(Networks):
     """
     A cluster; `dead` holds networks, or ``(network, node, node)`` for one pair, that carry nothing.
 
@@ -133,21 +136,14 @@ class Sim:
     unknown: frozenset = frozenset()
     #: the files of /etc/pve that say where the storages are.
     storage_cfg = ceph_conf = ""
-    #: networks on a bridge without a port; ``{network: interface}`` where that is not one of its own.
-    portless: frozenset = frozenset()
+    #: ``{network: interface}`` where that is not one of its own.
     interfaces: dict = {}
     #: networks without Ethernet, as behind a router or in a tunnel: a ping that fails there is "not known".
     routed: frozenset = frozenset()
     #: the number of the membership, in the ring id.
     ring = 0x1E
-    #: ``{(network, node or None): percent}`` and ``{network: bytes}``, of ``lose`` and ``drop_large``.
-    losses: dict = {}
-    size_limits: dict = {}
-    #: ``{network: recent failures}`` of networks that flap, and are up at the moment.
-    flaps: dict = {}
-    #: ``(network, node)`` where a node drops Corosync's packets, and networks whose firewall drops ICMP.
+    #: ``(network, node)`` where a node drops Corosync's packets.
     muted: frozenset = frozenset()
-    no_echo: frozenset = frozenset()
 
     def __init__(self, links, nodes, dead=(), version=5, options=None, silent=(), votes=None):
         text = conf(links, nodes, version, options, votes)
@@ -182,39 +178,6 @@ class Sim:
 
     # -- networks
 
-    def alive(self, net, one, two):
-        """Whether a network carries between two nodes."""
-        if net in self.portless or {(net, one), (net, two)} & self.gone:
-            return False
-        return not {net, (net, one, two), (net, two, one)} & self.dead
-
-    def lose(self, net, percent, node=None):
-        """Have a network, or the cable of one node, lose packets in both directions."""
-        self.losses = self.losses | {(net, node): percent}
-
-    def drop_large(self, net, size=1000):
-        self.size_limits = self.size_limits | {net: size}
-
-    def repair(self, net):
-        """End every fault of a network."""
-        self.dead = {row for row in self.dead if net not in (row, row[0])}
-        self.losses = {key: percent for key, percent in self.losses.items() if key[0] != net}
-        self.flaps = {key: count for key, count in self.flaps.items() if key != net}
-        self.size_limits = {key: size for key, size in self.size_limits.items() if key != net}
-
-    def loss(self, net, one, two):
-        """The percentage of the packets from one node to another that are lost."""
-        return max(self.losses.get((net, node), 0) for node in (None, one, two))
-
-    def is_sound(self, net, one, two):
-        """Whether a network carries between two nodes, well enough for Totem."""
-        return self.alive(net, one, two) and self.loss(net, one, two) < 5 and net not in self.size_limits
-
-    def burst(self, net, one, two):
-        """What a hundred packets there and back show."""
-        lost = round(100 * (1 - (1 - self.loss(net, one, two) / 100) ** 2))
-        return {"sent": 100, "lost": lost, "limit": self.size_limits.get(net)}
-
     def write_seconds(self, name):
         """How long a write or a reload takes in the membership of a node; infinite if it hangs."""
         seconds = 0
@@ -223,12 +186,20 @@ class Sim:
             daemon = self.daemons[one]
             numbers = sorted(self.up(one, two), key=lambda n: (-daemon.priority(n), n))
             nets = [self.nets[daemon.links[n][one]] for n in numbers]
-            sound = [self.is_sound(net, one, two) for net in nets]
-            if not sound[0]:
-                seconds = max(
-                    seconds, STALL_S if any(sound) and nets[0] not in self.size_limits else math.inf
-                )
+            if self.get_path_mtu(nets[0]) < self.get_packet_size(one):
+                return math.inf
+            if self.loss(nets[0], one, two) >= STALLING_LOSS:
+                has_backup = any(self.is_sound(net, one, two) for net in nets)
+                seconds = max(seconds, STALL_S if has_backup else math.inf)
         return seconds
+
+    def get_packet_size(self, name):
+        """The size to which a daemon cuts its messages: the lowest MTU of its connected links."""
+        if not self.mtus and not self.reported_mtus:
+            return DEFAULT_MTU
+        links = self.daemons[name].links
+        numbers = {n for peer in self.daemons if peer != name for n in self.up(name, peer)}
+        return min(self.get_route_mtu(self.nets[links[n][name]]) for n in numbers)
 
     def is_disturbed(self, name):
         """Whether the writes of a node stall or hang."""
@@ -478,11 +449,8 @@ class Sim:
         me, quorate = self.daemons[name], self.quorate(group)
         ids = [self.daemons[n].nodeid for n in group]
         count, total = len(self.daemons), sum(me.votes.values())
-        flaps = {
-            k: self.flaps[net]
-            for k, a in me.links.items()
-            if (net := self.nets.get(a.get(name))) in self.flaps
-        }
+        nets = {k: self.nets.get(a.get(name)) for k, a in me.links.items()}
+        flaps = {k: self.flaps[net] for k, net in nets.items() if net in self.flaps}
         token = 3000 + 650 * max(0, count - 2)
         return {
             "node": name,
@@ -510,13 +478,13 @@ class Sim:
             "links": {
                 other: {
                     k: {
-                        "connected": k in self.up(name, other),
+                        "connected": k in self.up(name, other) and not self.is_shown_down(net, name, other),
                         "enabled": True,
-                        "mtu": 1397,
+                        "mtu": self.get_route_mtu(net) - KNET_HEADERS,
                         "latency_us": 180,
                         "down_count": flaps.get(k, 0),
                     }
-                    for k in me.links
+                    for k, net in nets.items()
                 }
                 for other in me.votes
                 if other != name and other in self.daemons
@@ -536,10 +504,10 @@ class Sim:
             "guards_moves": True,
             "flaps": {peer: flaps for peer in me.votes if peer != name and flaps and quorate},
             "bursts": {
-                self.address(net, peer): self.burst(net, name, peer)
+                self.address(net, peer): burst
                 for net in NETS
                 for peer, daemon in self.daemons.items()
-                if peer != name and not daemon.off and net not in self.no_echo and self.alive(net, name, peer)
+                if peer != name and not daemon.off and (burst := self.measure_echoes(net, name, peer))
             },
             "portless": sorted(map(self.interface, self.portless)),
             "names": {n: [ip] for n, ip in (self.names() if me.hosts is None else me.hosts).items()},
