@@ -4,7 +4,7 @@ from pve_corosync import render as show
 from pve_corosync.diagnosis import status
 from pve_corosync.pillar.config import load_config, parse_pillar
 from pve_corosync.plan.request import build_request
-from pve_corosync.run import ping
+from pve_corosync.run.survey import complete_facts
 
 from tests.support import simulation
 from tests.support.simulated_cluster import SimulatedCluster, pillar
@@ -27,7 +27,7 @@ def site(layout="nominal", dead=(), subnet="10.66.0"):
 
 def judge(backend, tree):
     return status.build_status(
-        "prod", parse_pillar(tree), ping.add_pings(backend.request, backend, backend.gather()[0]), []
+        "prod", parse_pillar(tree), complete_facts(backend.request, backend, backend.gather()[0]), []
     )
 
 

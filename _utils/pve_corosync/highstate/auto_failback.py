@@ -16,7 +16,7 @@ from pve_corosync.masterless.node_request import NodeRequest
 from pve_corosync.messages import format_message
 from pve_corosync.pillar import reader
 from pve_corosync.rules.networks import describe_instability
-from pve_corosync.run import ping
+from pve_corosync.run.survey import complete_facts
 
 
 class FailbackDecision(TypedDict):
@@ -52,7 +52,7 @@ def decide_failback(
     if pin.is_planned(time.time()):
         return _wait("until")
     request = request.with_effective_layout(observed)
-    view = view_networks(ping.add_pings(request, backend, observed).toward(request.layout, request.skip))
+    view = view_networks(complete_facts(request, backend, observed).toward(request.layout, request.skip))
     networks = _list_needed_networks(request, view)
     for network in networks:
         state = _judge_network(view, network, request.node_name)

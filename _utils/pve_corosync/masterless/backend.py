@@ -46,7 +46,7 @@ class Sight:
     """The cluster as one node can see it.
 
     The first facts include this node's pings on the pillar's networks without a link, which spare ssh the
-    wait for an address that does not answer. All other pings follow the master's rule (``run.ping``).
+    wait for an address that does not answer. All other pings follow the master's rule (``run.survey``).
 
     :param functions: ``__salt__``.
     """

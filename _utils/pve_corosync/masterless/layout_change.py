@@ -30,7 +30,6 @@ from pve_corosync.masterless.node_run import LockHeld, NameScope, NodeRun, build
 from pve_corosync.messages import format_message
 from pve_corosync.plan.plan import LinkEnds, Plan
 from pve_corosync.results import Result, is_success
-from pve_corosync.run import ping
 from pve_corosync.run.apply import BACK
 from pve_corosync.run.layout_run import NOT_GATHERED, make_not_reached_finding
 from pve_corosync.run.plan_report import describe_plan, describe_steps
@@ -38,6 +37,7 @@ from pve_corosync.run.request_commands import format_command, format_master_comm
 from pve_corosync.run.rollback import Rollback, build_rollback_request
 from pve_corosync.run.split_brain import Merge
 from pve_corosync.run.steady_links import await_steady_links
+from pve_corosync.run.survey import Purpose, complete_facts
 from pve_corosync.verification import checklist
 from pve_corosync.verification.acceptance import check_layout
 
@@ -103,8 +103,7 @@ def _change_with_quorum(run: NodeRun, findings: list[Finding]) -> Result:
             run.observed, findings = run.backend.gather_when_idle()
             run.select_layout()
             findings = await_steady_links(run, findings)
-            run.observed = ping.add_pings_for_rules(run.request, run.backend, run.observed, findings)
-            run.observed = ping.check_abandoned(run.request, run.backend, run.observed)
+            run.observed = complete_facts(run.request, run.backend, run.observed, Purpose.CHANGE, findings)
             local_step = _plan_quorate_step(run, run.make_plan(findings))
             if not local_step:
                 result = _plan_and_execute(run, findings)

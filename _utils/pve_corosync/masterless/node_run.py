@@ -24,10 +24,10 @@ from pve_corosync.masterless.node_planning import (
 from pve_corosync.masterless.node_request import NodeRequest
 from pve_corosync.plan.plan import Plan, Step
 from pve_corosync.report import Verdict
-from pve_corosync.run import ping
 from pve_corosync.run.backend import NodeBackend
 from pve_corosync.run.layout_choice import LayoutChoice
 from pve_corosync.run.layout_run import LayoutRun
+from pve_corosync.run.survey import Purpose, complete_facts
 
 #: a node renews its record if one of these has changed.
 RECORDED_KEYS = ("cluster", "layout", "wanted", "version", "left", "until", "base", "console")
@@ -123,8 +123,10 @@ class NodeRun(LayoutRun):
         """Gather the facts, call :meth:`select_layout`, add the pings of the rules; return the findings."""
         findings = self.refresh_facts()
         self.select_layout()
-        if not self.touched and (self.local_node.quorate or ping.may_hide_loss(self.request, self.observed)):
-            self.observed = ping.add_pings_for_rules(self.request, self.backend, self.observed, findings)
+        if not self.touched:
+            self.observed = complete_facts(
+                self.request, self.backend, self.observed, Purpose.CHANGE, findings
+            )
         return findings
 
     def select_layout(self) -> None:
@@ -140,7 +142,7 @@ class NodeRun(LayoutRun):
             choice = console_choice.join_other_console(self.request, self.observed, self.record_at_choice)
         else:
             if self.local_node.quorate:  # without quorum, the facts have this node's pings
-                self.observed = ping.add_pings(self.request, self.backend, self.observed)
+                self.observed = complete_facts(self.request, self.backend, self.observed)
             self.record_at_choice = pinned_layout.find_newest_record(self.request.config, self.observed)
             choice = console_choice.choose_on_console(self.request, self.observed)
         if not choice:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Iterable, Sequence
 from typing import Any, get_args
 
-from pve_corosync.cluster import reach, response_schemas
+from pve_corosync.cluster import response_schemas
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.findings import found
 from pve_corosync.members.baseline import (
@@ -21,7 +21,7 @@ from pve_corosync.members.baseline import (
 from pve_corosync.members.procedure import Procedure, Stopped
 from pve_corosync.members.ready_guests import GUESTS_SCHEMA, HA_SCHEMA
 from pve_corosync.messages import format_message
-from pve_corosync.run.ping import add_pings, ping_networks
+from pve_corosync.run.survey import Purpose, complete_facts
 from pve_corosync.tools import salt_errors, storage
 
 #: the event of the journal that holds a baseline, and the code that accepts a shortfall.
@@ -173,10 +173,7 @@ class BaselineGuard:
         """Return the cluster with pings on every network: status omits the unused ones while all is well."""
         run = self.run
         observed = run.observe_active_layout()
-        cluster = ping_networks(run.backend, run.request.view(observed))
-        view = reach.view_networks(cluster)
-        unknown = [name for name in view.pairs if view.state(name) is reach.NetworkState.UNKNOWN]
-        return add_pings(run.request, run.backend, cluster, unknown) if unknown else cluster
+        return run.request.view(complete_facts(run.request, run.backend, observed, Purpose.INVENTORY))
 
     def _collect_states(self, nodes: Sequence[str]) -> dict[str, str]:
         """Return the states of HA's services from all nodes: an earlier release reports only its own."""

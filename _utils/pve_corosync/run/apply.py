@@ -21,7 +21,7 @@ from pve_corosync.plan.plan import Plan, Step
 from pve_corosync.plan.request import Request
 from pve_corosync.report import Report
 from pve_corosync.results import Result
-from pve_corosync.run import ping, probe
+from pve_corosync.run import probe
 from pve_corosync.run.backend import Observation, RunBackend
 from pve_corosync.run.ha_guard import HaGuard
 from pve_corosync.run.layout_run import LayoutRun
@@ -31,6 +31,7 @@ from pve_corosync.run.rollback import Rollback, build_rollback_request
 from pve_corosync.run.run import texts_by_node
 from pve_corosync.run.split_brain import Merge
 from pve_corosync.run.steady_links import await_steady_links
+from pve_corosync.run.survey import Purpose, complete_facts
 
 #: what the names of a run's second attempt, of its rollback and of its change to a second layout end in.
 AGAIN = "-again"
@@ -61,7 +62,7 @@ def apply(
     with run.recorded(**about):
         result = attempt(run, rollback, run.refresh_facts(seen))
         if result == "failed" and run.rounds:  # both decisions below need the networks' loss
-            run.observed = ping.add_pings(run.request, backend, run.observed)
+            run.observed = complete_facts(run.request, backend, run.observed)
         if result == "failed" and not rollback.has_hurt_writes and run.has_lost_network():
             result = _try_again(run, rollback)
         if result == "failed" and rollback.is_due and rollback.target:
@@ -80,8 +81,7 @@ def apply(
 def attempt(run: LayoutRun, rollback: Rollback, findings: list[Finding]) -> Result:
     """Plan from what was seen last, carry the plan out, and prove the layout; return the result."""
     findings = await_steady_links(run, findings)
-    run.observed = ping.add_pings_for_rules(run.request, run.backend, run.observed, findings)
-    run.observed = ping.check_substitutes(run.request, run.backend, run.observed)
+    run.observed = complete_facts(run.request, run.backend, run.observed, Purpose.CHANGE, findings)
     plan = run.record_plan(findings)
     if not plan or (not run.touched and run.refused(check_before_change(run, run.observed))):
         run.report_disarmed_ha(run.observed)
@@ -136,7 +136,7 @@ def _try_again(run: LayoutRun, rollback: Rollback) -> Result:
     run.report["first"] = {"summary": summary, "findings": run.report["findings"]}
     run.txn = f"{run.jid}{AGAIN}"
     findings = run.refresh_facts(own_ids=frozenset({run.jid}))
-    run.observed = ping.add_pings(run.request, run.backend, run.observed)
+    run.observed = complete_facts(run.request, run.backend, run.observed)
     result = attempt(run, rollback, findings)
     if result != "refused" or not run.touched:
         return result

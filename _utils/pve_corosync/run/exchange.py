@@ -10,9 +10,10 @@ import zlib
 from collections.abc import Mapping
 from typing import Any
 
-from pve_corosync.cluster import quality, reach, response_schemas
+from pve_corosync.cluster import reach, response_schemas
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.node import Burst
+from pve_corosync.plan.gaps import list_doubtful
 from pve_corosync.run.backend import RunBackend
 from pve_corosync.tools import packets
 
@@ -22,24 +23,6 @@ PORTS = range(5413, 5445)
 #: seconds that a node waits for the others, and that the master waits beyond that.
 WINDOW_S = 2.0
 GRACE_S = 2.0
-
-
-def list_doubtful(view: reach.NetworkView) -> list[str]:
-    """Return the networks that carry packets between two nodes, and that no burst has shown to be stable."""
-    cluster = view.cluster
-
-    def is_doubtful(ends: dict[str, str]) -> bool:
-        if not any(cluster.node(name).sends_bursts for name in ends):
-            return False
-        measured = quality.measure_path(cluster, ends)
-        is_final = any(row.get("udp") for row in quality.list_bursts(cluster, ends))
-        return not is_final and (measured is None or measured.is_unstable)
-
-    return [
-        name
-        for name, pairs in view.pairs.items()
-        if any(view.has_sign_of_life(name, pair) and is_doubtful(view.get_ends(name, pair)) for pair in pairs)
-    ]
 
 
 def measure_doubtful(backend: RunBackend, observed: Cluster, seen: Cluster) -> Cluster:

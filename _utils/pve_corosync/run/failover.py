@@ -26,13 +26,14 @@ from pve_corosync.render import progress
 from pve_corosync.render.progress_screen import ProgressScreen
 from pve_corosync.report import DoneRow, PhaseRow, Report
 from pve_corosync.rules import all_rules
-from pve_corosync.run import checks, followup_phases, ping
+from pve_corosync.run import checks, followup_phases
 from pve_corosync.run.apply import NEXT, apply
 from pve_corosync.run.backend import MasterBackend, Observation
 from pve_corosync.run.forecast import forecast_phases
 from pve_corosync.run.layout_choice import LayoutChoice, choose_next_layout, choose_tested_layout
 from pve_corosync.run.layout_run import select_lasting_warnings
 from pve_corosync.run.progress_backend import ProgressBackend
+from pve_corosync.run.survey import complete_facts
 
 #: report keys taken from the failed phase, or else from the last phase.
 INHERITED_KEYS = ("cluster", "layout", "skip", "force", "summary", "verdict", "checklist", "done")
@@ -195,7 +196,7 @@ class Phases:
         """
         observed, findings = self.backend.last_observation or self.backend.gather()
         request = self.request.with_effective_layout(observed)
-        observed = ping.add_pings(request, self.backend, observed)
+        observed = complete_facts(request, self.backend, observed)
         first = self.reports["apply"]
         if not (choice := choose_next_layout(request, observed, has_failed=bool(first["retcode"]))):
             return
@@ -242,7 +243,7 @@ class Phases:
             report["choice"] = self.choice
         if not remaining:
             request = self.request.with_effective_layout(observed)
-            observed = ping.add_pings(request, backend, observed)
+            observed = complete_facts(request, backend, observed)
             diagnosis = diagnose_request(request, observed, findings)
             if not failed or _needs_other_command(diagnosis, request):
                 report["verdict"] = verdict.judge(diagnosis)

@@ -22,9 +22,10 @@ from pve_corosync.findings import found
 from pve_corosync.messages import format_message
 from pve_corosync.pillar import derived_layouts
 from pve_corosync.pillar.reader import LayoutError
+from pve_corosync.plan import gaps
 from pve_corosync.plan.request import Request
-from pve_corosync.run import ping
 from pve_corosync.run.backend import RunBackend
+from pve_corosync.run.survey import complete_facts
 
 
 @dataclass(frozen=True)
@@ -100,11 +101,11 @@ def choose_tested_layout(
         return choose_layout(request, drop_dead_locks(cluster, backend.finished_runs)[0])
 
     is_outage = not all(node.quorate for node in request.view(observed).members.values())
-    if is_outage and not ping.may_hide_loss(request, observed):
+    if is_outage and not gaps.may_hide_loss(request, observed):
         choice = choose(observed)
-        if not ping.list_untested(request.with_chosen_layout(choice.layout), observed, with_used=True):
+        if not gaps.list_untested(request.with_chosen_layout(choice.layout), observed, with_used=True):
             return choice, observed
-    observed = ping.add_pings(request, backend, observed)
+    observed = complete_facts(request, backend, observed)
     return choose(observed), observed
 
 

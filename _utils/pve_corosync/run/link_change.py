@@ -13,11 +13,11 @@ from pve_corosync.render import progress
 from pve_corosync.render.progress_screen import ProgressScreen
 from pve_corosync.report import Report
 from pve_corosync.rules import all_rules
-from pve_corosync.run import ping
 from pve_corosync.run.apply import apply
 from pve_corosync.run.backend import MasterBackend
 from pve_corosync.run.layout_run import select_lasting_warnings
 from pve_corosync.run.progress_backend import ProgressBackend
+from pve_corosync.run.survey import complete_facts
 
 
 def change_links(
@@ -42,7 +42,7 @@ def change_links(
     if report["retcode"]:
         return report
     request = request.with_effective_layout(progress_backend.observed)
-    observed = ping.add_pings(request, progress_backend, progress_backend.observed)
+    observed = complete_facts(request, progress_backend, progress_backend.observed)
     lasting = select_lasting_warnings(report, all_rules.check(request.view(observed)))
     return report | {
         "verdict": verdict.of_request(request, observed, report["findings"]),

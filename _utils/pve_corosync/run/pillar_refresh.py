@@ -12,8 +12,8 @@ from pve_corosync.findings import Finding, found
 from pve_corosync.messages import format_message
 from pve_corosync.pillar.digest import list_differences
 from pve_corosync.plan.broken_pillar import is_urgent
-from pve_corosync.run import ping
 from pve_corosync.run.run import Run
+from pve_corosync.run.survey import complete_facts
 
 CODE = "pillar-differs"
 #: seconds for the master to compile the pillars of all nodes.
@@ -47,7 +47,7 @@ def check_before_change(run: Run, observed: Cluster) -> list[Finding]:
     """Return :func:`find_conflict` for a change of the layout, unless that cannot wait."""
     if not _list_differing(run) or is_urgent(run.request, observed):
         return []
-    if is_urgent(run.request, ping.add_pings(run.request, run.backend, observed)):
+    if is_urgent(run.request, complete_facts(run.request, run.backend, observed)):
         return []
     return find_conflict(run)
 

@@ -12,8 +12,9 @@ from pve_corosync.findings import Finding
 from pve_corosync.pillar.config import ParsedPillar
 from pve_corosync.plan.request import build_request
 from pve_corosync.report import PastRun, Report
-from pve_corosync.run import checks, ping
+from pve_corosync.run import checks
 from pve_corosync.run.backend import MasterBackend
+from pve_corosync.run.survey import complete_facts
 
 
 def examine_cluster(
@@ -36,7 +37,7 @@ def examine_cluster(
     active = find_active_layouts(observed, config.layouts)
     request = build_request(config, next(iter(active), None), skip=list(skip))
     request = request.with_effective_layout(observed)
-    observed = ping.add_pings(request, backend, observed)
+    observed = complete_facts(request, backend, observed)
     report = build_status(name, pillar, observed, findings, skip=skip, past=past)
     # over a network that is down, the ssh of the exit facts would only time out
     if report["retcode"] or reach.view_networks(observed.toward(request.layout, request.skip)).failed:

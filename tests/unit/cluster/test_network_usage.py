@@ -6,7 +6,7 @@ import pytest
 from pve_corosync.cluster import reach, substitutes
 from pve_corosync.cluster.external_servers import describe_servers
 from pve_corosync.cluster.network_usage import Usage, find_unlocated_storages, find_usage
-from pve_corosync.run.ping import ping_networks
+from pve_corosync.run.survey import complete_facts
 from pve_corosync.tools import corosync
 
 from tests.support import simulation
@@ -158,7 +158,7 @@ def failed(cluster):
 
 
 def pinged(backend):
-    return ping_networks(backend, seen(backend))
+    return complete_facts(backend.request, backend, seen(backend))
 
 
 def test_a_network_in_use_without_a_link_is_pinged():

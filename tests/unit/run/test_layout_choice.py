@@ -8,8 +8,9 @@ from pve_corosync.api import exit_codes
 from pve_corosync.history import journal
 from pve_corosync.pillar.config import load_config
 from pve_corosync.plan.request import BEST_FAILOVER, build_request
-from pve_corosync.run import failover, ping
+from pve_corosync.run import failover
 from pve_corosync.run.layout_choice import choose_layout, choose_next_layout
+from pve_corosync.run.survey import complete_facts
 
 from tests.support.network_designs import DESIGNS, Design, build_site
 
@@ -182,7 +183,7 @@ def test_a_run_takes_no_second_layout_that_needs_skip_or_a_restart(faults, advis
             site.sim.harm(name, fault)
         assert advised in site.status()["verdict"]["command"]
         request = build_request(load_config(site.pillar), "avoid-bulk")
-        observed = ping.add_pings(request, site.backend, site.backend.gather()[0])
+        observed = complete_facts(request, site.backend, site.backend.gather()[0])
         assert bool(choose_next_layout(request, observed, has_failed=True)) == is_taken
 
 

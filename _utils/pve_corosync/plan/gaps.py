@@ -1,0 +1,109 @@
+"""What the nodes' facts leave open about the networks, and what may stay open in a hurry. Pure."""
+
+from __future__ import annotations
+
+import enum
+from collections.abc import Collection
+
+from pve_corosync.cluster import quality, reach
+from pve_corosync.cluster.active_layout import list_regained_networks, runs_links_of
+from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.findings import Finding
+from pve_corosync.plan.broken_pillar import is_pillar_broken
+from pve_corosync.plan.request import Request
+
+
+class Purpose(enum.Enum):
+    """What the facts are needed for."""
+
+    VERDICT = "to judge the cluster: all networks that matter now"
+    CHANGE = "to change the links: only what can refuse the run or alter its plan"
+    FAILURE = "to explain a run that failed or was refused: only what shows an outage"
+    INVENTORY = "to compare with a later state: also the networks that nothing uses"
+
+
+def can_hurry(request: Request, observed: Cluster, purpose: Purpose, findings: Collection[Finding]) -> bool:
+    """Return whether the facts are enough for a purpose, but for :func:`list_required`.
+
+    A failback needs the networks that were left. A pillar that does not compile is used only in an outage.
+    """
+    if purpose is Purpose.FAILURE:
+        return not (quality.has_losses(observed) or any(n.lost_quorum for n in observed.answered.values()))
+    if purpose is not Purpose.CHANGE or may_hide_loss(request, observed):
+        return False
+    if _is_lone_console(request, observed):
+        return True
+    if quality.has_losses(observed) or list_regained_networks(observed.toward(request.layout)):
+        return False
+    return not (is_pillar_broken([*findings]) and all(node.quorate for node in observed.answered.values()))
+
+
+def list_required(request: Request, observed: Cluster, purpose: Purpose) -> list[str]:
+    """Return the untested networks that must be pinged even in a hurry, or while all is well.
+
+    With quorum, the test of the ports (``run.probe``) covers those of a change, except the ones that it
+    leaves: no step may wait for a temporary link on a network that is down.
+    """
+    if purpose is Purpose.INVENTORY:
+        view = reach.view_networks(request.view(observed))
+        return [name for name in view.pairs if view.state(name) is reach.NetworkState.UNKNOWN]
+    if purpose is not Purpose.CHANGE or _is_lone_console(request, observed):
+        return []
+    untested = list_untested(request, observed)
+    if any(node.lost_quorum for node in request.view(observed).members.values()):
+        return untested
+    abandoned = set(request.layout.abandoned_addresses)
+    return [name for name in untested if abandoned & {*request.layout.networks[name].values()}]
+
+
+def _is_lone_console(request: Request, observed: Cluster) -> bool:
+    """Return whether the run is on a node without quorum, whose facts have its own pings."""
+    return request.console is not None and not observed.node(request.console.node).quorate
+
+
+def may_hide_loss(request: Request, observed: Cluster) -> bool:
+    """Return whether links are to change, and no echo shows if they lose packets, as behind a firewall.
+
+    Without links and quorum it counts as a cut, so that the usual failover is not delayed. If that is wrong,
+    the first step may hang; see ``LayoutRun.has_lost_network``.
+    """
+    if quality.has_losses(observed) or runs_links_of(observed, request.layout):
+        return False
+    view = reach.view_networks(request.view(observed))
+    has_doubtful_link = any(view.linked[name] for name in list_doubtful(view))
+    return has_doubtful_link or bool(view.unheard and observed.with_quorum)
+
+
+def list_untested(request: Request, observed: Cluster, with_used: bool = False) -> list[str]:
+    """Return the networks of the request's layout that neither links nor pings have tested.
+
+    :param with_used: also those that names, migration or replication use now.
+    """
+    view = reach.view_networks(observed.toward(request.layout, request.skip))
+    needed = {request.layout.primary, *(link.network for link in request.layout.links.values())}
+    pinged = set[str]().union(*(node.pings for node in view.cluster.members.values()))
+    return [
+        name
+        for name, usage in view.usage.items()
+        if (name in needed or (with_used and usage.has_movable_users))
+        and view.state(name) is reach.NetworkState.UNKNOWN
+        and pinged.isdisjoint(usage.addresses.values())
+    ]
+
+
+def list_doubtful(view: reach.NetworkView) -> list[str]:
+    """Return the networks that carry packets between two nodes, and that no burst has shown to be stable."""
+    cluster = view.cluster
+
+    def is_doubtful(ends: dict[str, str]) -> bool:
+        if not any(cluster.node(name).sends_bursts for name in ends):
+            return False
+        measured = quality.measure_path(cluster, ends)
+        is_final = any(row.get("udp") for row in quality.list_bursts(cluster, ends))
+        return not is_final and (measured is None or measured.is_unstable)
+
+    return [
+        name
+        for name, pairs in view.pairs.items()
+        if any(view.has_sign_of_life(name, pair) and is_doubtful(view.get_ends(name, pair)) for pair in pairs)
+    ]
