@@ -9,9 +9,12 @@
         recon_max: 1000
 
 # The restart would kill this job, so a unit of its own waits for the end of the job's process, the shell's parent.
+# It also waits, for up to ten minutes, while the master is still rebuilding this node.
 restart the minion after this job:
   cmd.run:
     - name: >-
-        systemd-run --quiet --collect sh -c "tail --pid=$PPID -f /dev/null; systemctl try-restart salt-minion"
+        systemd-run --quiet --collect sh -c "tail --pid=$PPID -f /dev/null;
+        timeout 600 sh -c 'while grep -qs result.:..begun /run/pve-corosync/rebuild.json; do sleep 2; done';
+        systemctl try-restart salt-minion"
     - onchanges:
       - file: /etc/salt/minion.d/reconnect.conf

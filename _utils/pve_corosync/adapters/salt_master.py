@@ -297,8 +297,9 @@ def public(work: Callable) -> Callable:
         run = kwargs.get("__run")
         context = work.__globals__["__context__"]
         typed = terminal.get_command_line(work.__globals__.get("__opts__") or {})
-        words = [*map(str, args), *(f"{key}={value}" for key, value in ours.items())]
-        # nobody types the call of a reactor
+        # nobody types the call of a reactor, and an operator who repeats it wants the usual screen
+        options = [f"{key}={value}" for key, value in ours.items() if key not in ("progress", "brief")]
+        words = [*map(str, args), *options]
         line = typed or shlex.join(["salt-run", f"corosync.{function.name}", *words])
         schedule = kwargs.get("__pub_schedule")
         user = f"schedule {schedule}" if schedule else ""

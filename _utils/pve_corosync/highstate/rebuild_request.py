@@ -52,6 +52,9 @@ def request_rebuild(
         text = f"{node} is freshly installed; the master would be asked by the event {tag}"
         return RebuildOutcome(wrap_comment(text), changes)
     sent_at = time.time()
+    earlier = functions["corosync.rebuild_heard"](max(0.0, sent_at - timeout))
+    if earlier and earlier["result"] == "begun":  # for a highstate that was interrupted
+        sent_at = earlier["time"]
 
     def send_request() -> bool:
         data = {"node": node, "cluster": cluster, "nonce": functions["corosync.ask_rebuild"](node)}
