@@ -520,6 +520,7 @@ class Lab:
         if "LAB_PVESR" not in os.environ and not pve.needs_storage(self.root):
             first, second = self.nodes[:2]
             self.write(first, seed.GUEST[0].format(node=first), seed.GUEST[1])
+            self.exec(first, ["install", "-D", "/dev/null", f"{seed.VOLUMES}/vm-100-disk-0"], check=True)
             self.exec(
                 first, ["pvesr", "create-local-job", seed.JOB, second, "--schedule", "*/15"], check=True
             )

@@ -116,6 +116,8 @@ def seed(disk, root):
     for source in sorted(STANDINS.glob("*_lib/**/*.py")):
         disk.copy(source, f"/usr/lib/pve-standins/{source.relative_to(STANDINS)}", 0o644)
     disk.copy(STANDINS / "ifquery", "/usr/sbin/ifquery", 0o755)
+    if not needs_storage(root):
+        disk.copy(STANDINS / "zfs", "/usr/sbin/zfs", 0o755)
     for daemon in ("pve-firewall", "pveproxy"):
         disk.copy(STANDINS / daemon, f"/usr/lib/pve-standins/{daemon}", 0o755)
     if not (root and find(root, "usr/sbin/pve-firewall")):

@@ -18,6 +18,7 @@ GUEST = (
     "name: shop\nmemory: 512\nscsi0: local-zfs:vm-100-disk-0,size=1M\n",
 )
 JOB = "100-0"
+VOLUMES = "/var/lib/lab-volumes/local-zfs"
 # What Proxmox VE's installer leaves in /etc/pve, on ZFS.
 INSTALLED = {
     "datacenter.cfg": "keyboard: en-us\n",

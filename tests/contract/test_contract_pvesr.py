@@ -45,6 +45,7 @@ def replicated(cluster):
         "-c",
         "printf 'memory: 16\nscsi0: tank:vm-100-disk-0,size=4M\n' >/etc/pve/nodes/pve1/qemu-server/100.conf",
     )
+    pve1.ok("install", "-D", "/dev/null", "/var/lib/lab-volumes/tank/vm-100-disk-0")
     assert pvesr(pve1, "create-local-job", "100-0", "pve2", "--schedule", "*/15") == (0, "", "")
     yield
     if pve2.run("pgrep", "-x", "sshd").returncode:
@@ -128,6 +129,20 @@ def test_a_copy_without_a_common_snapshot_is_refused_with_the_cause_first(pve1, 
     advice = "Please remove the problematic volume(s) from the replication target or delete and re-create"
     assert (status, error) == (255, f"{cause}{advice} the whole job 100-0\n")
     assert out.endswith(f"end replication job with error: {error}")
+
+
+def test_a_missing_volume_fails_the_job(pve1):
+    pve1.ok("sh", "-c", "echo 'scsi1: tank:vm-100-disk-1' >>/etc/pve/nodes/pve1/qemu-server/100.conf")
+    status, _out, error = pvesr(pve1, "run", "--id", "100-0")
+    assert status and "cannot open 'tank/vm-100-disk-1': dataset does not exist" in error
+
+
+def test_the_job_of_a_guest_that_was_moved_to_its_replica_is_reversed(pve1, pve2):
+    old, new = (f"/etc/pve/nodes/{node}/qemu-server/100.conf" for node in ("pve1", "pve2"))
+    pve2.ok("mv", old, new)
+    status = pvesr(pve2, "status")[1]
+    pve1.ok("mv", new, old)
+    assert "local/pve1" in status
 
 
 def test_quiet_runs_print_nothing(pve1):

@@ -13,7 +13,7 @@ import yaml
 from conftest import SUITES
 from highstates import all_unmet, changes, layout_state
 from phases import PUBLIC, VRACK, flat, heal, members
-from reinstalled import GUESTS, reinstall
+from reinstalled import DATA, DISK, GUESTS, add_replicated_guest, reinstall
 
 from lab import package, seed
 from lab.cluster import MASTER, Lab, wait_for
@@ -32,6 +32,18 @@ EXISTING = {
     f"{seed.DRAFT_PILLAR}/draft.sls": yaml.safe_dump(DRAFT),
     f"{seed.DRAFT_PILLAR}/top.sls": "dev: {'pve*': [draft]}",
 }
+#: delays the master between the node's confirmation of its request and the first response.
+SLOW_PILLAR = """#!py
+import time, traceback
+
+def run():
+    callers = [frame.name for frame in traceback.extract_stack()]
+    if "rebuild_asked" in callers and "rebuild" not in callers:
+        with open("/tmp/delays", "a") as file:
+            print("40 s", file=file)
+        time.sleep(40)
+    return {}
+"""
 WIPE_MINION = """
 systemctl stop salt-minion
 rm -rf /etc/salt/pki/minion /etc/salt/minion.d /var/cache/salt/minion /etc/motd
@@ -110,6 +122,7 @@ def fail_over(lab):
 
 
 def rebuild(lab, node):
+    """Reinstall a node, type its highstate, and return the comment of the state that has joined it."""
     lab.exec(node, ["sh", "-e"], stdin=WIPE_MINION, check=True)
     reinstall(lab, node)
     type_line(lab, f"salt-key -y -d {lab.minion(node)}")
@@ -119,7 +132,20 @@ def rebuild(lab, node):
     (rows,) = type_restarting_highstate(lab, *commands("Rebuild a node", "uses.md")).values()
     assert "rebuild" in layout_state(rows)["changes"] and "pvecm.drop_key" in layout_state(rows)["comment"]
     assert lab.read(node, "/etc/motd") == "Managed by Salt\n"
-    assert_cluster(lab, PUBLIC, VRACK)
+    return layout_state(rows)["comment"]
+
+
+def find_recovery(screen):
+    """Return the one command on a screen that moves a guest, as it would be copied."""
+    (command,) = re.findall(r"-> (salt \S+ file\.rename(?:.*\\\n)*.*)", screen)
+    return command
+
+
+def assert_status_names(lab, command):
+    status = lab.salt_run("corosync.status")
+    print(status.stdout)
+    assert status.returncode == 1
+    assert find_recovery(status.stdout).replace("\\", "").split() == command.replace("\\", "").split()
 
 
 def assert_cluster(lab, *links):
@@ -132,13 +158,25 @@ def assert_cluster(lab, *links):
 
 
 def test_failover_rebuild_and_return(lab):
-    highstate, _orchestration = commands("Return by the pillar", "uses.md")
+    highstate, nominal = commands("Return by the pillar", "uses.md")
     install(lab)
+    add_replicated_guest(lab, "pve2", "pve1")
     guests = lab.exec("pve1", GUESTS, check=True).stdout
 
     fail_over(lab)
-    rebuild(lab, "pve2")
+    recovery = find_recovery(rebuild(lab, "pve2"))
+    assert_cluster(lab, PUBLIC, VRACK)
+    assert_status_names(lab, recovery)
 
+    heal(lab)
+    assert "guest-disks-missing" in type_line(lab, nominal)
+    assert_cluster(lab, VRACK)
+    assert lab.exec("pve2", GUESTS, check=True).stdout == guests
+    type_line(lab, recovery)
+    assert "200" in lab.exec("pve1", ["qm", "list"]).stdout.split()
+
+    fail_over(lab)  # it runs the guest's job, which now goes to the rebuilt node
+    assert [lab.read(node, DISK) for node in lab.nodes] == [DATA, DATA]
     heal(lab)
     (edit,) = read_yaml("Return by the pillar")
     lab.write(MASTER, PILLAR_FILE, lab.read(MASTER, PILLAR_FILE).replace("\ncorosync:\n", f"\n{edit}"))
@@ -147,4 +185,19 @@ def test_failover_rebuild_and_return(lab):
     assert all(map(changes, nodes.values()))
     assert_cluster(lab, VRACK)
     assert type_line(lab, "salt-run corosync.status").startswith("prod is healthy on nominal")
-    assert lab.exec("pve2", GUESTS, check=True).stdout == guests
+
+
+@pytest.mark.nightly
+def test_a_rebuild_with_a_master_that_answers_after_40_seconds(lab):
+    """The node repeats its request meanwhile."""
+    install(lab)
+    add_replicated_guest(lab, "pve2", "pve1")
+    lab.write(MASTER, f"{seed.PILLAR}/site.sls", SLOW_PILLAR)
+    recovery = find_recovery(rebuild(lab, "pve2"))
+    assert lab.read(MASTER, "/tmp/delays") == "40 s\n"
+    assert_cluster(lab, VRACK)
+
+    assert lab.exec("pve2", ["pvesr", "run", "--id", "200-0"]).returncode  # as the scheduler does
+    assert_status_names(lab, recovery)
+    type_line(lab, "salt-run corosync.rebuild pve2")
+    assert lab.read("pve1", DISK) == DATA

@@ -76,6 +76,9 @@ class MemberFunctions:
     def network_connect(self, name, host, port, timeout):
         return {"result": (host, port) in self.open, "comment": ""}
 
+    def pve_guests_missing_disks(self, name):
+        return {}
+
     def pvecm_old_keys(self, name, names, keys, host_keys):
         row = {"type": "ssh-rsa", "fingerprint": "SHA256:old", "name": f"root@{names[0]}"}
         return {"authorized_keys": [row], "known_hosts": []}

@@ -228,6 +228,10 @@ SERVERS = {
 PINGS = {text: maybe(flag)}
 #: the bursts in what ``pve_probe.links`` returns.
 EXCHANGED = {"links!": {text: {"peers": {text: {"sent lost limit": COUNT}}}}}
+VMID = fits("a VMID", lambda value: isinstance(value, str) and value.isdecimal())
+#: as ``pve_guests.missing_disks`` and ``pve_guests.replicas`` return them.
+MISSING_DISKS = {VMID: {"folder!": one_of("qemu-server", "lxc"), "disks! missing! unreadable!": TEXTS}}
+REPLICAS = {text: number}
 #: facts as ``corosync.facts`` returns them; what could not be read is None there.
 _FACTS = {
     "node minion pillar refused disk disk_folder gateway": text,
@@ -264,8 +268,10 @@ _FACTS = {
     "back": {"txn! layout!": text, "due!": number},
     "servers": SERVERS,
     "damaged": [{"path! backup!": text, "in_place!": flag}],
-    "guards_moves manages_firewall": flag,
-    "open_subnet": text,
+    "disks_in_doubt guards_moves manages_firewall": flag,
+    "open_subnet disks_error": text,
+    "missing_disks": MISSING_DISKS,
+    "replicas": REPLICAS,
     "hosts_changed": number,
     "problems portless no_carrier noout": TEXTS,
 }

@@ -57,7 +57,14 @@ def _check_storages(diagnosis: Diagnosis) -> Objections:
         yield item["text"], item["code"] == "storage-inactive"
 
 
-CONDITIONS = (_check_nodes, _check_layout, _check_networks, _check_storages)
+def _check_guests(diagnosis: Diagnosis) -> Objections:
+    """No guest has lost its disks in the reinstallation of its node."""
+    for name, node in diagnosis.topology.cluster.members.items():
+        if node.missing_disks:
+            yield format_message("health/disks", node=name, guests=sorted(node.missing_disks)), True
+
+
+CONDITIONS = (_check_nodes, _check_layout, _check_networks, _check_storages, _check_guests)
 
 
 def list_objections(diagnosis: Diagnosis) -> list[tuple[str, bool]]:

@@ -22,6 +22,7 @@ from pve_corosync.pillar.derived_layouts import Layouts
 from pve_corosync.pillar.layout import Layout, choose_reference_layout
 from pve_corosync.report import PastRun, Report, Verdict
 from pve_corosync.rules import all_rules
+from pve_corosync.verification.guest_disks import check_guest_disks
 from pve_corosync.verification.ha_release import check_ha_released
 from pve_corosync.verification.storages import check_storages
 
@@ -63,6 +64,7 @@ def build_status(
         report["in_force"], problems = compare_layouts(layouts, wanted, observed, skip)
         report["networks"] = state_rows.list_network_states(observed.toward(layouts[wanted], skip))
         report["traffic"] = find_traffic_links(observed.toward(layouts[wanted], skip))
+        problems += check_guest_disks(observed.toward(layouts[wanted], skip))
         findings = ordered(findings + problems + check_storages(observed.toward(layouts[wanted], skip)))
         planned = pinned_layout.get_planned_failover(config, observed)
         report["planned"] = planned if planned and time.time() < planned["until"] else None

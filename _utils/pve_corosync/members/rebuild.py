@@ -201,6 +201,7 @@ def _put_in_service(run: Procedure, node: str, result: Result, new_keys: bool = 
         text = format_message("reload-services/node", node=name)
         run.run_on_node(name, text, "corosync.refresh_services", kwargs, settings["services_timeout"])
     _use_quorum_device(run, node)
+    run.ask([node], "pve_guests.missing_disks", {}, WAIT)  # a node that was joined manually has no doubts yet
     return _verify(run, node, result)
 
 
@@ -223,7 +224,9 @@ def _verify(run: Procedure, node: str, result: Result) -> Result:
     run.add_findings(*accepted)
     run.report.update(describe_request(run.request) | {"checklist": items})
     if checklist.passed(items):
-        return run.ends("failed" if errors(accepted) else result, format_message("join/true", node=node))
+        guests = sorted(cluster.node(node).missing_disks)
+        summary = format_message("join/diskless" if guests else "join/true", node=node, guests=guests)
+        return run.ends("failed" if errors(accepted) else result, summary)
     manual_repairs = repairs.find_manual_repairs(run.request.view(cluster), items)
     if manual_repairs and not errors(accepted):
         run.add_findings(*manual_repairs)

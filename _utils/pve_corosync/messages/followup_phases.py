@@ -25,7 +25,7 @@ certificate-kept/pillar | {node} keeps its certificate, as the pillar says, thou
 replication-failed | job {job} on {node}: {error}
     -> its log on {node}: /var/log/pve/replicate/{job}; after the repair: salt {minion} pvesr.run {job}
 replication-failed/base |
-    -> remove the old copy on {target}, and the next run sends all of it again. On {target}: {commands:;}
+    -> if the guest has all its data on {node}, remove the old copy; the next run sends everything again. On {target}: {commands:;}
 replication-failed/exists |
     -> {target} has an old copy that this job cannot continue. If it is not needed, on {target}: zfs destroy -r {volumes[0]}
 replication-failed/feature |

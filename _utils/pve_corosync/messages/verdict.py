@@ -182,6 +182,7 @@ health/flaps | all links keep failing between {pairs:and}, as on an overloaded n
 health/layout | it runs {links:and}, which is no layout of the pillar
 health/compare | No node has a record of a failover. To compare the links with the pillar:
 health/network | {network} does not work between all nodes
+health/disks | {node} lacks disks of {guests:guest|guests} {guests:and}
 health/storages | The shared storages were not checked: {salt-run:corosync.status}
 health/untested | it is not known whether {network} connects all nodes
 

@@ -24,6 +24,7 @@ from pve_corosync.node import (
     etc_pve_client,
     files,
     runs,
+    storages,
     stored_records,
     subprocesses,
     systemd_timer,
@@ -65,6 +66,8 @@ def gather_facts(minion: str | None, timeout: float = daemon.TIMEOUT, quick: boo
     report["damaged"] = _find_damaged()
     report["flaps"] = _count_flaps(node)
     report["guards_moves"] = True
+    if storages.has_disks_in_doubt():
+        report["disks_in_doubt"] = True
     report["manages_firewall"] = _has_firewall_rules(rows[CLUSTER_FW]) if node.mounted else None
     report["open_subnet"] = _find_open_subnet(node, rows[CLUSTER_FW])
     with contextlib.suppress(OSError):

@@ -14,6 +14,7 @@ from pve_corosync.plan.request import build_request
 from pve_corosync.report import PastRun, Report
 from pve_corosync.run import checks
 from pve_corosync.run.backend import MasterBackend
+from pve_corosync.run.guest_disks import add_missing_disks
 from pve_corosync.run.survey import complete_facts
 
 
@@ -38,6 +39,7 @@ def examine_cluster(
     request = build_request(config, next(iter(active), None), skip=list(skip))
     request = request.with_effective_layout(observed)
     observed = complete_facts(request, backend, observed)
+    observed = add_missing_disks(backend, observed)
     report = build_status(name, pillar, observed, findings, skip=skip, past=past)
     # over a network that is down, the ssh of the exit facts would only time out
     if report["retcode"] or reach.view_networks(observed.toward(request.layout, request.skip)).failed:

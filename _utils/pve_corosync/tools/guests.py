@@ -10,6 +10,7 @@ import re
 
 from pve_corosync.texts import split_lines
 from pve_corosync.tools.corosync import matched
+from pve_corosync.tools.storage import drop_base
 
 #: folder below ``/etc/pve/nodes/NODE`` -> the kind as HA names it, ``vm:100``.
 KINDS = {"qemu-server": "vm", "lxc": "ct"}
@@ -17,6 +18,8 @@ KINDS = {"qemu-server": "vm", "lxc": "ct"}
 _QM = re.compile(r"\s*(\d+) (.+?) +(\S+) +\d+(?:\.\d+)? +[\d.]+ \d+\s*\Z")
 #: VMID Status Lock Name; the lock is usually empty, and names contain no spaces.
 _PCT = re.compile(r"(\d+) +(\S+) +(?:\S+ +)?(\S+)\s*\Z")
+_DRIVE = re.compile(r"^(?:rootfs|(?:ide|sata|scsi|virtio|efidisk|tpmstate|mp)\d+):\s*(\S+)", re.MULTILINE)
+_VOLUME = re.compile(r"(?:^|,)(?:file=|volume=)?([A-Za-z][\w.-]*:[^,]+)")
 
 
 def parse_qm_list(text: str) -> dict[str, dict]:
@@ -61,6 +64,12 @@ def list_ids(text: str) -> list[str]:
     uuids = re.findall(r"^smbios1:.*?\buuid=([0-9a-fA-F-]{36})", current, re.MULTILINE)
     addresses = re.findall(r"^net\d+:.*?=((?:[0-9a-fA-F]{2}:){5}[0-9a-fA-F]{2})\b", current, re.MULTILINE)
     return [value.lower() for value in (*uuids, *addresses)]
+
+
+def list_disks(text: str) -> list[str]:
+    """Return the volumes that a guest needs to start: no CD-ROM, unused disk or path of the host."""
+    drives = [value for value in _DRIVE.findall(_drop_snapshots(text)) if "media=cdrom" not in value]
+    return [drop_base(match[1]) for match in map(_VOLUME.search, drives) if match]
 
 
 def _drop_snapshots(text: str) -> str:

@@ -1,4 +1,4 @@
-"""Parsers for the servers in ``storage.cfg``, the networks in ``ceph.conf``, and ``pvesm status``.
+"""Parsers for the servers in ``storage.cfg``, the networks in ``ceph.conf``, ``pvesm`` and ``zfs list``.
 
 Both files can contain passwords and keys. Only names of storages, hosts and networks are returned.
 
@@ -91,6 +91,34 @@ def parse_states(text: str) -> dict[str, bool]:
         raise OutputError("pvesm status", text[:80], "not its table")
     rows = re.findall(r"(?m)^(\S+) +\S+ +(active|inactive) +\d", text)
     return {name: state == "active" for name, state in rows}
+
+
+def drop_base(volume: str) -> str:
+    """Return a volume's ID without the base of a linked clone, which only some programs print."""
+    return re.sub(r":(?:\d+/)?base(?:vol)?-\d+-[^/]+/", ":", volume)
+
+
+def parse_volumes(text: str) -> set[str]:
+    """Return the volumes in the output of ``pvesm list``.
+
+    :raises OutputError: it is not that table.
+    """
+    if not re.search(r"(?m)^Volid +Format ", text):
+        raise OutputError("pvesm list", text[:80], "not its table")
+    return set(map(drop_base, re.findall(r"(?m)^\S+:\S+", text)))
+
+
+def parse_sync_times(snapshots: str, config: str) -> dict[str, int]:
+    """Return ``{volume: time of its last replication}``, which is in the name of a ZFS snapshot.
+
+    :param snapshots: the output of ``zfs list``. :param config: the content of ``storage.cfg``.
+    """
+    pools = {name: row.get("pool") for name, row in _split_sections(config).items()}
+    times: dict[str, int] = {}
+    for pool, dataset, stamp in re.findall(r"(?m)^(\S+)/(\S+)@__replicate_\d+-\d+_(\d+)__$", snapshots):
+        for volume in (f"{name}:{dataset}" for name in pools if pools[name] == pool):
+            times[volume] = max(int(stamp), times.get(volume, 0))
+    return times
 
 
 def parse_ceph_networks(text: str) -> list[str]:

@@ -8,6 +8,7 @@ from pve_corosync.messages import format_message
 from pve_corosync.report import ChecklistItem
 from pve_corosync.rules import votes
 from pve_corosync.verification import checklist
+from pve_corosync.verification.guest_disks import check_guest_disks
 
 #: the code of the finding for a quorum device that gives no vote.
 NO_DEVICE_VOTE = "qdevice-mute"
@@ -24,7 +25,9 @@ def check_layout(cluster: Cluster, full: bool = False) -> tuple[list[ChecklistIt
     """
     items = checklist.checklist(cluster, None if full else checklist.LINK_ITEMS)
     items, warnings = checklist.accept_dead_backups(cluster, items)
-    if not full:
+    if full:
+        warnings += check_guest_disks(cluster)
+    else:
         items, unmounted = checklist.accept_without_etc_pve(cluster, items)
         warnings += unmounted
     items, no_vote = _accept_missing_device_vote(cluster, items)

@@ -413,6 +413,8 @@ def _remarkable_jobs(world: World) -> str:
             if _lost(world, row):
                 remedy = f"on {name}: pvesr delete {job} --force 1"
                 lost.append(f"job {job} goes to {row['target']}, which is not in the cluster: {remedy}")
+            elif job.partition("-")[0] in world.cluster.node(name).missing_disks:
+                lost.append(f"{where} waits for the recovery of its guest")
             elif row["enabled"] and row["state"] == "SYNCING":
                 busy.append(where)
             elif row["enabled"] and row["last_sync"] is None:
@@ -427,9 +429,9 @@ def _lost(world: World, job: dict[str, Any]) -> bool:
 
 
 @each("replication", "every enabled job ran well", "jobs", _remarkable_jobs)
-def _replication(world: World, _node: Node, jobs: Any) -> Iterable[str]:
+def _replication(world: World, node: Node, jobs: Any) -> Iterable[str]:
     for job, row in sorted((job, row) for job, row in jobs.items() if row["enabled"]):
-        if _lost(world, row):
+        if _lost(world, row) or job.partition("-")[0] in node.missing_disks:
             continue
         state = row["state"]
         failed = row["fail_count"]
