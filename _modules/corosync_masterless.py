@@ -225,7 +225,7 @@ def apply(
         salt-call --local corosync.apply degraded=True
         salt-call --local corosync.apply nominal names=True
     """
-    moving = NameScope.OWN if shell.over_ssh() else NameScope.ALL  # salt-ssh addresses every node itself
+    moving = NameScope.OWN if shell.over_ssh() else NameScope.ALL  # salt-ssh fails over on every node
     scope = moving if ((degraded and not hold) if names is None else names) else NameScope.NONE
     options: dict[str, Any] = {"degraded": degraded, "test": test, "patience": min(patience, 600.0)}
 
@@ -234,8 +234,8 @@ def apply(
             raise RunError(bad_argument("rejoin", rejoin, "; it goes to no layout"))
         if hold:
             return HighstateRun(request, local, home, names=scope, **options)
-        request = replace(request, applies_edits=not degraded and not names)
-        on_return = moving if names is None and not rejoin else NameScope.NONE
+        request = replace(request, applies_edits=not degraded and not names, targets=shell.list_ssh_targets())
+        on_return = NameScope.NONE if names is False or rejoin else NameScope.ALL
         return NodeRun(request, local, rejoin=rejoin, names=scope, names_on_return=on_return, **options)
 
     call = {"layout": layout, "skip": skip or (), "force": force or ()}

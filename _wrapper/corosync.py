@@ -12,6 +12,7 @@ import json
 from typing import TYPE_CHECKING, Any
 
 import salt.client.ssh
+import salt.roster
 from pve_corosync.pillar import reader
 
 if TYPE_CHECKING:
@@ -101,6 +102,8 @@ def _asked(function: str, **given: Any) -> dict:
     words = [f"{key}={json.dumps(value)}" for key, value in given.items() if value is not None]
     opts = __salt__.minion_opts
     door = {**(opts.get("pve_corosync") or {}), "over_ssh": True}  # a node with older code reads past it
+    if function == "apply":
+        door["ssh_targets"] = _list_targets()
     single = salt.client.ssh.Single(
         __opts__,
         [f"corosync.{function}", *words],
@@ -119,6 +122,13 @@ def _asked(function: str, **given: Any) -> dict:
     if isinstance(answer["return"], str) and any(words in answer["return"] for words in NO_PACKAGE):
         answer["return"] += "\n" + _explain_missing_code()
     return {"local": answer}
+
+
+def _list_targets() -> list[str]:
+    """Return the minion ids that the command line addresses, as ``salt.client.ssh.SSH`` finds them."""
+    opts = __context__["master_opts"]
+    roster = salt.roster.Roster(opts, opts.get("roster", "flat"))
+    return list(roster.targets(opts["tgt"], opts.get("selected_target_option") or "glob"))
 
 
 def _explain_missing_code() -> str:

@@ -40,7 +40,18 @@ PROGRAMS = {
     "the consoles return without a layout": (
         "guide/2/generated",
         "cut private; salt-call --local corosync.apply degraded degraded=True; repair;"
-        " salt-call --local corosync.apply degraded=True",
+        " salt-call --local corosync.apply degraded=True; salt-call --local corosync.apply degraded=True;"
+        " salt-call --local corosync.apply",
+    ),
+    "the consoles follow the pillar's layout": (
+        "guide/2/generated",
+        "cut private; layout degraded; salt-call --local corosync.apply degraded=True; repair;"
+        " layout nominal; salt-call --local corosync.apply",
+    ),
+    "salt-ssh fails over on all nodes, and returns on one": (
+        "guide/2/generated",
+        "cut private; salt-ssh -L pve1,pve2 corosync.apply degraded degraded=True;"
+        " repair; salt-ssh pve1 corosync.apply nominal",
     ),
     "an unrelated pillar file does not compile": (
         "guide/2/generated",
@@ -91,9 +102,11 @@ def describe_cluster(sim):
 
 def _call(world, line, got, program):
     """Type a line, on all nodes if it is for them; return how the last call ended."""
+    from tests.support.salt_ssh import type_over_ssh
+
     nodes = list(world.sim.daemons)
     if line != "highstate":
-        report = world.type(line, nodes)[-1]
+        report = (type_over_ssh(world, line) if line.startswith("salt-ssh") else world.type(line, nodes))[-1]
         if "choice" in report:
             got.add("reports", program, ["choice"])
         return f"exit code {report['retcode']}"

@@ -13,6 +13,9 @@ EXACT = ("defaults", "derived layouts", "effects", "exit codes")
 CORRECTED = {
     ("reports", "status_both_cut"): "it named a failover onto a network that was down, and now names none",
     ("reports", "failover_both_cut"): "it failed on a network that was down, and is now refused beforehand",
+    ("effects", "the consoles return without a layout, 4: salt-call --local corosync.apply degraded=True"): (
+        "the command for a failover failed back as soon as the network answered"
+    ),
 }
 
 

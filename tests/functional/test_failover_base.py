@@ -338,7 +338,7 @@ def repaired(build):
     return site
 
 
-@pytest.mark.parametrize("words", ["apply nominal", "apply", "apply nominal names=True", PLAIN])
+@pytest.mark.parametrize("words", ["apply nominal", "apply", "apply nominal names=True"])
 def test_the_return_takes_back_what_the_consoles_moved(repaired, words):
     assert repaired.call(words)["result"] == "reached" and repaired.state == repaired.home
 

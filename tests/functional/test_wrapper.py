@@ -18,9 +18,11 @@ WITHOUT = "/x.py:27: DeprecationWarning: 'crypt'\n  import crypt\n'corosync.stat
 
 
 @pytest.fixture
-def door(monkeypatch):
+def door(monkeypatch, tmp_path):
     """``call(function, pillar, **kwargs)``; ``answer``: what a node prints, ``asked``: what it was asked."""
     it = types.SimpleNamespace(asked=[], answer=("", "", 0), context={"fileclient": None}, master={})
+    (tmp_path / "roster").write_text("{pve1: {host: 127.0.0.1}, pve2: {host: 127.0.0.2}}")
+    command_line = {"tgt": "pve1", "roster_file": str(tmp_path / "roster"), "cachedir": str(tmp_path)}
 
     class Single:
         def __init__(self, opts, argv, minion_opts, **_more):
@@ -33,7 +35,8 @@ def door(monkeypatch):
     monkeypatch.setattr(salt.client.ssh, "Single", Single)
 
     def call(function, pillar=PILLAR, **kwargs):
-        opts = salt.config.DEFAULT_MASTER_OPTS.copy() | it.master
+        opts = salt.config.DEFAULT_MASTER_OPTS.copy() | command_line | it.master
+        it.context["master_opts"] = opts
         opts.update(
             wrapper_dirs=[str(REPO / "_wrapper")],
             id="pve1",
@@ -64,6 +67,20 @@ def test_the_masters_pillar_goes_along_and_the_report_comes_back(door):
     given = dict(word.split("=", 1) for word in words)
     assert function == "corosync.apply" and set(given) == {"layout", "degraded", "patience", "pillar"}
     assert json.loads(given["pillar"]) == json.loads(json.dumps(PILLAR))
+
+
+@pytest.mark.parametrize(
+    ("target", "kind", "minions"),
+    [
+        ("pve1", None, ["pve1"]),
+        ("pve*", None, ["pve1", "pve2"]),
+        (["pve1", "pve2"], "list", ["pve1", "pve2"]),
+    ],
+)
+def test_a_node_learns_which_nodes_get_the_same_command(door, target, kind, minions):
+    door.master = {"tgt": target, "selected_target_option": kind}
+    door.call("corosync.apply")
+    assert sorted(salt_module.list_ssh_targets(door.minion_opts)) == minions
 
 
 @pytest.mark.parametrize("function", ["corosync.status", "corosync.plan"])

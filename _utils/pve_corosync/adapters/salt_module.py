@@ -45,6 +45,11 @@ def over_ssh(opts: Mapping = OPTS) -> bool:
     return bool((opts.get("pve_corosync") or {}).get("over_ssh"))
 
 
+def list_ssh_targets(opts: Mapping = OPTS) -> tuple[str, ...]:
+    """Return the minion ids to which salt-ssh has sent this call; the wrapper sets them."""
+    return tuple((opts.get("pve_corosync") or {}).get("ssh_targets", ()))
+
+
 def virtual(name: str, program: str, package: str) -> str | tuple[bool, str]:
     """Return what ``__virtual__`` returns for a module that works with a program."""
     return name if which(program) else (False, f"{program} is not installed (package {package})")

@@ -99,7 +99,7 @@ class LayoutRecord:
     #: for a derived layout: its base, and ``{avoided network: cause}``. None in a record before 0.6.0.
     base: StoredBase | None = None
     causes: dict[str, str] | None = None
-    #: "" unless a console has moved the names; then, whether its command named the layout.
+    #: "" unless a console has moved the names. Only 0.6.0 writes "named", and may then fail back unasked.
     console: ConsoleChoice | None = None
 
     def list_left(self, networks: Networks) -> list[str]:

@@ -25,9 +25,6 @@ def choose_on_console(request: NodeRequest, observed: Cluster) -> LayoutChoice:
         return LayoutChoice(begun.layout.name)
     if layout := _find_peers_failover(request, observed):
         return LayoutChoice(layout, format_message("choice/joined", layout=layout))
-    if _ends_named_failover(request, observed):
-        layout = request.config.default_layout
-        return LayoutChoice(layout, format_message("choice/return", layout=layout))
     return choose_layout(request, observed, usual=pinned_layout.get_enforced_layout(request.config, observed))
 
 
@@ -47,19 +44,23 @@ def join_other_console(
 
 
 def is_return(request: NodeRequest, observed: Cluster) -> bool:
-    """Return whether a request goes to the pillar's layout after a console's failover has moved the names.
+    """Return whether a request ends a failover in which a console has moved the names.
 
-    This node's own record counts too: over salt-ssh, each node takes back its own part.
+    Another node may have begun the return, so the records of this node and of those that lag count too.
     """
-    records = observed.find_newest_note(request.config.cluster_name), request.get_local_node(observed).reached
-    return request.layout.name == request.config.default_layout and any(
-        record and record.layout != record.wanted and _has_moved_names(record) for record in records
-    )
+    nodes = request.node_name, *phases.movers(request.view(observed))
+    newest = observed.find_newest_note(request.config.cluster_name)
+    records = newest, *(observed.answered[name].reached for name in nodes)
+    target = request.layout.name
+    failovers = {record.layout for record in records if record and _has_moved_names(record)} - {target}
+    # the pillar names the target, or was set to the failover's layout
+    return bool(failovers) and request.config.default_layout in {target, *failovers}
 
 
 def _has_moved_names(record: LayoutRecord) -> bool:
-    is_of_0_5_0 = record.console is None and record.derived is not None
-    return compat.is_signed_on_node(record.by) if is_of_0_5_0 else bool(record.console)
+    if record.console is None and record.derived is not None:  # of 0.5.0
+        return record.layout != record.wanted and compat.is_signed_on_node(record.by)
+    return bool(record.console)
 
 
 def _find_peers_failover(request: NodeRequest, observed: Cluster) -> str:
@@ -76,22 +77,3 @@ def _find_peers_failover(request: NodeRequest, observed: Cluster) -> str:
         if has_link and failover_choice.is_sufficient(diagnosis, layout.name):
             return layout.name
     return ""
-
-
-def _ends_named_failover(request: NodeRequest, observed: Cluster) -> bool:
-    """Return whether the command is the counterpart of ``corosync.apply LAYOUT degraded=True``.
-
-    It is once that failover is complete and its networks are repaired. If any console has failed over with
-    this very command, it is a repeat instead, which changes nothing.
-    """
-    pin = pinned_layout.find_pin(request.config, observed)
-    if not pin or pin.until:
-        return False
-    records = [node.reached for node in observed.answered.values() if node.reached]
-    if {record.console for record in records if record.version == pin.version} - {None, ""} != {"named"}:
-        return False
-    diagnosis = diagnose_request(request, observed)
-    is_complete = pin.layout in diagnosis.active_layouts and not phases.movers(diagnosis.topology.cluster)
-    is_repaired = all(map(diagnosis.networks.is_up, diagnosis.networks.left))
-    is_whole = not (diagnosis.unreachable or diagnosis.is_split() or diagnosis.failed_networks)
-    return is_complete and is_repaired and is_whole and not request.config.layouts.is_edited

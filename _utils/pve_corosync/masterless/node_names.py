@@ -48,7 +48,7 @@ def move_names(run: NodeRun, links_result: Result, asks_peers: bool) -> Result:
     report_checklist(run, check_layout(run.request.view(run.observed))[0])
     run.add_findings(*failed, first=True)
     if failed:
-        again = _format_repeat(run, [run.node_name])
+        again = _format_repeat(run)
         run.report["next"] = [format_message("next-go-on", command=again)]
         return run.ends("failed", format_message("alone-names/failed"))
     if not changed:
@@ -114,7 +114,9 @@ def _can_check_certificate(run: NodeRun) -> bool:
 def _run_peer_phases(run: NodeRun) -> tuple[bool, list[Finding]]:
     """Have the other nodes run their phases; return whether one changed something, and the errors."""
     request = run.request
-    peers = list(request.peers)
+    peers = [name for name, minion in request.peers.items() if minion not in request.targets]
+    if request.console.over_ssh:  # a peer's own Salt may lack the code, so none is asked without need
+        peers = [name for name in phases.movers(request.view(run.observed)) if name in peers]
     if not peers:
         return False, []
     run.backend.announce(format_message("alone-names/peers", nodes=peers))
@@ -127,12 +129,14 @@ def _run_peer_phases(run: NodeRun) -> tuple[bool, list[Finding]]:
     changed = [name for name in peers if name not in problems and reports[name]["result"] != "already"]
     if changed or problems:
         run.add_row(format_message("alone-names/row"), [*changed, *problems], problems, started)
+    variant = "ssh" if request.console.over_ssh else "console"
     failed = [
-        found("phase-failed", "console", node=name, error=error, words={"again": _format_repeat(run, [name])})
+        found("phase-failed", variant, node=name, error=error, words={"again": _format_repeat(run)})
         for name, error in problems.items()
     ]
     return bool(changed), failed
 
 
-def _format_repeat(run: NodeRun, nodes: list[str]) -> str:
-    return run.request.console.command(f"{format_call(run.request, 'apply')} {run.names_argument}", nodes)
+def _format_repeat(run: NodeRun) -> str:
+    call = f"{format_call(run.request, 'apply')} {run.names_argument}"
+    return run.request.console.command(call, run.request.nodes)

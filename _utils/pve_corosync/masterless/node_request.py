@@ -26,6 +26,8 @@ class NodeRequest(Request):
     named_layout: str | None
     #: pillar problems that do not block work on this node.
     findings: list[Finding]
+    #: the minion ids to which salt-ssh has sent the same command.
+    targets: tuple[str, ...] = ()
 
     @property
     def node_name(self) -> str:

@@ -22,6 +22,7 @@ from pve_corosync.masterless.node_planning import (
     plan_on_node,
 )
 from pve_corosync.masterless.node_request import NodeRequest
+from pve_corosync.plan import phases
 from pve_corosync.plan.plan import Plan, Step
 from pve_corosync.report import Verdict
 from pve_corosync.run.backend import NodeBackend
@@ -83,6 +84,7 @@ class NodeRun(LayoutRun):
         self.names = names
         self.names_on_return = names_on_return
         self.follows_peer = follows_peer
+        self.starts_from_failover = False
         #: the layout that the run has chosen because its command names none, and the record at that time.
         self.choice: LayoutChoice | None = None
         self.record_at_choice: LayoutRecord | None = None
@@ -134,10 +136,15 @@ class NodeRun(LayoutRun):
         if not self.touched:
             self.request = self.request.with_base(self.observed, anew=True)
             self.request = self.request.with_effective_layout(self.observed)
-        if self.names is NameScope.NONE and console_choice.is_return(self.request, self.observed):
+        if self.degraded and not self.request.named_layout and self.names is not NameScope.NONE:
+            self._choose_failover()
+        is_return = console_choice.is_return(self.request, self.observed)
+        if is_return and self.names_on_return is not NameScope.NONE:
             self.names = self.names_on_return
-        if not self.degraded or self.request.named_layout or self.names is NameScope.NONE:
-            return
+        if is_return or pinned_layout.find_pin(self.request.config, self.observed):
+            self.starts_from_failover = True
+
+    def _choose_failover(self) -> None:
         if self.choice:
             choice = console_choice.join_other_console(self.request, self.observed, self.record_at_choice)
         else:
@@ -167,17 +174,18 @@ class NodeRun(LayoutRun):
         self.previous_record = pinned_layout.find_newest_record(self.request.config, self.observed)
         self.started_by = self.by
         record = self.build_record(self.local_node.version, self.wanted)
-        if (
-            self.names is not NameScope.NONE
-            and not self.follows_peer
-            and record["layout"] != record["wanted"]
-        ):
-            record["console"] = (
-                "named" if self.request.named_layout and record["console"] != "chosen" else "chosen"
-            )
+        if self.names is not NameScope.NONE and not self.follows_peer and self._is_failover(record["wanted"]):
+            record["console"] = "chosen"
         stored = self.local_node.reached.to_dict() if self.local_node.reached else {}
         if any(stored.get(key) != record[key] for key in RECORDED_KEYS):
             self.give_back([self.node_name], reached=record)
+
+    def _is_failover(self, wanted: str) -> bool:
+        """Return whether the run leaves the configured layout, or that was changed in order to fail over."""
+        if self.request.layout.name != wanted:
+            return True
+        moves_names = bool(phases.movers(self.request.view(self.observed)))
+        return self.degraded and moves_names and not self.starts_from_failover
 
     def wait_for(self, **conditions: Any) -> list[str]:
         """Wait for conditions on this node, and return those that are still not met."""

@@ -10,6 +10,8 @@ phase-failed/hung | {node}: {why}, which would block pvecm updatecerts for 80 s
     -> on {node}: journalctl -u pve-cluster -n 20
 phase-failed/console | {node} has not moved its names: {error}
     -> on {node}: {again}
+phase-failed/ssh | {node} has not moved its names: {error}
+    -> {again}
 links-not-ready | layout {layout}: {open:;}
     -> first: {again}
 datacenter-unread | {node}: the networks of datacenter.cfg could not be checked: {error}

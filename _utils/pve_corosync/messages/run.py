@@ -179,7 +179,6 @@ choice/begun | Layout {layout}: {why}, and the cluster has failed over to it.
 choice/stays | Layout {layout}: the cluster has failed over to it, and stays there until the failback.
 choice/none | no failover is needed, so nothing was changed
 choice/joined | Layout {layout}: another console has failed over to it.
-choice/return | Layout {layout}: the networks that the failover left are up again.
 failover-none | {networks:and} {networks:is|are} down, and no other network can take over; nothing was changed
     -> repair {networks:and}, then check: {salt-run:corosync.status}
 failover-none/unlisted | {networks:and} {networks:is|are} down, and a failover can leave only networks of the pillar; nothing was changed
