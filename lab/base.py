@@ -11,7 +11,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
-from lab import cgroups, host, root
+from lab import cgroups, host, requirements, root
 from lab.shell import LabError, note
 
 #: of Proxmox VE 9 first, which is played and tested where nobody asks for another one.
@@ -22,9 +22,8 @@ def folder(suite: str) -> Path:
     """Return the cache folder of a suite; its name holds a hash of everything that goes into the root."""
     if suite not in SUITES:
         raise LabError(f"there is no suite {suite!r}: choose one of {', '.join(SUITES)}")
-    recipe = (
-        Path(root.__file__).read_bytes() + "\n".join([suite, root.MIRROR, *root.packages(suite)]).encode()
-    )
+    parts = [suite, root.MIRROR, *root.packages(suite), requirements.build_cache_key(suite)]
+    recipe = Path(root.__file__).read_bytes() + "\n".join(parts).encode()
     return host.CACHE / f"{suite}-{hashlib.sha256(recipe).hexdigest()[:12]}"
 
 

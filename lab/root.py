@@ -11,10 +11,9 @@ import re
 import shutil
 from pathlib import Path
 
-from lab import cgroups, host
+from lab import cgroups, host, requirements
 from lab.shell import LabError, run
 
-SALT = {"bookworm": "salt>=3006,<3007", "trixie": "salt>=3008,<3009"}
 # Salt 3008 wants timelib, which is built from source.
 COMPILER = {"bookworm": (), "trixie": ("gcc", "libc6-dev", "python3-dev")}
 SALT_COMMANDS = ("salt", "salt-call", "salt-key", "salt-master", "salt-minion", "salt-run")
@@ -94,6 +93,9 @@ def _add_salt(suite: str, root: Path, cgroup: Path) -> None:
     """Install Salt into /opt/salt, the way this machine installs Python packages."""
     log = root.parent / "salt.log"
     binds, settings = _pip_settings()
+    constraints = Path("/opt", requirements.CONSTRAINTS.name)
+    shutil.copy(requirements.CONSTRAINTS, root / "opt")
+    settings += [f"--setenv={k}={v}" for k, v in requirements.build_pip_variables(constraints).items()]
     inside = [
         "systemd-nspawn",
         "--quiet",
@@ -106,8 +108,9 @@ def _add_salt(suite: str, root: Path, cgroup: Path) -> None:
         *settings,
     ]
     _logged([*inside, "python3", "-m", "venv", "/opt/salt"], log, cgroup)
-    install = ["pip", "install", "--progress-bar=off", "--no-cache-dir", SALT[suite]]
-    _logged([*inside, "/opt/salt/bin/python", "-m", *install], log, cgroup)
+    install = ["/opt/salt/bin/python", "-m", "pip", "install", "--progress-bar=off", "--no-cache-dir"]
+    for arguments in requirements.list_installs(suite):
+        _logged([*inside, *install, *arguments], log, cgroup)
     for bind in binds:  # systemd-nspawn leaves an empty file or folder where each of them was
         _remove_empty(root, Path(bind.partition("=")[2]))
     for name in SALT_COMMANDS:

@@ -20,7 +20,7 @@ from collections.abc import Sequence
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from lab import seed
+from lab import requirements, seed
 from lab.host import REPO
 from lab.marks import Keeper
 from lab.naming import SHORT, Naming
@@ -31,8 +31,8 @@ from lab.simulated_node import programs
 from lab.simulated_node import world as cluster
 from lab.state import MASTER, node_names
 
-#: the newest series that the tests run with; the project itself takes any Salt from 3006 on.
-SALT = "salt>=3008,<3009"
+#: the Debian release whose Salt is installed; the project itself takes any Salt from 3006 on.
+SUITE = "trixie"
 #: Salt needs it for times such as "tomorrow" only, and it would have to be built with a compiler.
 LEFT_OUT = "timelib"
 #: what the nodes share of /etc/pve.
@@ -327,13 +327,16 @@ def python_with_salt() -> str:
     cache = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache")
     folder = cache / "pve-corosync" / f"salt-{sys.version_info.major}.{sys.version_info.minor}"
     python, ready = folder / "bin/python", folder / "ready"
-    if not ready.exists() or ready.read_text() != SALT:
-        note(f"installing {SALT} in {folder}, once: a minute or two")
+    salt = requirements.format_requirement(SUITE)
+    key = requirements.build_cache_key(SUITE)
+    if not ready.exists() or ready.read_text() != key:
+        note(f"installing {salt} in {folder}, once: a minute or two")
         run([sys.executable, "-m", "venv", "--clear", folder], timeout=60)
-        pip = [python, "-m", "pip", "install", "--quiet", "--disable-pip-version-check"]
-        run([*pip, "--no-deps", SALT], timeout=300)
+        variables = [f"{name}={value}" for name, value in requirements.build_pip_variables().items()]
+        pip = ["env", *variables, python, "-m", "pip", "install", "--quiet", "--disable-pip-version-check"]
+        run([*pip, "--no-deps", salt], timeout=300)
         told = run([python, "-c", "import importlib.metadata as m; print(*m.requires('salt'), sep='\\n')"])
         needs = [line for line in told.stdout.splitlines() if LEFT_OUT not in line]
         run([*pip, *needs], timeout=300)
-        ready.write_text(SALT)
+        ready.write_text(key)
     return str(python)
