@@ -65,6 +65,9 @@ class Design:
         return "".join(lines)
 
 
+#: "The guide", in all tests, is a hosting company's article "Change or Add a Corosync Ring on a Proxmox
+#: Cluster", whose manual procedure this project automates. Its two rented servers have their only link, their
+#: names and their replication on a private network (OVH's vRack), and fail over to the public one.
 DESIGNS = {
     "guide": Design(("private",), "private", unused=("public",)),
     "rented": Design(("private",), "public"),
