@@ -154,6 +154,7 @@ def apply(
     home: Flag = False,
     rejoin: Flag = False,
     names: Flag | None = None,
+    keep_backup: Flag = False,
 ) -> Report:
     """
     Change the Corosync links to a layout from this node, and return the report. It needs no master.
@@ -213,6 +214,10 @@ def apply(
         node changes itself; this one asks the others over SSH. Default: with ``degraded``, and on the return
         to the pillar's layout after a failover in which a console has moved them.
 
+    keep_backup
+        With ``hold``, keep the backup link while any node has yet to move its name. The report's
+        ``backup_links`` then lists it.
+
     The report's ``result`` is ``already`` (no change was needed), ``reached``, ``test``, ``waiting``
     (this node is done, but quorum has not returned), ``refused`` or ``failed``. The last three give an
     exit code other than 0.
@@ -233,7 +238,7 @@ def apply(
         if rejoin and (layout or degraded or hold):
             raise RunError(bad_argument("rejoin", rejoin, "; it goes to no layout"))
         if hold:
-            return HighstateRun(request, local, home, names=scope, **options)
+            return HighstateRun(request, local, home, names=scope, keep_backup=keep_backup, **options)
         request = replace(request, applies_edits=not degraded and not names, targets=shell.list_ssh_targets())
         on_return = NameScope.NONE if names is False or rejoin else NameScope.ALL
         return NodeRun(request, local, rejoin=rejoin, names=scope, names_on_return=on_return, **options)

@@ -20,15 +20,18 @@ renew(globals())
 
 from pve_corosync.adapters.salt_module import state
 from pve_corosync.api.arguments import Flag, Name, Path, Seconds, SomeNames
-from pve_corosync.highstate.ring_layout_state import enforce_layout
+from pve_corosync.highstate.ring_layout_state import enforce_layout, remove_backup_link
+from pve_corosync.messages import format_message
 
 if TYPE_CHECKING:
-    from pve_corosync.adapters.salt_globals import __opts__, __salt__
+    from pve_corosync.adapters.salt_globals import __context__, __opts__, __salt__
 
 __virtualname__ = "corosync"
 
 #: seconds for a node to come back into its cluster: pvecm add takes 10 to 12, and an ssh key is made.
 REBUILD_WAIT = 240
+#: in ``__context__``: the arguments of the ``ring_layout`` that has left a backup link.
+BACKUP = "corosync.backup_link"
 
 
 def __virtual__() -> str | tuple[bool, str]:
@@ -103,7 +106,34 @@ def ring_layout(
           corosync.ring_layout: []
     """
     options = {"degraded": degraded, "skip": skip, "force": force, "wait": wait, "patience": patience}
-    return enforce_layout(__salt__, layout, options | {"home": home}, __opts__["test"], rebuild)
+    functions = [chunk.get("fun") for chunk in globals().get("__lowstate__", ())]
+    options |= {"home": home, "keep_backup": "backup_link_removed" in functions}
+    result = enforce_layout(__salt__, layout, options, __opts__["test"], rebuild)
+    if result.pop("has_backup", False) and not __opts__["test"]:
+        __context__[BACKUP] = layout, options
+    return result
+
+
+@state
+def backup_link_removed(name: Name) -> dict:
+    """
+    Remove the backup link of a failback or of a ring's move, once all nodes have moved their names.
+
+    If this state is part of a run, ``corosync.ring_layout`` leaves that step to it. Put it after
+    ``pve_node.primary``. The node that moves its name last removes the link.
+
+    name
+        The ID of the state. It has no effect.
+
+    .. code-block:: yaml
+
+        backup link:
+          corosync.backup_link_removed:
+            - require: [pve_node: names]
+    """
+    if BACKUP not in __context__:
+        return {"comment": format_message("backup-link/none")}
+    return remove_backup_link(__salt__, *__context__.pop(BACKUP))
 
 
 @state

@@ -158,7 +158,12 @@ def _carry_out(title: str, function: str, orchestration: str, arguments: dict) -
     if blocked := _find_blocked_phase(title):
         return state_comments.build_skipped_result(blocked)
     if not (__opts__["test"] and __context__[FAILOVER]):
-        more = {"phase": title, "shared": __context__[SHARED]}
+        titles = [chunk.get("carries_out") for chunk in globals().get("__lowstate__", ())]
+        more = {
+            "phase": title,
+            "shared": __context__[SHARED],
+            "has_last_phase": phases.PHASES["verify"] in titles,
+        }
         report = _report(function, orchestration, arguments, **more)
         if not report.get("phases"):  # refused before it began
             return state_comments.build_function_result(report, title)

@@ -191,6 +191,7 @@ class Report(TypedDict, total=False):
 
     # a plan
     path: str
+    backup_links: list[int]  #: of a run on a node: the backup link that it has left
     complete: bool
     expected_loss_s: float
     from_version: int | None

@@ -1,4 +1,5 @@
 # After the links, move the node names to the primary network, and update the certificate and the host key.
+# The node that is the last to do so removes the backup link.
 include:
   - corosync.links
 
@@ -9,5 +10,10 @@ names of the cluster:
 
 certificate and host key:
   pve_node.trusted:
+    - require:
+      - pve_node: names of the cluster
+
+backup link of the cluster:
+  corosync.backup_link_removed:
     - require:
       - pve_node: names of the cluster

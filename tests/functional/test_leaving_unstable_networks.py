@@ -1,73 +1,29 @@
 """A failover from a network that loses packets, and a failback whose writes hang."""
 
-import contextlib
-
 import pytest
 
 pytest.importorskip("salt")
 
 from pve_corosync import conf
-from pve_corosync.pillar.link_options import rank_links
 
-from tests.support.incidents.sequence import Sequence
-from tests.support.incidents.world import build_world
+from tests.support.failback_site import (
+    CONSOLE,
+    FAILBACK,
+    FAILOVER,
+    FAULTS,
+    fail_over_and_repair,
+    is_stable,
+    list_codes,
+    open_site,
+    rank_networks,
+    run,
+)
 
-FAILOVER = "salt-run corosync.failover"
-FAILBACK = "salt-run corosync.failback"
-CONSOLE = "salt-call --local corosync.apply degraded=True"
-FAULTS = {
-    "all cables": lambda sim, network: sim.lose(network, 30),
-    "one cable": lambda sim, network: sim.lose(network, 20, "pve2"),
-    "black hole": lambda sim, network: sim.drop_large(network),
-}
 with_each_fault = pytest.mark.parametrize("fault", FAULTS)
 #: a design with one link and one with two, and the network that Corosync prefers there.
 with_each_design = pytest.mark.parametrize(
     ("design", "network"), [("guide", "private"), ("minimum", "ring0")]
 )
-
-
-@contextlib.contextmanager
-def open_site(design="guide", pillar="generated"):
-    with build_world(Sequence(design, 3, pillar)) as world:
-        world.steps = []  # those that the nodes were told to execute
-        execute = world.nodes.corosync_step
-
-        def record_step(name, txn, step, **call):
-            world.steps.append(step)
-            return execute(name, txn, step, **call)
-
-        world.nodes.corosync_step = record_step
-        yield world
-
-
-def run(world, line):
-    return world.type(line, ["pve1"])[0]
-
-
-def list_codes(report):
-    return [item["code"] for item in report["findings"]]
-
-
-def rank_networks(world, text):
-    """Return the networks of a file's links, the preferred one first."""
-    links = conf.parse(text).links()
-    ranked = rank_links({number: link["options"] for number, link in links.items()})
-    return [world.sim.nets[links[number]["addresses"]["pve1"]] for number in ranked]
-
-
-def is_stable(world):
-    sim = world.sim
-    return not sim.muted and all(sim.has_quorum(name) and not sim.is_disturbed(name) for name in sim.daemons)
-
-
-def fail_over_and_repair(world, network):
-    world.sim.dead.add(network)
-    world.settle()
-    assert run(world, FAILOVER if network == "private" else f"{FAILOVER} avoid-{network}")["retcode"] == 0
-    world.sim.repair(network)
-    world.settle()
-    world.steps.clear()
 
 
 @with_each_design
@@ -139,7 +95,7 @@ def test_a_failback_keeps_the_working_network_until_the_repaired_one_has_carried
         fail_over_and_repair(world, network)
         working = rank_networks(world, world.sim.daemons["pve1"].local)[0]
         assert run(world, FAILBACK)["retcode"] == 0
-        first = world.steps[0]
+        first = next(step for step in world.steps if rank_networks(world, step["conf"])[0] == network)
         assert first["trial"] and rank_networks(world, first["conf"]) == [network, working]
 
 
@@ -175,16 +131,16 @@ def test_a_network_that_begins_to_lose_packets_after_its_test_is_left_again():
 def test_a_network_that_fails_after_its_test_writes_is_left_again(fault):
     with open_site() as world:
         fail_over_and_repair(world, "private")
-        before = conf.parse(world.sim.daemons["pve1"].local).links()
         execute = world.nodes.corosync_step
 
         def break_and_execute(name, **call):
-            if call["step"]["number"] == 2:
+            if "public" not in call["step"]["links"].values():
                 FAULTS[fault](world.sim, "private")
             return execute(name, **call)
 
         world.nodes.corosync_step = break_and_execute
-        report = run(world, FAILBACK)
+        before = conf.parse(world.sim.daemons["pve1"].local).links()
+        report = run(world, "salt-run corosync.apply")
         assert report["retcode"] == 1 and "went-back" in list_codes(report)
         assert is_stable(world) and conf.parse(world.sim.daemons["pve1"].local).links() == before
 

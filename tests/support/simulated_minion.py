@@ -21,7 +21,7 @@ REPO = pathlib.Path(__file__).resolve().parents[2]
 #: the simulator's methods for these only stand in for the modules where Salt is missing.
 NEVER_SIMULATED = {"corosync.follow_layout", "corosync.ping", "pve_node.names", "pve_node.data_network"}
 #: the states of ``states/corosync/init.sls`` that depend on the layout; each requires the one before.
-HIGHSTATE = ("corosync.ring_layout", "pve_node.primary", "pve_node.trusted")
+HIGHSTATE = ("corosync.ring_layout", "pve_node.primary", "pve_node.trusted", "corosync.backup_link_removed")
 #: what ssh says while the other node has no ``/etc/pve``, which holds root's ``authorized_keys``.
 DENIED = subprocesses.Result(255, "", "root@pve: Permission denied (publickey).", 0.0)
 
@@ -118,6 +118,7 @@ class Minion(Mapping):
         }
         modules = [*load_folder("_modules")[0], *load_folder("_states")[0]]
         dunders = {"salt": self, "opts": opts, "pillar": {"corosync": self.pillar}, "grains": {}}
+        dunders["lowstate"] = [{"fun": state.partition(".")[2]} for state in HIGHSTATE]
         changes = set_dunders(modules, Clock(self.backend), context={}, **dunders)
         with on_node(self.backend, self.name) as machine:
             ssh = PeerSsh(machine, self.pillar)

@@ -18,7 +18,7 @@ from pve_corosync.adapters.master import Master
 from pve_corosync.history.journal import RESUME_WINDOW_S, read_result
 from pve_corosync.node import files
 from pve_corosync.results import is_preview, is_success
-from pve_corosync.run.apply import AGAIN, NEXT
+from pve_corosync.run.apply import AGAIN, BACK, LAST, NEXT
 from pve_corosync.run.run import journal_command
 
 
@@ -72,7 +72,7 @@ class MasterRunBackend(base.BaseBackend):
         names = set()
         for path in self._earlier_journals():
             jid = os.path.basename(path).removesuffix(".jsonl")
-            names |= {jid, f"{jid}{AGAIN}", f"{jid}{NEXT}", f"{jid}{NEXT}{AGAIN}"}
+            names |= {f"{jid}{part}{attempt}" for part in ("", NEXT, LAST) for attempt in ("", AGAIN, BACK)}
         return frozenset(names)
 
     # -- its journal and its progress

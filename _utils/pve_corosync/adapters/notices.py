@@ -6,6 +6,7 @@ Every event goes to the bus. ``states/reactor/webhook.sls`` forwards those that 
 from __future__ import annotations
 
 from pve_corosync.history import journal
+from pve_corosync.plan.phases import BACKUP_LINK
 from pve_corosync.report import PastRun
 from pve_corosync.results import is_failure
 
@@ -74,7 +75,7 @@ class Notices:
 
 
 def _starts_link_change(line: dict) -> bool:
-    return line["event"] == "begun" and "strategy" in line
+    return line["event"] == "begun" and "strategy" in line and line.get("phase") != BACKUP_LINK
 
 
 def _name_run(run: PastRun) -> str:

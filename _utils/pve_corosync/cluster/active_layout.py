@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
+from pve_corosync.cluster.backup_link import add_backup_links
 from pve_corosync.cluster.base_layout import read_running_base, resolve_base
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.effective_layout import adapt_layout
@@ -147,8 +148,13 @@ def list_replaced_networks(cluster: Cluster) -> list[str]:
 
 
 def runs_links_of(cluster: Cluster, layout: Layout) -> bool:
-    """Return whether the daemons run the links of a layout, as far as nodes that do not answer allow."""
-    return _runs_exactly(cluster, layout) or _runs_exactly(cluster, adapt_layout(cluster, layout))
+    """Return whether the daemons run the links of a layout, as far as nodes that do not answer allow.
+
+    A backup link may run beside them.
+    """
+    if _runs_exactly(cluster, layout):
+        return True
+    return _runs_exactly(cluster, add_backup_links(cluster, adapt_layout(cluster, layout)))
 
 
 def _runs_exactly(cluster: Cluster, layout: Layout) -> bool:

@@ -3,7 +3,7 @@
 The pillar may list a node that has not joined yet, and lack one that has. The effective layout covers the
 nodes of the nodelist: no node is removed to get a majority, and none is added without joining.
 
-While a skipped node may be running corosync, links that are down stay unchanged, so that it can rejoin over
+While a skipped node may be running corosync, links that are down stay in place, so that it can rejoin over
 them when their network recovers. With other numbers or addresses it would stay cut off for good.
 """
 
@@ -15,6 +15,7 @@ from dataclasses import replace
 from pve_corosync.addresses import canonical, family
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.node import Node
+from pve_corosync.pillar.derived_layouts import PRIORITY, demote_links
 from pve_corosync.pillar.layout import Layout, Link, Member
 from pve_corosync.pillar.link_options import MAX_LINK
 
@@ -188,7 +189,7 @@ def _relax_new_backups(cluster: Cluster, layout: Layout) -> Layout:
 
 
 def _keep_down_links(cluster: Cluster, layout: Layout) -> Layout:
-    """Return the layout with the links that are down left unchanged, while a skipped node may need them.
+    """Return the layout with the links that are down left in place, while a skipped node may need them.
 
     Without a majority there is no need to keep them: a plan then only adds links, until more nodes connect.
     """
@@ -215,7 +216,27 @@ def _keep_down_links(cluster: Cluster, layout: Layout) -> Layout:
         if not free:
             return layout
         links[free[0]] = link
-    return replace(layout, links=dict(sorted(links.items())))
+    return replace(layout, links=_rank_kept_last(layout, dict(sorted(links.items()))))
+
+
+def _rank_kept_last(layout: Layout, links: dict[int, Link]) -> dict[int, Link]:
+    """Return links with the kept ones ranked last, if the layout leaves the network of one of them.
+
+    The priorities follow from the layout alone, so they are the same before and after a run.
+    """
+    kept = {number: link for number, link in links.items() if link.kept}
+    configured = {link.network: link.options for link in layout.links.values()}
+    abandoned = set(layout.abandoned_addresses)
+    if all(
+        link.network in configured and abandoned.isdisjoint(link.addresses.values()) for link in kept.values()
+    ):
+        return links
+    for number, link in kept.items():
+        options = {key: value for key, value in link.options.items() if key != PRIORITY}
+        if priority := configured.get(link.network, {}).get(PRIORITY):
+            options[PRIORITY] = priority
+        kept[number] = replace(link, options=options)
+    return demote_links(links | kept, {link.network for link in kept.values()})
 
 
 def _is_down(cluster: Cluster, running: list[Node], number: int) -> bool:

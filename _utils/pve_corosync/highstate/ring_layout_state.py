@@ -21,6 +21,8 @@ def enforce_layout(
 ) -> dict[str, Any]:
     """Bring the cluster to a layout unless this node can prove that it is active; return the state's result.
 
+    Its extra key ``has_backup`` is true if a backup link is left.
+
     :param functions: ``__salt__``.
     :param options: the state's arguments for ``corosync.apply``.
     :param rebuild_timeout: seconds that a reinstalled node waits to be joined to its cluster.
@@ -29,8 +31,7 @@ def enforce_layout(
     if not options["degraded"] and not options["skip"]:
         proof = functions["corosync.proved"](layout, hold=True, home=options["home"])
     is_proved = proof and not proof["unproved"]
-    # a failover that is written as a state pins its layout, like any other failover
-    options = options | {"hold": not (layout and options["degraded"]), "names": False}
+    options = _complete_options(layout, options)
     waiting = ""
     may_be_pinned = not (proof and is_proved) or proof["away"]
     if may_be_pinned and not (layout or options["home"] or options["degraded"]):
@@ -55,6 +56,27 @@ def enforce_layout(
     }
 
 
+def remove_backup_link(
+    functions: Mapping[str, Callable], layout: str | None, options: dict[str, Any]
+) -> dict[str, Any]:
+    """Remove the backup link if all names have moved; the arguments are those of :func:`enforce_layout`."""
+    report: Report = functions["corosync.apply"](layout, **_complete_options(layout, options))
+    if report["result"] == "already":
+        return {
+            "comment": format_message(
+                "backup-link/kept" if report.get("backup_links") else "backup-link/none"
+            )
+        }
+    result = _build_result(report, test=False)
+    del result["has_backup"]
+    return result
+
+
+def _complete_options(layout: str | None, options: dict[str, Any]) -> dict[str, Any]:
+    """A failover that is written as a state pins its layout, like any other failover."""
+    return options | {"hold": not (layout and options["degraded"]), "names": False}
+
+
 def _try_failback(
     functions: Mapping[str, Callable], options: dict[str, Any], test: bool
 ) -> tuple[Report | None, str]:
@@ -76,6 +98,7 @@ def _build_result(report: Report, test: bool) -> dict[str, Any]:
         "changes": _describe_changes(report),
         "result": None if would_change else report["result"] in ("already", "reached"),
         "comment": state_comments.format_comment(report),
+        "has_backup": bool(report.get("backup_links")),
     }
 
 

@@ -1,20 +1,22 @@
 """The sequence of ``corosync.apply`` on a node, masterless or from highstate.
 
 It starts a stopped Corosync (:mod:`.rejoin`), changes the layout (:mod:`.layout_change`) and records it. In a
-failover the node names follow (:mod:`.node_names`).
+failover the node names follow (:mod:`.node_names`), and then a backup link is removed.
 """
 
 from __future__ import annotations
 
+from pve_corosync.cluster.backup_link import find_backup_links
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.masterless import node_names
 from pve_corosync.masterless.layout_change import change_layout
 from pve_corosync.masterless.node_run import NameScope, NodeRun
 from pve_corosync.masterless.rejoin import end_as_member, start_corosync
 from pve_corosync.messages import format_message
-from pve_corosync.plan import planner
+from pve_corosync.plan import phases, planner
 from pve_corosync.report import Report
 from pve_corosync.results import Result, is_success
+from pve_corosync.run.apply import LAST
 from pve_corosync.run.layout_run import NOT_GATHERED
 
 
@@ -39,10 +41,12 @@ def apply_on_node(run: NodeRun) -> Report:
             result = start_corosync(run, findings)
         if run.acts and result == "already":
             result = "reached"
-        if run.before is not NOT_GATHERED:
-            run.report["diffs"] = diff_files(run.before, run.observed)
         if is_success(result) and not run.joined:
             result = _finish(run, result)
+        if run.before is not NOT_GATHERED:
+            run.report["diffs"] = diff_files(run.before, run.observed)
+        if backup := find_backup_links(run.observed, run.request.layout):
+            run.report["backup_links"] = sorted(backup)
         if not is_success(result):
             run.report_state(run.observed)
         run.result = result
@@ -63,7 +67,26 @@ def _finish(run: NodeRun, result: Result) -> Result:
         return result
     # a node that has executed only its local step leaves the others to the node that finished the links
     is_finished_elsewhere = bool(run.acts) and not (run.last_plan and run.last_plan.steps)
-    return node_names.move_names(run, result, run.names is NameScope.ALL and not is_finished_elsewhere)
+    result = node_names.move_names(run, result, run.names is NameScope.ALL and not is_finished_elsewhere)
+    return _remove_backup_link(run, result) if is_success(result) and not run.follows_peer else result
+
+
+def _remove_backup_link(run: NodeRun, result: Result) -> Result:
+    """Remove the backup link if all names have moved; over salt-ssh, the last node does that."""
+    if not find_backup_links(run.observed, run.request.layout):
+        return result
+    if phases.movers(run.request.view(run.observed)):
+        return run.ends(result, f"{run.report['summary']}; {format_message('backup-link/kept')}")
+    last = NodeRun(run.request, run.backend)
+    last.jid = f"{run.jid}{LAST}"
+    last.wanted = run.wanted
+    last.acts = run.acts
+    removal = change_layout(last, last.refresh_facts())
+    run.observed = last.observed
+    run.report["done"] += last.report["done"]
+    if not is_success(removal):
+        return run.ends("failed", format_message("backup-link/failed"), *last.report["findings"])
+    return run.ends("reached", f"{run.report['summary']}; {format_message('backup-link/removed')}")
 
 
 def diff_files(before: Cluster, after: Cluster) -> dict[str, str]:

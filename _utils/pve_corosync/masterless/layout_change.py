@@ -134,6 +134,7 @@ def _plan_and_execute(run: NodeRun, findings: list[Finding]) -> Result:
         return _verify(run, already=True)
     run.announce(plan)
     if ended := run.test_ports(plan):
+        ended = run.retry_without_backup(plan, lambda: _plan_and_execute(run, findings)) or ended
         return _end_incomplete(run) if earlier_steps and ended == "refused" else ended
     run.touched = True
     merge = Merge(run, plan.findings)

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import enum
 from collections.abc import Iterable
+from dataclasses import replace
 from typing import Any
 
 from pve_corosync.api.errors import RunError
@@ -23,6 +24,7 @@ from pve_corosync.masterless.node_planning import (
 )
 from pve_corosync.masterless.node_request import NodeRequest
 from pve_corosync.plan import phases
+from pve_corosync.plan.backup_choice import BackupPolicy
 from pve_corosync.plan.plan import Plan, Step
 from pve_corosync.report import Verdict
 from pve_corosync.run.backend import NodeBackend
@@ -56,6 +58,7 @@ class NodeRun(LayoutRun):
     :param names: the nodes that run the phases after the links.
     :param names_on_return: replaces ``names`` if the run ends a failover in which a console moved them.
     :param follows_peer: another node's run has asked for this one.
+    :param keep_backup: keep the backup link while any node has yet to move its name.
     """
 
     request: NodeRequest
@@ -73,6 +76,7 @@ class NodeRun(LayoutRun):
         *,
         names_on_return: NameScope = NameScope.NONE,
         follows_peer: bool = False,
+        keep_backup: bool = False,
     ):
         super().__init__(request, backend)
         self.node_name = request.node_name
@@ -85,6 +89,7 @@ class NodeRun(LayoutRun):
         self.names_on_return = names_on_return
         self.follows_peer = follows_peer
         self.starts_from_failover = False
+        self.keep_backup = keep_backup
         #: the layout that the run has chosen because its command names none, and the record at that time.
         self.choice: LayoutChoice | None = None
         self.record_at_choice: LayoutRecord | None = None
@@ -108,7 +113,12 @@ class NodeRun(LayoutRun):
         return "degraded=True" if self.degraded else "names=True"
 
     def make_plan(self, findings: Iterable[Finding] = ()) -> Plan:
-        return plan_on_node(self.request, self.observed, findings)
+        request = self.request
+        awaits_names = self.keep_backup and phases.movers(request.view(self.observed))
+        has_later_phases = awaits_names or self.names is not NameScope.NONE
+        if has_later_phases and not self.test and request.backup is BackupPolicy.REMOVE_LAST:
+            request = replace(request, backup=BackupPolicy.KEEP)
+        return plan_on_node(request, self.observed, findings)
 
     def stays_out(self) -> bool:
         """Return whether the node's Corosync must be left alone; never for a command that is typed."""

@@ -13,6 +13,7 @@ step/remove | remove link {link} ({network})
 step/options | set the options of link {links}
 step/timeout-first | set the options of link {links} (ping timeout first)
 step/prefer | prefer link {link} ({network})
+step/backup | keep link {link} ({network}) as a backup
 step/trial | test {network} with writes
 step/set | set {key} to {value}
 step/unset | remove {key}
@@ -28,6 +29,12 @@ cost/block | {networks:and} may be blocked for Corosync until the step is done
 cost/publish | no loss expected: the content is the same, nothing is reloaded
 cost/add | a new link connects within about {seconds:.1f} s
 cost/remove | all nodes keep a link that the step does not change
+
+# the backup link
+backup-link/removed | the backup link is removed
+backup-link/kept | the backup link stays until all nodes have moved their names
+backup-link/none | no backup link is left
+backup-link/failed | the names have moved, but the backup link was not removed
 
 # no plan
 no-node | no node reports a running Corosync and a valid corosync.conf
@@ -76,6 +83,8 @@ restart-outage/together | Corosync restarts on all nodes at once; quorum is back
     -> without strategy=restart the layout is reached without an outage, if that is possible
 link-block | if Corosync takes no reload over {networks:and}, the nodes drop its packets there until step {number} is done, for at most {seconds} s; this can cost a node its quorum for about {loss_s:.0f} s
 link-block/spare | if Corosync takes no reload over {networks:and}, the nodes drop its packets there until step {number} is done, for at most {seconds} s; the other links keep the quorum
+backup-link-closed | the links were changed without a backup link, because UDP port {ports} did not pass the test
+    -> before the next change, open UDP 5405-5412 between the nodes
 absent-member | {node} is skipped, but its Corosync is connected: it gets the changes made through /etc/pve, and only the other nodes confirm its links
     -> make its minion answer: salt {minion} test.ping
 absent-member/unreached | {node} is skipped, and the changes made through /etc/pve do not reach it

@@ -129,7 +129,7 @@ def _derive(base: Layout, avoided: list[str], via: str) -> Layout:
     return replace(
         base,
         name=PREFIX + AND.join(avoided) + (VIA + via if via else ""),
-        links=_demote_links(dict(sorted(links.items())), avoided),
+        links=demote_links(dict(sorted(links.items())), avoided),
         primary=primary,
         abandoned_addresses=[address for address in dict.fromkeys(abandoned) if address not in needed],
         avoids=tuple(avoided),
@@ -149,7 +149,7 @@ def _list_usable_networks(base: Layout) -> Iterable[str]:
             yield name
 
 
-def _demote_links(links: dict[int, Link], avoided: Collection[str]) -> dict[int, Link]:
+def demote_links(links: dict[int, Link], avoided: Collection[str]) -> dict[int, Link]:
     """Return links with priorities that put those on avoided networks last; unchanged if they are last.
 
     corosync.conf(5): the highest priority wins, then the lowest number. No priority is lower than the default

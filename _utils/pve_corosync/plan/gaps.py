@@ -7,6 +7,7 @@ from collections.abc import Collection
 
 from pve_corosync.cluster import quality, reach
 from pve_corosync.cluster.active_layout import list_regained_networks, runs_links_of
+from pve_corosync.cluster.backup_link import find_backup_links
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.findings import Finding
 from pve_corosync.plan.broken_pillar import is_pillar_broken
@@ -67,7 +68,8 @@ def may_hide_loss(request: Request, observed: Cluster) -> bool:
     Without links and quorum it counts as a cut, so that the usual failover is not delayed. If that is wrong,
     the first step may hang; see ``LayoutRun.has_lost_network``.
     """
-    if quality.has_losses(observed) or runs_links_of(observed, request.layout):
+    is_reached = runs_links_of(observed, request.layout) and not find_backup_links(observed, request.layout)
+    if quality.has_losses(observed) or is_reached:
         return False
     view = reach.view_networks(request.view(observed))
     has_doubtful_link = any(view.linked[name] for name in list_doubtful(view))

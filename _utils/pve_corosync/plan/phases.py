@@ -27,6 +27,8 @@ PHASES = {
     "replicate": "replication",
     "verify": "exit checklist",
 }
+#: the removal of the backup link, in the journal and the progress. In a report it is part of the last phase.
+BACKUP_LINK = "backup link"
 #: seconds for a restart of pve-cluster, which takes 1 to 3: an armed LRM has 60 s without its lock, and its
 #: last renewal may be 10 s old (pve-ha-manager watchdog-mux.c).
 RESTART_LIMIT_S = 40

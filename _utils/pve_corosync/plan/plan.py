@@ -88,6 +88,8 @@ class Plan:
     steps: list[Step] = field(default_factory=list)
     expected_loss_s: float = 0.0  #: seconds that a node may be without quorum
     complete: bool = False  #: whether the layout is reached at the end
+    backup: list[int] = field(default_factory=list)  #: the number of its backup link, if it has one
+    keeps_backup: bool = False  #: whether that link is left for a later plan to remove
     #: the first step of a plan that needs all nodes, and therefore has no steps in a masterless run
     first: Step | None = None
 

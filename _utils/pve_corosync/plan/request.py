@@ -14,6 +14,7 @@ from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.commands import FAILOVER, Console
 from pve_corosync.pillar.config import ClusterConfig
 from pve_corosync.pillar.layout import Layout
+from pve_corosync.plan.backup_choice import BackupPolicy
 
 RequestT = TypeVar("RequestT", bound="Request")
 #: in place of a layout's name, which it cannot be: the run chooses the layout (``run.layout_choice``).
@@ -49,6 +50,7 @@ class Request:
     chooses_layout: bool = False
     #: the command is no failover: if its layout is derived and active, it takes over the pillar's edits.
     applies_edits: bool = False
+    backup: BackupPolicy = BackupPolicy.REMOVE_LAST
 
     @property
     def options(self) -> dict[str, Any]:

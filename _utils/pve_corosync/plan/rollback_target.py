@@ -14,6 +14,7 @@ from typing import Any
 
 from pve_corosync.cluster import pinned_layout
 from pve_corosync.cluster.active_layout import find_active_layouts, rebase_config
+from pve_corosync.cluster.backup_link import find_backup_links
 from pve_corosync.cluster.base_layout import find_free_name, read_link_options
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.topology import Topology
@@ -75,7 +76,9 @@ def is_running(config: ClusterConfig, cluster: Cluster) -> bool:
 
 
 def _has_running_settings(layout: Layout, cluster: Cluster) -> bool:
-    """Return whether corosync.conf has the link options and the totem settings of a layout."""
+    """Return whether corosync.conf has the options and totem settings of a layout, and no backup link."""
+    if find_backup_links(cluster, layout):
+        return False
     view = cluster.view
     return all(view.totem.get(key) == value for key, value in layout.totem.items()) and all(
         has_options(read_link_options(cluster.view, number), link) for number, link in layout.links.items()

@@ -57,6 +57,7 @@ def search(
     heal: bool = False,
     keep: Collection[Addresses] = (),
     avoid: Collection[int] = (),
+    backup: Collection[int] = (),
 ) -> list[Links] | None:
     """Link maps of the steps from `current` to `goal`, without the start, or None where no sequence keeps
     every pair.
@@ -71,13 +72,15 @@ def search(
     :param keep: Address sets that every step should have a link on, dead or not, where that can be.
     :param avoid: Numbers that nodes without a part run: a temporary link takes another one where it can, as
         it would meet them on the way and leave them again.
+    :param backup: The number of the goal's backup link. No link goes before it connects, and then any may.
 
     Returns a list of link maps, the last one equal to `goal`; at least one (a step that levels the copies).
     """
     ways = [(True, True), (False, True), (False, False)] if heal else [(False, False)]
     # With no number free, an old link may have to go before the goal's are all there.
-    wishes = itertools.product([keep, ()] if keep else [()], (True, False), ways)
+    wishes = itertools.product([keep, ()] if keep else [()], [False] if backup else [True, False], ways)
     problem = _Problem(current, goal, connected, carries, avoid)
+    problem.backup = frozenset((number, goal[number]) for number in backup)
     for kept, extra_last, (only_adds, heals) in wishes:
         problem.keep = frozenset(kept)
         choices = itertools.combinations(problem.temporary, min(len(problem.temporary), len(problem.free)))
@@ -129,6 +132,7 @@ class _Problem:
                 connects = frozenset(link for link in one & two if link[0] in numbers)
                 self.talks.add(self._talk(connects, one, two, frozenset(carries[pair])))
         self.keep = frozenset[Addresses]()
+        self.backup = frozenset[Link]()
 
     def _at_once(self, link: Link, now: Collection[State]) -> bool:
         """Whether a link of the goal is there already, or can come with the first step."""
@@ -156,6 +160,8 @@ class _Problem:
         networks = _networks(new)
         for connects, wanted, there, arrived in talks:
             if connects.isdisjoint(new) or (removed and not (there and wanted <= networks)):
+                return False
+            if removed and not self.backup <= connects:
                 return False
             if extra_last and not arrived and any(number not in self.goal_of for number, _ in removed):
                 return False

@@ -44,14 +44,12 @@ class Builder:
     def __init__(
         self, view: Topology, base: conf.Document, fast: FastPing | None, escape: Escape, tries_links: bool
     ) -> None:
-        self.view = view
+        self.aim(view)
         self.escape = escape
         self.tries_links = tries_links
-        self.layout = view.layout
         self.doc = base
         #: 200 ms interval, 400 ms timeout: a link is up in 0.5 s instead of 2.2 s.
         self.fast = to_conf(FAST_PING if fast is None else fast)
-        self.goal = goal_links(view.layout)
         self.version = view.cluster.highest
         self.steps: list[Step] = []
         self.maps = {node: view.current[node] for node in view.running}
@@ -61,6 +59,16 @@ class Builder:
         for node in view.running:
             options = view.members[node].interfaces
             self.timers.append({n: compute_ping_timers(options.get(n, {}), token) for n in self.maps[node]})
+
+    def aim(self, view: Topology, backup: Collection[int] = ()) -> None:
+        """Make a topology's layout the goal of the following steps.
+
+        :param backup: its backup link, which carries the traffic until all other links are in place.
+        """
+        self.view = view
+        self.layout = view.layout
+        self.goal = goal_links(view.layout)
+        self.backup = set(backup)
 
     def reload(
         self,
@@ -83,7 +91,7 @@ class Builder:
         is_tried = self.tries_links and act == "cluster"
         if is_tried:
             self._hand_over(links)
-        carrier = self._find_carrier()
+        carrier = self.find_carrier()
         before = [self.maps[node] for node in nodes or self.maps]
         added = sorted(n for n in links if any(n not in m for m in before))
         quick = [n for n in added if self.fast and fast and not any(n in m for m in before)]
@@ -91,7 +99,9 @@ class Builder:
         old = self.doc
         wanted = self._wanted(links, lasting, quick, self._compute_token(more))
         ranked = wanted
-        if not lasting or links != self.view.goal:
+        if links != self.view.goal and (backup := self.backup & links.keys()):
+            ranked = _outrank(wanted, backup, links.keys() - backup)
+        elif not lasting or links != self.view.goal:
             left = self._list_left(links)
             may_change = links if lasting or self.steps or self.escape.disturbed else added
             ranked = _outrank(wanted, set(may_change) - left, left)
@@ -115,7 +125,7 @@ class Builder:
         self.maps.update({node: dict(links) for node in nodes or self.maps})
         if self.escape.disturbed and not lasting and not nodes:
             self._add_block(links, before)
-        if is_tried and carrier and self._find_carrier() not in (None, carrier):
+        if is_tried and carrier and self.find_carrier() not in (None, carrier):
             self._add_trial(links)
 
     def publish(self, text: str | None = None) -> None:
@@ -152,30 +162,22 @@ class Builder:
         left = {*self.layout.abandoned_addresses, *self.escape.addresses} - {*preferred.of.values()}
         return {n for n, sig in links.items() if left.issuperset(sig.addresses.of.values())}
 
-    def _list_working(self, links: Links) -> list[int]:
-        """Return the links that can connect all nodes."""
-        view = self.view
-        pairs = [*view.pairs, *view.watched]
-        return [
-            n for n, sig in links.items() if pairs and all(sig.addresses in view.carries[p] for p in pairs)
-        ]
-
     def _get_common_links(self) -> Links:
         first, *others = self.maps.values()
         return {n: sig for n, sig in first.items() if all(links.get(n) == sig for links in others)}
 
-    def _find_carrier(self) -> Addresses | None:
+    def find_carrier(self) -> Addresses | None:
         """Return the addresses of the working link that Corosync prefers after the steps so far."""
         links = self._get_common_links()
         options = {n: link["options"] for n, link in self.doc.links().items()}
-        ranked = rank_links({n: options.get(n, {}) for n in self._list_working(links)})
+        ranked = rank_links({n: options.get(n, {}) for n in self.view.list_working(links)})
         return links[ranked[0]].addresses if ranked else None
 
     def _hand_over(self, following: Links) -> None:
         """Add a step that moves the traffic to a link that stays, if the next one removes its network."""
         links = self._get_common_links()
-        carrier = self._find_carrier()
-        staying = [n for n in self._list_working(links) if following.get(n) == links[n]]
+        carrier = self.find_carrier()
+        staying = [n for n in self.view.list_working(links) if following.get(n) == links[n]]
         if (
             carrier in (None, *address_sets(following))
             or not staying
@@ -194,7 +196,7 @@ class Builder:
 
     def _add_trial(self, links: Links) -> None:
         """Have the last step test the network that carries the traffic after it."""
-        carrier = self._find_carrier()
+        carrier = self.find_carrier()
         trial = self._describe_ends({n: sig for n, sig in links.items() if sig.addresses == carrier})
         step = self.steps.pop()
         text = format_message("step/trial", network=step.links[trial["links"][0]])
@@ -363,12 +365,12 @@ class Builder:
             format_message("step/add-quick" if n in quick else "step/add", link=n, network=names[n])
             for n in step.add
         ]
-        if step.change:
-            parts += [
-                format_message(
-                    "step/timeout-first" if is_timeout_first else "step/options", links=step.change
-                )
-            ]
+        if changed := [number for number in step.change if number not in self.backup]:
+            key = "step/timeout-first" if is_timeout_first else "step/options"
+            parts.append(format_message(key, links=changed))
+        parts += [
+            format_message("step/backup", link=n, network=names[n]) for n in step.change if n in self.backup
+        ]
         parts += [
             format_message("step/unset" if value is None else "step/set", key=path, value=value)
             for path, value in more.items()

@@ -10,7 +10,7 @@ from pve_corosync.cluster.active_layout import list_regained_networks
 from pve_corosync.cluster.cluster import Cluster, Pair
 from pve_corosync.findings import Finding, found
 from pve_corosync.messages import format_message
-from pve_corosync.texts import parse_integer
+from pve_corosync.pillar.link_options import rank_links
 from pve_corosync.tools.link_log import WINDOW_S
 
 CODE = "network-unstable"
@@ -19,7 +19,7 @@ CODE = "network-unstable"
 def check_stability(cluster: Cluster) -> Iterator[Finding]:
     """A cluster that works does not move onto an unstable network, and no majority gives up its writes.
 
-    Any other instability is a warning.
+    No two nodes lose their last sound link, even if writes stall already. Any other instability is a warning.
     """
     if not quality.has_losses(cluster):
         return
@@ -38,7 +38,7 @@ def check_stability(cluster: Cluster) -> Iterator[Finding]:
         }
         words = {"fault": describe_instability(view, network, absent), "layout": cluster.layout.name}
         is_entered = is_working and network in view.unstable and _is_entered(view, network)
-        if is_entered or _would_stall_writes(view, network, pairs):
+        if is_entered or _would_stall_writes(view, network, pairs) or _drops_last_sound_link(view, network):
             yield found(CODE, "entered", words=words, **data)
         elif network in view.unstable:
             yield found(CODE, severity="warning", words=words, **data)
@@ -91,6 +91,17 @@ def _would_stall_writes(view: reach.NetworkView, network: str, pairs: list[Pair]
     return can_write and any(topology.find_preferred_link(pair) in on_network for pair in pairs)
 
 
+def _drops_last_sound_link(view: reach.NetworkView, network: str) -> bool:
+    """Return whether two nodes have a sound link now, and the layout has none better than this network."""
+    wanted = {link.network for link in view.cluster.links.values()}
+    bad = (reach.NetworkState.UNSTABLE, reach.NetworkState.DOWN)
+    return network in wanted and any(
+        all(view.state(name, pair) in bad for name in wanted)
+        and any(linked.get(pair) and view.is_up(name, pair) for name, linked in view.linked.items())
+        for pair in view.unstable.get(network, ())
+    )
+
+
 def _is_entered(view: reach.NetworkView, network: str) -> bool:
     """Return whether the layout relies on a network for something that does not use it now."""
     layout = view.cluster.layout
@@ -100,8 +111,7 @@ def _is_entered(view: reach.NetworkView, network: str) -> bool:
     if not set(layout.abandoned_addresses).isdisjoint(usage.addresses.values()):
         return False
     links = view.cluster.links
-    priorities = {n: parse_integer(link.options.get("knet_link_priority")) or 1 for n, link in links.items()}
-    preferred = min(links, key=lambda number: (-priorities[number], number))
+    preferred = rank_links({number: link.options for number, link in links.items()})[0]
     if links[preferred].network == network and network not in view.disturbing:
         return True
     return not usage.links and any(link.network == network and not link.optional for link in links.values())

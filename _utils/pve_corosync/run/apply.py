@@ -37,6 +37,8 @@ from pve_corosync.run.survey import Purpose, complete_facts
 AGAIN = "-again"
 BACK = "-back"
 NEXT = "-next"
+#: the same for the removal of its backup link.
+LAST = "-last"
 
 
 def apply(
@@ -100,7 +102,7 @@ def attempt(run: LayoutRun, rollback: Rollback, findings: list[Finding]) -> Resu
     run.announce(plan)
     open_link_ports(run, plan)
     if result := run.test_ports(plan):
-        return result
+        return run.retry_without_backup(plan, partial(attempt, run, rollback, findings)) or result
 
     merge = Merge(run, plan.findings)
     failed, without_rollback = _carry_out(run, plan, rollback, merge)

@@ -3,11 +3,13 @@
 ``corosync.failover``, ``failback``, ``corosync.many`` and the watch run all phases in one call.
 ``orch.failover`` and ``orch.nominal`` run one phase per state. The operator sees a line for each phase, and
 the moment when quorum returns. If the command names no layout, the run chooses one (:mod:`.layout_choice`).
+A backup link stays until the last phase, which begins by removing it.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
+from dataclasses import replace
 from functools import partial
 from itertools import chain
 from typing import Any, cast
@@ -15,19 +17,21 @@ from typing import Any, cast
 from pve_corosync import results
 from pve_corosync.api import exit_codes
 from pve_corosync.cluster import state_rows
+from pve_corosync.cluster.backup_link import find_backup_links
 from pve_corosync.diagnosis import verdict
 from pve_corosync.diagnosis.advice import advise_failover
 from pve_corosync.diagnosis.diagnosis import Diagnosis, diagnose_request
 from pve_corosync.findings import Finding, errors, ordered
 from pve_corosync.messages import format_message
 from pve_corosync.plan import phases
+from pve_corosync.plan.backup_choice import BackupPolicy
 from pve_corosync.plan.request import Request
 from pve_corosync.render import progress
 from pve_corosync.render.progress_screen import ProgressScreen
 from pve_corosync.report import DoneRow, PhaseRow, Report
 from pve_corosync.rules import all_rules
 from pve_corosync.run import checks, followup_phases
-from pve_corosync.run.apply import NEXT, apply
+from pve_corosync.run.apply import LAST, NEXT, apply
 from pve_corosync.run.backend import MasterBackend, Observation
 from pve_corosync.run.forecast import forecast_phases
 from pve_corosync.run.layout_choice import LayoutChoice, choose_next_layout, choose_tested_layout
@@ -116,7 +120,7 @@ class Phases:
         seen: Observation | None = None,
         **journal_fields: Any,
     ):
-        self.request = request
+        self.request = replace(request, backup=BackupPolicy.KEEP)
         self.screen = screen
         self.command = command
         self.backend = ProgressBackend(backend, screen)
@@ -128,6 +132,7 @@ class Phases:
             "update_certs": followup_phases.update_certs,
             "reload_services": followup_phases.reload_services,
             "replicate": partial(followup_phases.replicate, timeout=replication_timeout, is_asked=False),
+            phases.BACKUP_LINK: partial(apply, phase=phases.BACKUP_LINK, **journal_fields),
             "verify": checks.run_verify_phase,
         }
         #: ``{runner function: its report}``.
@@ -147,8 +152,13 @@ class Phases:
             self.backend.reuses_facts = self.reports[function]["result"] in RESULTS_WITH_FRESH_FACTS
         return self.report()
 
-    def run_one(self, title: str) -> Report:
-        """Run one phase, and return the report so far; ``open`` lists the remaining phases."""
+    def run_one(self, title: str, has_last_phase: bool = True) -> Report:
+        """Run one phase, and return the report so far; ``open`` lists the remaining phases.
+
+        :param has_last_phase: False if the orchestration lacks the phase that removes the backup link.
+        """
+        if not has_last_phase:
+            self.request = replace(self.request, backup=BackupPolicy.REMOVE_LAST)
         function = next(function for function, name in phases.PHASES.items() if name == title)
         succeeded = self._run_phase(function)
         remaining = phases.after(function)[1:]
@@ -158,7 +168,10 @@ class Phases:
         """Run one phase; return whether it succeeded."""
         if self.request.chooses_layout and not self.reports:
             self._choose_layout()
-        self.reports[function] = self._call(function, names_layout=not self.reports)
+        if function == "verify" and self._has_backup_link():
+            self.reports[function] = self._remove_backup_and_verify()
+        else:
+            self.reports[function] = self._call(function, names_layout=not self.reports)
         has_tried_links = function == "apply" and self.reports[function]["result"] != "refused"
         if self.request.chooses_layout and has_tried_links:
             self._check_networks_again()
@@ -166,7 +179,7 @@ class Phases:
 
     def _call(self, function: str, names_layout: bool, **options: Any) -> Report:
         """Call the function of a phase, with its line of progress."""
-        title = phases.PHASES[function]
+        title = phases.PHASES.get(function, function)
         request = self.request
         if names_layout:
             title = progress.format_first_title(title, request.layout.name, request.skip, request.force)
@@ -181,6 +194,22 @@ class Phases:
             # the later phases change what its findings describe; a link change with steps does this itself
             return report | {"before": report["findings"], "findings": []}
         return report
+
+    def _has_backup_link(self) -> bool:
+        """Return whether this run has reached the links of its layout, and left a backup link."""
+        has_links = "apply" in self.reports and not self.reports["apply"]["retcode"]
+        return has_links and bool(find_backup_links(self.backend.observed, self.request.layout))
+
+    def _remove_backup_and_verify(self) -> Report:
+        """Remove the backup link if fresh facts allow it, and run the exit checklist."""
+        self.request = replace(self.request, backup=BackupPolicy.REMOVE_LAST)
+        self.backend.reuses_facts = False
+        removal = self._call(phases.BACKUP_LINK, names_layout=False, jid=f"{self.backend.jid}{LAST}")
+        if removal["retcode"]:
+            return removal
+        if removal["result"] == "reached":
+            self.reports["apply"]["result"] = "reached"
+        return self._call("verify", names_layout=False) | {"done": removal["done"]}
 
     def _choose_layout(self) -> None:
         observed, findings = self.backend.gather()
@@ -286,7 +315,9 @@ def _needs_other_command(diagnosis: Diagnosis, request: Request) -> bool:
 
 def _summarize_phase(function: str, report: Report) -> PhaseRow:
     phase = phases.PHASES[function]
-    changed = report.get("done", []) if results.may_have_changed(report["result"], phase) else []
+    # all that the last phase does is to remove the backup link
+    is_writing = function == "verify" or results.may_have_changed(report["result"], phase)
+    changed = report.get("done", []) if is_writing else []
     return {
         "phase": phase,
         "result": report["result"],

@@ -26,7 +26,9 @@ def plan_request(request: Request, observed: Cluster, findings: Iterable[Finding
     :param findings: findings about the nodes' responses; they are added to the plan's own.
     """
     cluster = observed.toward(request.layout, request.skip, request.strategy)
-    plan = planner.plan(cluster, request.force, request.config.fast_ping, request.restart_all)
+    plan = planner.plan(
+        cluster, request.force, request.config.fast_ping, request.restart_all, backup=request.backup
+    )
     # not among the planner's rules, by which a console still chooses the layout for its local step
     stalling = check_skipped_members(cluster) if plan.steps and request.strategy == "live" else ()
     plan.findings = ordered([*grade_findings(findings, request, observed), *stalling, *plan.findings])

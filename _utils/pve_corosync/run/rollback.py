@@ -17,6 +17,7 @@ from pve_corosync.cluster.ha import list_armed_nodes
 from pve_corosync.findings import Finding, found
 from pve_corosync.messages import format_message
 from pve_corosync.plan import phases
+from pve_corosync.plan.backup_choice import BackupPolicy
 from pve_corosync.plan.plan import Plan
 from pve_corosync.plan.request import Request
 from pve_corosync.plan.rollback_target import RollbackTarget, find_rollback_target, is_running
@@ -180,7 +181,7 @@ def describe_target(target: RollbackTarget) -> str:
 
 def build_rollback_request(request: AnyRequest, target: RollbackTarget) -> AnyRequest:
     """Return the request that undoes a run."""
-    return replace(request, config=target.config).with_layout(target.layout)
+    return replace(request, config=target.config, backup=BackupPolicy.NONE).with_layout(target.layout)
 
 
 def decide_rollback(pending: dict | None, now: float, lock: dict | None, quorate: bool) -> str:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from pve_corosync.cluster.backup_link import add_backup_links, find_backup_links
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.findings import Finding
 from pve_corosync.messages import format_message
@@ -21,8 +22,11 @@ def check_layout(cluster: Cluster, full: bool = False) -> tuple[list[ChecklistIt
     must not wait for a machine elsewhere, nor for a node without ``/etc/pve``.
 
     :param cluster: seen from the layout to check.
-    :param full: include the items of the phases after the links; see ``checklist.attach``.
+    :param full: include the items of the phases after the links; see ``checklist.attach``. Only then must
+        the backup link be gone.
     """
+    if not full and find_backup_links(cluster, cluster.layout):
+        cluster = cluster.toward(add_backup_links(cluster, cluster.layout), cluster.skip)
     items = checklist.checklist(cluster, None if full else checklist.LINK_ITEMS)
     items, warnings = checklist.accept_dead_backups(cluster, items)
     if full:

@@ -59,7 +59,7 @@ def test_the_screen_ends_with_where_the_cluster_is_and_fits_a_terminal():
 
 def test_a_failback_that_keeps_quorum_announces_none():
     report, lines = run(cluster("nominal", dead=(), links={0: "public", 1: "vrack"}))
-    assert titles(lines) == ["links to nominal", *PHASES]
+    assert titles(lines) == ["links to nominal", *PHASES[:-1], "backup link", PHASES[-1]]
     assert report["verdict"]["kind"] == "healthy" and "quorum" not in report["seconds"]
 
 

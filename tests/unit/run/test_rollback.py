@@ -443,7 +443,7 @@ def test_master_and_network_die_in_each_step_and_the_nodes_have_quorum_again(aft
         )
         backend.request = backend.request.with_layout("degraded")
         assert apply(backend.request, backend, jid="r2")["result"] in ("reached", "already")
-    assert went_back, "there is a step in which the quorum is lost"
+    assert went_back == int(after), "only the last step, which removes the backup link, can cost quorum"
 
 
 def test_a_planned_change_without_a_rollback_says_so():
