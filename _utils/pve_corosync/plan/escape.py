@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field
 
-from pve_corosync.cluster import reach
+from pve_corosync.cluster import quality, reach
 from pve_corosync.cluster.busy_daemon import is_presumed
 from pve_corosync.cluster.topology import Addresses, Pair, Topology, address_sets
 
@@ -37,6 +37,8 @@ def find_escape(topology: Topology) -> Escape:
     One that is unstable between some nodes is left by all: a measurement can miss a pair. While writes get
     through, two nodes that have nothing else still rely on it.
     """
+    if not quality.has_losses(topology.cluster):
+        return Escape()
     networks = reach.NetworkView(topology)
     paths: dict[Pair, set[Addresses]] = {}
     disturbed = {}
