@@ -21,6 +21,8 @@ from tests.support.incidents.rules import find_routes
 from tests.support.incidents.world import Killed
 from tests.support.salt_ssh import type_over_ssh
 
+pytestmark = pytest.mark.slow
+
 NODES = ["pve1", "pve2", "pve3"]
 OVER_SSH = "salt-ssh -L pve1,pve2,pve3 corosync.apply nominal names=True"
 FAULTS = FAULTS | {"cut": lambda sim, network: sim.dead.add(network)}
@@ -118,12 +120,14 @@ def test_highstate_leaves_it_to_the_node_that_moves_its_name_last():
         fail_over_and_repair(world, "private")
         assert apply_highstate(world, ["pve1", "pve2", "pve1"])
         assert list_links(world) == ["private", "public"]
+        verdict = world.ask_status()
+        assert (verdict["kind"], verdict["command"]) == ("last-run", FAILBACK)
         assert apply_highstate(world, ["pve3"])
         assert list_links(world) == ["private"]
 
 
 @with_each_way
-@pytest.mark.parametrize("how", [Interrupted, Killed])
+@pytest.mark.parametrize("how", [pytest.param(Interrupted, marks=pytest.mark.nightly), Killed])
 def test_an_interrupted_failback_is_named_by_status_and_resumed_in_one_step(way, how):
     with open_site() as world:
         stop_failback_at_the_names(world, how)

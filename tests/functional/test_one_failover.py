@@ -221,6 +221,22 @@ def test_a_phase_that_was_blocked_stops_the_later_ones(result):
         assert result or row["comment"] == 'not carried out, because the phase "certificates" was not'
 
 
+@pytest.mark.slow
+@pytest.mark.parametrize("count", [2, len(phases.PHASES)])
+def test_the_backup_link_waits_for_the_last_phase_only_if_the_orchestration_has_it(count):
+    with cut() as world:
+        assert the_operator(world, {})[0]
+        world.sim.dead.clear()
+        world.settle()
+        module = load_states(world, {})
+        module.__lowstate__ = [{"carries_out": phase} for phase in phases.PHASES.values()][:count]
+        links = []
+        for chunk in module.__lowstate__:
+            assert module.phase("state", "failback", "nominal", **chunk)["result"]
+            links.append(len(world.sim.daemons["pve1"].links))
+        assert links == ([1, 1] if count == 2 else [2, 2, 2, 2, 2, 1])
+
+
 def test_phases_without_work_share_a_look_but_states_do_not():
     with cut() as world:
         assert the_operator(world, {})[0]

@@ -28,20 +28,19 @@ def degraded(lab):
 
 @contextlib.contextmanager
 def returning(lab, *more):
-    """A return to nominal that runs for the block, which begins when no public link is left."""
+    """A return to nominal that runs for the block, which begins when the vRack takes over the traffic."""
     steps = run(lab, "corosync.plan", "nominal")[1]["steps"]
-    bare = next(step for step in steps if "public" not in step["links"].values())
-    assert bare is not steps[-1], "there is a step to fail in"
+    (tried,) = [step for step in steps if "trial" in step]
     results = []
     words = ["salt-run", "--out=json", "corosync.apply", "nominal", *more]
     thread = threading.Thread(target=lambda: results.append(lab.exec("master", words, timeout=240)))
     thread.start()
     try:
         wait_for(
-            lambda: all(version(lab, node) >= bare["version"] for node in lab.nodes),
+            lambda: all(version(lab, node) >= tried["version"] for node in lab.nodes),
             60,
             every=0.05,
-            what="the step that leaves only the vRack",
+            what="the step that prefers the vRack",
         )
         yield results
     finally:

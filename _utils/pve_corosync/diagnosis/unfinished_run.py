@@ -10,8 +10,10 @@ from dataclasses import replace
 
 from pve_corosync import commands
 from pve_corosync.cluster.active_layout import find_record, list_replaced_networks
+from pve_corosync.cluster.backup_link import find_backup_links
 from pve_corosync.diagnosis import failover_choice
 from pve_corosync.diagnosis.diagnosis import Command, Conclusion, Diagnosis
+from pve_corosync.findings import errors
 from pve_corosync.history import journal
 from pve_corosync.messages import format_message
 from pve_corosync.report import PastRun
@@ -42,6 +44,16 @@ def diagnose_unfinished_failback(diagnosis: Diagnosis) -> Conclusion | None:
         return None
     text = diagnosis.format_message("away/data", networks=networks)
     return Conclusion("away", text, diagnosis.layout_command(diagnosis.wanted))
+
+
+def diagnose_backup_link(diagnosis: Diagnosis) -> Conclusion | None:
+    """Diagnose a change that has left its backup link; this needs no journal."""
+    layout = diagnosis.layout
+    networks = [link.network for link in find_backup_links(diagnosis.observed, layout).values()]
+    if not networks or not diagnosis.active_layouts or errors(diagnosis.findings):
+        return None
+    command = diagnosis.layout_command(layout.name)
+    return diagnosis.conclude("last-run", "run/backup", command, layout=layout.name, networks=networks)
 
 
 def describe_unfinished_run(diagnosis: Diagnosis) -> list[str]:

@@ -496,6 +496,7 @@ RULES = (
     network_failure.diagnose_failed_network,
     silence,
     next_start,
+    unfinished_run.diagnose_backup_link,
     wrong,
     unchecked,
     unfinished_run.diagnose_unfinished_failback,

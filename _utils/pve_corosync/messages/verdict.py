@@ -141,6 +141,7 @@ ha/run | {cluster} has quorum, but the last run ({run}) could not re-arm HA. Che
 run | {cluster} has quorum, but {ended}. Go on:
 run/past | Note: {ended}: {show}
 run/again | To go on with it:
+run/backup | {cluster} has quorum, but the change to {layout} is not finished: a backup link on {networks:and} is left. Go on:
 run/home | Or fail back to {layout}:
 run/show | What it did: {show}
 next | {cluster} works until the next start of Corosync: on {nodes:and} {why}.
