@@ -197,6 +197,7 @@ class Functions(dict):
     def __init__(self, pillar):
         super().__init__({"corosync.device": lambda: {"cluster": "prod"}, "file.dirname": os.path.dirname})
         self["pillar.get"] = lambda key, default="": pillar.get(key, default)
+        self["file.file_exists"] = lambda path: True
         self["schedule.list"] = lambda return_yaml: {}
 
 

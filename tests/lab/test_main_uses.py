@@ -201,3 +201,13 @@ def test_a_rebuild_with_a_master_that_answers_after_40_seconds(lab):
     assert_status_names(lab, recovery)
     type_line(lab, "salt-run corosync.rebuild pve2")
     assert lab.read("pve1", DISK) == DATA
+
+
+@pytest.mark.nightly
+def test_a_node_that_cannot_install_nft_gets_a_warning(lab):
+    """The lab's nodes reach no package server."""
+    lab.exec("pve2", ["dpkg", "--remove", "nftables"], check=True)
+    nodes = {node: lab.call(node, "state.apply", "corosync.packages")[node] for node in lab.nodes}
+    print(nodes)
+    assert all_unmet(nodes) == {}
+    assert [node for node, rows in nodes.items() for row in rows.values() if row.get("warnings")] == ["pve2"]
