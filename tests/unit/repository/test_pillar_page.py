@@ -45,8 +45,10 @@ def test_the_example_in_one_file_is_the_one_in_several():
     files = [
         yaml.safe_load(path.read_text(encoding="utf-8")) for path in (REPO / "pillar/corosync").glob("*.sls")
     ]
-    assert example["corosync"] == functools.reduce(merged, files)["corosync"]
-    load_config(example["corosync"])
+    several = functools.reduce(merged, files)["corosync"]
+    del several["firewall"]  # it restricts SSH to the lab's master
+    assert example["corosync"] == several
+    assert load_config(example["corosync"]).firewall.management is None
 
 
 def test_the_table_has_every_option_of_a_link_and_a_reader_for_every_kind():
