@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 import time
 from collections.abc import Iterator
 from dataclasses import replace
@@ -19,6 +18,7 @@ from pve_corosync.pillar.layout import Layout, Link
 from pve_corosync.pillar.link_options import MAX_LINK
 from pve_corosync.rules import all_rules, links
 from pve_corosync.rules.nodes import in_clear
+from pve_corosync.tools.package_versions import OLD_FILE_FIX, is_older
 
 #: keys of ``quorum`` with which one of two nodes keeps quorum without an arbiter.
 TIE_BREAKERS = {"two_node", "auto_tie_breaker"}
@@ -30,12 +30,10 @@ MAX_DOWNS = 10
 REHEARSED_S = 31 * 86400
 #: release of Debian -> the worst fault that its newest package of Proxmox mends, and since which version.
 FAULTS = {
-    # corosync-pve, debian/changelog of 3.1.10-pve3; corosync 2ab885ab
-    "trixie": ("3.1.10-pve3", "a node that starts with an old corosync.conf can hang /etc/pve on all nodes"),
+    "trixie": (OLD_FILE_FIX, "a node that starts with an old corosync.conf can hang /etc/pve on all nodes"),
     # corosync-pve, branch stable-8, debian/changelog of 3.1.10-pve2
     "bookworm": ("3.1.10-pve2~bpo12+1", "a forged packet can end corosync (CVE-2026-35091, CVE-2026-35092)"),
 }
-_VERSION = re.compile(r"(\d+)\.(\d+)\.(\d+)-pve(\d+)")
 
 
 def list_recommendations(
@@ -66,17 +64,11 @@ def _check_packages(cluster: Cluster) -> Iterator[Finding]:
         old = [
             name
             for name, node in cluster.members.items()
-            if node.package.get("release") == release and _is_older(node.package["version"], mended)
+            if node.package.get("release") == release and is_older(node.package["version"], mended)
         ]
         if old:
             words = {"fault": fault, "minion": cluster.layout.nodes[old[0]].minion}
             yield found("package-fault", words=words, nodes=old, mended=mended)
-
-
-def _is_older(version: str, mended: str) -> bool:
-    """Tell whether a version of Proxmox's package is older; one of another vendor never is."""
-    have, least = ([tuple(map(int, row)) for row in _VERSION.findall(text)] for text in (version, mended))
-    return bool(have) and have < least
 
 
 def _check_arbiter(cluster: Cluster) -> Iterator[Finding]:
