@@ -92,6 +92,23 @@ def test_a_node_that_is_quorate_waits_for_the_end_of_the_masters_work(pair, end,
     assert (OLD_KEY if end else "salt-run corosync.rebuild pve1") in ret["comment"]
 
 
+@pytest.mark.nightly
+def test_a_second_highstate_waits_for_the_rebuild_that_the_first_has_asked_for(pair):
+    reinstalled(pair)
+    pair.call("corosync.hear_rebuild", "begun")
+    later = threading.Timer(3, pair.call, ["corosync.hear_rebuild", "rebuilt", OLD_KEY])
+    ret = asked(pair, lambda: (join(pair), later.start()))[1]
+    later.join()
+    assert ret["result"] and OLD_KEY in ret["comment"]
+
+
+def test_a_response_ends_the_request(pair):
+    reinstalled(pair)
+    pair.call("corosync.ask_rebuild")
+    pair.call("corosync.hear_rebuild", "failed")
+    assert pair.call("corosync.rebuild_wanted", "0")["wanted"] is False
+
+
 def test_a_node_wants_to_be_rebuilt_only_if_it_asked_lately_and_only_once(pair):
     """Whatever event the master has heard: another minion may have sent one first."""
     pair.call("corosync.ask_rebuild")

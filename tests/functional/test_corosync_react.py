@@ -110,6 +110,19 @@ def test_a_node_is_told_how_it_ended_though_the_rebuild_of_another_ended_before(
     assert [row[3] for row in told] == ["begun", "rebuilt"]
 
 
+def test_a_request_that_is_repeated_during_its_rebuild_starts_no_second_one(opts):
+    told = []
+
+    def repeat(_context):
+        os.utime(pathlib.Path(opts["cachedir"], "pve-corosync-asked/pve2"), (0, 0))
+        with pytest.raises(Refused):
+            ask(opts, "pve2", "pve2", {"corosync": PILLAR}, told)
+
+    ask(opts, "pve2", "pve2", {"corosync": PILLAR}, told, meanwhile=repeat)
+    assert [row[3] for row in told] == ["begun", "rebuilt"]
+    assert ask(opts, "pve2", "pve2", {"corosync": PILLAR}), "a later request is a new one"
+
+
 def forget(opts):
     """As if the last event was long ago."""
     for stamp in (pathlib.Path(opts["cachedir"]) / "pve-corosync-asked").iterdir():

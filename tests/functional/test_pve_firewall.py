@@ -250,6 +250,19 @@ def test_turning_pve_firewall_on_takes_the_table_out(node):
     )
 
 
+def test_the_removal_of_the_table_is_a_change_though_cluster_fw_has_the_rules(node):
+    """As on a rebuilt node, which got its table before it joined."""
+    turn_on(node)
+    apply(node)
+    host = node.file("etc/pve/nodes/pve1/host.fw", "[OPTIONS]\nenable: 0\n")
+    apply(node)
+    host.unlink()
+    for test in (True, False):
+        done = apply(node, test=test)
+        assert done["changed"] and "-table inet pve_corosync {" in done["diff"]
+    assert not apply(node)["changed"]
+
+
 def test_a_node_that_pves_firewall_leaves_alone_has_a_table_of_its_own(node):
     """enable: 0 in its host.fw: PVE makes no rule there, whatever cluster.fw says."""
     turn_on(node)

@@ -1,0 +1,153 @@
+"""Guests that have lost their disks with their node: what the node finds, and what the master makes of it."""
+
+import json
+import time
+
+import pytest
+from _pve_world import World
+from pve_corosync.node import files
+from pve_corosync.run.checks import verify_layout
+from pve_corosync.run.guest_disks import add_missing_disks
+from pve_corosync.verification.guest_disks import check_guest_disks
+
+from tests.support.joining_cluster import Joining, rebuild
+from tests.support.simulation import minion
+
+STORAGES = "zfspool: tank\n\tpool rpool/data\n\nlvmthin: thin\n\tvgname pve\n\nnfs: nas\n\tserver 192.0.2.9\n"
+FIRST, SECOND = DISKS = ["tank:vm-200-disk-0", "tank:vm-200-disk-1"]
+GUESTS = {
+    "qemu-server/200": f"scsi0: {FIRST},size=1G\nefidisk0: efitype=4m,file={SECOND}\n",
+    "qemu-server/201": (
+        "scsi0: tank:base-9-disk-0/vm-201-disk-0\nscsi1: nas:201/vm-201-disk-0.raw\n"
+        "scsi2: /dev/disk/by-path/pci-0:1\nide2: tank:vm-201-cloudinit,media=cdrom\n"
+        "unused0: tank:vm-201-disk-1\n\n[old]\nscsi3: tank:vm-201-disk-2\n"
+    ),
+    "lxc/202": "rootfs: thin:vm-202-disk-0,size=1G\nmp0: /srv,mp=/srv\n",
+}
+LOST = {"folder": "qemu-server", "disks": DISKS, "missing": DISKS, "unreadable": []}
+PVESR = """
+case "$1" in
+    list) echo "JobID Target Schedule Rate Enabled"; echo "200-0 local/pve2 */15 - yes" ;;
+    status) echo "JobID Enabled Target LastSync NextSync Duration FailCount State"
+            echo "200-0 Yes local/pve2 - pending - 0 OK" ;;
+esac
+"""
+
+
+@pytest.fixture
+def node(tmp_path, monkeypatch):
+    world = World(tmp_path, monkeypatch)
+    world.mount()
+    world.file("etc/pve/storage.cfg", STORAGES)
+    ids = {}
+    for path, text in GUESTS.items():
+        world.file(f"etc/pve/nodes/{files.host()}/{path}.conf", text)
+        ids[path[-3:]] = {"node": files.host(), "type": "lxc" if "lxc" in path else "qemu"}
+    world.file("etc/pve/.vmlist", json.dumps({"ids": ids}))
+    peers = {"pve2": {"id": 2, "online": 1, "ip": "192.0.2.2"}}
+    world.file("etc/pve/.members", json.dumps({"nodename": "pve1", "version": 1, "nodelist": peers}))
+    world.tool("pvesm", '[ $2 = tank ] && echo "Volid Format Type" && echo "tank:vm-201-disk-0 raw images"')
+    world.tool("pvesr", PVESR)
+    world.tool("ssh", "echo 192.0.2.1 51000 192.0.2.2 22")
+    return world
+
+
+def test_only_local_disks_that_a_guest_needs_are_missed(node):
+    missing = node.salt["pve_guests.missing_disks"]()
+    assert [*missing] == ["200", "202"] and missing["200"] == LOST
+    assert missing["202"]["unreadable"] == ["thin"]
+
+
+@pytest.mark.slow
+def test_no_job_is_started_until_the_disks_are_back(node):
+    node.salt["pve_guests.missing_disks"]()
+    done = node.salt["pvesr.run_all"]()
+    assert done["ok"] and [*done["skipped"]] == ["200-0"]
+    assert not node.salt["pvesr.run"]("200-0", check=False)["ok"]
+    assert node.calls("pvesr run") == []
+    volumes = " ".join([*DISKS, "tank:vm-201-disk-0", "thin:vm-202-disk-0"])
+    node.tool("pvesm", f"printf '%s Format Type\\n' Volid {volumes}")
+    assert node.salt["pvesr.run"]("200-0")["ok"]
+    listings = node.calls("pvesm")
+    assert node.salt["pvesr.run"]("200-0")["ok"] and node.calls("pvesm") == listings
+
+
+def test_the_age_of_a_replica_is_that_of_its_newest_snapshot(node):
+    snapshots = [
+        f"{pool}/vm-200-disk-0@__replicate_200-0_{int(time.time()) - hours * 3600}__"
+        for pool, hours in (("rpool/data", 2), ("rpool/data", 5), ("backup", 1))
+    ]
+    node.tool("zfs", f"printf '%s\\n' {' '.join(snapshots)} rpool/data/vm-200-disk-1@manual")
+    assert {disk: age // 3600 for disk, age in node.salt["pve_guests.replicas"]().items()} == {FIRST: 2}
+
+
+class Diskless(Joining):
+    """Three nodes. The reinstalled pve2 owns guest 200; a text among the answers is an error."""
+
+    def __init__(self, guests, **replicas):
+        super().__init__("quorum")
+        self.returns["pve_guests.missing_disks", "pve2"] = guests
+        self.returns |= {("pve_guests.replicas", name): replicas.get(name, {}) for name in self.numbers}
+
+    def gather_unlocked(self):
+        cluster, findings = super().gather_unlocked()
+        return cluster.with_nodes(cluster.node("pve2").with_facts(disks_in_doubt=True)), findings
+
+
+def rebuild_with_warning(backend):
+    report = rebuild(backend)
+    assert (report["result"], report["retcode"]) == ("rebuilt", 0)
+    (item,) = [item for item in report["findings"] if item["code"].startswith("guest-disks")]
+    return item
+
+
+@pytest.mark.parametrize(
+    ("on_pve1", "on_pve5", "holder", "age_s", "has_command"),
+    [
+        ({FIRST: 900, SECOND: 900}, {FIRST: 50, SECOND: 60}, "pve5", 60, True),
+        ({FIRST: 900, SECOND: 900}, {FIRST: 60}, "pve1", 900, True),
+        ({}, {FIRST: 60}, "pve5", 60, False),
+        ({"tank:vm-100-disk-0": 5}, {}, None, None, False),
+        ("zfs hangs", {}, None, None, False),
+    ],
+)
+def test_a_rebuild_succeeds_and_names_the_best_replica(on_pve1, on_pve5, holder, age_s, has_command):
+    item = rebuild_with_warning(Diskless({"200": LOST}, pve1=on_pve1, pve5=on_pve5))
+    assert item["data"] == {"guest": "200", "node": "pve2", "disks": DISKS, "replica": holder, "age_s": age_s}
+    assert ("command" in item) == has_command
+    if has_command:
+        paths = [f"/etc/pve/nodes/{name}/qemu-server/200.conf" for name in ("pve2", holder)]
+        assert item["command"].split() == ["salt", minion(holder), "file.rename", *paths]
+
+
+def test_a_pool_that_may_have_survived_comes_before_the_replica():
+    backend = Diskless({"200": LOST | {"unreadable": ["tank"]}}, pve1=dict.fromkeys(DISKS, 60))
+    item = rebuild_with_warning(backend)
+    assert item["data"]["replica"] == "pve1" and "command" not in item
+
+
+@pytest.mark.parametrize("answer", ["pvesm hangs", {"2 00": LOST}])
+def test_a_bad_answer_leaves_the_disks_unknown(answer):
+    assert rebuild_with_warning(Diskless(answer))["code"] == "guest-disks-unknown"
+
+
+def test_a_guest_of_ha_is_disabled_before_it_is_moved():
+    backend = Diskless({"200": LOST}, pve1=dict.fromkeys(DISKS, 60))
+    rebuild(backend)
+    cluster = add_missing_disks(backend, backend.gather_unlocked()[0])
+    cluster = cluster.with_nodes(cluster.node("pve2").with_facts(ha={"armed": True, "resources": ["vm:200"]}))
+    (item,) = check_guest_disks(backend.request.view(cluster))
+    assert "ha-manager set vm:200 --state disabled" in item["command"].partition("&&")[0]
+
+
+def test_verify_fails_but_no_run_does():
+    backend = Diskless({"200": LOST})
+    rebuild(backend)
+    assert [verify_layout(backend.request, backend, ends)["retcode"] for ends in (False, True)] == [1, 0]
+
+
+def test_nodes_without_doubts_are_not_asked():
+    backend = Joining("quorum")
+    cluster = backend.gather()[0]
+    backend.calls.clear()
+    assert add_missing_disks(backend, cluster) is cluster and backend.calls == []
