@@ -22,9 +22,10 @@ from pve_corosync.adapters.salt_module import state
 from pve_corosync.api.arguments import Flag, Name, Path, Seconds, SomeNames
 from pve_corosync.highstate.ring_layout_state import enforce_layout, remove_backup_link
 from pve_corosync.messages import format_message
+from pve_corosync.pillar.misplaced_keys import find_misplaced_keys
 
 if TYPE_CHECKING:
-    from pve_corosync.adapters.salt_globals import __context__, __opts__, __salt__
+    from pve_corosync.adapters.salt_globals import __context__, __opts__, __pillar__, __salt__
 
 __virtualname__ = "corosync"
 
@@ -111,6 +112,8 @@ def ring_layout(
     result = enforce_layout(__salt__, layout, options, __opts__["test"], rebuild)
     if result.pop("has_backup", False) and not __opts__["test"]:
         __context__[BACKUP] = layout, options
+    if misplaced := find_misplaced_keys(__pillar__):
+        result["warnings"] = [f"{item['text']}: {item['remedy']}" for item in misplaced]
     return result
 
 

@@ -23,6 +23,7 @@ from pve_corosync.messages import format_message
 from pve_corosync.node import files
 from pve_corosync.pillar import last_good, reader
 from pve_corosync.pillar.config import parse_pillar
+from pve_corosync.pillar.misplaced_keys import find_misplaced_keys
 
 log = logging.getLogger(__name__)
 
@@ -145,6 +146,7 @@ class _Lookup:
         self.last: dict[str, dict] = {}
         self.asked: set[str] = set()
         self.used: dict[str, float | None] = {}
+        self.misplaced: dict[str, list[Finding]] = {}
         self.findings: list[Finding] = []
 
     def keep(self) -> None:
@@ -181,7 +183,7 @@ class _Lookup:
         name = wanted or next(iter(claims))
         source = self._undisputed(name, claims[name], bool(proven))
         own = self._pillar(source)[1]
-        self.findings += self._check_render_errors(source, own)
+        self.findings += self._check_render_errors(source, own) + self.misplaced[source]
         return name, own
 
     def _check_render_errors(self, source: str, own: dict) -> list[Finding]:
@@ -238,6 +240,7 @@ class _Lookup:
         if minion not in self.pillars:
             pillar = reader.plain(self.master.pillar(minion)) or {}
             own = pillar.get("corosync")
+            self.misplaced[minion] = find_misplaced_keys(pillar)
             errors = pillar.get("_errors")
             if errors:
                 own = self._last_good(minion, own)

@@ -19,6 +19,7 @@ import salt.pillar
 import salt.utils.minions
 import salt.version
 from pve_corosync.findings import Finding, found
+from pve_corosync.messages import format_message
 from pve_corosync.node import last_pillar as last
 from pve_corosync.pillar import last_good
 from salt.exceptions import SaltCacheError
@@ -214,6 +215,11 @@ _LINE = re.compile(r"[;:] (line \d+)(?: column \d+ \(char \d+\))?$")
 _KIND = re.compile(
     r"(?:could not|did not|found|expect(?:ed|ing)|(?:block )?(?:mapping|sequence)|jinja)(?: [a-z-]+\b)*", re.I
 )
+#: how a file fails that is not UTF-8. UTF-16 begins with a byte order mark, or else has zero bytes.
+_ENCODINGS = {
+    "encoding/utf-16": re.compile(r"can't decode byte 0xf[ef] in position 0:|unacceptable character #x0000"),
+    "encoding/latin-1": re.compile(r"'utf-8' codec can't decode"),
+}
 #: Salt's errors that end in the text of an arbitrary exception.
 _WRAPPED = re.compile(r"(Failed to (?:load ext_pillar|decrypt pillar key) \S+): .*", re.S)
 
@@ -228,6 +234,9 @@ def render_error(text: str, line: int | None = None) -> str:
     if wrapped := _WRAPPED.fullmatch(text):
         return wrapped[1]
     file, _, error = text.partition(", render error:\n")
+    for key, pattern in _ENCODINGS.items():
+        if pattern.search(error):
+            return f"{file}: {format_message(key)}"
     if marks := _MARK.findall(error):  # the last one is the place itself; others say what was being read
         sentence, place = marks[-1]
     else:

@@ -36,6 +36,10 @@ claim | {minions} {minions:has|have} the nodes {nodes}
 no-grains | {text}; the master has no grains of {minions}
 no-grains/more | {text}; the master has no grains of {minions} and {count} more
 refresh-grains | if the pillar depends on grains: salt {target} saltutil.refresh_grains; otherwise {remedy}
+encoding/utf-16 | the file is in UTF-16; save it as UTF-8
+encoding/latin-1 | the file is in Latin-1 or another encoding that Salt cannot read; save it as UTF-8
+pillar-misplaced | `{key}` is at the top level of the pillar, where it has no effect on the cluster
+    -> indent it below `corosync:`
 pillar-render | the pillar of {minions} does not compile: {error}{used}
     -> correct it; salt-run pillar.show_pillar {minions[0]}
 pillar-render/unrelated | the pillar of {minions} does not compile, but its key `corosync` is unchanged: {error}
