@@ -433,15 +433,33 @@ def find_portless(text: str) -> list[str]:
 
 
 def find_underlays(text: str) -> dict[str, str]:
-    """Return the interface below each VLAN and tunnel, from ``ip -d -j addr``; "" if a route decides.
+    """Return the interface that each other one depends on, from ``ip -d -j addr``; "" if a route decides.
+
+    A tunnel depends on the interface of its local address. A bridge or a bond depends on its only port, or on
+    what all its ports depend on.
 
     :raises OutputError: not the JSON that iproute2 prints.
     """
+    rows = {row["ifname"]: row for row in ip_rows(text) if not GUESTS.match(row["ifname"])}
+    owners = {at.get("local"): name for name, row in rows.items() for at in row.get("addr_info", ())}
     underlays = {}
-    for row in ip_rows(text):
+    ports: dict[str, list[str]] = {}
+    patched: dict[str, list[str]] = {}  # bridges that a veth pair joins, as in Proxmox's SDN
+    for name, row in rows.items():
         info = row.get("linkinfo") or {}
-        if info.get("info_kind") in STACKED_KINDS and not GUESTS.match(row["ifname"]):
-            underlays[row["ifname"]] = row.get("link") or (info.get("info_data") or {}).get("link") or ""
+        data = info.get("info_data") or {}
+        if info.get("info_kind") in STACKED_KINDS:
+            source = owners.get(data.get("local") or data.get("local6") or "", "")
+            underlays[name] = row.get("link") or data.get("link") or source
+        if row.get("master") in (None, OVS):
+            continue
+        if info.get("info_kind") == "veth" and (other := rows.get(row.get("link"), {}).get("master")):
+            patched.setdefault(row["master"], []).append(other)
+        else:
+            ports.setdefault(row["master"], []).append(name)
+    for name, members in (patched | ports).items():
+        if len(below := {underlays.get(port, port) for port in members}) == 1:
+            underlays[name] = below.pop()
     return underlays
 
 

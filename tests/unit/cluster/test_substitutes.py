@@ -17,13 +17,32 @@ NODES = ("pve1", "pve2", "pve3")
 #: the interfaces of each node, as ``ip -d -j addr`` lists them.
 INTERFACES = [
     {"ifname": "nic0", "master": "vmbr0"},
-    {"ifname": "nic1"},
+    {"ifname": "nic1", "addr_info": [{"local": "10.9.0.1", "prefixlen": 24}]},
     {"ifname": "vmbr0", "linkinfo": {"info_kind": "bridge"}},
     {"ifname": "vmbr0.10", "link": "vmbr0", "linkinfo": {"info_kind": "vlan"}},
     {"ifname": "vlan20", "link": "vmbr0", "linkinfo": {"info_kind": "vlan"}},
     {"ifname": "tailscale0", "linkinfo": {"info_kind": "tun"}},
     {"ifname": "mesh", "linkinfo": {"info_kind": "wireguard"}},
     {"ifname": "overlay", "linkinfo": {"info_kind": "vxlan", "info_data": {"link": "nic1"}}},
+    {"ifname": "vmbr0.30", "link": "vmbr0", "master": "vmbr3", "linkinfo": {"info_kind": "vlan"}},
+    {"ifname": "vmbr3", "linkinfo": {"info_kind": "bridge"}},
+    {"ifname": "tap100i0", "master": "vmbr3", "linkinfo": {"info_kind": "tun"}},
+    {"ifname": "vmbr3.5", "link": "vmbr3", "linkinfo": {"info_kind": "vlan"}},
+    {"ifname": "pr_vnet", "link": "ln_vnet", "master": "vmbr3", "linkinfo": {"info_kind": "veth"}},
+    {"ifname": "ln_vnet", "link": "pr_vnet", "master": "vnet", "linkinfo": {"info_kind": "veth"}},
+    {"ifname": "vnet", "linkinfo": {"info_kind": "bridge"}},
+    {
+        "ifname": "vx1",
+        "master": "evpn",
+        "linkinfo": {"info_kind": "vxlan", "info_data": {"local": "10.9.0.1"}},
+    },
+    {"ifname": "evpn", "linkinfo": {"info_kind": "bridge"}},
+    {"ifname": "gre1", "master": "tunnels", "linkinfo": {"info_kind": "gretap"}},
+    {"ifname": "gre2", "master": "tunnels", "linkinfo": {"info_kind": "gretap"}},
+    {"ifname": "tunnels", "linkinfo": {"info_kind": "bridge"}},
+    {"ifname": "vmbr0.40", "link": "vmbr0", "master": "both", "linkinfo": {"info_kind": "vlan"}},
+    {"ifname": "nic2", "master": "both"},
+    {"ifname": "both", "linkinfo": {"info_kind": "bond"}},
 ]
 
 
@@ -51,6 +70,11 @@ def forecast(links, spares, is_old=False):
         ("vmbr0", "vmbr0.10", True),
         ("vmbr0", "vlan20", False),
         ("nic1", "overlay", False),
+        ("vmbr0", "vmbr3", False),
+        ("vmbr0", "vmbr3.5", False),
+        ("vmbr0", "vnet", False),
+        ("vmbr0", "tunnels", False),
+        ("nic1", "evpn", False),
     ],
 )
 def test_no_failover_is_promised_onto_what_runs_over_the_failed_network(link, spare, is_old):
@@ -58,7 +82,15 @@ def test_no_failover_is_promised_onto_what_runs_over_the_failed_network(link, sp
     assert [*pillar["layouts"]] == ["nominal"] and (outage["ok"], outage["layout"]) == (None, "")
 
 
-@pytest.mark.parametrize(("link", "spares"), [("vmbr0", ["mesh", "nic1"]), ("nic1", ["overlay", "mesh"])])
+@pytest.mark.parametrize(
+    ("link", "spares"),
+    [
+        ("vmbr0", ["mesh", "nic1"]),
+        ("nic1", ["overlay", "mesh"]),
+        ("vmbr0", ["vnet", "evpn"]),
+        ("vmbr0", ["vmbr3", "both"]),
+    ],
+)
 def test_the_substitute_is_the_network_that_outlives_the_link(link, spares):
     pillar, outage = forecast([link], spares)
     assert pillar["layouts"]["degraded"]["primary"] == spares[-1] and outage["ok"]
@@ -69,9 +101,10 @@ def test_a_second_link_in_a_tunnel_over_the_first_does_not_keep_quorum():
     assert (outage["network"], outage["lost"], outage["ok"]) == ("vmbr0", [*NODES], None)
 
 
-def test_the_promise_of_a_vlan_beside_the_link_names_their_card():
-    outage = forecast(["vlan20"], ["vmbr0"])[1]
-    fields = {"network": "vlan20", "networks": ["vmbr0"], "cards": ["nic0"]}
+@pytest.mark.parametrize("spare", ["vmbr0", "vnet", "tunnels"])
+def test_the_promise_of_a_vlan_beside_the_link_names_their_card(spare):
+    outage = forecast(["vlan20"], [spare])[1]
+    fields = {"network": "vlan20", "networks": [spare], "cards": ["nic0"]}
     assert outage["text"] == format_message("network-fails/cards", **fields)
 
 
