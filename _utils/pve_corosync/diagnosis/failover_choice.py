@@ -273,7 +273,8 @@ class _Choice:
         """Return the derived layouts, the best first.
 
         They avoid only networks that the base uses, since the failback waits for their repair. One that an
-        earlier failover has left is still avoided, unless it is needed.
+        earlier failover has left is still avoided, unless it is needed. The return from a substitute is a
+        failback, unless that would apply an edit.
         """
         if not self.diagnosis.may_derive:
             return []
@@ -282,6 +283,8 @@ class _Choice:
         used = {base.primary, *(link.network for link in base.links.values())}
         avoided = self.down & (used | left) | {usage.network for usage in self.pinned}
         avoided |= self._list_restored(base)
+        if not avoided and self.diagnosis.layouts.is_edited:  # only the substitute has failed
+            avoided = self.down & {self.diagnosis.layout.via}
         if not avoided & base.networks.keys():
             return []
         doubtful = {name for name in left if not self._is_up(name)}
