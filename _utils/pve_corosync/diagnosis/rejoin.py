@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Collection
 
 from pve_corosync import conf
+from pve_corosync.cluster import paths, quality, traffic
 from pve_corosync.cluster.cluster import Cluster, in_order, texts_of
 from pve_corosync.cluster.conf_copies import Text
 from pve_corosync.cluster.node import Node
@@ -39,7 +40,8 @@ def choose_start_file(
 
     This is the quorate nodes' common file, even if other nodes are unreachable. Without quorum it is the
     running daemons' common file, else the newest file, and no other node of the nodelist may be running
-    unseen. No node may have a newer file; the node's own is replaced before the start if it differs.
+    unseen. No node may have a newer file; the node's own is replaced before the start if it differs. A member
+    on an unstable path would stall the writes of all.
 
     :param peers: the other nodes that are not skipped.
     """
@@ -76,7 +78,22 @@ def choose_start_file(
         for other in others
         if versions[other] > version
     ]
+    if stalled := [other for other, node in quorate.items() if _would_stall(cluster, name, node)]:
+        obstacles.append(format_message("no-start-unstable", node=name, nodes=stalled))
     return (None, obstacles) if obstacles else (file, [])
+
+
+def _would_stall(cluster: Cluster, name: str, peer: Node) -> bool:
+    """Return whether a peer can write now, and would send to a node over an unstable path."""
+    if not quality.has_losses(cluster) or quality.list_disturbing_paths(cluster):
+        return False
+    usable = {}
+    for number, addresses in peer.running.items():
+        ends = {node: addresses.get(node, "") for node in (name, peer.name)}
+        measured = quality.measure_path(cluster, ends)
+        if measured or not (paths.check_path(cluster, ends) is False or paths.is_unanswered(cluster, ends)):
+            usable[number] = measured or quality.Quality()
+    return any(usable[number].is_unstable for number in traffic.choose_links(peer, [*usable]))
 
 
 def find_current_file(

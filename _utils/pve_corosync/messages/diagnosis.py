@@ -108,6 +108,7 @@ no-start-unseen | {node} was not asked, and the running nodes have no quorum
 no-start-version | this node's file has version {own}, newer than version {version} of the other nodes
 no-start-newer | {node} has a file of version {own}, newer than {version}
 no-start-unread | no corosync.conf can be read on {nodes}
+no-start-unstable | the path from {node} to {nodes:and} is unstable, so the writes of all nodes would stall
 no-start-differ | the files of {nodes} differ
 no-start-behind | corosync on {nodes} runs another version than {version}
 # the end of a run
