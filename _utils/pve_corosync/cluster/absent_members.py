@@ -83,7 +83,7 @@ def check_network(view: NetworkView, network: str, node: str, absent: str) -> bo
     links = {
         n for n in topology.shared(pair) if ends.items() <= topology.current[node][n].addresses.of.items()
     }
-    if links & topology.connected[pair]:
+    if links & topology.connected[pair] or any(view.cluster.is_answering(node, absent, n) for n in links):
         return True
     is_up = paths.check_path(view.cluster, ends)
     if is_up is None and (links or paths.is_unanswered(view.cluster, ends)):

@@ -96,7 +96,7 @@ def _is_measurable(cluster: Cluster, node: Node, peer: str, number: int) -> bool
     if peer in cluster.answered:
         theirs = cluster.node(peer).running.get(number, {})
         return all(name in addresses and addresses[name] == theirs.get(name) for name in (node.name, peer))
-    return any(node.links[peer].values()) and not loses_only_echoes(cluster, node, addresses)
+    return bool(cluster.list_live_links(node.name, peer)) and not loses_only_echoes(cluster, node, addresses)
 
 
 def loses_only_echoes(cluster: Cluster, node: Node, addresses: Mapping[str, str]) -> bool:

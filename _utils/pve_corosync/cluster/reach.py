@@ -292,10 +292,11 @@ def choose_ping_targets(cluster: Cluster, networks: Collection[str] | None = Non
     """
     view = view_networks(cluster)
     unwatched = [name for name, pairs in view.pairs.items() if pairs.keys() - view.linked[name].keys()]
-    absent = view.topology.unseen_members  # only their peers can tell which networks reach them
-    unwatched += [
-        name for name, usage in view.usage.items() if absent and not usage.links and name not in unwatched
-    ]
+    absent = view.topology.list_absent_members()  # only their peers can tell which networks reach them
+    silent = view.topology.dead(absent).items()
+    doubtful = [name for name, pairs in silent if any(node in pair for node in absent for pair in pairs)]
+    doubtful += [name for name, usage in view.usage.items() if absent and not usage.links]
+    unwatched += [name for name in view.usage if name in doubtful and name not in unwatched]
     if networks is None:
         is_well = view.topology.whole and not view.failed
         needed = {*view.left, *(link.network for link in cluster.layout.links.values())}
