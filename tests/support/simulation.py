@@ -48,6 +48,15 @@ totem {{
   version: 2
 }}
 """
+QDEVICE = """  device {
+    model: net
+    net {
+      algorithm: ffsplit
+      host: 203.0.113.9
+    }
+    votes: 1
+  }
+"""
 #: by the clock of every node
 NOW = 1763900000.0
 #: the seconds that a write takes if the preferred of two links loses packets.
@@ -144,6 +153,8 @@ class Sim(Networks):
     ring = 0x1E
     #: ``(network, node)`` where a node drops Corosync's packets.
     muted: frozenset = frozenset()
+    #: of ``add_qdevice``
+    qdevice = ""
 
     def __init__(self, links, nodes, dead=(), version=5, options=None, silent=(), votes=None):
         text = conf(links, nodes, version, options, votes)
@@ -175,6 +186,13 @@ class Sim(Networks):
                 self.silent.add(name)
             if fault == "no address on the second network":
                 self.gone.add(("public", name))
+
+    def add_qdevice(self, state="votes"):
+        """Add a QDevice that "votes", whose arbiter is "mute", or whose daemons are "stopped"."""
+        self.qdevice = state
+        for daemon in self.daemons.values():
+            daemon.cluster = daemon.local.replace("quorum {\n", "quorum {\n" + QDEVICE)
+            daemon.start(daemon.cluster)
 
     # -- networks
 
@@ -295,7 +313,12 @@ class Sim(Networks):
         """Whether a group has enough votes, by what its daemons run."""
         daemons = [self.daemons[name] for name in group]
         votes = {name: count for daemon in daemons for name, count in daemon.votes.items()}
-        return bool(daemons) and sum(votes.get(name, 0) for name in group) >= max(d.needs for d in daemons)
+        total = sum(votes.get(name, 0) for name in group) + self.count_device_votes(group)
+        return bool(daemons) and total >= max(d.needs for d in daemons)
+
+    def count_device_votes(self, group):
+        """The arbiter votes for the first of the largest groups."""
+        return int(self.qdevice == "votes" and group == max(self.partitions(), key=len, default=None))
 
     def find_partition(self, name):
         """The nodes that a node sees, itself among them; none if its daemon is stopped."""
@@ -413,6 +436,12 @@ class Sim(Networks):
         """Facts of one node."""
         found = self._facts(name, group or [name])
         me = self.daemons[name]
+        if self.qdevice:
+            quorum, vote = found["quorum"], self.count_device_votes(group)
+            quorum |= dict.fromkeys(("expected", "highest_expected"), quorum["expected"] + 1)
+            quorum["total"] += vote
+            quorum["qdevice_votes"] = None if self.qdevice == "stopped" else vote
+            quorum["flags"] += ["Qdevice"] * (self.qdevice != "stopped")
         if not me.runs:
             unit = {"version": "3.1.7", "state": me.unit}
             found.update(runtime=None, quorum=None, links={}, corosync=unit)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import itertools
+from collections.abc import Iterator
 from dataclasses import replace
 
 from pve_corosync import commands
@@ -198,11 +199,30 @@ def _advise_without_failover(diagnosis: Diagnosis, failover: Failover) -> tuple[
         return format_message("blocked/code", nodes=diagnosis.without_code), diagnosis.sync_command()
     if diagnosis.keyless:
         return format_message("blocked/key"), diagnosis.accept_key_command()
+    (text, command), *others = [*_list_vote_sources(diagnosis)] or [
+        (format_message("repair/votes"), Command())
+    ]
+    notes = [*command.notes]
+    for other_text, other in others:
+        notes += [other_text, *([f"  {other.line}"] if other.line else ()), *other.notes]
+    return text, replace(command, notes=notes)
+
+
+def _list_vote_sources(diagnosis: Diagnosis) -> Iterator[tuple[str, Command]]:
+    """Yield the advice on everything that would bring missing votes, the quickest first."""
+    mute = None if diagnosis.quorate else diagnosis.get_finding("qdevice-mute")
+    if mute and (idle := mute["data"]["not_running"]):
+        start = diagnosis.node_command(idle, "service.start corosync-qdevice")
+        yield format_message("blocked/qdevice", nodes=idle), start
     if diagnosis.unreachable:
-        return _advise_on_unreachable(diagnosis)
-    return _advise_repair(diagnosis) if diagnosis.failed_networks else format_message(
-        "repair/votes"
-    ), Command()
+        yield _advise_on_unreachable(diagnosis)
+    if diagnosis.networks.failed:
+        yield _advise_repair(diagnosis), Command()
+    if mute and not mute["data"]["not_running"]:
+        yield format_message("blocked/arbiter", remedy=mute["remedy"]), Command()
+    skipped = [name for name in diagnosis.skip if name not in diagnosis.topology.unseen_members]
+    if skipped and not diagnosis.quorate:
+        yield format_message("blocked/skipped", nodes=skipped), Command()
 
 
 def _advise_on_unreachable(diagnosis: Diagnosis) -> tuple[str, Command]:

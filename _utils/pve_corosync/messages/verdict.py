@@ -101,6 +101,9 @@ blocked/member | Corosync runs on {nodes:and}, so do not reboot {nodes:it|them}.
 blocked/console | Or go on from {nodes:its console|their consoles}:
 blocked/runs | If {nodes:it|one} runs, type there: salt-call --local corosync.status
 blocked/runs-all | If all nodes run, and only ssh between them fails: see "Master cut off" in runbook.md in the manual.
+blocked/qdevice | The QDevice's vote is missing. Start corosync-qdevice on {nodes:and}:
+blocked/arbiter | The QDevice's vote is missing: {remedy}
+blocked/skipped | The {nodes:vote|votes} of {nodes:and} {nodes:is|are} missing. Bring {nodes:it|them} back, and remove {nodes:it|them} from skip.
 repair | No layout helps now: repair {networks:and}.
 repair/one | No layout helps now: repair {networks:or}. One of them is enough.
 repair/votes | No layout helps now.
