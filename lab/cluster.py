@@ -50,6 +50,8 @@ class Lab:
     wheel
         a wheel of this project (see lab.package), for a first installation: no machine sees the checkout,
         only the master has the package, there is no pillar yet, and the minions have Salt's default settings
+    checkout
+        the folder whose modules and states Salt runs; the stand-ins are always those of this repository
 
     All methods take and return node names.
     """
@@ -64,6 +66,7 @@ class Lab:
         networks=2,
         short_names=False,
         wheel=None,
+        checkout=host.REPO,
     ):
         if networks not in range(2, len(ALL_NETWORKS) + 1):
             raise LabError(f"networks={networks!r}: a lab has 2 to {len(ALL_NETWORKS)}")
@@ -75,6 +78,7 @@ class Lab:
         self.root = known.get("pve", root)
         self.packages = packages
         self.wheel = known.get("wheel", wheel and str(wheel))
+        self.checkout = Path(known.get("checkout", checkout))
         self.networks = known.get("networks") or list(ALL_NETWORKS[:networks])
         self.naming = SHORT if known.get("short_names", short_names) else ORDINARY
         self.network = Network(self.record)
@@ -108,7 +112,7 @@ class Lab:
         with self.record.change() as record:
             record.update(suite=self.suite, base=str(root), nodes=self.nodes, procs={}, cut=[], lost=[])
             record.update(layer=added, networks=self.networks, short_names=self.naming == SHORT)
-            record.update(wheel=self.wheel)
+            record.update(wheel=self.wheel, checkout=str(self.checkout))
         try:
             if self.root:
                 self.root = str(pve.provide(self.record, self.root))
@@ -507,7 +511,7 @@ class Lab:
             self.machine(name).start()
             return
         self.machine(name).start(
-            [(host.REPO, seed.SOURCE), (seed.pillar(self.record, self.nodes, self.naming), seed.PILLAR)]
+            [(self.checkout, seed.SOURCE), (seed.pillar(self.record, self.nodes, self.naming), seed.PILLAR)]
         )
 
     def _join(self):

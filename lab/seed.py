@@ -84,13 +84,13 @@ class Disk:
         """Copy a file of the host."""
         self.write(path, Path(source).read_bytes(), mode)
 
-    def copy_code(self, cache: str, kinds: tuple[str, ...]) -> None:
+    def copy_code(self, checkout: Path, cache: str, kinds: tuple[str, ...]) -> None:
         """Fill one of Salt's caches as ``saltutil.sync_all`` does, which takes most of a boot's time."""
         compiled = shutil.ignore_patterns("__pycache__")
         for kind in kinds:
             for target in (f"files/base/_{kind}", f"extmods/{kind}"):
                 shutil.copytree(
-                    host.REPO / f"_{kind}", self.root / cache.lstrip("/") / target, ignore=compiled
+                    checkout / f"_{kind}", self.root / cache.lstrip("/") / target, ignore=compiled
                 )
 
     def unit(self, name):
@@ -208,6 +208,7 @@ def seed(record, nodes, naming, root=None):
     keys = _ssh_keys(record, nodes)
     authkey = os.urandom(256)
     wheel = record.read().get("wheel")
+    checkout = Path(record.read().get("checkout", host.REPO))
     for machine in [*nodes, MASTER]:
         disk = Disk(record.disk(machine))
         disk.write("/etc/hostname", f"{machine}\n")
@@ -219,7 +220,7 @@ def seed(record, nodes, naming, root=None):
                 disk.copy(wheel, f"{package.FOLDER}/{Path(wheel).name}", 0o644)
                 disk.link("/usr/local/bin/salt-pip", "/opt/salt/bin/pip")
             else:
-                disk.copy_code("/var/cache/salt/master", MASTER_CODE)
+                disk.copy_code(checkout, "/var/cache/salt/master", MASTER_CODE)
         else:
             disk.write("/etc/network/interfaces", interfaces(machine, list_networks(record)))
             _seed_node(disk, machine, nodes, naming, authkey, keys, root)
@@ -227,7 +228,7 @@ def seed(record, nodes, naming, root=None):
                 "/etc/salt/minion", f"master: {MASTER}\npillarenv: base\n" + ("" if wheel else TUNED_MINION)
             )
             if not wheel:
-                disk.copy_code("/var/cache/salt/minion", MINION_CODE)
+                disk.copy_code(checkout, "/var/cache/salt/minion", MINION_CODE)
 
 
 def master_user(suite):
