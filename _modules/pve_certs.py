@@ -34,6 +34,7 @@ except ImportError:
 
 from pve_corosync import addresses
 from pve_corosync.cluster import certificates
+from pve_corosync.node import certificate as node_certificate
 from pve_corosync.node import files as node_files
 from pve_corosync.node import pveproxy
 from pve_corosync.tools import ssh
@@ -71,7 +72,8 @@ def facts(address: Line | None = None) -> dict:
     "covers_address": bool} | None, "damaged": text, "foreign": bool, "kept": {"reason", "faults"} | None,
     "host_key": {"type", "fingerprint"} | None, "known_hosts": {node: {"present", "ok", "fingerprints",
     "why"}}, "faults": [text], "to_update": [text], "problems": [text], "host_key_problems": [text],
-    "served": {"fingerprint", "file", "expected"} | None, "not_served": text, "restorable": [address]}``.
+    "served": {"fingerprint", "file", "expected"} | None, "not_served": text, "restorable": [address],
+    "reloads_services": True}``.
 
     ``damaged`` is the reason why the file is not a certificate. ``faults`` lists the problems of the
     certificate, ``host_key_problems`` the others, ``problems`` all of them, and ``to_update`` those that
@@ -125,12 +127,13 @@ def facts(address: Line | None = None) -> dict:
         "served": served,
         "not_served": pveproxy.describe_mismatch(served),
         "restorable": certificate_backups.list_restorable_addresses(files[pem]) if certificate else [],
+        "reloads_services": True,  # tells the master that update() takes the argument services
     }
     return certificates.accept_kept(answer, keep=False)
 
 
 @public
-def update(force: Flag | None = None) -> dict:
+def update(force: Flag | None = None, services: Flag = False) -> dict:
     """
     Update this node's host key file, renew its certificate if necessary, and verify both.
 
@@ -146,8 +149,13 @@ def update(force: Flag | None = None) -> dict:
         default keeps a certificate that the cluster's CA did not issue, and obeys ``certificates: keep``
         in the pillar.
 
+    services
+        Reload all services that cache addresses, not only pveproxy. ``services`` in the result is None
+        unless that succeeded.
+
     Returns ``{"changed", "forced", "before": fingerprint|None, "after": fingerprint, "backup": path|None,
-    "restored": bool, "facts": …}``. Raises CommandExecutionError if there is still a problem afterwards.
+    "restored": bool, "facts": …, "services": …}``. Raises CommandExecutionError if there is still a problem
+    afterwards.
 
     CLI Example:
 
@@ -161,8 +169,16 @@ def update(force: Flag | None = None) -> dict:
     if force is None:  # a certificate that does not exist is made anyway
         exists = bool(certificate or before["damaged"])
         force = exists and certificates.needs_renewal(before, before["address"], keep)
-    replaced = _restore_earlier(before) if force else None
-    done = __salt__["pvecm.updatecerts"](force=force and not replaced)
+    if why := __salt__["pmxcfs.why_not"]():
+        raise CommandExecutionError(f"{why}; pvecm updatecerts would wait for it for 80 s")
+    backup = replaced = _restore_earlier(before) if force else None
+    if not replaced:
+        backup = node_certificate.update(force).backup
+    elif certificates.needs_host_key(before, before["node"]):
+        node_certificate.update(force=False)
+    reloaded = __salt__["pve_node.reload_services"]() if services else None
+    if not reloaded or reloaded["services"]["pveproxy"]["why"]:
+        pveproxy.load_certificate()
     after = certificates.accept_kept(facts(), keep)
     if after["to_update"]:
         raise CommandExecutionError("after pvecm updatecerts: " + "; ".join(after["to_update"]))
@@ -174,16 +190,17 @@ def update(force: Flag | None = None) -> dict:
         "forced": force,
         "before": old,
         "after": new,
-        "backup": replaced or done["backup"],
+        "backup": backup,
         "restored": bool(replaced),
         "facts": after,
+        "services": reloaded if reloaded and not reloaded["failed"] else None,
     }
 
 
 def _restore_earlier(before: dict) -> str | None:
     """Put an earlier certificate back if the address calls for it; return the backup of the replaced one."""
     address = before["address"]
-    if not certificates.can_restore(before, address) or __salt__["pmxcfs.why_not"]():
+    if not certificates.can_restore(before, address):
         return None
     name = f"nodes/{before['node']}/pve-ssl.pem"
     return certificate_backups.restore(__salt__["pmxcfs.files"](name)[name], address)

@@ -158,3 +158,12 @@ def test_update_beside_a_hung_etc_pve_does_not_speak_of_quorum(node):
     with pytest.raises(CommandExecutionError, match="pmxcfs hangs"):
         node.salt["pve_certs.update"]()
     assert node.calls("pvecm") == []
+
+
+def test_a_renewal_can_reload_each_service_once_and_tells_if_that_failed(node):
+    node.units(pve_cluster="active", pvedaemon="active", pveproxy="active")
+    assert node.salt["pve_certs.update"](services=True)["services"]["failed"] == []
+    units = sorted(call.split()[-1] for call in node.calls("systemctl reload"))
+    assert units == ["pvedaemon.service", "pveproxy.service"]
+    (node.path / "reload-or-restart-fails").write_text("it is masked")
+    assert node.salt["pve_certs.update"](services=True)["services"] is None

@@ -220,11 +220,11 @@ def test_reload_services_reloads_and_restarts_nothing(node):
         "pveproxy": "reloaded",
     }
     assert told["failed"] == [] and all(e["active"] and e["pid_kept"] for e in told["services"].values())
-    assert node.calls("systemctl re") == [
+    assert sorted(node.calls("systemctl re")) == [
         "systemctl reload-or-restart pve-firewall.service",
-        "systemctl reload-or-restart pvestatd.service",
         "systemctl reload-or-restart pvedaemon.service",
         "systemctl reload-or-restart pveproxy.service",
+        "systemctl reload-or-restart pvestatd.service",
     ]
 
 

@@ -114,7 +114,7 @@ class FollowupFunctions:
             self.run_on_node(name, firewall_access.release_expired_entries, self.get_pillar())
         return {"due": "yes" if due else "", "done": {"tasks": {"gone": []}, "services": {}} if due else None}
 
-    def pve_certs_update(self, name, force=None):
+    def pve_certs_update(self, name, force=None, services=False):
         if self.is_cluster_locked:
             return "the lock of the cluster is held"
         address = self.sim.daemons[name].published
@@ -123,7 +123,9 @@ class FollowupFunctions:
         restored = before != address and address in earlier
         earlier.add(before)
         changed = bool(force) or before != address
-        return {"changed": changed, "restored": restored, "before": before, "after": address}
+        reloaded = self.corosync_refresh_services(name, always=True)["done"] if services else None
+        outcome = {"changed": changed, "restored": restored, "before": before, "after": address}
+        return outcome | {"facts": self.pve_certs_facts(name), "services": reloaded}
 
     def pve_certs_facts(self, name, address=None):
         keys = {peer: [f"key of {peer}"] for peer in self.sim.daemons}
@@ -140,6 +142,7 @@ class FollowupFunctions:
             "to_update": [f"certificate: {text}" for text in faults],
             "host_key_problems": [],
             "kept": None,
+            "reloads_services": True,
             "restorable": sorted(self.certified_earlier.get(name, ())),
         }
         found = certificates.accept_kept(found, keep=False)

@@ -33,8 +33,7 @@ class ServedCertificate(TypedDict):
 
 def read_served() -> ServedCertificate | None:
     """Return the served certificate, or None if nothing listens or there is no file to compare it with."""
-    tables = (files.read_text(files.path(f"/proc/net/{name}")) for name in ("tcp", "tcp6"))
-    address = next(filter(None, (system.find_listener(table, PORT) for table in tables)), None)
+    address = _find_listener()
     if not address:
         return None
     name, text = _read_file()
@@ -62,26 +61,31 @@ def load_certificate() -> bool:
         return False
     subprocesses.output(["systemctl", "reload-or-restart", "pveproxy.service"], 60.0)
     if served["fingerprint"]:
-        wait_for_certificate()
+        wait_for_certificate(served)
     return True
 
 
-def wait_for_certificate() -> None:
+def wait_for_certificate(before: ServedCertificate) -> None:
     """Wait until the port serves its file.
 
+    :param before: what :func:`read_served` returned before the reload.
     :raises files.Failed: it does not, or not in time.
     """
 
     def find_obstacle() -> str:
-        served = read_served()
-        if served and served["fingerprint"]:
-            return describe_mismatch(served)
+        if (address := _find_listener()) and (fingerprint := _fetch_fingerprint(address)):
+            return describe_mismatch(before | {"fingerprint": fingerprint})
         return f"pveproxy does not answer on port {PORT}"
 
     try:
-        poll_until(find_obstacle, RELOAD_TIMEOUT_S, 0.3)
+        poll_until(find_obstacle, RELOAD_TIMEOUT_S, 0.1)
     except files.Failed as exc:
         raise files.Failed(f"{exc}. See: journalctl -u pveproxy") from exc
+
+
+def _find_listener() -> str | None:
+    tables = (files.read_text(files.path(f"/proc/net/{name}")) for name in ("tcp", "tcp6"))
+    return next(filter(None, (system.find_listener(table, PORT) for table in tables)), None)
 
 
 def _read_file() -> tuple[str, str]:

@@ -49,12 +49,12 @@ def reload(pillar: Any = None) -> dict:
     units_before = read_units(("pve-cluster", *names))
     unwritable_reason = cluster_file.find_write_obstacle()
     tasks_before = list_tasks()
-    serves_old = bool(pveproxy.describe_mismatch(pveproxy.read_served()))
-    report = {name: _reload_service(name, units_before[name], unwritable_reason) for name in names}
+    served = pveproxy.read_served()
+    report = _reload_services({name: units_before[name] for name in names}, unwritable_reason)
     if not unwritable_reason and (report[FIREWALL]["done"] == "left alone" or not report[FIREWALL]["why"]):
         firewall_access.release_expired_entries(pillar)
-    if serves_old and not report["pveproxy"]["why"]:
-        pveproxy.wait_for_certificate()
+    if served and pveproxy.describe_mismatch(served) and not report["pveproxy"]["why"]:
+        pveproxy.wait_for_certificate(served)
     units_after = read_units(names)
     for name, entry in report.items():
         entry["active"] = units_after[name]["active"]
@@ -98,8 +98,23 @@ def read_reload_stamp() -> int | None:
     return stamp.get("pve_cluster") if stamp.get("boot") == files.boot_id() else None
 
 
-def _reload_service(name: str, unit: dict, unwritable_reason: str) -> dict:
-    """Reload or restart one service if that is safe. Return ``{"done", "why"}``; no ``why`` on success."""
+def _reload_services(units: dict[str, dict], unwritable_reason: str) -> dict[str, dict]:
+    """Reload or restart the services for which that is safe, all at once.
+
+    Return ``{name: {"done", "why"}}``; no ``why`` on success.
+    """
+    reasons = {name: _find_reload_obstacle(name, unit, unwritable_reason) for name, unit in units.items()}
+    report = {name: {"done": "left alone", "why": reason} for name, reason in reasons.items()}
+    safe = [name for name in units if not reasons[name]]
+    commands = {name: ["systemctl", "reload-or-restart", system.full_name(name)] for name in safe}
+    for name, result in subprocesses.run_all(commands, timeout=60.0).items():
+        done = "reloaded" if units[name]["can_reload"] else "restarted"
+        report[name] = {"done": done, "why": "" if result.rc == 0 else result.complaint}
+    return report
+
+
+def _find_reload_obstacle(name: str, unit: dict, unwritable_reason: str) -> str:
+    """Return why a service must be left alone, or ""."""
     reason = ""
     if not unit["loaded"]:
         reason = "not installed"
@@ -113,10 +128,4 @@ def _reload_service(name: str, unit: dict, unwritable_reason: str) -> dict:
         reason = (
             f"/etc/pve/{certificate.get_name()} is empty or damaged, and the service still has the old one"
         )
-    if reason:
-        return {"done": "left alone", "why": reason}
-    result = subprocesses.run(["systemctl", "reload-or-restart", system.full_name(name)], timeout=60.0)
-    return {
-        "done": "reloaded" if unit["can_reload"] else "restarted",
-        "why": "" if result.rc == 0 else result.complaint,
-    }
+    return reason

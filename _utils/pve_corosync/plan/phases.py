@@ -78,6 +78,12 @@ def movers(cluster: Cluster) -> list[str]:
     return [name for name, node in nodes.items() if node.published.get(name) != wanted[name]]
 
 
+def may_have_data_settings(cluster: Cluster) -> bool:
+    """Return whether datacenter.cfg sets ``migration`` or ``replication``, or a node has not reported it."""
+    nodes = cluster.members.values()
+    return any(node.datacenter or not node.reports_datacenter for node in nodes)
+
+
 def describe_access(names: dict[str, dict]) -> list[str]:
     """Return what a move of the names changes in Proxmox VE's firewall, as parts of a summary.
 

@@ -20,30 +20,22 @@ class ProgressScreen:
         self._write = write
         self._last_write = 0.0
         self._warnings: set[str] = set()
-        #: the title of the current phase, and the start of its line while that waits for the result.
+        #: the title of the current phase, and whether a line has shown it.
         self._title = ""
-        self._open_line = ""
-        #: whether details interrupted the phase's line, so that its result needs a new line.
+        self._is_title_due = False
+        #: whether details followed the phase's line, so that its result needs a new line.
         self._has_details = False
 
     def begin_phase(self, title: str) -> None:
-        """Start the line of a phase; its plan or its result completes the line."""
-        self.end_line()
+        """Start a phase. Its line comes with its plan or its result, or before its first detail."""
         self._title = title
+        self._is_title_due = True
         self._has_details = False
-        self._open_line = f"{self._format_clock()}{title}: "
-        self._put(self._open_line)
 
     def end_phase(self, report: Report) -> None:
         """Show the result of a phase, unless its line shows the plan and all went as planned."""
-        if self._open_line or self._has_details or report["retcode"]:
+        if self._is_title_due or self._has_details or report["retcode"]:
             self._show_result(progress.format_phase_result(report))
-
-    def end_line(self, text: str = "") -> None:
-        """Complete the open line with a text, if a line is open."""
-        if self._open_line:
-            self._put(progress.wrap_line(text, self._open_line)[len(self._open_line) :] + "\n")
-        self._open_line = ""
 
     def finish(self) -> None:
         """Separate the progress from the report that follows."""
@@ -79,18 +71,11 @@ class ProgressScreen:
             self._show_line(text.strip())
 
     def _show_result(self, text: str) -> None:
-        if self._open_line:
-            self.end_line(text)
-        else:
-            self._show_line(f"{self._title}: {text}")
+        self._is_title_due = False
+        self._show_line(f"{self._title}: {text}")
 
     def _show_line(self, text: str) -> None:
-        self.end_line(format_message("phase-under-way"))
-        self._put(progress.wrap_line(text, self._format_clock()) + "\n")
-
-    def _format_clock(self) -> str:
-        return f"{self.elapsed():4.0f} s  "
-
-    def _put(self, text: str) -> None:
+        if self._is_title_due:
+            self._show_result(format_message("phase-under-way"))
         self._last_write = self.elapsed()
-        self._write(text)
+        self._write(progress.wrap_line(text, f"{self._last_write:4.0f} s  ") + "\n")

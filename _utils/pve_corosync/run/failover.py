@@ -43,8 +43,6 @@ from pve_corosync.run.survey import complete_facts
 INHERITED_KEYS = ("cluster", "layout", "skip", "force", "summary", "verdict", "checklist", "done")
 #: phases whose failure stops the run. The others are best effort.
 ESSENTIAL_PHASES = ("apply", "move_primary")
-#: results of a phase that changed nothing, or that ended by gathering the facts.
-RESULTS_WITH_FRESH_FACTS = ("already", "reached")
 
 
 def run_failover(
@@ -141,15 +139,11 @@ class Phases:
         self.choice = ""
 
     def run_all(self) -> Report:
-        """Run the phases in order, and return the report.
-
-        A phase reuses the previous phase's facts if that phase changed nothing after gathering them. The exit
-        checklist always gathers its own.
-        """
+        """Run the phases in order, and return the report."""
         for function in phases.PHASES:
             if not self._run_phase(function) and function in ESSENTIAL_PHASES:
                 break
-            self.backend.reuses_facts = self.reports[function]["result"] in RESULTS_WITH_FRESH_FACTS
+            self._hand_over(function)
         return self.report()
 
     def run_one(self, title: str, has_last_phase: bool = True) -> Report:
@@ -184,12 +178,7 @@ class Phases:
         if names_layout:
             title = progress.format_first_title(title, request.layout.name, request.skip, request.force)
         self.backend.begin_phase(title)
-        try:
-            report = self.functions[function](request, self.backend, **options)
-        except BaseException:
-            self.screen.end_line()
-            raise
-        self.screen.end_phase(report)
+        report = self.backend.end_phase(self.functions[function](request, self.backend, **options))
         if function == "apply" and report["result"] == "already":
             # the later phases change what its findings describe; a link change with steps does this itself
             return report | {"before": report["findings"], "findings": []}
@@ -210,6 +199,21 @@ class Phases:
         if removal["result"] == "reached":
             self.reports["apply"]["result"] = "reached"
         return self._call("verify", names_layout=False) | {"done": removal["done"]}
+
+    def _hand_over(self, function: str) -> None:
+        """Let the next phase start from what this one has seen, if it has succeeded.
+
+        The phases after the links read back what they change, and need of the facts only which nodes can
+        write. But with HA armed, fresh facts decide whether replication starts. The exit checklist always
+        gathers its own.
+        """
+        report = self.reports[function]
+        is_armed = any(node.armed for node in self.backend.observed.answered.values())
+        needs_fresh_facts = function == "replicate" or (function == "reload_services" and is_armed)
+        self.backend.reuses_facts = not report["retcode"] and not needs_fresh_facts
+        if function == "update_certs":
+            reloaded = report.get("services", {})
+            self.functions["reload_services"] = partial(followup_phases.reload_services, reloaded=reloaded)
 
     def _choose_layout(self) -> None:
         observed, findings = self.backend.gather()
@@ -290,9 +294,6 @@ class Phases:
             failed and changed and decisive["result"] == "refused"
         ):  # its own summary says that nothing changed
             report["summary"] = format_message("refused-later", phases=changed)
-        if backend.quorum_after_s and summaries[0]["result"] == "reached":
-            # the phase counts from its own start, and would contradict the progress on the screen
-            summaries[0]["summary"] = format_message("reached/after-outage", seconds=backend.quorum_after_s)
         result = results.combine_phases([(row["phase"], row["result"]) for row in summaries])
         return report | {
             "jid": backend.jid,

@@ -7,7 +7,7 @@ at any time, and does only what is still to do.
 from __future__ import annotations
 
 import functools
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from typing import Any
 
 from pve_corosync import commands
@@ -27,6 +27,9 @@ from pve_corosync.tools import pve
 from pve_corosync.tools.ssh import classify_job_error
 from pve_corosync.verification import checklist
 from pve_corosync.verification.acceptance import check_layout
+
+#: how many nodes renew their certificates in one call. They sign in turn, and their wait for that is limited.
+RENEWALS_AT_ONCE = 8
 
 
 class Phase(Run):
@@ -150,8 +153,13 @@ def move_primary(run: Phase, test: bool = False, services: bool = True) -> Resul
     for node in movers:
         if not _restart_pve_cluster(run, node, wanted[node]):
             return run.ends("failed", format_message("names-to/stopped", node=node))
-    data, followed = _data_network(run, observed, changes)
-    run.add_findings(*_datacenter(run))
+    data, followed = "", True
+    has_data_settings = phases.may_have_data_settings(run.request.view(observed))
+    # a failback also checks the record of what a failover has replaced
+    if has_data_settings or run.request.layout.name == run.request.config.default_layout:
+        data, followed = _data_network(run, observed, changes)
+    if has_data_settings or data:
+        run.add_findings(*_datacenter(run))
     reloaded = False
     if services:
         good, bad = _refresh_services(run, run.request.nodes)
@@ -259,6 +267,8 @@ def _restart_pve_cluster(run: Phase, node: str, address: str) -> bool:
 
 
 def _refresh_services(run: Phase, nodes: list[str], always: bool = False) -> tuple[dict, dict]:
+    if not nodes:
+        return {}, {}
     call = {"always": always}
     wait = run.settings["services_timeout"]
     good, bad = run.do(format_message("reload-services"), nodes, "corosync.refresh_services", call, wait)
@@ -268,10 +278,13 @@ def _refresh_services(run: Phase, nodes: list[str], always: bool = False) -> tup
 
 
 @phase
-def reload_services(run: Phase, always: bool = False) -> Result:
-    """Have the services that hold on to addresses look again on every node that needs it."""
+def reload_services(run: Phase, always: bool = False, reloaded: Collection[str] = ()) -> Result:
+    """Have the services that hold on to addresses look again on every node that needs it.
+
+    :param reloaded: nodes that have just done so, for their new certificates.
+    """
     run.skip_unmounted(run.gather()[0])
-    good, bad = _refresh_services(run, run.request.nodes, always)
+    good, bad = _refresh_services(run, [name for name in run.request.nodes if name not in reloaded], always)
     run.report["services"] = {node: row["done"] for node, row in good.items()}
     done = {node: row["done"] for node, row in sorted(good.items()) if row["done"]}
     if bad:
@@ -303,25 +316,26 @@ def update_certs(run: Phase, force: bool | None = None) -> Result:
     if run.refused([*findings, *_not_writable(request, observed)]):
         return "refused"
     facts, bad = _read_certificates(run)
-    renewed: list[str] = []
-    restored: list[str] = []
-    host_keys = []
     updates = _plan_updates(request, facts, force)
-    for node, renews in updates.items():  # one at a time: nodes with an earlier release take no lock
-        outcome = _update_node(run, node, renews)
-        if outcome is None:
-            bad[node] = ""
-        elif renews:
-            (restored if outcome.get("restored") else renewed).append(node)
-        elif outcome["changed"]:
-            host_keys.append(node)
-    if updates:
+    outcomes = _update_nodes(run, updates, facts)
+    bad |= {node: "" for node in updates if node not in outcomes}
+    restored = [node for node, row in outcomes.items() if row.get("restored")]
+    renewed = [node for node in outcomes if updates[node] and node not in restored]
+    host_keys = [node for node, row in outcomes.items() if not updates[node] and row["changed"]]
+    read_back = {node: row["facts"] for node, row in outcomes.items() if row.get("facts")}
+    facts |= read_back
+    # a node may have read the host key of another before that one wrote it
+    if updates and (read_back.keys() != updates.keys() or errors(_judge_certificates(request, facts))):
         facts, unread = _read_certificates(run)
         bad |= unread
     wrong = run.add_problems(_judge_certificates(request, facts))
     run.report["certificates"] = {node: row["certificate"] for node, row in facts.items()}
-    if renewed or restored:  # nodes with an earlier release have not reloaded pveproxy
-        bad |= _refresh_services(run, [*renewed, *restored], always=True)[1]
+    reloaded = run.report["services"] = {
+        node: row["services"] for node, row in outcomes.items() if row.get("services")
+    }
+    if reloaded:
+        run.note_act(run.add_row(format_message("reload-services"), [*reloaded], {}, run.backend.elapsed()))
+    bad |= _refresh_services(run, sorted({*renewed, *restored} - reloaded.keys()), always=True)[1]
     if bad or wrong:
         return run.ends("failed", format_message("certificates/failed"))
     if renewed or restored:
@@ -355,11 +369,25 @@ def _plan_updates(request: Request, answers: dict[str, dict], force: bool | None
     return updates
 
 
-def _update_node(run: Phase, node: str, renews: bool) -> dict | None:
-    """Have a node write its host key file, and perhaps a new certificate; return None if that failed."""
-    text = format_message("certificates/renew" if renews else "certificates/host-key")
-    function = "pve_certs.update" if renews else "pvecm.updatecerts"
-    return run.do(text, [node], function, {"force": renews}, run.settings["certs_timeout"])[0].get(node)
+def _update_nodes(run: Phase, updates: dict[str, bool], facts: dict[str, dict]) -> dict[str, dict]:
+    """Have nodes write their host key files, and perhaps new certificates; return the successful outcomes.
+
+    Nodes with an earlier release go one at a time: they may sign without the lock of the cluster.
+    """
+    settings = run.settings
+    outcomes: dict[str, dict] = {}
+    together = [node for node, renews in updates.items() if renews and facts[node].get("reloads_services")]
+    for start in range(0, len(together), RENEWALS_AT_ONCE):
+        nodes = together[start : start + RENEWALS_AT_ONCE]
+        wait = len(nodes) * settings["certs_timeout"] + settings["services_timeout"]
+        call = {"force": True, "services": True}
+        outcomes |= run.do(format_message("certificates/renew"), nodes, "pve_certs.update", call, wait)[0]
+    for node, renews in updates.items():
+        if node not in together:
+            text = format_message("certificates/renew" if renews else "certificates/host-key")
+            function = "pve_certs.update" if renews else "pvecm.updatecerts"
+            outcomes |= run.do(text, [node], function, {"force": renews}, settings["certs_timeout"])[0]
+    return outcomes
 
 
 def _judge_certificates(request: Request, facts: dict[str, dict]) -> list[Finding]:

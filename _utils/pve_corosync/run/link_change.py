@@ -32,12 +32,7 @@ def change_links(
         phases.PHASES["apply"], request.layout.name, request.skip, request.force
     )
     progress_backend.begin_phase(title)
-    try:
-        report = apply(request, progress_backend, **arguments)
-    except BaseException:
-        screen.end_line()
-        raise
-    screen.end_phase(report)
+    report = progress_backend.end_phase(apply(request, progress_backend, **arguments))
     screen.finish()
     if report["retcode"]:
         return report

@@ -8,7 +8,9 @@ from typing import Any
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.step_outcome import StepOutcome, decode_outcome
 from pve_corosync.render.progress_screen import ProgressScreen
+from pve_corosync.report import Report
 from pve_corosync.run.backend import MasterBackend, Observation, ResponseCallback
+from pve_corosync.verification.quorum_history import summarize_success
 
 #: the node functions that return the outcome of a step.
 STEP_FUNCTIONS = ("corosync.step", "corosync.outcome")
@@ -40,10 +42,21 @@ class ProgressBackend:
         return getattr(self.backend, name)
 
     def begin_phase(self, title: str) -> None:
-        """Start a phase's timer and its progress line."""
+        """Start a phase's timer, and give the screen its title."""
         self.phase_start = self.backend.elapsed()
         self.has_phase_ended = False
         self.screen.begin_phase(title)
+
+    def end_phase(self, report: Report) -> Report:
+        """Show the result of a phase, and return its report with a summary that fits the screen.
+
+        A link change counts from its own start. The screen counts from Enter, and has shown quorum's return.
+        """
+        if report["result"] == "reached":
+            seconds = {"verified": self.screen.elapsed()}
+            report["summary"] = summarize_success(seconds, report["rings"], report.get("without_quorum", {}))
+        self.screen.end_phase(report)
+        return report
 
     def elapsed(self) -> float:
         return round(self.backend.elapsed() - self.phase_start, 2)

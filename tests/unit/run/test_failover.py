@@ -170,11 +170,21 @@ def test_a_second_run_changes_nothing():
     assert version == {name: daemon.version for name, daemon in backend.sim.daemons.items()}
 
 
-def test_the_report_gives_the_same_time_for_the_return_of_quorum_as_the_progress():
+def test_a_result_stands_beside_the_time_at_which_its_phase_ended():
+    backend = cluster()
+    backend.takes["pve_certs.update"] = 15.0
+    report, lines = run(backend)
+    seconds = dict(zip(titles(lines), (int(line[:4]) for line in lines if line[:8].strip())))
+    assert seconds["certificates"] >= seconds["primary network"] + 15
+    assert seconds["exit checklist"] == round(report["seconds"]["total"])
+
+
+def test_the_return_of_quorum_has_one_time_and_the_links_count_from_enter():
     report, lines = run(cluster(dead={"vrack"}))
-    seconds = report["seconds"]["quorum"]
-    assert any(format_message("quorum-back", seconds=seconds) in line for line in lines)
-    assert report["phases"][0]["summary"] == format_message("reached/after-outage", seconds=seconds)
+    assert titles(lines).count(format_message("quorum-back", seconds=report["seconds"]["quorum"])) == 1
+    links = report["phases"][0]
+    words = [format_message("reached/all", s=2.0 + links["seconds"])]
+    assert links["summary"] == format_message("reached", words=words)
 
 
 def test_a_run_reports_as_changed_what_it_changed():
@@ -190,12 +200,15 @@ def test_a_run_reports_as_changed_what_it_changed():
         return [format_message("change-on-node", text=format_message(key), node=n) for n in ("pve1", "pve2")]
 
     assert changed["primary network"] == [names, *on_each_node("restart-pve-cluster")]
-    assert changed["certificates"] == [*on_each_node("certificates/renew"), format_message("reload-services")]
+    assert changed["certificates"] == [
+        format_message("certificates/renew"),
+        format_message("reload-services"),
+    ]
 
 
 def test_what_takes_long_shows_what_it_waits_for():
     written = []
-    clock = iter(range(0, 200, 11))
+    clock = iter(range(11, 200, 11))
     screen = ProgressScreen(written.append, lambda: next(clock))
     backend = ProgressBackend(cluster(), screen)
     screen.begin_phase("links")
@@ -203,13 +216,13 @@ def test_what_takes_long_shows_what_it_waits_for():
     backend.report_progress("  still at work: pve2")
     backend.write_journal("ended", result="reached")
     backend.report_progress("reached and verified")
-    assert "".join(written).splitlines() == [f"   0 s  links: {UNDER_WAY}", "  55 s  still at work: pve2"]
+    assert "".join(written).splitlines() == [f"  33 s  links: {UNDER_WAY}", "  44 s  still at work: pve2"]
 
 
 @pytest.mark.parametrize("works", [True, False])
 def test_a_phase_that_takes_long_has_its_result_all_the_same(works):
     backend = cluster()
-    backend.takes["pve_certs.update"] = 30.0
+    backend.takes["pve_certs.facts"] = 21.0
     if not works:
         backend.returns["pve_certs.facts", "pve1"] = "disk full"
     _report, lines = run(backend)

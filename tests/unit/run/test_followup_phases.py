@@ -62,7 +62,7 @@ def test_a_hung_etc_pve_keeps_only_its_node_from_new_certificates():
     move(backend)
     backend.sim.harm("pve2", "/etc/pve hangs")
     report = followup_phases.update_certs(backend.request, backend)
-    assert (report["result"], [row["nodes"] for row in report["done"]]) == ("done", [{"pve1": "ok"}] * 4)
+    assert (report["result"], [row["nodes"] for row in report["done"]]) == ("done", [{"pve1": "ok"}] * 3)
     (item,) = report["findings"]
     assert (item["code"], item["severity"], item["data"]["node"]) == ("pve-hung", "warning", "pve2")
 
@@ -80,12 +80,12 @@ def renewals(backend):
     return [nodes for function, nodes, _ in backend.calls if function == "pve_certs.update"]
 
 
-def test_certificates_are_renewed_one_node_at_a_time_and_only_once():
+def test_certificates_are_renewed_in_one_call_and_only_once():
     backend = moved()
     move(backend)
     assert followup_phases.update_certs(backend.request, backend)["result"] == "done"
     assert followup_phases.update_certs(backend.request, backend)["result"] == "already"
-    assert renewals(backend) == [["pve1"], ["pve2"]] and backend.certified == PUBLIC
+    assert renewals(backend) == [["pve1", "pve2"]] and backend.certified == PUBLIC
 
 
 def test_a_foreign_certificate_stays_with_a_warning_unless_a_new_one_is_asked_for():
@@ -154,6 +154,7 @@ def move(backend, **more):
 
 def test_names_first_then_one_node_after_the_other_behind_a_gate_then_services():
     backend = moved()
+    backend.datacenter_cfg = PINNED
     report = move(backend)
     assert (report["result"], report["retcode"]) == ("done", 0), report
     assert backend.published() == PUBLIC
@@ -258,6 +259,7 @@ def test_a_datacenter_cfg_that_cannot_be_written_fails_the_phase_and_the_next_ru
 
 def test_a_node_that_does_not_tell_of_datacenter_cfg_is_named():
     backend = moved()
+    backend.datacenter_cfg = PINNED
     backend.returns["pve_node.migration_network", "pve2"] = "ERROR: /etc/pve is not mounted"
     report = move(backend)
     assert (report["result"], report["retcode"]) == ("done", 0)

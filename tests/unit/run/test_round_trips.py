@@ -1,0 +1,114 @@
+"""The calls that the phases after the links make, and when they must not spare one."""
+
+import pytest
+from pve_corosync.render.progress_screen import ProgressScreen
+from pve_corosync.run import failover, followup_phases
+
+from tests.support.simulated_cluster import cluster
+
+THREE = ["pve1", "pve2", "pve3"]
+
+
+@pytest.fixture
+def backend():
+    """Three nodes without quorum; a gather is listed among the calls."""
+    made = cluster(nodes=tuple(THREE))
+    gather = made.gather
+
+    def list_and_gather():
+        made.calls.append(("gather", THREE, {}))
+        return gather()
+
+    made.gather = list_and_gather
+    return made
+
+
+def make_run(backend):
+    screen = ProgressScreen(lambda _text: None, backend.elapsed)
+    return failover.Phases(backend.request, backend, screen, "salt-run corosync.failover")
+
+
+def list_calls(backend):
+    """Return the functions and their nodes between the last restart of pve-cluster and replication."""
+    functions = [call[0] for call in backend.calls]
+    start = len(functions) - functions[::-1].index("corosync.primary_gate")
+    return [call[:2] for call in backend.calls[start : functions.index("pvesr.run_all")]]
+
+
+def change_answer(backend, function, node, change):
+    original = getattr(backend, function)
+
+    def answer(name, **arguments):
+        value = original(name, **arguments)
+        return change(value) if name == node else value
+
+    setattr(backend, function, answer)
+
+
+def test_certificates_and_services_take_two_calls(backend):
+    assert make_run(backend).run_all()["retcode"] == 0
+    assert list_calls(backend) == [("pve_certs.facts", THREE), ("pve_certs.update", THREE)]
+    assert backend.certified == backend.published() and not backend.due
+
+
+def test_a_large_cluster_renews_in_groups(backend, monkeypatch):
+    monkeypatch.setattr(followup_phases, "RENEWALS_AT_ONCE", 2)
+    assert make_run(backend).run_all()["retcode"] == 0
+    assert list_calls(backend)[1:] == [("pve_certs.update", THREE[:2]), ("pve_certs.update", THREE[2:])]
+
+
+def test_a_node_of_an_earlier_release_renews_alone_and_without_the_new_argument(backend):
+    change_answer(backend, "pve_certs_facts", "pve2", lambda facts: facts | {"reloads_services": None})
+    assert make_run(backend).run_all()["retcode"] == 0
+    assert [call[1:] for call in backend.calls if call[0] == "pve_certs.update"] == [
+        (["pve1", "pve3"], {"force": True, "services": True}),
+        (["pve2"], {"force": True}),
+    ]
+    assert not backend.due
+
+
+def test_a_node_that_keeps_its_certificate_still_reloads_its_services(backend):
+    backend.foreign = {"pve2"}
+    assert make_run(backend).run_all()["retcode"] == 0
+    assert list_calls(backend)[2:] == [("corosync.refresh_services", ["pve2"])] and not backend.due
+
+
+def test_a_reload_that_failed_with_the_renewal_is_repeated_and_reported(backend):
+    change_answer(backend, "pve_certs_update", "pve2", lambda outcome: outcome | {"services": None})
+    backend.returns["corosync.refresh_services", "pve2"] = "pvestatd is masked"
+    report = make_run(backend).run_all()
+    assert [row["phase"] for row in report["phases"] if row["retcode"]] == ["certificates", "services"]
+    assert ("gather", THREE) in list_calls(backend)
+
+
+def test_a_host_key_that_another_node_had_yet_to_write_is_read_again(backend):
+    def lose_key(outcome):
+        outcome["facts"]["known_hosts"]["pve3"]["present"] = False
+        return outcome
+
+    change_answer(backend, "pve_certs_update", "pve1", lose_key)
+    assert make_run(backend).run_all()["retcode"] == 0
+    assert list_calls(backend)[2:] == [("pve_certs.facts", THREE)]
+
+
+def test_with_ha_armed_replication_starts_from_fresh_facts(backend):
+    gather = backend.gather
+
+    def gather_armed():
+        observed, findings = gather()
+        node = observed.node("pve1")
+        return observed.with_nodes(node.with_facts(ha=node.facts["ha"] | {"armed": True})), findings
+
+    backend.gather = gather_armed
+    assert make_run(backend).run_all()["retcode"] == 0
+    assert list_calls(backend)[2] == ("gather", THREE)
+
+
+def test_an_orchestration_hands_nothing_over_as_other_states_may_run_in_between(backend):
+    run = make_run(backend)
+    for title in ("links", "primary network", "certificates"):
+        run.run_one(title)
+    backend.due.add("pve2")
+    backend.calls.clear()
+    assert run.run_one("services")["retcode"] == 0
+    assert backend.calls[0][0] == "gather" and not backend.due
