@@ -12,6 +12,7 @@ import pytest
 from _pve_world import REPO
 from pve_corosync import render
 from pve_corosync.fleet import parallel_runs
+from pve_corosync.messages import format_message
 from pve_corosync.plan import phases
 from pve_corosync.render import state_comments, wrapping
 
@@ -153,8 +154,11 @@ def after(world):
     calls = itertools.dropwhile(lambda call: call[0] != "corosync.stage", world.calls)
     # each state of an orchestration looks again, since anything may have happened before it;
     # a failed run without a layout pings once more, to choose another
-    work = [call for call in calls if call[0] not in ("corosync.facts", "corosync.ping")]
-    return {"journal": plain(journal), "nodes": nodes, "calls": work}
+    looks = ("corosync.facts", "corosync.ping", "corosync.refresh_services")
+    work = [call for call in calls if call[0] not in looks]
+    # it also asks the nodes that have just reloaded their services; the reloads themselves are compared
+    journal = [row for row in journal if row.get("text") != format_message("reload-services")]
+    return {"journal": plain(journal), "nodes": nodes, "calls": work, "reloads": world.nodes.reloads}
 
 
 @contextlib.contextmanager

@@ -19,6 +19,11 @@ _find_open_subnet = functools.cache(find_open_subnet)
 class FollowupFunctions:
     """A part of ``SimulatedCluster``, which has the attributes."""
 
+    @functools.cached_property
+    def reloads(self):
+        """The node of each reload of the services."""
+        return []
+
     def published(self):
         """``{node: address}`` that /etc/pve/.members has."""
         return {name: daemon.published for name, daemon in self.sim.daemons.items()}
@@ -111,6 +116,7 @@ class FollowupFunctions:
         due = always or self.pve_node_services_due(name)
         self.due.discard(name)
         if due:
+            self.reloads.append(name)
             self.run_on_node(name, firewall_access.release_expired_entries, self.get_pillar())
         return {"due": "yes" if due else "", "done": {"tasks": {"gone": []}, "services": {}} if due else None}
 
@@ -123,7 +129,8 @@ class FollowupFunctions:
         restored = before != address and address in earlier
         earlier.add(before)
         changed = bool(force) or before != address
-        reloaded = self.corosync_refresh_services(name, always=True)["done"] if services else None
+        can_reload = services and ("corosync.refresh_services", name) not in self.returns
+        reloaded = self.corosync_refresh_services(name, always=True)["done"] if can_reload else None
         outcome = {"changed": changed, "restored": restored, "before": before, "after": address}
         return outcome | {"facts": self.pve_certs_facts(name), "services": reloaded}
 

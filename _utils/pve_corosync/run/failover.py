@@ -192,7 +192,6 @@ class Phases:
     def _remove_backup_and_verify(self) -> Report:
         """Remove the backup link if fresh facts allow it, and run the exit checklist."""
         self.request = replace(self.request, backup=BackupPolicy.REMOVE_LAST)
-        self.backend.reuses_facts = False
         removal = self._call(phases.BACKUP_LINK, names_layout=False, jid=f"{self.backend.jid}{LAST}")
         if removal["retcode"]:
             return removal

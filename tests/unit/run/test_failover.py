@@ -222,7 +222,8 @@ def test_what_takes_long_shows_what_it_waits_for():
 @pytest.mark.parametrize("works", [True, False])
 def test_a_phase_that_takes_long_has_its_result_all_the_same(works):
     backend = cluster()
-    backend.takes["pve_certs.facts"] = 21.0
+    backend.settings = backend.settings | {"phase_timeout": 60}
+    backend.takes["pve_certs.facts"] = 30.0
     if not works:
         backend.returns["pve_certs.facts", "pve1"] = "disk full"
     _report, lines = run(backend)

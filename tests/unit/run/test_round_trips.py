@@ -48,7 +48,7 @@ def change_answer(backend, function, node, change):
 def test_certificates_and_services_take_two_calls(backend):
     assert make_run(backend).run_all()["retcode"] == 0
     assert list_calls(backend) == [("pve_certs.facts", THREE), ("pve_certs.update", THREE)]
-    assert backend.certified == backend.published() and not backend.due
+    assert backend.certified == backend.published() and backend.reloads == THREE
 
 
 def test_a_large_cluster_renews_in_groups(backend, monkeypatch):
@@ -74,7 +74,6 @@ def test_a_node_that_keeps_its_certificate_still_reloads_its_services(backend):
 
 
 def test_a_reload_that_failed_with_the_renewal_is_repeated_and_reported(backend):
-    change_answer(backend, "pve_certs_update", "pve2", lambda outcome: outcome | {"services": None})
     backend.returns["corosync.refresh_services", "pve2"] = "pvestatd is masked"
     report = make_run(backend).run_all()
     assert [row["phase"] for row in report["phases"] if row["retcode"]] == ["certificates", "services"]
