@@ -40,7 +40,7 @@ from pve_corosync.adapters import salt_caller, terminal
 from pve_corosync.adapters.salt_module import state
 from pve_corosync.api.arguments import Data, Line, Name, one_of
 from pve_corosync.plan import phases
-from pve_corosync.render import state_comments
+from pve_corosync.render import state_comments, wrapping
 from pve_corosync.report import BriefReport
 from salt.exceptions import CommandExecutionError
 
@@ -234,7 +234,7 @@ def _keep_last_word(report: BriefReport) -> None:
 
     Salt prints the comments and changes of all states, and its own summary behind them. So this is printed
     when the process of ``salt-run`` ends, in which the states have run; the options of the master's own
-    process have no ``fun``.
+    process have no ``fun``. The state's comment then does not repeat it on the same screen.
     """
     if "fun" not in __opts__ or not report.get("end"):
         return
@@ -244,6 +244,9 @@ def _keep_last_word(report: BriefReport) -> None:
     last = __context__["corosync_run.last"]
     if not last.get("retcode"):
         last.update(retcode=report["retcode"], end=report["end"])
+        is_final = report["retcode"] or report.get("phases")
+        if is_final and terminal.has_one_screen(__opts__):
+            report["report"] = wrapping.remove_paragraph(report.get("report", ""), report["end"])
 
 
 def _say_last(last: dict) -> None:

@@ -77,6 +77,14 @@ def get_startup_seconds(opts: Mapping) -> float:
     return max(0.0, time.time() - started) if started else 0.0
 
 
+def has_one_screen(opts: Mapping) -> bool:
+    """Return whether Salt's output is for people, and goes to the same place as standard error."""
+    if opts.get("output") in (None, "highstate") and not opts.get("output_file"):
+        with contextlib.suppress(OSError, ValueError):
+            return os.path.sameopenfile(sys.stdout.fileno(), sys.stderr.fileno())
+    return False
+
+
 def write_line(text: str) -> None:
     write(f"{text}\n")
 

@@ -66,3 +66,13 @@ def format_command_lines(command: str, title: str = "  ") -> list[str]:
             lines.append("     ")
         lines[-1] += f" {part}"
     return lines
+
+
+def remove_paragraph(text: str, lines: list[str]) -> str:
+    """Return a text without the paragraph that has these lines, however wrapped, unless it has no other."""
+
+    def list_words(paragraph: str) -> list[str]:
+        return [word for word in paragraph.split() if word != "\\"]
+
+    words = list_words(" ".join(lines))
+    return "\n\n".join(part for part in text.split("\n\n") if list_words(part) != words) or text

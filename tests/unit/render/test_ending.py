@@ -1,5 +1,6 @@
 """The last line of an orchestration: where the cluster is, or what is open and the next command."""
 
+import contextlib
 import subprocess
 import sys
 
@@ -85,3 +86,21 @@ print("Summary for master")
         env={"PYTHONPATH": ":".join(sys.path)},
     )
     assert done.stdout == "Summary for master\n\nit failed:\n  go on\n"
+
+
+@pytest.mark.parametrize(
+    "output, stderr, count",
+    [(None, "screen", 0), ("json", "screen", 1), (None, "log", 1)],
+)
+def test_the_comment_repeats_it_only_for_another_reader(output, stderr, count, tmp_path, monkeypatch):
+    pytest.importorskip("salt")
+    from _states import corosync_orch as state
+
+    monkeypatch.setattr(state, "__context__", {"corosync_run.last": {}}, raising=False)
+    monkeypatch.setattr(state, "__opts__", {"fun": "state.orchestrate", "output": output}, raising=False)
+    failure = {"retcode": 1, "result": "failed", "summary": "", "verdict": VERDICT}
+    report = state_comments.shorten_report(HEAD | failure)
+    with open(tmp_path / "screen", "a") as out, open(tmp_path / stderr, "a") as err:
+        with contextlib.redirect_stdout(out), contextlib.redirect_stderr(err):
+            state._keep_last_word(report)
+    assert report["report"].count(VERDICT["text"]) == count and VERDICT["text"] in report["end"]
