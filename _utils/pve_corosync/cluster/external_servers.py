@@ -25,6 +25,7 @@ class NetworkStorage(TypedDict):
 class Servers(TypedDict):
     storages: dict[str, NetworkStorage]
     unlocated: list[str]  #: shared storages whose servers are not known, such as those of a vendor's plugin
+    for_disks: list[str]  #: the storages for guests' disks, local ones too
     ceph: list[str]  #: subnets and monitors of the cluster's own Ceph
     arbiter: str
     interfaces: dict[str, str]  #: ``{address of a server: interface of its route}``
@@ -54,7 +55,8 @@ def describe_servers(
     unlocated = []
     arbiter = resolve(arbiter)
     addresses = [arbiter]
-    for name, row in storage.parse_storages(storage_cfg, node).items():
+    enabled = storage.parse_storages(storage_cfg, node)
+    for name, row in enabled.items():
         mounted = storage.find_mounted_server(mounts, row.path)
         servers = [resolve(host, mounted) for host in row.servers]
         if mounted and not servers and not row.is_on_own_ceph:
@@ -68,6 +70,7 @@ def describe_servers(
     return {
         "storages": storages,
         "unlocated": unlocated,
+        "for_disks": [name for name, row in enabled.items() if row.is_for_disks],
         "ceph": storage.parse_ceph_networks(ceph_conf),
         "arbiter": arbiter,
         "interfaces": {address: name for address, name in interfaces.items() if name},

@@ -52,9 +52,11 @@ def _check_networks(diagnosis: Diagnosis) -> Objections:
 
 
 def _check_storages(diagnosis: Diagnosis) -> Objections:
-    """Each node that was asked has reported all of its storages as active."""
-    for item in check_storages(diagnosis.topology.cluster):
-        yield item["text"], item["code"] == "storage-inactive"
+    """Each node that was asked has reported all storages as active; a backup server may be switched off."""
+    cluster = diagnosis.topology.cluster
+    for_disks = {name for node in cluster.members.values() for name in node.servers.get("for_disks") or ()}
+    for item in check_storages(cluster):
+        yield item["text"], item["code"] == "storage-inactive" and item["data"]["storage"] in for_disks
 
 
 def _check_guests(diagnosis: Diagnosis) -> Objections:

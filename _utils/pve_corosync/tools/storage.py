@@ -25,6 +25,8 @@ CEPH_KEYS = ("public_network", "cluster_network", "mon_host")
 MOUNTS = "/mnt/pve/"
 #: the types of storage that are shared without ``shared 1`` (pve-storage, ``@SHARED_STORAGE``).
 SHARED_TYPES = ("iscsi", "nfs", "cifs", "rbd", "cephfs", "iscsidirect", "zfs", "drbd", "glusterfs")
+#: the types whose default ``content`` is not guests' disks (``plugindata`` of each plugin).
+DISKLESS_TYPES = ("pbs", "cephfs", "esxi")
 #: seconds that ``pvesm status`` spends on one storage whose server is silent (NFSPlugin.pm).
 SILENT_SERVER_S = 12.0
 #: the longest that it is given for such storages; the master waits 45 s for the exit checklist.
@@ -44,6 +46,7 @@ class Storage:
     servers: list[str]  #: addresses or host names; its own, or those of the storage that it lies on
     path: str
     is_shared: bool
+    is_for_disks: bool  #: of VMs or containers
 
     @property
     def is_on_own_ceph(self) -> bool:
@@ -59,11 +62,13 @@ def parse_storages(text: str, node: str) -> dict[str, Storage]:
         if properties.get("disable", "0") != "0" or (nodes and node not in nodes):
             continue
         base = sections.get(properties.get("base", "").partition(":")[0], properties)
+        content = properties.get("content", "" if properties["type"] in DISKLESS_TYPES else "images")
         storages[name] = Storage(
             type=properties["type"],
             servers=_parse_servers(" ".join(base.get(key, "") for key in SERVER_KEYS)),
             path=properties.get("path", MOUNTS + name),
             is_shared=is_shared(properties),
+            is_for_disks=not {"images", "rootdir"}.isdisjoint(_split_list(content)),
         )
     return storages
 

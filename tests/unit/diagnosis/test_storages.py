@@ -90,6 +90,25 @@ def test_only_an_empty_line_ends_a_section(text, servers):
     assert {name: row.servers for name, row in storage.parse_storages(text, "pve1").items()} == servers
 
 
+@pytest.mark.parametrize(
+    ("section", "retcode"),
+    [
+        ("pbs: store\n\tserver 192.0.2.50\n", 0),
+        ("dir: store\n\tpath /mnt/usb\n\tcontent iso,backup\n", 0),
+        ("zfspool: store\n\tpool tank\n\tcontent rootdir\n", 1),
+        ("nfs: store\n\tserver 192.0.2.50\n", 1),
+    ],
+    ids=["backup server", "backup disk", "containers", "default content"],
+)
+def test_status_names_any_inactive_storage_and_fails_if_it_is_for_disks(section, retcode):
+    backend, tree = site_with(section)
+    answer_with(backend, "pve2", {"storages": {"store": False}})
+    observed = checks.add_exit_facts(backend.request, backend, backend.gather()[0])
+    report = status.build_status("prod", parse_pillar(tree), observed, [])
+    assert format_message("storage-inactive", storage="store", nodes=["pve2"]) in report["verdict"]["text"]
+    assert report["retcode"] == retcode
+
+
 def test_the_states_of_the_enabled_storages_are_read():
     assert storage.parse_states(STATUS) == {"flash": False, "local": True}
     with pytest.raises(OutputError):
