@@ -109,12 +109,13 @@ def test_an_edit_in_the_nodes_environment_is_applied(site):
 
 
 def test_nodes_with_different_pillars_refuse_a_planned_change(site):
-    text = "{% if grains['rack']['name'] == 'pve2' %}corosync: {certificates: keep}{% endif %}\n"
+    text = "{% if grains['rack']['name'] == 'pve2' %}corosync: {certificates: keep, token: 5000}{% endif %}\n"
     (site.pillar / "rack.sls").write_text(text)
     site.salt("pve2", "saltutil.refresh_pillar", "wait=True")
-    ret = site.run("corosync.apply", "degraded")
-    (item,) = [item for item in ret.data["findings"] if item["code"] == "pillar-conflict"]
-    assert (ret.data["result"], item["data"]["keys"]) == ("refused", ["corosync:certificates"]), ret
+    for function in ("corosync.plan", "corosync.apply"):
+        ret = site.run(function, "degraded")
+        (item,) = [item for item in ret.data["findings"] if item["code"] == "pillar-conflict"]
+        assert (ret.data["result"], item["data"]["keys"]) == ("refused", ["corosync:token"]), ret
 
 
 def test_a_failover_from_another_saltenv_while_the_first_node_is_offline(site):

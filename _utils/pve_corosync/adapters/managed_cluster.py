@@ -154,6 +154,10 @@ class ManagedCluster(MasterRunBackend):
                 )
         return {node_of[minion]: event for minion, event in answers.items()}
 
+    def compile_pillar(self, node: str) -> object:
+        pillar = reader.plain(self.master.pillar(self.minions[node])) or {}
+        return None if pillar.get("_errors") else pillar.get("corosync")
+
     def call_outside_minion(self, minion: str, function: str, kwarg: dict, wait: float) -> dict | None:
         if minion not in self.master.accepted([minion], "list"):
             return None

@@ -20,7 +20,7 @@ from pve_corosync.report import ChecklistItem, DoneRow, Report, normalize_report
 from pve_corosync.results import Result
 from pve_corosync.run.backend import MasterBackend
 from pve_corosync.run.checks import add_exit_facts
-from pve_corosync.run.pillar_refresh import find_conflict
+from pve_corosync.run.pillar_refresh import find_conflict, predict_conflict
 from pve_corosync.run.planning import select_active_layout
 from pve_corosync.run.run import Run, texts_by_node
 from pve_corosync.verification import checklist
@@ -74,10 +74,11 @@ class Procedure(Run):
         self.request = request.with_effective_layout(cluster)
         return cluster
 
-    def take_over_dead_runs(self, test: bool) -> Cluster:
+    def take_over_dead_runs(self, test: bool, applies_pillar: bool = True) -> Cluster:
         """Return the observed cluster, after taking over the locks that killed runs left on the nodes.
 
         :param test: do not take them over; the real run does that.
+        :param applies_pillar: stop if a node has another pillar, by which highstate would undo the work.
         :raises Stopped: a node did not release its lock.
         """
         observed, findings = (
@@ -85,9 +86,10 @@ class Procedure(Run):
         )  # it already omits dead runs if nobody holds the lock
         cluster, held, dead = drop_dead_locks(observed, self.backend.finished_runs)
         self.add_findings(*dead, *(item for item in findings if item["code"] == "run-dead"))
-        if not test and cluster.with_quorum:
+        if applies_pillar and cluster.with_quorum:
             self.add_findings(*(item for item in findings if item["code"] == "pillar-differs"))
-            if self.refused(conflict := find_conflict(self)):
+            conflict = predict_conflict(self.request, self.backend, findings) if test else find_conflict(self)
+            if self.refused(conflict):
                 stop_on_findings(conflict)
         if not held or test:
             return cluster

@@ -180,7 +180,7 @@ def reboot(
         Under the shutdown policy ``migrate`` it always does, but only with this may HA be disarmed.
     """
     request = run.request
-    cluster = run.take_over_dead_runs(test)
+    cluster = run.take_over_dead_runs(test, applies_pillar=False)
     if run.refused(_check_master_host(run, nodes)):
         return "refused"
     if test:

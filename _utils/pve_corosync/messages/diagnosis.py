@@ -38,14 +38,13 @@ pillar-differs | {nodes:and} {nodes:has|have} another pillar `corosync` than the
     -> salt {target} saltutil.refresh_pillar; if that does not help, check the top file: salt-run pillar.show_pillar {minion}
 pillar-differs/none | {nodes:and} {nodes:has|have} no pillar `corosync`, the master has one
 pillar-differs/preview | {nodes:and} {nodes:has|have} another pillar `corosync` than the master
-    -> the run refreshes it, and refuses a planned change if it still differs
-pillar-conflict | after a refresh, {nodes:and} still {nodes:has|have} another pillar than the master: {how:;}
+    -> the run refreshes it
+pillar-conflict | {nodes:and} {nodes:gets|get} another pillar than the master, and highstate would undo this run: {how:;}
     -> give all nodes the same pillar and pillarenv; compare: salt {minion} pillar.item corosync
 pillar-key/own | only the master has {key}
 pillar-key/other | the master lacks {key}
 pillar-key/value | {key} has another value
 pillar-key/more | and {count} more
-pillar-key/unknown | the difference is not known
 pillar-last | this node has no pillar of its own; it uses the last one of its master, of {age}
     -> if that is outdated: copy the current one to /srv/pillar on this node
 last-pillar | ; only in an outage, the last good one is used

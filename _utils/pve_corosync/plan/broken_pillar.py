@@ -1,22 +1,26 @@
 """A pillar that is in doubt changes nothing, unless a failover needs it. Pure.
 
 It is in doubt if it does not compile: what is left of it, or a node's old copy, may lack the latest edit, and
-a run would undo that edit. It is also in doubt if the nodes get another one than the master compiles: their
-next highstate would undo the run.
+a run would undo that edit. It is also in doubt if the nodes get another one than the master compiles, by
+which their next highstate would undo the run.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 
 from pve_corosync.cluster import reach
 from pve_corosync.cluster.active_layout import find_active_layouts
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.pinned_layout import find_newest_record
-from pve_corosync.findings import Finding
+from pve_corosync.findings import Finding, found
+from pve_corosync.messages import format_message
+from pve_corosync.pillar.digest import list_differences
 from pve_corosync.plan.request import Request
 
 CODE = "pillar-render"
+#: how many differing keys a message names.
+NAMED_KEYS = 4
 
 
 def has_render_error(findings: Iterable[Finding]) -> bool:
@@ -40,6 +44,44 @@ def grade_findings(findings: Iterable[Finding], request: Request, observed: Clus
     if not is_pillar_broken(findings) or is_urgent(request, observed):
         return findings
     return [*list_pillar_errors(findings), *(item for item in findings if not _is_blocking(item))]
+
+
+def check_copies(request: Request, copies: Mapping[str, object]) -> list[Finding]:
+    """Return the error on the nodes whose highstate would undo a run; one without a pillar cannot.
+
+    :param copies: ``{node: its pillar corosync}``.
+    """
+    rows = [
+        (name, (key, kind))
+        for name, copy in copies.items()
+        for key, kind in list_differences(request.config.raw_pillar, copy)
+        if isinstance(copy, dict) and _can_undo(request, copy, key)
+    ]
+    if not rows:
+        return []
+    nodes, differences = (sorted(set(column)) for column in zip(*rows))
+    how = [format_message(f"pillar-key/{kind}", key=key) for key, kind in differences]
+    if len(how) > NAMED_KEYS:
+        how[NAMED_KEYS:] = [format_message("pillar-key/more", count=len(how) - NAMED_KEYS)]
+    words = {"how": how, "minion": request.minions[nodes[0]]}
+    return [found("pillar-conflict", words=words, nodes=nodes, keys=sorted(dict(differences)))]
+
+
+def _can_undo(request: Request, copy: dict, key: str) -> bool:
+    """Return whether highstate takes the requested links or names from a key, such as ``corosync:token``."""
+    layout, configured = request.layout, request.config.default_layout
+    match key.split(":")[1:]:
+        case ["layouts", name, *_]:
+            return name in (layout.name, (layout.base or layout).name)
+        case ["nodes", _, "addresses", network]:
+            return network in {layout.primary, *(link.network for link in layout.links.values())}
+        case ["nodes", _, field]:
+            return field != "minion"
+        case ["failback"]:
+            return copy.get("failback") == "auto" and layout.name != configured and not request.until
+        case [name, *_]:
+            return name in ("nodes", "layouts", "layout", "token", "token_coefficient")
+    return False
 
 
 def is_urgent(request: Request, observed: Cluster) -> bool:

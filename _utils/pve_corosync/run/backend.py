@@ -92,6 +92,9 @@ class MasterBackend(RunBackend, Protocol):
     def lock(self) -> AbstractContextManager:
         """Hold the cluster's lock on this master."""
 
+    def compile_pillar(self, node: str) -> object:
+        """Return the pillar ``corosync`` that a refresh would give a node; None if it does not compile."""
+
     def call_outside_minion(self, minion: str, function: str, kwarg: dict, wait: float) -> dict | None:
         """Call a function on a minion outside the cluster; return its return event, or None."""
 

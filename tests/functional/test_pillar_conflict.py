@@ -1,0 +1,83 @@
+"""A node's own pillar refuses a run, and its preview, only if highstate would undo that run."""
+
+import pytest
+
+from tests.support.incidents.sequence import Sequence
+from tests.support.incidents.world import build_world
+from tests.support.node_pillars import override_pillar
+
+pytestmark = pytest.mark.slow
+
+DERIVED = "failover avoid-private-via-public"
+
+
+@pytest.fixture
+def world():
+    with build_world(Sequence.parse("guide/3/generated")) as built:
+        yield built
+
+
+def preview_and_run(world, call):
+    return [world.type(f"salt-run corosync.{call} test={test}")[0] for test in (True, False)]
+
+
+@pytest.mark.parametrize(
+    ("call", "path", "value"),
+    [
+        ("apply", "layout", "degraded"),
+        ("apply", "nodes:pve4", {"nodeid": 4, "addresses": {"private": "10.0.0.4", "public": "192.0.2.4"}}),
+        ("restart", "token", 5000),
+        ("remove pve3", "nodes:pve1:nodeid", 9),
+        ("failover", "failback", "auto"),
+        ("failover", "nodes:pve3:addresses:public", "192.0.2.3"),
+        ("failover", "layouts:degraded:primary", "private"),
+        (DERIVED, "layouts:nominal:links:1", {"network": "public"}),
+    ],
+)
+def test_a_key_that_highstate_applies_refuses_the_run(world, call, path, value):
+    before = world.sim.daemons["pve1"].text
+    override_pillar(world, "pve2", path, value)
+    for report in preview_and_run(world, call):
+        conflicts = [item["data"] for item in report["findings"] if item["code"] == "pillar-conflict"]
+        assert (report["retcode"], conflicts) == (1, [{"nodes": ["pve2"], "keys": [f"corosync:{path}"]}])
+    assert world.sim.daemons["pve1"].text == before
+
+
+@pytest.mark.parametrize(
+    ("call", "path", "value"),
+    [
+        ("restart", "firewall:management", ["192.0.2.7"]),
+        ("apply", "nodes:pve3:addresses:public", "192.0.2.3"),
+        ("failover", "certificates", "keep"),
+        ("failover", "failback", "ask"),
+        ("failover", "layouts:nominal:links:1", {"network": "public"}),
+        ("failover until=2h", "failback", "auto"),
+        (DERIVED, "fast_ping", {}),
+    ],
+)
+def test_any_other_key_refuses_nothing_and_highstate_keeps_the_result(world, call, path, value):
+    override_pillar(world, "pve2", path, value)
+    assert [report["retcode"] for report in preview_and_run(world, call)] == [0, 0]
+    daemon = world.sim.daemons["pve2"]
+    reached = daemon.text, daemon.published
+    world.nodes.sleep(700)
+    world.highstate("pve2")
+    assert (daemon.text, daemon.published) == reached
+
+
+def test_an_outage_refuses_only_the_failback(world):
+    override_pillar(world, "pve2", "token", 5000)
+    for dead, call, retcode in (({"private"}, "failover", 0), (set(), "failback", 1)):
+        world.sim.dead = dead
+        world.settle()
+        assert [report["retcode"] for report in preview_and_run(world, call)] == [retcode] * 2
+    assert [report["retcode"] for report in preview_and_run(world, "failback force=pillar-conflict")] == [
+        0,
+        0,
+    ]
+
+
+def test_no_pillar_undoes_a_reboot(world):
+    override_pillar(world, "pve2", "token", 5000)
+    reports = [world.run("corosync.ready", "pve2"), *preview_and_run(world, "reboot pve2")]
+    assert [report["retcode"] for report in reports] == [0, 0, 0]
