@@ -1,4 +1,4 @@
-"""A cluster that 0.5.0 left failed over stays so, and fails back whole."""
+"""A cluster that an earlier release left failed over stays so, and fails back whole."""
 
 import json
 import pathlib
@@ -9,49 +9,68 @@ import pytest
 from pve_corosync.tools import datacenter
 
 from tests.support import simulation
-from tests.support.incidents.world import open_world
+from tests.support.incidents import rules
+from tests.support.incidents.sequence import Sequence
+from tests.support.incidents.world import build_world, open_world
 from tests.support.simulated_daemon import NODEIDS
 from tests.support.simulated_machine import HOSTS, Machine
 
 STORED = pathlib.Path(__file__).resolve().parents[1] / "compat/stored"
-NODE = STORED / "de1d39f4-node"
 NETS = {"vrack": "10.66.0.{}", "public": "198.51.10{}.10"}
 LAYOUT = "avoid-vrack-via-public"
 
 
-def read_backup(name):
-    return min(NODE.glob(f"var/lib/pve-corosync/backups/{name}.2*")).read_text()
+def read_backup(node, name):
+    return min(node.glob(f"var/lib/pve-corosync/backups/{name}.2*")).read_text()
+
+
+def read_pillar(release):
+    if release != "de1d39f4":
+        return json.loads((STORED / f"{release}-pillar.json").read_text())
+    pillar = json.loads((STORED / "de1d39f4-node/run/pve-corosync/back.json").read_text())["pillar"]
+    del pillar["layouts"][LAYOUT]  # the target of a rollback, which the operator's pillar lacks
+    return pillar
+
+
+@pytest.fixture(params=["de1d39f4", "e3d8b12a"])
+def release(request):
+    return request.param
 
 
 @pytest.fixture
-def world():
+def node(release):
+    """The folder with the files of pve1."""
+    return STORED / f"{release}-node"
+
+
+@pytest.fixture
+def world(release, node):
     """Both nodes have the stored files of pve1, and the master has its journals."""
-    pillar = json.loads((NODE / "run/pve-corosync/back.json").read_text())["pillar"]
-    del pillar["layouts"][LAYOUT]  # the target of a rollback, which the operator's pillar lacks
+    pillar = read_pillar(release)
     with mock.patch.dict(simulation.NETS, NETS, clear=True), mock.patch.dict(NODEIDS, {1: 1, 2: 2}):
         sim = simulation.Sim({0: "vrack"}, ["pve1", "pve2"])
         hosts = {name: row["addresses"]["public"] for name, row in pillar["nodes"].items()}
         for name, daemon in sim.daemons.items():
             pillar["nodes"][name]["minion"] = simulation.minion(name)
-            daemon.cluster = (NODE / "etc/pve/corosync.conf").read_text()
+            daemon.cluster = (node / "etc/pve/corosync.conf").read_text()
             daemon.start(daemon.cluster)
             daemon.hosts, daemon.published = dict(hosts), hosts[name]
         with open_world(sim, pillar) as world:
             for name in ("datacenter.cfg", datacenter.RECORD, "firewall/cluster.fw"):
-                sim.write_etc_pve("pve1", name, (NODE / "etc/pve" / name).read_text())
+                sim.write_etc_pve("pve1", name, (node / "etc/pve" / name).read_text())
             for name in sim.daemons:
                 world.nodes.reached[name] = json.loads(
-                    (NODE / "var/lib/pve-corosync/reached.json").read_text()
+                    (node / "var/lib/pve-corosync/reached.json").read_text()
                 )
-            shutil.copytree(STORED / "de1d39f4-master", pathlib.Path(world.cache, "pve-corosync"))
+            shutil.copytree(STORED / f"{release}-master", pathlib.Path(world.cache, "pve-corosync"))
             world.nodes.sleep(world.nodes.reached["pve1"]["time"] + 600 - world.now)
             yield world
 
 
 @pytest.fixture
-def hosts_file(monkeypatch):
+def hosts_file(node, monkeypatch):
     """The bytes of /etc/hosts on pve1, of which the simulator keeps only the addresses."""
-    file = bytearray((NODE / "etc/hosts").read_bytes())
+    file = bytearray((node / "etc/hosts").read_bytes())
     read, replace = Machine.read, Machine.replace
 
     def is_the_file(machine, path):
@@ -84,14 +103,54 @@ def test_status_highstate_and_a_repeat_keep_the_failover(world):
 @pytest.mark.parametrize(
     "line", ["salt-run corosync.failback", "salt-call --local corosync.apply nominal names=True"]
 )
-def test_the_failback_restores_every_file(world, hosts_file, line):
+def test_the_failback_restores_every_file(world, node, hosts_file, line):
     (report,) = world.type(line, ["pve1"])
     assert report["retcode"] == 0, report["summary"]
     files = world.sim.read_etc_pve("pve1")
-    assert files["datacenter.cfg"] == read_backup("datacenter.cfg") and datacenter.RECORD not in files
-    assert files["firewall/cluster.fw"] == read_backup("cluster.fw")
-    assert hosts_file.decode() == read_backup("hosts")
+    assert files["datacenter.cfg"] == read_backup(node, "datacenter.cfg") and datacenter.RECORD not in files
+    assert files["firewall/cluster.fw"] == read_backup(node, "cluster.fw")
+    assert hosts_file.decode() == read_backup(node, "hosts")
     for daemon in world.sim.daemons.values():
         assert daemon.links == {0: {"pve1": "10.66.0.1", "pve2": "10.66.0.2"}}
         assert daemon.published == daemon.links[0][daemon.name]
     assert world.run("corosync.status")["in_force"] == ["nominal"]
+
+
+@pytest.mark.parametrize("release", ["e3d8b12a"])
+def test_a_repeat_derives_the_layout_from_the_recorded_base(world):
+    file = world.sim.daemons["pve1"].text
+    world.pillar["layouts"]["nominal"]["links"]["0"]["pong_count"] = 3
+    report = world.run("corosync.failover")
+    assert (report["retcode"], report["layout"], world.sim.daemons["pve1"].text) == (0, LAYOUT, file)
+
+
+def list_networks(world):
+    """Return the networks that names, migration and replication use."""
+    return set(rules.find_routes(world.sim, world.running).values())
+
+
+@pytest.mark.slow
+def test_the_consoles_failover_of_0_6_0_stays_until_the_return():
+    record = json.loads((STORED / "e3d8b12a-console/reached.json").read_text())
+    with build_world(Sequence.parse("guide/2/generated")) as world:
+        world.run("corosync.failover")
+        for name, own in world.nodes.reached.items():
+            world.nodes.reached[name] = record | {"version": own["version"]}
+        for words, network in (("degraded=True", "public"), ("nominal", "private")):
+            (report,) = world.type(f"salt-call --local corosync.apply {words}", ["pve1"])
+            assert (report["retcode"], list_networks(world)) == (0, {network})
+
+
+@pytest.mark.slow
+def test_the_watch_fails_back_from_the_state_of_0_6_0():
+    stored = STORED / "e3d8b12a-watch/watch.json"
+    with build_world(Sequence.parse("guide/3/generated")) as world:
+        world.pillar["watch"] = {"failover": "degraded", "home": "auto", "healthy_for": 60}
+        world.run("corosync.failover")
+        shutil.copy(stored, pathlib.Path(world.cache, "pve-corosync/prod"))
+        world.nodes.sleep(json.loads(stored.read_text())["healthy"]["since"] - world.now)
+        assert world.run("corosync.watch")["watch"]["failovers"] == 1
+        for _check in range(4):
+            world.run("corosync.watch_look")
+            world.nodes.sleep(35)
+        assert (world.watch_runs[0], list_networks(world)) == (("nominal", []), {"private"})

@@ -83,6 +83,7 @@ RUNS = {
         "20261227234831000000": ("avoid-vrack-via-public", "reached"),
         "20261227235210000000": ("avoid-vrack-via-public", "reached"),
     },
+    "e3d8b12a": {"20261229062120000000": ("avoid-vrack-via-public", "reached")},
 }
 #: what the watch of a release had done, a moment after its last look.
 WATCHED = {
@@ -296,11 +297,14 @@ def test_a_node_with_older_code_gives_its_lock_back_and_the_others_note_the_fail
     assert not world.nodes.locks and sorted(world.nodes.reached) == ["pve1"]
 
 
-@pytest.mark.parametrize("release", ["00eaaa4f", "05c8d87c"])
-def test_a_planned_failover_of_an_earlier_release_is_known(pair, release):
+@pytest.mark.parametrize(
+    ("release", "layout"),
+    [("00eaaa4f", "degraded"), ("05c8d87c", "degraded"), ("e3d8b12a", "avoid-vrack-via-public")],
+)
+def test_a_planned_failover_of_an_earlier_release_is_known(pair, release, layout):
     lay(pair.one, release)
     reached = pair.call("corosync.facts")["reached"]
-    assert (reached["layout"], reached["wanted"], reached["why"]) == ("degraded", "nominal", "ticket 4711")
+    assert (reached["layout"], reached["wanted"], reached["why"]) == (layout, "nominal", "ticket 4711")
     outcomes = sorted(pair.one.root.glob("var/lib/pve-corosync/outcomes/*.json"))
     assert outcomes
     for path in outcomes:

@@ -89,10 +89,3 @@ def test_after_a_return_apply_moves_only_the_links_again(world):
     fail_over_and_repair(world)
     assert apply(world, "nominal degraded=True", NODES)["retcode"] == 0
     assert apply(world, "degraded")["result"] == "reached" and list_networks(world) == {"private"}
-
-
-def test_the_failover_command_keeps_a_failover_that_0_6_0_has_recorded(world):
-    fail_over_and_repair(world)
-    for record in world.nodes.reached.values():
-        record["console"] = "named"
-    assert apply(world, "degraded=True")["result"] == "already" and list_networks(world) == {"public"}
