@@ -23,6 +23,12 @@ def silent_node_skipped(goal, world):
     world["silent"] = ["pve3"]
 
 
+@breaks("warning node-skipped", nodes=3, skip=["pve3"], data={"node": "pve3"})
+def skipped_node_can_hang_the_others(goal, world):
+    silent_node_skipped(goal, world)
+    world["nodes"]["pve1"]["package"] = {"version": "3.1.9-pve1", "release": "bookworm"}
+
+
 @breaks("warning node-skipped", "warning skip-runs", nodes=3, skip="pve3", data={"node": "pve3"})
 def skipped_node_runs(goal, world):
     pass
