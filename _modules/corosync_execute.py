@@ -28,7 +28,7 @@ from pve_corosync.adapters.salt_module import public
 from pve_corosync.api.arguments import Data, Flag, Name, Number, Rows, Seconds, Text
 from pve_corosync.api.public_function import internal
 from pve_corosync.cluster.step_outcome import StepOutcome, StillRunning
-from pve_corosync.node import daemon, files, link_block, runs, systemd_timer
+from pve_corosync.node import daemon, files, link_block, runs, systemd_timer, write_guard
 from pve_corosync.node import stage as staging
 from pve_corosync.node import step as step_executor
 from pve_corosync.node.runs import Phase, Txn, Txns
@@ -283,12 +283,39 @@ def await_confirm(txn: Txn, seconds: Seconds) -> bool:
 
 def _arm_timer(record: dict, delay: float) -> bool:
     """Set the timer for this node's rollback."""
+    systemd_timer.ROLLBACK.arm(record, [*_build_rollback_command(), record["txn"]], delay)
+    return True
+
+
+def _build_rollback_command() -> list[str]:
+    """Return the command line of this node's rollback, up to the ID of the run."""
     call = shell.salt_call()
     # the record has the pillar, so point Salt at a folder with no pillar to compile
     command = [call[0], f"--pillar-root={files.path(files.RUN_DIR)}", *call[1:]]
-    command += ["--retcode-passthrough", "corosync.go_back", record["txn"]]
-    systemd_timer.ROLLBACK.arm(record, command, delay)
-    return True
+    return [*command, "--retcode-passthrough", "corosync.go_back"]
+
+
+@internal
+@public
+def guard_writes(request: Text) -> dict:
+    """Arm or release the guard that takes this node off a network that fails during a change.
+
+    :param request: ``guard`` as JSON in hexadecimal digits, because it may come by ssh: the guard's record
+        with the ``sockets`` of all nodes, or None to release it.
+
+    Returns ``{"armed": bool}``. Raises CommandExecutionError if the guard could not be started.
+    """
+    try:
+        if guard := json.loads(bytes.fromhex(request))["guard"]:
+            name = daemon.find_own_name(files.read_text(files.path(files.LOCAL_CONF)))
+            guard |= {"sockets": guard["sockets"][name], "command": _build_rollback_command()}
+    except (ValueError, KeyError, TypeError) as exc:
+        raise SaltInvocationError(f"request: no guard with sockets for this node: {exc!r}") from None
+    if guard:
+        write_guard.arm(guard)
+    else:
+        write_guard.release()
+    return {"armed": bool(guard)}
 
 
 # ---- a step ----

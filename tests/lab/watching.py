@@ -37,14 +37,14 @@ def brought(lab):
         lab.exec(MASTER, ["rm", "-rf", KEPT])
 
 
-def forgotten(lab):
-    """Let the watch have seen nothing yet, and wait until the daemons prove something."""
+def forgotten(lab, **more):
+    """Let the watch have seen nothing yet, and wait until the daemons prove something; see `policy`."""
     # under its lock, which is of the master's user: a look that is under way would keep what it had read
     gone = (
         '[ ! -e "$d/watch.lock" ] || flock -w 60 "$d/watch.lock" rm -f "$d/watch.json" "$d/watch-pause.json"'
     )
     lab.exec(MASTER, ["sh", "-c", f"for d in {KEPT}/*/; do {gone}; done; rm -rf {KEPT}/watch"], check=True)
-    policy(lab)
+    policy(lab, **more)
     assert watch(lab)["armed"]
     wait_for(lambda: _youngest(lab) > 16, 60, every=1, what="the daemons to be no longer fresh")
 

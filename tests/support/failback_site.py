@@ -49,7 +49,9 @@ def rank_networks(world, text):
 
 def is_stable(world):
     sim = world.sim
-    return not sim.muted and all(sim.has_quorum(name) and not sim.is_disturbed(name) for name in sim.daemons)
+    return not sim.muted | sim.shunned and all(
+        sim.has_quorum(name) and not sim.is_disturbed(name) for name in sim.daemons
+    )
 
 
 def fail_over_and_repair(world, network):

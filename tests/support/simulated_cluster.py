@@ -42,6 +42,7 @@ from pve_corosync.tools import datacenter
 from tests.support import simulated_daemon, simulation
 from tests.support.clusters import as_cluster
 from tests.support.simulated_followup import NOT_MOUNTED, FollowupFunctions
+from tests.support.simulated_guards import GuardFunctions
 from tests.support.simulated_members import NO_HA, MemberFunctions
 
 NODES = ("pve1", "pve2")
@@ -99,7 +100,7 @@ class TwoSides(BaseException):
     """Two sides of a cluster have quorum; no run may take that for an error of its own."""
 
 
-class SimulatedCluster(FollowupFunctions, MemberFunctions):
+class SimulatedCluster(FollowupFunctions, GuardFunctions, MemberFunctions):
     """The ports of a run on the master, or on a node if the request is one of ``masterless.node_request``.
 
     Each function of a node is a method here, ``corosync.stage`` is ``corosync_stage``.
@@ -123,7 +124,8 @@ class SimulatedCluster(FollowupFunctions, MemberFunctions):
 
         # what nodes keep
         self.txn, self.kept = None, {}  # the outcomes of a run's steps
-        self.locks = set()
+        self.locks, self.staged_at = set(), {}
+        self.guards = {}
         self.blocks, self.blocked_until = [], 0  # (node, links) of each block so far; the last one's end
         self.is_cluster_locked = False  # by a run on a node
         self.ready = {}  # the rollback that a node keeps ready
@@ -180,9 +182,6 @@ class SimulatedCluster(FollowupFunctions, MemberFunctions):
 
     def elapsed(self):
         return round(self.clock, 2)
-
-    def sleep(self, seconds):
-        self.clock += seconds
 
     def report_progress(self, text):
         self.said.append(text)
@@ -246,6 +245,8 @@ class SimulatedCluster(FollowupFunctions, MemberFunctions):
             facts["replaced"] = datacenter.list_replaced_subnets(text, record)
             facts["replaced_for"] = datacenter.map_replaced_subnets(text, record)
             facts["open_subnet"] = self.find_open_subnet(name)
+        if name in self.guards:
+            facts["guard"] = dict(self.guards[name].record)
         if name in self.busy:
             facts["busy"] = {"txn": self.busy[name], "by": "x", "since": 0.0}
         return facts
@@ -400,6 +401,7 @@ class SimulatedCluster(FollowupFunctions, MemberFunctions):
             self.txn, self.kept = txn, {}
         if not said:
             self.locks.add(name)
+            self.clock = self.staged_at[name] = self.clock + 0.001 * bool(self.guards)
             self.ready[name] = back
         told = {"ok": not said, "checks": [{"ok": not said, "text": said}]}
         return told | {"back": self.back_says.get(name, "")}
@@ -418,7 +420,12 @@ class SimulatedCluster(FollowupFunctions, MemberFunctions):
             self.lost_calls.discard(key)
             return ...
         if key not in self.kept:
-            self.kept[key] = self.carry_out(name, step, writer, phase)
+            outcome = make_outcome(name, step["number"], step["act"], phase)
+            if not self.is_interrupted(name):
+                outcome = self.carry_out(name, step, writer, phase)
+            if self.is_interrupted(name):
+                outcome |= {"ok": False, "error": STALLED, "code": WRITES_STALLED}
+            self.kept[key] = outcome
         if key in self.lost_answers:
             self.lost_answers.discard(key)
             return ...
@@ -450,6 +457,7 @@ class SimulatedCluster(FollowupFunctions, MemberFunctions):
                     self.sim.daemons[name].local = step["conf"]
                 return outcome | {"error": STALLED, "code": compat.TIMED_OUT}
             if not has_begun:
+                self.sleep(1 if self.guards else 0)  # as pmxcfs does before its reload
                 self.sim.take(Step.read(step))
                 self.lift_blocks()
                 dies = self.cuts.pop(step["number"], ())
@@ -471,7 +479,7 @@ class SimulatedCluster(FollowupFunctions, MemberFunctions):
             outcome["seconds"] = {"version": 0.1, "quorate": 0.1, "total": 0.2}
             if step.get("trial"):
                 if self.sim.write_seconds(name) > TRIAL_S:
-                    self.clock += TRIAL_S
+                    self.wait_in_step(name, TRIAL_S)
                     self.block(name, step["trial"], link_block.ABANDONED_S)
                     return outcome | {"error": "the test writes hang", "code": WRITES_STALLED}
                 outcome["seconds"]["trial"] = 0.2
@@ -505,8 +513,8 @@ class SimulatedCluster(FollowupFunctions, MemberFunctions):
     def send_through_totem(self, name, step):
         """Wait for a reload or a write of a node; return whether it got through in the step's time."""
         seconds = self.sim.write_seconds(name)
-        self.clock += min(seconds, step["deadline_s"])
-        return seconds <= step["deadline_s"]
+        self.wait_in_step(name, min(seconds, step["deadline_s"]))
+        return seconds <= step["deadline_s"] and not self.is_interrupted(name)
 
     def corosync_abandon_links(self, name, request=None, ends=None):
         self.block(name, ends or json.loads(bytes.fromhex(request))["ends"], link_block.ABANDONED_S)

@@ -155,6 +155,8 @@ class Sim(Networks):
     muted: frozenset = frozenset()
     #: of ``add_qdevice``
     qdevice = ""
+    #: as ``muted``, by the node's guard.
+    shunned: frozenset = frozenset()
 
     def __init__(self, links, nodes, dead=(), version=5, options=None, silent=(), votes=None):
         text = conf(links, nodes, version, options, votes)
@@ -259,7 +261,7 @@ class Sim(Networks):
                 ends[0] == ends[1]
                 and None not in ends[0]
                 and all(self.alive(self.nets[end], one, two) for end in ends[0])
-                and not any((self.nets[ends[0][0]], name) in self.muted for name in (one, two))
+                and not any((self.nets[ends[0][0]], name) in self.muted | self.shunned for name in (one, two))
             ):
                 found.add(n)
         return found

@@ -48,6 +48,7 @@ COMMANDS = (
     ("busy", 'cat "$R/run/pve-corosync/run.json"'),
     ("undo", 'cat "$R/var/lib/pve-corosync/undo.json"'),
     ("back", 'cat "$R/run/pve-corosync/back.json"'),
+    ("guard", 'cat "$R/run/pve-corosync/guard.json"'),
     ("reached", 'cat "$R/var/lib/pve-corosync/reached.json"'),
     ("hostname", 'cat "$R/etc/hostname"'),
     ("watchdog", 'test -d "$R/run/watchdog-mux.active"'),
@@ -79,6 +80,7 @@ RECORDS: dict[str, dict[str, Any]] = {
         "undo!": [response_schemas.ENTRY],
     },
     "back": {"txn! layout!": response_schemas.text, "due": response_schemas.number},
+    "guard": response_schemas.GUARD,
     "reached": layout_record.FORM,
 }
 #: what runs out of time under timeout(1).
@@ -205,6 +207,7 @@ class _Builder:
             "database": None,  # a peer is not asked to read all of it; the rule says that it is not known
             "undo": self.parse_record("undo"),
             "back": back if back and back.get("due") else None,
+            "guard": self.parse_record("guard"),
             "reached": self.parse_record("reached"),
             "noout": [],  # asked of a node by itself only
             "damaged": [],  # asked of a node by itself only

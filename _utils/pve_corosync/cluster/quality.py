@@ -67,6 +67,7 @@ def list_disturbing_paths(cluster: Cluster) -> list[dict[str, str]]:
     """Return ``{node: address}`` of the unstable paths that Corosync sends on.
 
     One whose link is down counts, because knet returns to the preferred link whenever it is up for a moment.
+    One that a guard blocks does not.
     """
     paths = []
     for node in cluster.answered.values() if has_losses(cluster) else ():
@@ -74,6 +75,8 @@ def list_disturbing_paths(cluster: Cluster) -> list[dict[str, str]]:
             unstable = {}
             for number, addresses in node.running.items():
                 ends = {name: addresses.get(name, "") for name in (node.name, peer)}
+                if any(cluster.node(name).guard.get("blocked") == ends[name] for name in ends):
+                    continue
                 if _is_measurable(cluster, node, peer, number) and _is_unstable(cluster, ends):
                     unstable[number] = ends
             connected = [number for number, is_up in node.links[peer].items() if is_up]

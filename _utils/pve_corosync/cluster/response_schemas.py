@@ -218,6 +218,13 @@ HA = {
 #: what a node may have others called with: it notes what a run has to undo, and the next run calls that.
 UNDO = one_of("ha_manager.arm", "ha_manager.start_crm", "ha_manager.start_lrm")
 ENTRY = {"function!": UNDO, "nodes!": TEXTS, "kwargs!": one_of({}), "text!": text}
+#: the guard over a change to ``layout``: when its network failed, the address that it blocks, the rollback.
+GUARD = {
+    "txn! layout! network!": text,
+    "failed": number,
+    "blocked": text,
+    "back": {"layout!": text, "pillar!": plain, "is_in_pillar!": flag},
+}
 SERVERS = {
     "storages!": {text: {"type!": text, "servers!": TEXTS}},
     "ceph! unlocated": TEXTS,
@@ -266,6 +273,7 @@ _FACTS = {
     "bursts": {text: {"sent! lost!": COUNT, "limit!": maybe(COUNT)}},
     "undo": {"txn!": text, "since!": number, "undo!": [ENTRY]},
     "back": {"txn! layout!": text, "due!": number},
+    "guard": GUARD,
     "servers": SERVERS,
     "damaged": [{"path! backup!": text, "in_place!": flag}],
     "disks_in_doubt guards_moves manages_firewall": flag,

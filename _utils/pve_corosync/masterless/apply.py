@@ -18,6 +18,7 @@ from pve_corosync.report import Report
 from pve_corosync.results import Result, is_success
 from pve_corosync.run.apply import LAST
 from pve_corosync.run.layout_run import NOT_GATHERED
+from pve_corosync.run.write_guards import release_guards
 
 
 def apply_on_node(run: NodeRun) -> Report:
@@ -47,6 +48,8 @@ def apply_on_node(run: NodeRun) -> Report:
             run.report["diffs"] = diff_files(run.before, run.observed)
         if backup := find_backup_links(run.observed, run.request.layout):
             run.report["backup_links"] = sorted(backup)
+        elif result == "reached" and not run.follows_peer and not run.joined:
+            release_guards(run.backend, run.observed)
         if not is_success(result):
             run.report_state(run.observed)
         run.result = result

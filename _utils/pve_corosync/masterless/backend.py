@@ -8,6 +8,7 @@ whether packets reach it. After a failover it has the peer's own Salt move the n
 from __future__ import annotations
 
 import contextlib
+import json
 import logging
 import time
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
@@ -229,6 +230,11 @@ class LocalBackend(base.BaseBackend):
             return self.sight.peers.salt_all(nodes, function, kwarg | {"pillar": self.pillar}, wait)
         if function == "corosync.abandon_links":
             return self.sight.peers.salt_all(nodes, function, kwarg, wait)
+        if function == "corosync.guard_writes":
+            call = json.loads(bytes.fromhex(kwarg["request"]))
+            return self.sight.peers.salt_all({*nodes} - {own}, function, call, wait) | {
+                own: self._here(function, kwarg)
+            }
         if function == "corosync.ping":
             return self._ping(nodes, kwarg)
         if own in nodes:

@@ -30,6 +30,7 @@ from pve_corosync.masterless.node_run import LockHeld, NameScope, NodeRun, build
 from pve_corosync.messages import format_message
 from pve_corosync.plan.plan import LinkEnds, Plan
 from pve_corosync.results import Result, is_success
+from pve_corosync.run import write_guards
 from pve_corosync.run.apply import BACK
 from pve_corosync.run.layout_run import NOT_GATHERED, make_not_reached_finding
 from pve_corosync.run.plan_report import describe_plan, describe_steps
@@ -153,11 +154,19 @@ def _plan_and_execute(run: NodeRun, findings: list[Finding]) -> Result:
 
 
 def _roll_back_if_stalled(run: NodeRun) -> None:
-    """Return to the previous links if writes hung on the new one. The cluster's lock is still held."""
+    """Return to the previous links if the new one has failed. The cluster's lock is still held.
+
+    Once the test writes have passed, each node may have to change its own file or its name. Their guards start that.
+    """
     rollback = Rollback(run)
-    if not rollback.has_stalled or not rollback.target:
+    if not run.last_plan or not run.rounds or not run.rounds[-1].failed:
         return
-    _have_peers_abandon(run, run.rounds[-1].step.trial)
+    step = run.rounds[-1].step
+    is_trial_pending = any(row.trial for row in run.last_plan.steps if row.number >= step.number)
+    if not is_trial_pending or not rollback.has_hurt_writes or not rollback.target:
+        return
+    if step.trial and not all(run.observed.node(name).guard.get("failed") for name in run.request.nodes):
+        _have_peers_abandon(run, step.trial)
     run.wait_for(writable=True, deadline=ABANDON_S)
     way = NodeRun(build_rollback_request(run.request, rollback.target), run.backend)
     way.jid = f"{run.jid}{BACK}"
@@ -168,7 +177,10 @@ def _attempt_rollback(way: NodeRun) -> Result:
     """Roll back through the cluster file: the unstable link is blocked, so its loss does not count."""
     findings = way.refresh_facts()
     way.observed = way.observed.with_nodes(way.local_node.with_facts(bursts={}))
-    return _plan_and_execute(way, findings)
+    result = _plan_and_execute(way, findings)
+    if is_success(result):
+        write_guards.release_guards(way.backend, way.observed)
+    return result
 
 
 def _have_peers_abandon(run: NodeRun, ends: LinkEnds | None) -> None:
@@ -203,6 +215,9 @@ def _stage_and_execute(run: NodeRun, plan: Plan, nodes: Sequence[str], merge: Me
             return failed
         if failed := run.stage_plan(plan, nodes):
             return failed
+        if any(step.trial for step in plan.steps) and not run.jid.endswith(BACK):
+            moves_names = run.keep_backup or run.names is not NameScope.NONE
+            write_guards.arm_guards(run, plan, Rollback(run).target, moves_names)
         return run.execute_steps(plan, earlier_steps)
     finally:
         run.give_back(nodes)

@@ -50,7 +50,7 @@ def _roll_back(functions: Mapping[str, Callable], record: dict, retry_on: type[E
     log.warning("run %s is lost or was not confirmed: going back to %s", record["txn"], record["layout"])
     options = {
         "degraded": True,
-        "names": False,  # the run moved only the links
+        "names": bool(record.get("names")),
         "patience": QUORUM_TIMEOUT_S,
         "progress": True,
         "takes_over": [record["txn"]],

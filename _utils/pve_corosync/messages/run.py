@@ -18,7 +18,11 @@ halves-lost | {node} lost files when the /etc/pve of {survivor} replaced its own
 file-older | {nodes:and} {nodes:has|have} an older corosync.conf, with which Corosync ends when it meets the others
     -> once {nodes:it is|they are} back: {again}
 why-back | {lost:and} lost quorum
-why-back/writes | writes hung on the new link
+why-back/writes | the new link did not carry the writes
+writes-unguarded | {nodes:and} ran no guard during the change: {error}
+    -> check the result: {salt-run:corosync.status}
+network-relapsed | {network} failed during the change to {layout}
+    -> see what to do: {salt-run:corosync.status}
 went-back | {cause}, so the run was rolled back to {target}
     -> see why: {again}
 back-failed | {cause}, and the rollback to {target} failed: {why}

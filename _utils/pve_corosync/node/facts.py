@@ -142,6 +142,7 @@ def _locate_records() -> dict[str, str]:
         "busy": runs.RUN_FILE,
         "undo": runs.UNDO,
         "back": systemd_timer.ROLLBACK.locate_record(),
+        "guard": systemd_timer.GUARD.record,
         "reached": runs.REACHED,
     }
 

@@ -20,50 +20,55 @@ from pve_corosync.node.wait import wait
 
 log = logging.getLogger(__name__)
 
-TABLE = "inet pve_corosync_block"
+#: a step and the guard have a block each, so that neither lifts the other's.
+OF_STEP = "block"
+OF_GUARD = "guard"
+TABLE = "inet pve_corosync_{}"
 #: exists as long as the table may, so that a step without a block starts no process.
-MARK = f"{files.RUN_DIR}/block"
+MARK = files.RUN_DIR + "/{}"
 #: how long a link on which writes stall stays blocked, unless the end of a step lifts that earlier.
 ABANDONED_S = 30.0
 NFT = ("nft", "-f", "-")
 NFT_TIMEOUT = 5.0
-REMOVAL = f"add table {TABLE}\ndelete table {TABLE}\n"
+REMOVAL = "add table {0}\ndelete table {0}\n"
 #: ``{IP version: (nft's protocol, its type of address)}``
 FAMILIES = {4: ("ip", "ipv4_addr"), 6: ("ip6", "ipv6_addr")}
 
 
-def build_ruleset(sockets: Iterable[Sequence], seconds: float) -> str:
+def build_ruleset(sockets: Iterable[Sequence], seconds: float, name: str = OF_STEP) -> str:
     """Return the input for ``nft -f`` that replaces any block by one of these sockets.
 
     :param sockets: ``(address, port)`` of this node's end of each link.
     :raises ValueError: an address is no IP address, or a port is no number.
     """
-    lines = [f"add table {TABLE}", f"add chain {TABLE} input {{ type filter hook input priority -20; }}"]
+    table = TABLE.format(name)
+    lines = [f"add table {table}", f"add chain {table} input {{ type filter hook input priority -20; }}"]
     for protocol, kind in FAMILIES.values():
         name = f"{protocol}_sockets"
         lines += [
-            f"add set {TABLE} {name} {{ type {kind} . inet_service; flags timeout; }}",
-            f"add rule {TABLE} input meta l4proto {{ udp, sctp }} {protocol} daddr . th dport @{name} drop",
+            f"add set {table} {name} {{ type {kind} . inet_service; flags timeout; }}",
+            f"add rule {table} input meta l4proto {{ udp, sctp }} {protocol} daddr . th dport @{name} drop",
         ]
     for text, port in sockets:
         address = ipaddress.ip_address(text.partition("%")[0])
         element = f"{address} . {int(port)} timeout {math.ceil(seconds)}s"
-        lines.append(f"add element {TABLE} {FAMILIES[address.version][0]}_sockets {{ {element} }}")
-    return REMOVAL + "".join(f"{line}\n" for line in lines)
+        lines.append(f"add element {table} {FAMILIES[address.version][0]}_sockets {{ {element} }}")
+    return REMOVAL.format(table) + "".join(f"{line}\n" for line in lines)
 
 
-def block(sockets: Iterable[Sequence], seconds: float) -> None:
+def block(sockets: Iterable[Sequence], seconds: float, name: str = OF_STEP) -> None:
     """Drop what arrives at these sockets, until :func:`lift` or for so many seconds.
 
     :raises files.Failed: nothing is blocked.
     """
     try:
-        ruleset = build_ruleset(sockets, max(1.0, seconds))
+        ruleset = build_ruleset(sockets, max(1.0, seconds), name)
     except ValueError as exc:
         raise files.Failed(str(exc)) from None
-    files.replace(files.path(MARK), b"", durable=False)
+    files.replace(files.path(MARK.format(name)), b"", durable=False)
     subprocesses.output(NFT, NFT_TIMEOUT, ruleset.encode())
-    log.warning("Corosync's packets to %s are dropped for at most %.0f s", sockets, seconds)
+    if name == OF_STEP:  # the guard renews its block every second
+        log.warning("Corosync's packets to %s are dropped for at most %.0f s", sockets, seconds)
 
 
 def abandon(ends: dict, node: str) -> bool:
@@ -80,9 +85,9 @@ def abandon(ends: dict, node: str) -> bool:
     return True
 
 
-def lift() -> None:
+def lift(name: str = OF_STEP) -> None:
     """End the block, if there is one."""
-    if files.remove(files.path(MARK)):
-        result = subprocesses.run(NFT, NFT_TIMEOUT, REMOVAL.encode())
+    if files.remove(files.path(MARK.format(name))):
+        result = subprocesses.run(NFT, NFT_TIMEOUT, REMOVAL.format(TABLE.format(name)).encode())
         if result.rc != 0:
             log.warning("the block of Corosync's packets is left to expire: nft: %s", result.complaint)

@@ -22,6 +22,7 @@ from pve_corosync.node import (
     ping,
     services,
     subprocesses,
+    write_guard,
 )
 from pve_corosync.node.wait import poll_until
 from pve_corosync.texts import split_lines
@@ -187,6 +188,7 @@ def restart(address: str, timeout: float, always: bool, force: Collection[str] =
             "corosync does not run, and a restart of pve-cluster would start it with whatever file it has:"
             " put the current corosync.conf in place and start corosync first"
         )
+    write_guard.check_address(wanted[name])
     if reason := cluster_file.find_write_obstacle():
         raise files.Failed(f"{reason}: that comes before a restart of pve-cluster")
     if refusal := build_guard((), force).check_restart():

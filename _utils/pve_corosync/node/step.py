@@ -26,6 +26,7 @@ from pve_corosync.node import (
     subprocesses,
     syslog,
     systemd_timer,
+    write_guard,
 )
 from pve_corosync.node.trial import TRIAL_S, write_over_links
 from pve_corosync.node.wait import MAX_DEADLINE, wait
@@ -119,14 +120,15 @@ class StepExecutor:
             "restart": self.run_restart,
         }
         try:
-            acts[self.step["act"]]()
+            with subprocesses.interruptible(write_guard.check_run):
+                acts[self.step["act"]]()
         except (OSError, files.Failed, OutputError) as exc:
             if code := getattr(exc, "code", None):
                 result["code"] = code
             self.fail(files.why(exc))
         finally:
             link_block.lift()
-        if self.step.get("trial") and "version" in result["seconds"]:
+        if self.step.get("trial") and "version" in result["seconds"] and result.get("code") != WRITES_STALLED:
             self.try_links(self.step["trial"])
         if result["missing"] and not result["error"]:
             result["code"] = TIMED_OUT
@@ -197,7 +199,7 @@ class StepExecutor:
             try:
                 current = cluster_file.read()
                 state = f"has version {current['version']}" if current else "does not exist"
-            except files.Failed as exc:
+            except etc_pve_client.NoAnswer as exc:
                 # pmxcfs may stall for some seconds
                 current = None
                 state = f"could not be read ({exc})"
@@ -272,7 +274,12 @@ class StepExecutor:
         """Test the links that have taken over the traffic with writes, and block them if these stall."""
         is_ready = not self.outcome["missing"]  # otherwise the writes may take another link
         awaited = self.list_awaited_peers().items() if is_ready else ()
-        error = write_over_links({int(link): peers for link, peers in awaited if int(link) in trial["links"]})
+        paths = {int(link): peers for link, peers in awaited if int(link) in trial["links"]}
+        try:
+            with subprocesses.interruptible(write_guard.check_run):
+                error = write_over_links(paths)
+        except write_guard.NetworkFailed as exc:
+            error = str(exc)
         if not error:
             if is_ready:
                 self.record_time("trial")

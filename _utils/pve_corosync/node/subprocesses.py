@@ -12,8 +12,9 @@ import contextlib
 import os
 import subprocess
 import time
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
+from contextvars import ContextVar
 from dataclasses import dataclass
 from typing import IO, Any
 
@@ -29,6 +30,11 @@ NOT_FOUND = 127
 LAST_S = 0.05
 #: the longest that a child is waited for beyond its time, because it got no processor, in seconds.
 STARVED_S = 20.0
+#: seconds between two calls of the check of :func:`interruptible`.
+CHECK_S = 0.5
+PIPE_SIZE = 60000
+
+_check: ContextVar[Callable[[], None]] = ContextVar("check", default=lambda: None)
 
 
 @dataclass(frozen=True)
@@ -61,12 +67,23 @@ def environment() -> dict[str, str]:
     return os.environ | {"PATH": os.pathsep.join(dict.fromkeys([*have, *EXTRA_PATH])), "LC_ALL": "C"}
 
 
+@contextlib.contextmanager
+def interruptible(check: Callable[[], None]) -> Iterator[None]:
+    """Call a check before and during the commands of a block. If it raises ``files.Failed``, they end."""
+    token = _check.set(check)
+    try:
+        yield
+    finally:
+        _check.reset(token)
+
+
 def run(argv: Sequence, timeout: float = 5.0, data: bytes | None = None, kill: bool = True) -> Result:
     """Run one command (a list, no shell) and return its result.
 
     :param data: what the child reads on its standard input; default nothing.
     :param kill: whether a late child is killed; else it goes on, and nobody hears from it any more.
     """
+    _check.get()()
     begun = time.monotonic()
     pipe = subprocess.PIPE
     try:
@@ -75,6 +92,9 @@ def run(argv: Sequence, timeout: float = 5.0, data: bytes | None = None, kill: b
         return Result(NOT_FOUND, "", f"{argv[0]}: {exc.strerror or exc}", 0.0)
     try:
         out, err = _communicate(child, data, timeout)
+    except files.Failed:
+        child.kill()  # it must not go on once /etc/pve answers again
+        raise
     except subprocess.TimeoutExpired:
         with contextlib.suppress(subprocess.TimeoutExpired):
             child.wait(LAST_S)
@@ -96,15 +116,16 @@ def run(argv: Sequence, timeout: float = 5.0, data: bytes | None = None, kill: b
 def _communicate(child: subprocess.Popen, data: bytes | None, timeout: float) -> tuple[bytes, bytes]:
     """Return what a child prints. On an overloaded node, the time that it waits for a processor does not
     count: it is slow, and does not hang."""
-    given = 0.0
+    end = time.monotonic() + timeout
     while True:
         try:
-            return child.communicate(data, timeout)
+            # a second call sends no more input, so the first one must last unless all fits into the pipe
+            return child.communicate(data, timeout if len(data or b"") > PIPE_SIZE else min(timeout, CHECK_S))
         except subprocess.TimeoutExpired:
-            timeout = min(_starved(child.pid), STARVED_S) - given
+            _check.get()()
+            timeout = end + min(_starved(child.pid), STARVED_S) - time.monotonic()
             if timeout < LAST_S:
                 raise
-            given += timeout
             data = None  # the child has it, or still gets it
 
 
@@ -136,6 +157,7 @@ def run_all(
     :param commands: ``{key: [program, argument, …]}``. :param timeout: seconds, for each of them.
     :param data: ``{key: bytes}`` for standard input.
     """
+    _check.get()()
     with ThreadPoolExecutor(len(commands) or 1) as pool:
         results = pool.map(lambda key: run(commands[key], timeout, (data or {}).get(key)), commands)
         return dict(zip(commands, results))

@@ -71,12 +71,16 @@ class SystemdTimer:
         """
         record = self.read_record()
         if record is not None:
-            units = [f"{self.unit}.timer"]
-            if stop_running:
-                units.append(f"{self.unit}.service")
-            subprocesses.run(["systemctl", "stop", *units], timeout=TIMEOUT)
+            self.stop(stop_running)
             self.delete_record()
         return record
+
+    def stop(self, stop_running: bool = True) -> None:
+        """Stop the timer, and by default a call that is already running."""
+        units = [f"{self.unit}.timer"]
+        if stop_running:
+            units.append(f"{self.unit}.service")
+        subprocesses.run(["systemctl", "stop", *units], timeout=TIMEOUT)
 
     def delete_record(self) -> None:
         """Delete the record without stopping the unit; for use by the process that the timer started."""
@@ -91,13 +95,15 @@ FIREWALL = SystemdTimer(
     {"text!": response_schemas.maybe(response_schemas.raw), "confirm": response_schemas.number},
 )
 #: rolls back to the previous layout if a run is abandoned: ``corosync.go_back``.
-#: Record: ``{"txn", "layout", "pillar", "quorate", "quiet", "confirm", "due"}``.
+#: Record: ``{"txn", "layout", "pillar", "quorate", "quiet", "confirm", "due", "names"}``.
 ROLLBACK = SystemdTimer(
     "pve-corosync-back",
     f"{files.RUN_DIR}/back.json",
     {"txn! layout!": response_schemas.text, "due quiet": response_schemas.number},
     f"{files.STATE_DIR}/back.json",
 )
+#: guards the writes during a change: :mod:`.write_guard`.
+GUARD = SystemdTimer("pve-corosync-guard", f"{files.RUN_DIR}/guard.json", response_schemas.GUARD)
 
 
 def cancel_rollback(txn: str | None = None) -> dict | None:

@@ -17,11 +17,12 @@ from pve_corosync.cluster.node import Node
 from pve_corosync.cluster.response_schemas import FACTS, checked
 from pve_corosync.findings import Finding, errors
 from pve_corosync.messages import format_message
+from pve_corosync.plan.backup_choice import BackupPolicy
 from pve_corosync.plan.plan import Plan, Step
 from pve_corosync.plan.request import Request
 from pve_corosync.report import Report
-from pve_corosync.results import Result
-from pve_corosync.run import probe
+from pve_corosync.results import Result, is_success
+from pve_corosync.run import probe, write_guards
 from pve_corosync.run.backend import Observation, RunBackend
 from pve_corosync.run.ha_guard import HaGuard
 from pve_corosync.run.layout_run import LayoutRun
@@ -32,6 +33,7 @@ from pve_corosync.run.run import texts_by_node
 from pve_corosync.run.split_brain import Merge
 from pve_corosync.run.steady_links import await_steady_links
 from pve_corosync.run.survey import Purpose, complete_facts
+from pve_corosync.verification import step_effects
 
 #: what the names of a run's second attempt, of its rollback and of its change to a second layout end in.
 AGAIN = "-again"
@@ -63,7 +65,9 @@ def apply(
     rollback = Rollback(run, back, confirm)
     with run.recorded(**about):
         result = attempt(run, rollback, run.refresh_facts(seen))
-        if result == "failed" and run.rounds:  # both decisions below need the networks' loss
+        if (
+            result == "failed" and run.rounds and not rollback.has_stalled
+        ):  # the decisions below need the loss
             run.observed = complete_facts(run.request, backend, run.observed)
         if result == "failed" and not rollback.has_hurt_writes and run.has_lost_network():
             result = _try_again(run, rollback)
@@ -76,6 +80,8 @@ def apply(
             )
             rollback.carry_out(rollback.target, way, partial(_attempt_rollback, way, run.jid))
             _report_next(run)
+        if is_success(result) and request.backup is not BackupPolicy.KEEP and not jid.endswith(LAST):
+            write_guards.release_guards(backend, run.observed)
         run.result = result
     return run.final_report()
 
@@ -124,7 +130,10 @@ def attempt(run: LayoutRun, rollback: Rollback, findings: list[Finding]) -> Resu
 def _attempt_rollback(way: LayoutRun, jid: str) -> Result:
     """Carry out the run that undoes the run with this ID."""
     findings = way.refresh_facts(own_ids=frozenset({jid, f"{jid}{AGAIN}"}))
-    return attempt(way, Rollback(way, wanted=False), findings)
+    result = attempt(way, Rollback(way, wanted=False), findings)
+    if is_success(result):
+        write_guards.release_guards(way.backend, way.observed)
+    return result
 
 
 # -- between two attempts ------------------------------------------------------------------------------------
@@ -148,7 +157,7 @@ def _try_again(run: LayoutRun, rollback: Rollback) -> Result:
 
 def _explain(run: LayoutRun, failed: list[Finding]) -> None:
     """Put what happened, the state that the cluster is in now, and how to go on into the report."""
-    if failed:
+    if failed and not step_effects.has_stalled(failed):  # else the cause is known, and HA's watchdog runs
         run.backend.report_progress(format_message("asking-state"))
         run.observed = run.backend.gather()[0]
         if run.rounds:
@@ -197,6 +206,8 @@ def _change_nodes(run: LayoutRun, plan: Plan, rollback: Rollback, merge: Merge, 
         return failed
     if failed := run.stage_plan(plan, nodes, rollback.describe_for_nodes(plan)):
         return failed
+    if rollback.wanted:
+        write_guards.arm_guards(run, plan, rollback.target, run.request.backup is BackupPolicy.KEEP)
     if failed := ha.before(plan.expected_loss_s, run.observed):
         return failed
     return run.execute_steps(plan)

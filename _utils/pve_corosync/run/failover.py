@@ -18,6 +18,7 @@ from pve_corosync import results
 from pve_corosync.api import exit_codes
 from pve_corosync.cluster import state_rows
 from pve_corosync.cluster.backup_link import find_backup_links
+from pve_corosync.cluster.write_guard import has_guard_fired
 from pve_corosync.diagnosis import verdict
 from pve_corosync.diagnosis.advice import advise_failover
 from pve_corosync.diagnosis.diagnosis import Diagnosis, diagnose_request
@@ -30,8 +31,8 @@ from pve_corosync.render import progress
 from pve_corosync.render.progress_screen import ProgressScreen
 from pve_corosync.report import DoneRow, PhaseRow, Report
 from pve_corosync.rules import all_rules
-from pve_corosync.run import checks, followup_phases
-from pve_corosync.run.apply import LAST, NEXT, apply
+from pve_corosync.run import checks, followup_phases, rollback, write_guards
+from pve_corosync.run.apply import BACK, LAST, NEXT, apply
 from pve_corosync.run.backend import MasterBackend, Observation
 from pve_corosync.run.forecast import forecast_phases
 from pve_corosync.run.layout_choice import LayoutChoice, choose_next_layout, choose_tested_layout
@@ -43,6 +44,8 @@ from pve_corosync.run.survey import complete_facts
 INHERITED_KEYS = ("cluster", "layout", "skip", "force", "summary", "verdict", "checklist", "done")
 #: phases whose failure stops the run. The others are best effort.
 ESSENTIAL_PHASES = ("apply", "move_primary")
+#: phases that follow the links in a rollback.
+UNDONE_PHASES = ("move_primary", "update_certs", "reload_services")
 
 
 def run_failover(
@@ -141,7 +144,7 @@ class Phases:
     def run_all(self) -> Report:
         """Run the phases in order, and return the report."""
         for function in phases.PHASES:
-            if not self._run_phase(function) and function in ESSENTIAL_PHASES:
+            if not self._run_phase(function):
                 break
             self._hand_over(function)
         return self.report()
@@ -154,14 +157,15 @@ class Phases:
         if not has_last_phase:
             self.request = replace(self.request, backup=BackupPolicy.REMOVE_LAST)
         function = next(function for function, name in phases.PHASES.items() if name == title)
-        succeeded = self._run_phase(function)
-        remaining = phases.after(function)[1:]
-        return self.report(remaining if succeeded or function not in ESSENTIAL_PHASES else ())
+        return self.report(phases.after(function)[1:] if self._run_phase(function) else ())
 
     def _run_phase(self, function: str) -> bool:
-        """Run one phase; return whether it succeeded."""
+        """Run one phase; return whether the run goes on."""
+        guard = write_guards.find_guard(self.request, self.backend.observed)  # a rollback ends it
         if self.request.chooses_layout and not self.reports:
             self._choose_layout()
+        if function == "verify" and guard:  # the nodes may have rolled back during a long phase
+            self.backend.reuse(self.backend.gather())
         if function == "verify" and self._has_backup_link():
             self.reports[function] = self._remove_backup_and_verify()
         else:
@@ -169,7 +173,49 @@ class Phases:
         has_tried_links = function == "apply" and self.reports[function]["result"] != "refused"
         if self.request.chooses_layout and has_tried_links:
             self._check_networks_again()
-        return not self.reports[function]["retcode"]
+        report = self.reports[function]
+        if report["retcode"] and guard and function != "apply" and self._has_relapsed(report):
+            self.reports[function] = self._roll_back(report, guard)
+            return False
+        if function == "verify" and not self._has_backup_link():
+            write_guards.release_guards(self.backend, self.backend.observed)
+        return not report["retcode"] or function not in ESSENTIAL_PHASES
+
+    def _has_relapsed(self, failed: Report) -> bool:
+        """Return whether a phase has failed because of the network that the run moves to."""
+        if "back" in failed or has_guard_fired(self.backend.observed):
+            return True
+        self.backend.reuses_facts = False
+        observed = complete_facts(self.request, self.backend, self.backend.gather()[0])
+        return write_guards.has_guarded_network_failed(self.request, observed)
+
+    def _roll_back(self, failed: Report, guard: dict[str, Any]) -> Report:
+        """Take links and names back to where the run began; return the new report of the failed phase."""
+        target = write_guards.read_target(guard)
+        if not target:
+            return failed
+        cause = write_guards.make_failure_finding(guard)["text"]
+        self.screen.show_choice(
+            format_message("going-back", target=rollback.describe_target(target), cause=cause)
+        )
+        request = self.request
+        self.request = rollback.build_rollback_request(request, target)
+        self.backend.reuses_facts = False
+        reports = [self._call("apply", names_layout=True, jid=f"{self.backend.jid}{BACK}", back=False)]
+        for function in UNDONE_PHASES:
+            if not reports[-1]["retcode"]:
+                reports.append(self._call(function, names_layout=False))
+        self.request = request
+        self.backend.gather()
+        failed = failed | {
+            "result": "failed",
+            "findings": [
+                item for item in failed["findings"] if item["code"] not in ("went-back", "back-failed")
+            ],
+            "summary": cause,
+        }
+        back = reports[-1] if reports[-1]["retcode"] else reports[0]
+        return failed | rollback.describe_rollback(request, failed, target, back, cause)
 
     def _call(self, function: str, names_layout: bool, **options: Any) -> Report:
         """Call the function of a phase, with its line of progress."""
@@ -203,11 +249,11 @@ class Phases:
         """Let the next phase start from what this one has seen, if it has succeeded.
 
         The phases after the links read back what they change, and need of the facts only which nodes can
-        write. But with HA armed, fresh facts decide whether replication starts. The exit checklist always
-        gathers its own.
+        write. But with HA or a guard armed, fresh facts decide whether replication starts. The exit checklist
+        always gathers its own.
         """
         report = self.reports[function]
-        is_armed = any(node.armed for node in self.backend.observed.answered.values())
+        is_armed = any(node.armed or node.guard for node in self.backend.observed.answered.values())
         needs_fresh_facts = function == "replicate" or (function == "reload_services" and is_armed)
         self.backend.reuses_facts = not report["retcode"] and not needs_fresh_facts
         if function == "update_certs":

@@ -23,6 +23,7 @@ from pve_corosync.results import Result
 from pve_corosync.run.backend import RunBackend
 from pve_corosync.run.request_commands import format_command
 from pve_corosync.run.run import Run
+from pve_corosync.run.write_guards import check_guards
 from pve_corosync.tools import pve
 from pve_corosync.tools.ssh import classify_job_error
 from pve_corosync.verification import checklist
@@ -47,10 +48,10 @@ class Phase(Run):
 
     def gather(self) -> tuple[Cluster, list[Finding]]:
         """Extend ``Run.gather``: without a master, a phase changes only the node that runs it."""
-        seen = super().gather()
+        observed, findings = super().gather()
         if console := self.request.console:
             self.request = self.request.without_nodes(set(self.request.nodes) - {console.node})
-        return seen
+        return observed, findings + check_guards(self.request, observed)
 
     def skip_unmounted(self, cluster: Cluster) -> list[str]:
         """Go on without the nodes that have no ``/etc/pve``, and return them; the report names them."""

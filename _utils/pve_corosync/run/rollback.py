@@ -6,7 +6,7 @@ master is lost or no confirmation arrives.
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from dataclasses import replace
 from functools import cached_property
 from typing import Any, TypeVar
@@ -14,7 +14,7 @@ from typing import Any, TypeVar
 from pve_corosync import commands
 from pve_corosync.cluster import quality
 from pve_corosync.cluster.ha import list_armed_nodes
-from pve_corosync.findings import Finding, found
+from pve_corosync.findings import Finding, found, ordered
 from pve_corosync.messages import format_message
 from pve_corosync.plan import phases
 from pve_corosync.plan.backup_choice import BackupPolicy
@@ -22,8 +22,9 @@ from pve_corosync.plan.plan import Plan
 from pve_corosync.plan.request import Request
 from pve_corosync.plan.rollback_target import RollbackTarget, find_rollback_target, is_running
 from pve_corosync.plan.rounds import compute_step_timeout
-from pve_corosync.report import Confirmation
+from pve_corosync.report import Confirmation, Report
 from pve_corosync.results import Result, is_success
+from pve_corosync.run import write_guards
 from pve_corosync.run.ha_guard import MEMBERS_S
 from pve_corosync.run.layout_run import LayoutRun, make_not_ready_finding
 from pve_corosync.run.request_commands import format_command
@@ -59,9 +60,12 @@ class Rollback:
     @cached_property
     def target(self) -> RollbackTarget | None:
         """What to roll back to; None if no rollback is needed or possible."""
+        request = self.run.request
+        guard = write_guards.find_guard(request, self.run.before) if self.wanted else {}
+        if origin := write_guards.read_target(guard):  # this run continues a change
+            return origin
         if not self.is_needed:
             return None
-        request = self.run.request
         return find_rollback_target(request.config, request.view(self.run.before), self.run.layouts_before)
 
     def check_target(self, plan: Plan) -> list[Finding]:
@@ -87,11 +91,13 @@ class Rollback:
 
     @property
     def has_hurt_writes(self) -> bool:
-        """Whether the test writes hung, or the network that they tested disturbs the cluster now."""
+        """Whether writes hung, or the network that has taken over the traffic is down or unstable now."""
+        if self.has_stalled or write_guards.has_guarded_network_failed(self.run.request, self.run.observed):
+            return True
         trials = [done.step.trial for done in self.run.rounds if done.step.trial]
         tried = {address for trial in trials for rows in trial["sockets"].values() for address, _port in rows}
         paths = quality.list_disturbing_paths(self.run.observed)
-        return self.has_stalled or any(tried.issuperset(ends.values()) for ends in paths)
+        return any(tried.issuperset(ends.values()) for ends in paths)
 
     @property
     def is_due(self) -> bool:
@@ -107,31 +113,19 @@ class Rollback:
         """
         run = self.run
         lost = self.find_lost_quorum()
-        data: dict[str, Any] = {"layout": target.layout, "lost": lost}
         cause = format_message("why-back/writes" if self.has_hurt_writes else "why-back", lost=lost)
-        words: dict[str, Any] = {"target": describe_target(target), "cause": cause}
-        run.backend.report_progress(format_message("going-back", **words))
-        run.backend.write_journal("going back", **data)
+        run.backend.report_progress(format_message("going-back", target=describe_target(target), cause=cause))
+        run.backend.write_journal("going back", layout=target.layout, lost=lost)
         way.by = run.by
         way.previous_record = run.previous_record
         result = attempt()
-        kept = ("layout", "summary", "findings", "done", "steps", "path")
-        run.report["back"] = {key: way.report.get(key) for key in kept} | {"result": result}
         run.observed = way.observed
         run.still_disarmed = run.still_disarmed + way.still_disarmed
         if way.staged:
             run.report.pop("confirm", None)  # the nodes have given up the rollback that waited for it
-        if is_success(result):
-            run.report["summary"] = format_message(
-                "also-went-back", summary=run.report.get("summary"), **words
-            )
-            item = found("went-back", words=words | {"again": format_command(run.request, "plan")}, **data)
-        else:
-            run.report["summary"] = format_message("way-back-failed", **words)
-            words |= {"why": way.report.get("summary")}
-            words |= {"again": commands.command("apply", target.layout, **way.request.options)}
-            item = found("back-failed", "" if target.is_in_pillar else "edited", words=words, **data)
-        run.add_findings(item, first=True)
+        run.report.update(
+            describe_rollback(run.request, run.report, target, way.report | {"result": result}, cause, lost)
+        )
 
     def describe_for_nodes(self, plan: Plan) -> dict[str, Any] | None:
         """Return the rollback for the nodes to prepare; None if there is no target."""
@@ -172,6 +166,36 @@ class Rollback:
         responded = [name for name in request.nodes if name in answers]
         failures = phases.values(responded, answers)[1]
         return [make_not_ready_finding(name, text) for name, text in failures.items()]
+
+
+def describe_rollback(
+    request: Request,
+    failed: Report,
+    target: RollbackTarget,
+    back: Report,
+    cause: str,
+    lost: Sequence[str] = (),
+) -> Report:
+    """Return what changes in the report of a failed run by its rollback.
+
+    :param back: the rollback's report. :param lost: the nodes that the run has cost their quorum.
+    """
+    data: dict[str, Any] = {"layout": target.layout, "lost": list(lost)}
+    words: dict[str, Any] = {"target": describe_target(target), "cause": cause}
+    if is_success(back["result"]):
+        summary = format_message("also-went-back", summary=failed.get("summary"), **words)
+        item = found("went-back", words=words | {"again": format_command(request, "plan")}, **data)
+    else:
+        summary = format_message("way-back-failed", **words)
+        words |= {"why": back.get("summary")}
+        words |= {"again": commands.command("apply", target.layout, **request.options)}
+        item = found("back-failed", "" if target.is_in_pillar else "edited", words=words, **data)
+    kept = ("layout", "summary", "findings", "done", "steps", "path", "result")
+    return {
+        "back": {key: back.get(key) for key in kept},
+        "summary": summary,
+        "findings": ordered([item, *failed["findings"]]),
+    }
 
 
 def describe_target(target: RollbackTarget) -> str:

@@ -28,6 +28,7 @@ from pve_corosync.node import files
 from pve_corosync.pillar.config import load_config
 from pve_corosync.plan.plan import Step
 from pve_corosync.plan.request import build_request
+from pve_corosync.run.rollback import decide_rollback
 from pve_corosync.run.run import Interrupted
 from salt.exceptions import CommandExecutionError
 
@@ -101,7 +102,7 @@ class Nodes(SimulatedCluster):
             self.sim.settle()
             missing = [row for row in self.sim.missing(Step.read(step)) if name in row[1:]]
             if missing or step["wait"]["quorate"] and not outcome["seen"]["quorate"]:
-                self.sleep(step["deadline_s"])
+                self.wait_in_step(name, step["deadline_s"])
                 lacks = [str(row) for row in missing] or ["quorate"]
                 outcome |= {"ok": False, "code": compat.TIMED_OUT, "missing": lacks, "error": "not seen"}
         return outcome
@@ -268,20 +269,37 @@ class World:
         self.nodes.ready.pop(name, None)
 
     def fire_timers(self):
-        """Have the nodes roll a killed run back if they have lost quorum since; return the reports."""
+        """Have the nodes roll back whose guard or timer says so; return the reports."""
+        nodes = self.nodes
+        due = {}
+        for name in nodes.list_due_guards():
+            guard = nodes.guards[name]
+            guard.is_rolling_back = True
+            due[name] = guard.record["back"] | {"txn": nodes.busy.get(name, guard.record["txn"])}
         reports = []
-        for name in self.running:
-            record = self.nodes.ready.get(name)
-            is_locked = record and self.nodes.report_facts(name)["busy"]
-            if is_locked and record["quorate"] and not self.sim.has_quorum(name):
-                self.nodes.ready[name] = None
+        for name in [*self.running, *due]:
+            if record := due.get(name) or self._find_due_timer(name):
+                nodes.ready[name] = None
                 self._begin_command(on_node=True)
                 functions = {
                     "corosync.apply": functools.partial(self._get_minion(name).call, "corosync.apply")
                 }
-                reports.append(rollback_timer._roll_back(functions, record, CommandExecutionError))
+                # real nodes work at the same time; here, one that would wait goes on after the others
+                with replaced([(rollback_timer, "ATTEMPTS", 1), (rollback_timer, "QUORUM_TIMEOUT_S", 0)]):
+                    reports.append(rollback_timer._roll_back(functions, record, CommandExecutionError))
+                if not reports[-1]["retcode"]:
+                    due.pop(name, None)
                 self.on_effect()
         return reports
+
+    def _find_due_timer(self, name):
+        """Return the rollback that a node's timer starts once a killed run has been silent for long."""
+        record = self.nodes.ready.get(name)
+        busy = record and self.nodes.report_facts(name)["busy"]
+        if not busy:
+            return None
+        action = decide_rollback(record, self.now, busy | {"until": 0, "ttl": 0}, self.sim.has_quorum(name))
+        return record if action == "go" else None
 
     def clear_cache(self):
         shutil.rmtree(self.cache)

@@ -1,0 +1,123 @@
+"""The rule of the guard that each node runs while a change moves Corosync's traffic to another network. Pure.
+
+A write that hangs proves nothing by itself: pve-cluster may be restarting, or the machine may be busy. Nor
+does a peer that all links have lost. So the rule also needs Corosync's evidence against the guarded network.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import Any, Literal
+
+from pve_corosync.cluster import traffic
+from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.cluster.node import Node
+
+#: seconds for which a write must hang, or the guarded network must be down.
+FAILED_AFTER_S = 5.0
+#: seconds for which evidence counts.
+WINDOW_S = 15.0
+#: seconds that a node leaves the rollback to the run, while another link carries the writes.
+RUN_FIRST_S = 60.0
+#: seconds after which a guard ends although no run has released it.
+LIFETIME_S = 900.0
+
+#: ``stranded``: the network has failed, and no other link can take over. ``left``: Corosync prefers another.
+State = Literal["waiting", "watching", "blocking", "stranded", "left"]
+
+
+@dataclass(frozen=True)
+class LinkSample:
+    """What a node's daemon reports at one moment."""
+
+    is_preferred: bool  #: the guarded network has the preferred link
+    reached: frozenset[str]  #: the peers that it connects
+    spare: frozenset[str] | None  #: the peers that other networks connect; None if these have no link
+    retransmits: int
+    token_s: float  #: a new link connects within Totem's token timeout
+
+
+def sample_links(node: Node, address: str, retransmits: int) -> LinkSample:
+    """Return the state of a node's links.
+
+    :param address: the node's address on the guarded network.
+    """
+    guarded = {number for number, ends in node.running.items() if address in ends.values()}
+    others = node.running.keys() - guarded
+
+    def find_peers(numbers: set[int]) -> frozenset[str]:
+        return frozenset(peer for peer, links in node.links.items() if any(map(links.get, numbers)))
+
+    is_preferred = not guarded.isdisjoint(traffic.choose_links(node, [*node.running]))
+    spare = find_peers(others) if others else None
+    return LinkSample(
+        is_preferred, find_peers(guarded), spare, retransmits, (node.runtime.get("token") or 0) / 1000
+    )
+
+
+class GuardRule:
+    """The judgement of one node on the guarded network. Once it has failed, no good sample clears it."""
+
+    def __init__(self) -> None:
+        self.state: State = "waiting"
+        self.samples: dict[float, LinkSample] = {}
+        #: the peers that any link has connected, and since when the guarded network has lost some.
+        self.peers: frozenset[str] = frozenset()
+        self.lost_since: dict[str, float] = {}
+
+    @property
+    def has_failed(self) -> bool:
+        return self.state in ("blocking", "stranded")
+
+    def update(self, now: float, sample: LinkSample, hanging_s: float) -> None:
+        """Take a sample into account.
+
+        :param hanging_s: the age of the write that is under way. One that was refused has ended.
+        """
+        self.samples = {at: row for at, row in self.samples.items() if now - at <= WINDOW_S} | {now: sample}
+        self.peers = self.peers.union(sample.reached, sample.spare or ())
+        if self.state == "waiting":  # the link that becomes the preferred one may be new
+            self.samples = {now: sample}
+            self.lost_since = dict.fromkeys(self.peers, now + sample.token_s)
+        self.lost_since = {peer: self.lost_since.get(peer, now) for peer in self._find_lost(sample)}
+        is_down = any(now - since >= FAILED_AFTER_S for since in self.lost_since.values())
+        if not sample.is_preferred:
+            self.state = "waiting" if self.state == "waiting" else "left"
+        elif self.has_failed or is_down or (hanging_s >= FAILED_AFTER_S and self._has_evidence(sample)):
+            self.state = "blocking" if sample.spare and sample.spare >= self.peers else "stranded"
+        else:
+            self.state = "watching"
+
+    def _find_lost(self, sample: LinkSample) -> frozenset[str]:
+        """Return the peers that only the guarded network has lost."""
+        lost = self.peers - sample.reached
+        return lost if sample.spare is None else lost & sample.spare
+
+    def _has_evidence(self, latest: LinkSample) -> bool:
+        """Return whether Totem has resent messages or a link has failed, and no absent peer explains it."""
+        if latest.spare is not None and not self.peers <= latest.reached | latest.spare:
+            return False
+        return any(
+            row.retransmits < latest.retransmits or row.reached - latest.reached
+            for row in self.samples.values()
+        )
+
+
+def has_guard_fired(observed: Cluster) -> bool:
+    """Return whether any node reports that its guarded network has failed."""
+    return any(node.guard.get("failed") for node in observed.answered.values())
+
+
+def is_interrupted(guard: dict[str, Any], lock: dict[str, Any]) -> bool:
+    """Return whether the network has failed since a run took a node's lock. A later run knows of that.
+
+    :param guard: the guard's record. :param lock: of ``node.runs.holder``.
+    """
+    return (guard.get("failed") or 0) >= lock["since"]
+
+
+def is_rollback_due(guard: dict[str, Any], state: State, lock: dict[str, Any] | None, now: float) -> bool:
+    """Return whether a node whose guarded network has failed must roll back, because no run does."""
+    if not guard.get("back") or (lock and not is_interrupted(guard, lock)):
+        return False
+    return now - guard["failed"] >= (RUN_FIRST_S if state == "blocking" else guard["patience"])

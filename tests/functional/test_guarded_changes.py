@@ -1,0 +1,209 @@
+"""A network that fails while a change moves to it: after every change, and by every way in."""
+
+import itertools
+
+import pytest
+
+pytest.importorskip("salt")
+
+from pve_corosync.cluster.ha import SAFE_LOSS
+from pve_corosync.cluster.write_guard import RUN_FIRST_S
+from pve_corosync.run.run import Interrupted
+
+from tests.support import failback_site
+from tests.support.failback_site import (
+    FAILBACK,
+    fail_over_and_repair,
+    is_stable,
+    list_codes,
+    list_links,
+    open_site,
+    run,
+)
+from tests.support.incidents.rules import find_routes
+from tests.support.incidents.world import Killed
+from tests.support.salt_ssh import type_over_ssh
+
+pytestmark = pytest.mark.slow
+
+#: seconds in which writes must be back, or the nodes must have begun to roll back.
+NOTICED_S = 20
+FAULTS = {"cut": lambda sim, network: sim.dead.add(network), **failback_site.FAULTS}
+
+
+def fail_back_by_watch(world):
+    for _ in range(6):
+        if len(world.watch_runs) < 2:
+            world.nodes.sleep(30)
+            world.run("corosync.watch_look")
+
+
+def fail_back_by_highstate(world):
+    world.pillar["failback"] = "auto"
+    for name in world.running:
+        world.highstate(name)
+
+
+WAYS = {
+    "master": lambda world: run(world, FAILBACK),
+    "watch": fail_back_by_watch,
+    "highstate": fail_back_by_highstate,
+    "console": lambda world: run(world, "salt-call --local corosync.apply nominal names=True"),
+    "salt-ssh": lambda world: type_over_ssh(
+        world, "salt-ssh pve1,pve2,pve3 corosync.apply nominal names=True"
+    )[0],
+}
+
+
+def prepare(world, way, network="private"):
+    if way != "watch":
+        fail_over_and_repair(world, network)
+        return
+    world.pillar["watch"] = {"failover": "auto", "home": "auto", "healthy_for": 20}
+    world.sim.dead.add(network)
+    world.settle()
+    world.run("corosync.watch_look")
+    world.sim.repair(network)
+    world.settle()
+
+
+class Relapse:
+    """Breaks a network after so many changes, and measures the time in which writes do not get through.
+
+    The time ends when a node's rollback is due: unlike real nodes, simulated ones wait for each other.
+    """
+
+    def __init__(self, world, changes, fault, network="private", end=None):
+        self.has_begun = self.is_rollback_due = False
+        self.stalled_s = 0.0
+        counter = itertools.count(1)
+        sim, sleep, call = world.sim, world.nodes.sleep, world.nodes.call
+
+        def count_change():
+            if next(counter) == changes:
+                FAULTS[fault](sim, network)
+                self.has_begun = True
+                if end:
+                    world.is_killed = end is Killed
+                    raise end
+
+        def sleep_and_measure(seconds):
+            for part in [1] * int(seconds) + [seconds % 1]:
+                if not self.is_rollback_due:
+                    self.stalled_s += part * any(
+                        sim.is_disturbed(n) or not sim.has_quorum(n) for n in sim.daemons
+                    )
+                sleep(part)
+                self.is_rollback_due |= bool(world.nodes.list_due_guards())
+
+        def call_and_count(name, function, *args):
+            value = call(name, function, *args)
+            if world.is_on_node and function == "pve_node.restart_pve_cluster":
+                count_change()
+            return value
+
+        world.on_change, world.nodes.sleep, world.nodes.call = count_change, sleep_and_measure, call_and_count
+
+
+def leave_alone(world):
+    """Let the nodes do what they do without an operator."""
+    for _ in range(int(RUN_FIRST_S)):
+        world.nodes.sleep(1.5)
+        world.nodes.wake()
+        world.fire_timers()
+
+
+def list_used_networks(world):
+    return {list_links(world)[0], *find_routes(world.sim, world.running).values()}
+
+
+@pytest.mark.parametrize("way", WAYS)
+@pytest.mark.parametrize(
+    "fault",
+    [pytest.param(name, marks=() if name == "all cables" else pytest.mark.nightly) for name in FAULTS],
+)
+def test_a_failback_survives_a_fault_after_every_change(way, fault):
+    for changes in itertools.count(1):
+        with open_site() as world:
+            prepare(world, way)
+            relapse = Relapse(world, changes, fault)
+            WAYS[way](world)
+            if not relapse.has_begun:
+                assert changes > 4 and list_links(world) == ["private"] and not world.nodes.guards
+                return
+            leave_alone(world)
+            assert relapse.stalled_s <= NOTICED_S, changes
+            assert is_stable(world) and list_used_networks(world) == {"public"}, changes
+
+
+@pytest.mark.parametrize("end", [Interrupted, Killed])
+@pytest.mark.parametrize("changes", [3, 5, 9], ids=["links", "names", "last step"])
+def test_the_nodes_roll_back_without_the_run(changes, end):
+    with open_site() as world:
+        prepare(world, "master")
+        relapse = Relapse(world, changes, "one cable", end=end)
+        assert run(world, FAILBACK)["result"] == "interrupted"
+        leave_alone(world)
+        assert relapse.stalled_s < SAFE_LOSS
+        assert is_stable(world) and list_used_networks(world) == {"public"}
+
+
+def test_an_interrupted_failback_to_a_sound_network_is_left_as_it_is():
+    with open_site() as world:
+        prepare(world, "master")
+        Relapse(world, 5, "cut", network="unused", end=Interrupted)
+        run(world, FAILBACK)
+        leave_alone(world)
+        assert list_links(world) == ["private", "public"]
+        assert run(world, FAILBACK)["retcode"] == 0 and not world.nodes.guards
+
+
+def test_a_master_takes_the_names_back_itself():
+    with open_site() as world:
+        prepare(world, "master")
+        Relapse(world, 5, "all cables")
+        report = run(world, FAILBACK)
+        assert report["result"] == "failed" and list_codes(report).count("went-back") == 1
+        assert list_used_networks(world) == {"public"} and not world.nodes.guards
+
+
+@pytest.mark.parametrize("line", ["salt-run corosync.apply", "salt-call --local corosync.apply"])
+def test_the_move_of_a_ring_is_undone_after_every_step(line):
+    for changes in itertools.count(1):
+        with open_site() as world:
+            world.pillar["layouts"]["nominal"]["links"][0] = {"network": "public"}
+            relapse = Relapse(world, changes, "cut", "public")
+            run(world, line)
+            if not relapse.has_begun:
+                assert changes > 2 and not world.nodes.guards
+                return
+            leave_alone(world)
+            assert is_stable(world) and list_links(world) == ["private"], changes
+
+
+@pytest.mark.parametrize("way", ["master", "console"])
+def test_a_layout_with_two_rings_is_guarded_too(way):
+    with open_site("minimum") as world:
+        prepare(world, way, "ring0")
+        relapse = Relapse(world, 1, "black hole", "ring0")
+        WAYS[way](world)
+        leave_alone(world)
+        assert relapse.stalled_s <= NOTICED_S and is_stable(world) and list_links(world)[0] != "ring0"
+
+
+@pytest.mark.parametrize("way", ["master", "salt-ssh"])
+def test_a_node_without_the_guard_is_named(way):
+    with open_site() as world:
+        prepare(world, way)
+        world.nodes.returns["corosync.guard_writes", "pve2"] = "'corosync.guard_writes' is not available."
+        report = WAYS[way](world)
+        (finding,) = (item for item in report["findings"] if item["code"] == "writes-unguarded")
+        assert report["retcode"] == 0 and finding["data"]["nodes"] == ["pve2"]
+
+
+@pytest.mark.parametrize("option", ["back=False", "force=writes-stalled"])
+def test_the_guard_can_be_turned_off(option):
+    with open_site() as world:
+        prepare(world, "master")
+        assert run(world, f"salt-run corosync.apply nominal {option}")["retcode"] == 0
+        assert "corosync.guard_writes" not in world.called

@@ -1,0 +1,100 @@
+"""The guards of simulated nodes. The rule is the product's; writes, counters and the block are simulated."""
+
+import dataclasses
+import json
+
+from pve_corosync.cluster import write_guard
+from pve_corosync.cluster.node import Node
+
+from tests.support.simulation import NOW
+
+#: seconds after which the guards have reacted to a fault, and to each other.
+REACTION_S = 20
+
+
+@dataclasses.dataclass
+class Guard:
+    record: dict
+    address: str
+    ends: float
+    rule: write_guard.GuardRule = dataclasses.field(default_factory=write_guard.GuardRule)
+    hanging_s: int = 0
+    retransmits: int = 0
+    is_rolling_back: bool = False
+
+
+class GuardFunctions:
+    """The part of ``SimulatedCluster`` that runs ``self.guards``, ``{node: Guard}``."""
+
+    def corosync_guard_writes(self, name, request):
+        self.guards.pop(name, None)
+        if record := json.loads(bytes.fromhex(request))["guard"]:
+            self.guards[name] = Guard(
+                record, record["sockets"][name][0][0], self.clock + write_guard.LIFETIME_S
+            )
+        self._apply_guards()
+        return {"armed": bool(record)}
+
+    def sleep(self, seconds):
+        """Move the clock; the guards take a sample at each full second."""
+        end = self.clock + seconds
+        for second in range(int(self.clock) + 1, int(end) + 1)[:REACTION_S] if self.guards else ():
+            self.clock = second
+            for name, guard in self.guards.items():
+                self._check_guard(name, guard)
+            self._apply_guards()
+        self.clock = end
+        self._apply_guards()
+
+    def wait_in_step(self, name, seconds):
+        end = self.clock + seconds
+        while self.clock < end and not self.is_interrupted(name):
+            self.sleep(min(1, end - self.clock))
+
+    def list_due_guards(self):
+        """The nodes whose guard starts their rollback now."""
+        return [
+            name
+            for name, guard in self.guards.items()
+            if guard.rule.has_failed
+            and not guard.is_rolling_back
+            and write_guard.is_rollback_due(
+                guard.record, guard.rule.state, self._get_lock(name), NOW + self.clock
+            )
+        ]
+
+    def _get_lock(self, name):
+        return {"since": NOW + self.staged_at[name]} if name in self.locks else None
+
+    def is_interrupted(self, name):
+        """Whether a node's guard ends the steps of the run that holds it."""
+        guard = self.guards.get(name)
+        return bool(guard) and name in self.locks and write_guard.is_interrupted(guard.record, self._get_lock(name))
+
+    def _check_guard(self, name, guard):
+        sim = self.sim
+        if not sim.daemons[name].runs:
+            return
+        group = sim.find_partition(name)
+        hangs = sim.is_disturbed(name)
+        guard.hanging_s = guard.hanging_s + 1 if hangs else 0
+        guard.retransmits += hangs and name == group[0]  # the others wait behind the first lost message
+        sample = write_guard.sample_links(
+            Node(name, sim.facts(name, group)), guard.address, guard.retransmits
+        )
+        guard.rule.update(self.clock, sample, guard.hanging_s)
+        if guard.rule.has_failed:
+            guard.record.setdefault("failed", NOW + self.clock)
+            guard.record["blocked"] = guard.address if guard.rule.state == "blocking" else None
+
+    def _apply_guards(self):
+        self.guards = {
+            name: guard
+            for name, guard in self.guards.items()
+            if guard.rule.state != "left" and self.clock < guard.ends and not self.sim.daemons[name].off
+        }
+        self.sim.shunned = frozenset(
+            (self.sim.nets[guard.address], name)
+            for name, guard in self.guards.items()
+            if guard.rule.state == "blocking"
+        )
