@@ -32,6 +32,12 @@ def test_a_stuck_reload_gets_a_block_that_expires_and_is_lifted(staged, read_rul
     assert "10.66.0.1 . 5405 timeout" in element and read_rules()[-1].startswith("delete table")
 
 
+def test_a_block_may_come_before_any_reload_and_ends_at_its_limit(staged, read_rules):
+    block = BLOCK | {"after_s": {"pve1": 0}, "until_s": 1}
+    assert staged.salt["corosync.step"]("run1", local(block=block))["ok"]
+    assert any("5405 timeout 1s" in line for line in read_rules())
+
+
 def run_trial(node):
     finish = node.distribute(reload=True)
     outcome = node.salt["corosync.step"]("run1", step(1, "cluster", BOTH, 6, [2], trial=TRIAL), "pve1")

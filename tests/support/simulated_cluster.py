@@ -498,7 +498,7 @@ class SimulatedCluster(FollowupFunctions, GuardFunctions, MemberFunctions):
             if any(map(self.sim.is_disturbed, after_s)):
                 self.clock += delay + 8
                 for node in [node for node in after_s if after_s[node] == delay]:
-                    self.block(node, step["block"], step["deadline_s"])
+                    self.block(node, step["block"], step["block"]["until_s"] - delay)
 
     def block(self, name, ends, seconds):
         muted = {(self.sim.nets[address], name) for address, _port in ends["sockets"][name]}

@@ -69,7 +69,11 @@ class GuardFunctions:
     def is_interrupted(self, name):
         """Whether a node's guard ends the steps of the run that holds it."""
         guard = self.guards.get(name)
-        return bool(guard) and name in self.locks and write_guard.is_interrupted(guard.record, self._get_lock(name))
+        return (
+            bool(guard)
+            and name in self.locks
+            and write_guard.is_interrupted(guard.record, self._get_lock(name))
+        )
 
     def _check_guard(self, name, guard):
         sim = self.sim

@@ -258,6 +258,9 @@ class StepExecutor:
 
         Without these links the node forms a membership that works, if need be of itself.
         """
+        if not block["after_s"][self.node]:
+            self.block_links(block)
+            return False
         end = time.monotonic() + min(block["after_s"][self.node], self.remaining())
         answer = daemon.reload(timeout=end - time.monotonic())
         if answer["refused"] or not answer["running"]:
@@ -265,10 +268,14 @@ class StepExecutor:
         is_taken = answer["accepted"] and self.has_version()
         patience = max(CONNECT_S, end - time.monotonic())
         if not is_taken or not wait(connected=self.list_awaited_peers(), deadline=patience)["ok"]:
-            with self.noting_block_failure():
-                link_block.block(block["sockets"][self.node], self.remaining())
-                self.record_time("blocked")
+            self.block_links(block)
         return is_taken
+
+    def block_links(self, block: dict) -> None:
+        seconds = min(self.remaining(), block.get("until_s", math.inf) - self.elapsed())
+        with self.noting_block_failure():
+            link_block.block(block["sockets"][self.node], seconds)
+            self.record_time("blocked")
 
     def try_links(self, trial: dict) -> None:
         """Test the links that have taken over the traffic with writes, and block them if these stall."""

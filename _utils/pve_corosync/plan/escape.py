@@ -7,11 +7,21 @@ then goes into the local files, and may block the network's links (``node.link_b
 
 from __future__ import annotations
 
+import math
+from collections.abc import Iterable
 from dataclasses import dataclass, field
 
 from pve_corosync.cluster import quality, reach
 from pve_corosync.cluster.busy_daemon import is_presumed
+from pve_corosync.cluster.ha import SAFE_LOSS
 from pve_corosync.cluster.topology import Addresses, Pair, Topology, address_sets
+
+#: how long a node with an unstable path tries a reload before it blocks the link.
+BLOCK_AFTER_S = 1.0
+#: the loss from which a reload is not worth a try.
+HOPELESS_LOSS = 0.15
+#: how long a block may last. The rest of HA's time is for noticing the fault, and for the way out.
+BLOCK_LIMIT_S = SAFE_LOSS - 10
 
 
 @dataclass(frozen=True)
@@ -24,11 +34,26 @@ class Escape:
     disturbed: dict[str, list[Pair]] = field(default_factory=dict)
     #: the nodes that block first: the one with the bad cable, or else all that are disturbed.
     suspects: list[str] = field(default_factory=list)
+    #: no reload gets through in time, so the suspects block at once.
+    is_hopeless: bool = False
 
     @property
     def addresses(self) -> set[str]:
         """The nodes' addresses on these networks."""
         return {address for sets in self.paths.values() for rows in sets for _, address in rows}
+
+    def schedule_block(self, nodes: Iterable[str], membership_s: float) -> tuple[dict[str, float], int]:
+        """Return after how many seconds each node blocks, and when all blocks end.
+
+        The others wait for the membership that the suspects' block leads to, if there is time for two.
+
+        :param membership_s: the time that Corosync needs to form one.
+        """
+        first_s = 0.0 if self.is_hopeless else BLOCK_AFTER_S
+        turn_s = math.ceil(BLOCK_AFTER_S + membership_s) + 2
+        later_s = turn_s if 2 * turn_s <= BLOCK_LIMIT_S else first_s
+        after_s = {node: first_s if node in self.suspects else later_s for node in nodes}
+        return after_s, max(BLOCK_LIMIT_S, turn_s + math.ceil(membership_s / 4))
 
 
 def find_escape(topology: Topology) -> Escape:
@@ -53,7 +78,13 @@ def find_escape(topology: Topology) -> Escape:
             if pairs or pair in unstable or not _is_last_path(topology, pair, sets):
                 paths.setdefault(pair, set()).update(sets)
     ends = [set(pair) for pairs in disturbed.values() for pair in pairs]
-    return Escape(paths, disturbed, sorted(set.intersection(*ends) or set.union(*ends)) if ends else [])
+    suspects = sorted(set.intersection(*ends) or set.union(*ends)) if ends else []
+    measured = (
+        quality.measure_path(topology.cluster, networks.get_ends(network, pair))
+        for network, pairs in disturbed.items()
+        for pair in pairs
+    )
+    return Escape(paths, disturbed, suspects, any(row and row.loss >= HOPELESS_LOSS for row in measured))
 
 
 def _is_last_path(topology: Topology, pair: Pair, sets: set[Addresses]) -> bool:

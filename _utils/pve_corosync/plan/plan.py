@@ -22,6 +22,8 @@ class Block(LinkEnds):
     """The links on unstable networks, which a node blocks if the step has no effect in time."""
 
     after_s: dict[str, float]  #: ``{node: seconds that it waits for the effect first}``
+    until_s: int  #: the seconds after the start of the step at which every block ends
+    loss_s: float  #: the seconds without quorum that it costs; 0 if other links keep the quorum
 
 
 @dataclass(frozen=True)

@@ -26,8 +26,6 @@ SHORTEST_DEADLINE_S = 20
 #: the same for a step that waits for /etc/pve: pmxcfs leaves its group when quorum is lost, and before
 #: pve-cluster 9.1.10 tries to join it every 6 s only; after a restart of corosync 7 to 17 s were measured.
 PVE_DEADLINE_S = 30
-#: how long a node with an unstable path tries a reload before it blocks the link.
-BLOCK_AFTER_S = 1.0
 PRIORITY = OPTIONS["priority"]
 #: ``{link: (addresses, options)}``
 Wanted = dict[int, tuple[dict[str, str], dict[str, str]]]
@@ -210,15 +208,14 @@ class Builder:
         others = {n: sig for n, sig in links.items() if n not in blocked}
         if not blocked or not others or view.apart(others):
             return
-        # By then the block of the suspects has led to a new membership, which is all that the others need.
-        later_s = BLOCK_AFTER_S + math.ceil((view.cluster.token() + view.cluster.consensus()) / 1000) + 2
-        suspects = self.escape.suspects
-        after_s = {node: BLOCK_AFTER_S if node in suspects else later_s for node in view.running}
+        membership_s = (view.cluster.token() + view.cluster.consensus()) / 1000
+        after_s, until_s = self.escape.schedule_block(view.running, membership_s)
+        loss_s = 0.0 if view.connected and all(view.connected.values()) else membership_s
         step = self.steps.pop()
         connected = {n: pairs for n, pairs in step.wait.connected.items() if n not in blocked}
         self._add(
             step,
-            block={**self._describe_ends(blocked), "after_s": after_s},
+            block={**self._describe_ends(blocked), "after_s": after_s, "until_s": until_s, "loss_s": loss_s},
             wait=replace(step.wait, connected=connected),
             deadline_s=step.deadline_s + math.ceil(max(after_s.values())),
             cost=f"{step.cost}; {format_message('cost/block', networks=[*self.escape.disturbed])}",
