@@ -34,7 +34,7 @@ MOMENTS = {
 WAYS = {
     "master": lambda lab: lab.salt_run("corosync.failback", timeout=600),
     "highstate": lambda lab: lab.salt(
-        "-t", "500", "--state-verbose=False", "pve*", "state.apply", timeout=600
+        "-t", "500", "--state-output=mixed", "pve*", "state.apply", timeout=600
     ),
 }
 MARKS = {
@@ -78,7 +78,13 @@ def three(booted_three):
     since = f"--since=@{time.time():.0f}"
     yield lab
     for node in lab.nodes:
-        print(lab.exec(node, ["journalctl", since, "-u", "pve-corosync-*"]).stdout)
+        print(lab.exec(node, ["journalctl", since, "-t", "python", "-t", "salt-call"]).stdout)
+
+
+def fail_over(lab):
+    """Move only links and names, which takes half the time."""
+    for function in ("corosync.apply", "corosync.move_primary"):
+        lab.salt_run(function, "degraded", check=True)
 
 
 def check_relapse(lab, way, moment, inject):
@@ -105,7 +111,7 @@ def check_relapse(lab, way, moment, inject):
     ("way", "moment", "fault"), [pytest.param(*case, marks=MARKS.get(case, WEEKLY)) for case in CASES]
 )
 def test_no_node_goes_without_a_write_for_long(three, way, moment, fault):
-    assert run(three, "corosync.failover")[0] == 0
+    fail_over(three)
     if way == "highstate":
         three.write(MASTER, MORE_PILLAR, json.dumps({"corosync": {"failback": "auto"}}))
     check_relapse(three, way, moment, FAULTS[fault])
@@ -117,7 +123,7 @@ def test_the_nodes_roll_back_if_the_run_is_dead(three):
         lab.crash(MASTER)
         FAULTS["loss"](lab)
 
-    assert run(three, "corosync.failover")[0] == 0
+    fail_over(three)
     try:
         check_relapse(three, "master", "names", kill_run_and_lose_packets)
     finally:
@@ -145,6 +151,6 @@ def with_watch(booted_three):
 @pytest.mark.weekly
 @pytest.mark.parametrize("moment", MOMENTS)
 def test_an_armed_watch_does_not_disturb_the_rollback(with_watch, three, moment):
-    assert run(three, "corosync.failover")[0] == 0
+    fail_over(three)
     forgotten(three, home="ask", hold=5)
     check_relapse(three, "master", moment, FAULTS["loss"])

@@ -1,0 +1,86 @@
+"""The guard on a node: its unit, its block, its rollback, and the step that it ends."""
+
+import json
+import threading
+import time
+
+import pytest
+from _corosync_world import VRACK
+from _steps import local
+from pve_corosync.node import files, write_guard
+from salt.exceptions import SaltInvocationError
+
+pytestmark = pytest.mark.slow
+
+GUARD = {
+    "txn": "run1",
+    "layout": "nominal",
+    "network": "vrack",
+    "sockets": {name: [[address, 5405]] for name, address in VRACK.items()},
+    "patience": 0,
+    "back": {"layout": "degraded", "pillar": {}, "is_in_pillar": True, "names": True},
+}
+
+
+def send(node, guard):
+    return node.salt["corosync.guard_writes"](json.dumps({"guard": guard}).encode().hex())
+
+
+def locate(node, name):
+    return node.root / f"run/pve-corosync/{name}.json"
+
+
+@pytest.fixture
+def guarded(staged):
+    staged.tool("systemd-run", "exit 0")
+    staged.tool("nft", f"cat >{staged.root}/nft-input")
+    assert send(staged, GUARD) == {"armed": True}
+    return staged
+
+
+def test_it_outlasts_the_run_lock_until_it_is_released(guarded):
+    assert "--unit=pve-corosync-guard" in guarded.calls("systemd-run")[0]
+    guarded.salt["corosync.finish"]("run1")
+    assert guarded.salt["corosync.facts"]()["guard"]["network"] == "vrack"
+    send(guarded, None)
+    assert guarded.salt["corosync.facts"]()["guard"] is None
+
+
+def test_a_request_without_this_node_starts_nothing(staged):
+    with pytest.raises(SaltInvocationError):
+        send(staged, GUARD | {"sockets": {}})
+    assert not locate(staged, "guard").exists()
+
+
+def test_it_blocks_while_another_link_is_up_and_else_rolls_back(guarded, monkeypatch):
+    assert guarded.salt["corosync.step"]("run1", local())["ok"]
+    monkeypatch.setattr(files, "root", lambda: str(guarded.root))
+    monkeypatch.setattr("pve_corosync.cluster.write_guard.FAILED_AFTER_S", 0)
+    guard = write_guard.Guard(json.loads(locate(guarded, "guard").read_text()))
+
+    def check(*dead_links):
+        guarded.daemon(dead_links=list(dead_links))
+        guard.check()
+        return guarded.salt["corosync.facts"]()["guard"].get("blocked")
+
+    assert not check()
+    assert check(0) == VRACK["pve1"] and "10.66.0.1 . 5405" in (guarded.root / "nft-input").read_text()
+    assert not locate(guarded, "back").exists()
+    with pytest.raises(write_guard.NetworkFailed):
+        write_guard.check_address(VRACK["pve1"])
+    assert not check(0, 2) and "element" not in (guarded.root / "nft-input").read_text()
+    assert json.loads(locate(guarded, "back").read_text())["names"]
+    assert guarded.calls("systemd-run")[-1].endswith("corosync.go_back run1")
+
+
+def test_a_failure_ends_a_step_that_hangs_but_not_the_next_run(guarded):
+    def note_failure():
+        path = locate(guarded, "guard")
+        files.write_json(str(path), json.loads(path.read_text()) | {"failed": time.time()})
+
+    guarded.daemon(syncs_until=2**40)
+    threading.Timer(1, note_failure).start()
+    assert guarded.salt["corosync.step"]("run1", local(deadline_s=60))["code"] == "writes-stalled"
+    guarded.daemon(syncs_until=0)
+    guarded.salt["corosync.stage"]("run2", [local()], takes_over=["run1"])
+    assert guarded.salt["corosync.step"]("run2", local())["ok"]
