@@ -249,7 +249,8 @@ def disarm_back(txn: Txn | None = None) -> str | None:
     """
     Cancel this node's pending rollback, and return the layout that it would have restored, or None.
 
-    Without ``txn``, it raises CommandExecutionError if the rollback has already started.
+    Without ``txn``, it also ends the node's guard and its block, and raises CommandExecutionError if the
+    rollback has already started.
 
     txn
         Cancel only the rollback of the run with this ID. Default: any rollback.
@@ -260,6 +261,8 @@ def disarm_back(txn: Txn | None = None) -> str | None:
 
         salt 'pve*' corosync.disarm_back
     """
+    if txn is None:
+        write_guard.release()
     if record := systemd_timer.cancel_rollback(txn):
         return record["layout"]
     if txn is None and runs.is_locked(runs.GOING_BACK):

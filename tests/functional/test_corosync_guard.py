@@ -46,6 +46,11 @@ def test_it_outlasts_the_run_lock_until_it_is_released(guarded):
     assert guarded.salt["corosync.facts"]()["guard"] is None
 
 
+def test_an_operator_can_end_it(guarded):
+    guarded.salt["corosync.disarm_back"]()
+    assert not locate(guarded, "guard").exists()
+
+
 def test_a_request_without_this_node_starts_nothing(staged):
     with pytest.raises(SaltInvocationError):
         send(staged, GUARD | {"sockets": {}})

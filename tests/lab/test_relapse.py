@@ -6,9 +6,9 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
+from load import busy_machine
 from phases import members, run
 from pve_corosync.cluster.ha import SAFE_LOSS
-from test_watch_unstable import busy_machine
 from watching import brought, forgotten
 
 from lab.cluster import MASTER, wait_for
@@ -88,7 +88,7 @@ def fail_over(lab):
 
 
 def check_relapse(lab, way, moment, inject):
-    """Fail back, inject a fault at a moment, and judge the writes until the cluster is back on its substitute."""
+    """Fail back, inject a fault at a moment, and judge the writes until the rollback has ended."""
     version = read_version(lab)
     with StabilityMonitor(lab) as monitor, ThreadPoolExecutor() as pool:
         begun = time.time()

@@ -7,12 +7,11 @@ import collections
 import contextlib
 import os
 import re
-import subprocess
-import sys
 import time
 
 import pytest
 from links import addresses, version
+from load import busy_machine
 from phases import PUBLIC, arm_ha, ha_touched, run, watchdog_open
 from pve_corosync.cluster.ha import SAFE_LOSS
 from watching import acted, brought, forgotten, policy, said
@@ -39,19 +38,6 @@ def lab(with_watch):
     policy(with_watch, failover="auto", hold=5)
     said(with_watch, "watch-healthy")
     return with_watch
-
-
-@contextlib.contextmanager
-def busy_machine(seconds):
-    """Keep every processor busy four times over."""
-    program = f"import time\nend = time.time() + {seconds}\nwhile time.time() < end: pass"
-    spinners = [subprocess.Popen([sys.executable, "-c", program]) for _ in range(4 * os.cpu_count())]
-    try:
-        yield
-    finally:
-        for spinner in spinners:
-            spinner.kill()
-            spinner.wait()
 
 
 @contextlib.contextmanager

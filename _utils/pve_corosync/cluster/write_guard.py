@@ -27,7 +27,7 @@ State = Literal["waiting", "watching", "blocking", "stranded", "left"]
 
 
 @dataclass(frozen=True)
-class LinkSample:
+class GuardSample:
     """What a node's daemon reports at one moment."""
 
     is_preferred: bool  #: the guarded network has the preferred link
@@ -37,7 +37,7 @@ class LinkSample:
     token_s: float  #: a new link connects within Totem's token timeout
 
 
-def sample_links(node: Node, address: str, retransmits: int) -> LinkSample:
+def sample_links(node: Node, address: str, retransmits: int) -> GuardSample:
     """Return the state of a node's links.
 
     :param address: the node's address on the guarded network.
@@ -50,7 +50,7 @@ def sample_links(node: Node, address: str, retransmits: int) -> LinkSample:
 
     is_preferred = not guarded.isdisjoint(traffic.choose_links(node, [*node.running]))
     spare = find_peers(others) if others else None
-    return LinkSample(
+    return GuardSample(
         is_preferred, find_peers(guarded), spare, retransmits, (node.runtime.get("token") or 0) / 1000
     )
 
@@ -60,7 +60,7 @@ class GuardRule:
 
     def __init__(self) -> None:
         self.state: State = "waiting"
-        self.samples: dict[float, LinkSample] = {}
+        self.samples: dict[float, GuardSample] = {}
         #: the peers that any link has connected, and since when the guarded network has lost some.
         self.peers: frozenset[str] = frozenset()
         self.lost_since: dict[str, float] = {}
@@ -69,7 +69,7 @@ class GuardRule:
     def has_failed(self) -> bool:
         return self.state in ("blocking", "stranded")
 
-    def update(self, now: float, sample: LinkSample, hanging_s: float) -> None:
+    def update(self, now: float, sample: GuardSample, hanging_s: float) -> None:
         """Take a sample into account.
 
         :param hanging_s: the age of the write that is under way. One that was refused has ended.
@@ -88,12 +88,12 @@ class GuardRule:
         else:
             self.state = "watching"
 
-    def _find_lost(self, sample: LinkSample) -> frozenset[str]:
+    def _find_lost(self, sample: GuardSample) -> frozenset[str]:
         """Return the peers that only the guarded network has lost."""
         lost = self.peers - sample.reached
         return lost if sample.spare is None else lost & sample.spare
 
-    def _has_evidence(self, latest: LinkSample) -> bool:
+    def _has_evidence(self, latest: GuardSample) -> bool:
         """Return whether Totem has resent messages or a link has failed, and no absent peer explains it."""
         if latest.spare is not None and not self.peers <= latest.reached | latest.spare:
             return False

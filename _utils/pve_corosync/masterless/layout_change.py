@@ -156,7 +156,7 @@ def _plan_and_execute(run: NodeRun, findings: list[Finding]) -> Result:
 def _roll_back_if_stalled(run: NodeRun) -> None:
     """Return to the previous links if the new one has failed. The cluster's lock is still held.
 
-    Once the test writes have passed, each node may have to change its own file or its name. Their guards start that.
+    After the test writes, each node may have to change its own file or name, so the guards roll back.
     """
     rollback = Rollback(run)
     if not run.last_plan or not run.rounds or not run.rounds[-1].failed:

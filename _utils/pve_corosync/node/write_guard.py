@@ -79,7 +79,7 @@ class Guard:
     def __init__(self, record: dict):
         self.record = record
         self.rule = write_guard.GuardRule()
-        self.sample: write_guard.LinkSample | None = None
+        self.sample: write_guard.GuardSample | None = None
         self.write_began: float | None = None
         self.has_ended = threading.Event()
         self.is_rolling_back = False
@@ -110,7 +110,7 @@ class Guard:
             for act in (self._renew_block, self._save_record, self._roll_back_if_due):
                 _attempt(act)
 
-    def _sample_links(self) -> write_guard.LinkSample | None:
+    def _sample_links(self) -> write_guard.GuardSample | None:
         results = daemon.query("cmap", "stats", timeout=PAUSE_S)
         runtime = daemon.parse_runtime(results)
         if not (links := daemon.parse_links(results, runtime)):

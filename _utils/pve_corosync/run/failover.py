@@ -207,13 +207,9 @@ class Phases:
                 reports.append(self._call(function, names_layout=False))
         self.request = request
         self.backend.gather()
-        failed = failed | {
-            "result": "failed",
-            "findings": [
-                item for item in failed["findings"] if item["code"] not in ("went-back", "back-failed")
-            ],
-            "summary": cause,
-        }
+        findings = [item for item in failed["findings"] if item["code"] not in ("went-back", "back-failed")]
+        failed = failed | {"result": "failed", "summary": cause, "findings": findings}
+        failed.pop("verdict", None)
         back = reports[-1] if reports[-1]["retcode"] else reports[0]
         return failed | rollback.describe_rollback(request, failed, target, back, cause)
 

@@ -3,10 +3,10 @@
 from dataclasses import replace
 
 import pytest
-from pve_corosync.cluster.write_guard import RUN_FIRST_S, GuardRule, LinkSample, is_rollback_due
+from pve_corosync.cluster.write_guard import RUN_FIRST_S, GuardRule, GuardSample, is_rollback_due
 
 BOTH, ONE, NONE = frozenset({"pve2", "pve3"}), frozenset({"pve2"}), frozenset()
-SOUND = LinkSample(is_preferred=True, reached=BOTH, spare=BOTH, retransmits=7, token_s=3.65)
+SOUND = GuardSample(is_preferred=True, reached=BOTH, spare=BOTH, retransmits=7, token_s=3.65)
 
 
 def play(*periods):
