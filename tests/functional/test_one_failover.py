@@ -73,7 +73,9 @@ def load_states(world, given, test=False):
     spec = importlib.util.spec_from_file_location("corosync_orch", REPO / "_states/corosync_orch.py")
     module = importlib.util.module_from_spec(spec)
     spec.loader.exec_module(module)
-    functions = {"corosync.failover": functools.partial(world.run, "corosync.failover")}
+    functions = {
+        name: functools.partial(world.run, name) for name in ("corosync.failover", "corosync.failback")
+    }
     runner = types.SimpleNamespace(runner=lambda *_, **__: functions)
     module.salt = types.SimpleNamespace(loader=runner, utils=module.salt.utils)
     module.__opts__ = {"test": test, "master_job_cache": ""}
@@ -229,6 +231,7 @@ def test_a_phase_that_was_blocked_stops_the_later_ones(result):
 @pytest.mark.parametrize("count", [2, len(phases.PHASES)])
 def test_the_backup_link_waits_for_the_last_phase_only_if_the_orchestration_has_it(count):
     with cut() as world:
+        world.master_fields = {}  # the two runs need different IDs
         assert the_operator(world, {})[0]
         world.sim.dead.clear()
         world.settle()

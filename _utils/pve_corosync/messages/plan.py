@@ -33,7 +33,7 @@ cost/remove | all nodes keep a link that the step does not change
 # the backup link
 backup-link/removed | the backup link is removed
 backup-link/kept | the backup link stays until all nodes have moved their names
-backup-link/none | no backup link is left
+backup-link/none | no backup link to remove
 backup-link/failed | the names have moved, but the backup link was not removed
 
 # no plan

@@ -362,12 +362,11 @@ class Builder:
             format_message("step/add-quick" if n in quick else "step/add", link=n, network=names[n])
             for n in step.add
         ]
-        if changed := [number for number in step.change if number not in self.backup]:
+        backup = self.backup if names.keys() == self.goal.keys() else set()  # until then it has the traffic
+        if changed := [number for number in step.change if number not in backup]:
             key = "step/timeout-first" if is_timeout_first else "step/options"
             parts.append(format_message(key, links=changed))
-        parts += [
-            format_message("step/backup", link=n, network=names[n]) for n in step.change if n in self.backup
-        ]
+        parts += [format_message("step/backup", link=n, network=names[n]) for n in step.change if n in backup]
         parts += [
             format_message("step/unset" if value is None else "step/set", key=path, value=value)
             for path, value in more.items()
