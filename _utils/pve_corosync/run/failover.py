@@ -133,7 +133,7 @@ class Phases:
             "update_certs": followup_phases.update_certs,
             "reload_services": followup_phases.reload_services,
             "replicate": partial(followup_phases.replicate, timeout=replication_timeout, is_asked=False),
-            phases.BACKUP_LINK: partial(apply, phase=phases.BACKUP_LINK, **journal_fields),
+            phases.BACKUP_LINK: partial(apply, phase=phases.BACKUP_LINK),
             "verify": checks.run_verify_phase,
         }
         #: ``{runner function: its report}``.
