@@ -63,6 +63,20 @@ PROGRAMS = {
         "salt-run corosync.status; break the pillar; salt-run corosync.failover degraded; cut private;"
         " salt-run corosync.failover",
     ),
+    "one node has a firewall key of its own": (
+        "guide/2/generated",
+        "override pve2 firewall:ssh open; salt-run corosync.failover until=2h;"
+        " salt-run corosync.failback test=True; salt-run corosync.failback",
+    ),
+    "one node's highstate would undo a run": (
+        "guide/2/generated",
+        "override pve2 layout degraded; salt-run corosync.plan; salt-run corosync.apply;"
+        " salt-run corosync.apply force=pillar-conflict",
+    ),
+    "a storage server is off": (
+        "guide/2/generated",
+        "inactive backup,iso; salt-run corosync.status; inactive backup,images; salt-run corosync.status",
+    ),
     "highstate keeps a failover, and follows the pillar": (
         "guide/2/generated",
         "cut private; salt-run corosync.failover; repair; highstate; layout degraded; highstate;"
@@ -119,8 +133,18 @@ def _call(world, line, got, program):
 
 
 def _happen(world, event, *words):
+    from tests.support.node_pillars import override_pillar
+
     if event == "layout":
         world.pillar["layout"] = words[0]
+    elif event == "override":
+        override_pillar(world, *words)
+    elif event == "inactive":
+        world.sim.storage_cfg = f"nfs: nas\n\tserver 192.0.2.50\n\tcontent {words[0]}\n"
+        usual = world.nodes.corosync_exit_facts
+        world.nodes.corosync_exit_facts = lambda name, primary: (
+            usual(name, primary) | {"storages": {"nas": False}}
+        )
     elif event == "break":
         left = {"corosync": world.pillar} if words[0] == "another" else {}
         world.master_fields["pillar"] = lambda minion: copy.deepcopy(left) | {"_errors": ["no such SLS"]}

@@ -2,7 +2,6 @@
 
 import json
 import pathlib
-import subprocess
 
 import releases
 
@@ -44,13 +43,9 @@ def save(record):
 def load_history():
     """Return ``{commit: record}`` of the last release, and of each later commit that changed the record."""
     path = PATH.relative_to(releases.REPO)
-    commits = _run_git("log", "--format=%h", f"{releases.LAST}..HEAD", "--", str(path)).split()
-    return {commit: json.loads(_run_git("show", f"{commit}:{path}")) for commit in (releases.LAST, *commits)}
-
-
-def _run_git(*arguments):
-    command = ["git", "-C", str(releases.REPO), *arguments]
-    return subprocess.run(command, stdout=subprocess.PIPE, text=True, check=True).stdout
+    log = releases.run_git("log", "--format=%h", f"{releases.LAST}..HEAD", "--", str(path))
+    commits = releases.LAST, *log.decode().split()
+    return {commit: json.loads(releases.run_git("show", f"{commit}:{path}")) for commit in commits}
 
 
 def keeps(part, old, new):

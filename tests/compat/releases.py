@@ -1,6 +1,7 @@
 """The code of earlier releases, as the history of this repository has it."""
 
 import pathlib
+import shutil
 import subprocess
 
 REPO = pathlib.Path(__file__).resolve().parents[2]
@@ -9,6 +10,7 @@ IN_MEMORY = (
     *("4a41133", "06d0202", "d549978", "196f9fa", "00eaaa4f"),
     *("05c8d87c", "39979bbb", "666b6ccf", "ec5bedd3", "f2c77531", "458b635c"),
     *("cd66e302", "b4405287", "5f9b8cdd", "de1d39f4"),
+    *("9af5cad5", "5c256c0a", "edbb690e", "f288ae98", "e3d8b12a"),
 )
 #: from this release on, no commit may take anything out of the record.
 LAST = "05c8d87c"
@@ -19,14 +21,23 @@ GOES_BACK = "00eaaa4f"
 KINDS = ("modules", "states", "beacons", "output", "runners", "utils")
 
 
+def run_git(*arguments):
+    """Return the output of a git command that reads the history."""
+    advice = (
+        "This test needs git and the repository's whole history. In a shallow clone, run"
+        " `git fetch --unshallow`; in place of an unpacked archive, use a clone."
+    )
+    if not shutil.which("git"):
+        raise RuntimeError(advice)
+    done = subprocess.run(["git", "-C", str(REPO), *arguments], capture_output=True, check=False)
+    if done.returncode:
+        raise RuntimeError(f"{advice}\n{done.stderr.decode().strip()}")
+    return done.stdout
+
+
 def archive(release):
     """Return the tree of a release, as tar has it."""
-    command = ["git", "-C", str(REPO), "archive", release, *(f"_{kind}" for kind in KINDS), "states"]
-    done = subprocess.run(command, capture_output=True, check=False)
-    if done.returncode:
-        said = done.stderr.decode().strip()
-        raise RuntimeError(f"this clone lacks release {release}: git fetch --unshallow\n{said}")
-    return done.stdout
+    return run_git("archive", release, *(f"_{kind}" for kind in KINDS), "states")
 
 
 def unpack(release, folder):

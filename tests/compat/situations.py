@@ -162,12 +162,15 @@ def modelled(folder, _patch, _runners, names):
     :param names: see :meth:`Got.events`.
     """
     from tests.support.incidents.world import open_plain_world
+    from tests.support.simulated_minion import load_folder
 
     got = Got()
     for name, (links, dead, function, given) in MODELLED.items():
         with open_plain_world(links=links, dead=dead) as world:
             # as when the record was made, all situations write one journal, which status reads
             world.cache, world.master_fields["jid"] = str(folder), "20261126000000000000"
+            for runner in load_folder("_runners")[0]:  # corosync.journal needs no master
+                runner.__opts__["cachedir"] = world.cache
             _prepare(world, name, function)
             report = world.run(f"corosync.{function}", **given)
             assert world.context["retcode"] == report["retcode"], f"{name}: an orchestration goes by that"
@@ -177,6 +180,7 @@ def modelled(folder, _patch, _runners, names):
     _broken_rules(got)
     _beacon(got, folder)
     _network_metrics(got)
+    _occasional_metrics(got)
     effects.play_programs(got)
     return got
 
@@ -186,6 +190,10 @@ def _prepare(world, name, function):
         world.pillar["watch"] = {"failover": "degraded", "hold": 2, "home": "auto"}
     if name.endswith("_token"):  # the pillar has changed, and nothing was applied yet
         world.pillar["token"] = 5000
+    if name == "apply_again":  # the first one has moved only the links
+        hosts = {node: row["addresses"]["vrack"] for node, row in world.pillar["nodes"].items()}
+        for node, daemon in world.sim.daemons.items():
+            daemon.hosts, daemon.published = dict(hosts), hosts[node]
     if name == "failover_check_by_hand":  # a last check fails that no run can repair
         units = {"corosync": "disabled", "pve-cluster": "enabled", "networking": "enabled"}
         world.sim.daemons["pve2"].next_boot = {"units": units}
@@ -223,6 +231,35 @@ def _network_metrics(got):
 
     with build_world(Sequence.parse("recommended/3/generated")) as world:
         (text,) = world.type("salt-call corosync.metrics", ["pve1"])
+    got.metrics(text)
+
+
+def _occasional_metrics(got):
+    """Add the labels of the metrics that need counters, a QDevice, a watch, or an earlier run."""
+    from pve_corosync.fleet import metrics
+    from pve_corosync.pillar.config import load_config
+    from pve_corosync.tools.counters import TOTEM_STATES, Counters
+
+    from tests.support.incidents.world import open_plain_world
+
+    with open_plain_world() as world:
+        world.run("corosync.failover", until="3h")
+        facts = world.nodes.report_facts("pve1")
+    facts["quorum"]["qdevice_votes"] = 1
+    link = f"knet.node{world.pillar['nodes']['pve2']['nodeid']}.link0"
+    stats = ["srp.mcast_retx", "srp.mtt_rx_token", *(f"srp.{state}_token_lost" for state in TOTEM_STATES)]
+    stats += [f"{link}.{key}" for key in ("tx_ping_packets", "rx_pong_packets", "latency_max")]
+    run = {"layout": "nominal", "ok": True, "time": world.now}
+    text = metrics.text(
+        facts,
+        load_config(world.pillar).layouts,
+        "nominal",
+        last=run,
+        now=world.now,
+        watch={"armed": True, "looked": world.now},
+        rehearsed=run,
+        counters=Counters({f"stats.{key}": 1 for key in stats}),
+    )
     got.metrics(text)
 
 
@@ -300,7 +337,7 @@ PLAYED = {
     "rebuild_refused": ("rebuild", QUIET | {"node": "nosuch"}),
     "remove_refused": ("remove", QUIET | {"node": "pve2"}),
     "device_none": ("device", QUIET),
-    "many": ("many", QUIET | {"clusters": "prod"}),
+    "many": ("many", QUIET | {"clusters": "prod", "orchestration": "failover"}),
     "pillar": ("pillar", {}),
     "about": ("about", {}),
     "ready": ("ready", {"node": "pve2"}),

@@ -36,10 +36,7 @@ def lacking(part, old, now):
         return [] if part == "data of findings" else ["all of it"]
     if part in record.EXACT:
         return old if now != old else []
-    filled = {key.partition("[].")[0] for key in now if "[]." in key}  # an empty list has no keys
-    return [
-        key for key in sorted(set(old) - set(now)) if "[]." not in key or key.partition("[].")[0] in filled
-    ]
+    return sorted(set(old) - set(now))
 
 
 def test_of_nodes_that_are_a_model():
@@ -65,6 +62,12 @@ def test_a_call_that_leaves_the_cluster_in_another_state_is_noticed():
     name = "failover and failback, 4: salt-run corosync.failback"
     now["effects"][name] = sorted([*now["effects"][name], "names on bulk"])
     assert list(gone(now)) == [f"effects, {name}"]
+
+
+def test_an_empty_list_does_not_pass_for_the_keys_of_its_items():
+    now = copy.deepcopy(interface.got())
+    now["reports"]["journal"] = [key for key in now["reports"]["journal"] if not key.startswith("runs[].")]
+    assert "runs[].jid" in gone(now)["reports, journal"]
 
 
 def test_every_promised_name_is_recorded():

@@ -45,6 +45,17 @@ def test_every_function_pillar_key_and_layout_name_means_what_it_meant(part):
     assert record.find_lost({part: PROMISED[part]}, TODAY) == []
 
 
+def test_without_the_history_a_test_says_how_to_get_it(monkeypatch, tmp_path):
+    monkeypatch.setattr(record.releases, "REPO", tmp_path)
+    with pytest.raises(RuntimeError, match="git fetch --unshallow"):
+        record.releases.archive(record.releases.LAST)
+
+
+def test_the_labels_of_every_metric_are_recorded():
+    assert set(TODAY["names"]["metrics"]) - set(PROMISED["labels of metrics"]) == set()
+
+
+@pytest.mark.slow  # it needs the history, which the quick tests do without
 def test_the_record_has_lost_nothing_since_the_last_release():
     now = record.load()
     lost = {commit: record.find_lost(old, now) for commit, old in record.load_history().items()}
