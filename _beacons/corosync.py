@@ -227,7 +227,7 @@ def _news(look: dict, wrong: list[str], now: float, options: dict) -> tuple[str 
     _SEEN.update(look=look, wrong=wrong)
     if before is None:
         kind = "begin"
-    elif changes or bool(wrong) != bool(had):
+    elif changes or (had and not wrong) or set(wrong).difference(had or ()):
         kind = "change"
     elif wrong and now - said >= options["again"]:
         kind = "still"

@@ -293,7 +293,7 @@ class Lab:
 
     def drop_large_packets(self, network, above=1000, node=None):
         """Drop the packets of more than so many bytes on a network, or on one node's cable."""
-        faults.check_range("the size", above, 100, 1499)
+        faults.check_range("the size", above, 100, 8999)
         self._add_fault(network, node, faults.SIZE, [above])
 
     def _add_fault(self, network, node, kind, values):

@@ -202,7 +202,7 @@ def test_writes_that_hang_on_a_sound_network_are_not_writable():
     with open_site() as world:
         world.sim.write_seconds = lambda name: math.inf
         report = run(world, STATUS)
-    assert (report["verdict"]["kind"], report["retcode"]) == ("read-only", 1)
+    assert (report["verdict"]["kind"], report["retcode"]) == ("unstable", 1)
     assert [(row["writable"], row["stalls"]) for row in report["state"]] == [(False, True)] * 3
 
 

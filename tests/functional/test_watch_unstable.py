@@ -35,6 +35,21 @@ def assert_stable(world):
     judge.check_traffic()
 
 
+def report_flapping(world, reports):
+    """Add the beacons' counts to the facts, until the links change."""
+    real, version = world.nodes.report_facts, world.sim.daemons["pve1"].version
+
+    def report_facts(name):
+        facts = real(name)
+        facts["flap_pings"] = reports.get(name, {}) if world.sim.daemons[name].version == version else {}
+        for peer, links in facts["flap_pings"].items():
+            for number, counts in links.items():
+                facts["links"][peer][int(number)]["down_count"] = counts["failures"]
+        return facts
+
+    world.nodes.report_facts = report_facts
+
+
 def change_looks(world, change):
     """Have ``change(node)`` return keys that replace those of the node's look at its daemon."""
     real = world.nodes.corosync_look_look
@@ -144,9 +159,19 @@ def test_daemons_that_answer_nothing_because_of_the_loss_do_not_stop_it(watched)
 )
 def test_repeated_failures_are_an_outage_although_the_link_is_up_at_each_check(watched, reports, result):
     world = watched("guide/2/generated")
-    change_looks(world, lambda name: {"flapping": reports.get(name, {})})
+    report_flapping(world, reports)
     assert look(world) == result
     assert world.watch_runs == [("degraded", [])] * (result == "watch-failover")
+
+
+@pytest.mark.parametrize(("lost", "result"), [(4, "watch-backup-dead"), (12, "watch-failover")])
+def test_the_names_leave_a_flapping_backup_link_only_for_real_outages(watched, lost, result):
+    world = watched("guide/2/generated")
+    world.pillar["layouts"]["nominal"]["links"][1] = {"network": "public", "priority": 20}
+    assert world.run("corosync.apply")["retcode"] == 0
+    counts = {"0": {"failures": 3, "sent": 30, "lost": lost}}
+    report_flapping(world, {"pve1": {"pve2": counts}, "pve2": {"pve1": counts}})
+    assert look(world) == result
 
 
 def test_each_relapse_doubles_the_wait_for_the_failback(watched):

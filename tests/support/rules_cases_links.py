@@ -239,7 +239,14 @@ def black_hole_below_the_mtu_of_the_link(goal, world):
     lose_packets(world, VRACK["pve2"], limit=1400)
 
 
-@breaks()
+@breaks("warning network-unmeasured", data={"networks": ["vrack"]})
+def lost_echoes_behind_closed_test_ports(goal, world):
+    lose_packets(world, VRACK["pve2"], lost=36)
+    for node, peer in (("pve1", "pve2"), ("pve2", "pve1")):
+        world["nodes"][node]["filtered"] = [VRACK[peer]]
+
+
+@breaks("warning network-unstable", data={"largest_packet": 1400})
 def smaller_mtu_that_the_link_has_found(goal, world):
     lose_packets(world, VRACK["pve2"], limit=1400)
     for node, peer in (("pve1", "pve2"), ("pve2", "pve1")):

@@ -27,6 +27,7 @@ from pve_corosync.api.settings import parse_settings
 from pve_corosync.cluster import compat
 from pve_corosync.cluster.node import Node
 from pve_corosync.cluster.step_outcome import WRITES_STALLED, make_outcome
+from pve_corosync.cluster.writes import HANGING_S
 from pve_corosync.commands import Console
 from pve_corosync.highstate.enforced_layout_run import HighstateRun
 from pve_corosync.masterless import node_request, node_run
@@ -360,6 +361,9 @@ class SimulatedCluster(FollowupFunctions, GuardFunctions, MemberFunctions):
         node = Node(name, {"addresses": self.sim.addresses(name)})
         return self.run_on_node(name, ping.ping_all, node, networks)
 
+    def corosync_time_write(self, name):
+        return {"write_hangs": self.sim.write_seconds(name) > HANGING_S}
+
     def corosync_wait(self, name, deadline, version=None, quorate=False, writable=False, connected=None):
         daemon = self.sim.daemons[name]
         voted = any(name in group and self.sim.quorate(group) for group in self.sim.partitions())
@@ -571,6 +575,7 @@ class SimulatedCluster(FollowupFunctions, GuardFunctions, MemberFunctions):
                 row = {"in": here, "out": here and there, "latency_us": 300, "answers": 3}
                 burst = self.sim.burst(network, name, peer) if row["out"] else {"sent": 0, "lost": 0}
                 peers[peer] = row | burst | {"mtu": self.sim.get_path_mtu(network)}
+                peers[peer]["route_mtu"] = self.sim.get_route_mtu(network)
             found[key] = {"busy": "", "peers": peers, "seconds": 0.3 if arrives == ways else 4.0}
             found[key]["interface_mtu"] = self.sim.get_interface_mtu(network)
         return {"links": found}

@@ -1,26 +1,29 @@
-"""What bursts of packets show of the path between two addresses: its loss and its size limit. Pure."""
+"""The quality of the path between two addresses, by bursts of packets, link failures and writes. Pure."""
 
 from __future__ import annotations
 
+import itertools
 import math
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
+from functools import lru_cache
 
-from pve_corosync.cluster import traffic
-from pve_corosync.cluster.cluster import Cluster, in_order
+from pve_corosync.cluster import flapping, traffic, writes
+from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.node import Burst, Node
-from pve_corosync.tools.link_log import MIN_FAILURES
 from pve_corosync.tools.packets import SIZES
 
 #: the share of lost packets from which a path is unstable. Totem resends a lost token only after 0.7 s, and
 #: a write needs it to go round several times.
 UNSTABLE_LOSS = 0.04
+#: below this share TCP only slows down, as it does beside a backup.
+SLIGHT_LOSS = 0.08
 #: the loss that is as bad as a link that flaps.
 FLAPPING_LOSS = 0.3
 #: the smallest MTU of IPv6. No working network drops packets of this size, and ssh hangs on one that does.
 LOW_MTU = 1280
-#: bytes that knet's packets have at least beyond the ``mtu`` of its statistics, with the IP and UDP headers.
-KNET_OVERHEAD = 46
+#: bytes that knet's encrypted packets have beyond the ``mtu`` of its statistics, with the IP and UDP headers.
+KNET_OVERHEAD = 103
 
 
 @dataclass(frozen=True)
@@ -30,17 +33,24 @@ class Quality:
     loss: float = 0.0  #: the share of packets that are lost, as the mean of both directions
     limit: int | None = None  #: the largest size that passes, if larger packets are in use and get lost
     flaps: int = 0  #: the recent failures of a link that keeps failing
+    has_outages: bool = False  #: these were more than single lost pings
+    stalls: bool = False  #: writes hang on it, although no burst shows a fault
 
     @property
     def is_unstable(self) -> bool:
-        return self.limit is not None or self.loss >= UNSTABLE_LOSS or self.flaps > 0
+        return self.limit is not None or self.loss >= UNSTABLE_LOSS or self.flaps > 0 or self.stalls
+
+    @property
+    def is_slight(self) -> bool:
+        """Whether only Corosync would suffer on it."""
+        return self.loss < SLIGHT_LOSS and not (self.limit or self.has_outages or self.stalls)
 
     @property
     def severity(self) -> float:
         """0 for a stable path, up to 1 for one on which every write hangs."""
         if self.loss >= UNSTABLE_LOSS and not self.limit:
             return self.loss
-        return 1.0 if self.limit else FLAPPING_LOSS if self.flaps else 0.0
+        return 1.0 if self.limit or self.stalls else FLAPPING_LOSS if self.flaps else 0.0
 
     @property
     def percent(self) -> int:
@@ -49,44 +59,58 @@ class Quality:
 
 
 def measure_path(cluster: Cluster, ends: Mapping[str, str]) -> Quality | None:
-    """Return the quality of a path; None if no burst was answered on it.
+    """Return the quality of a path; None if it is not known.
 
     :param ends: ``{node: address}`` of the two nodes.
     """
-    bursts = list_bursts(cluster, ends)
-    flaps = _count_flaps(cluster, ends)
+    measured = _measure_packets(cluster, ends)
+    if measured and measured.is_unstable:
+        return measured
+    if any(cluster.node(name).write_hangs for name in ends) and ends in list_disturbing_paths(cluster):
+        return Quality(stalls=True)
+    return measured
+
+
+def _measure_packets(cluster: Cluster, ends: Mapping[str, str]) -> Quality | None:
+    bursts = list_bursts(cluster, ends) or _list_neighbouring_bursts(cluster, ends)
+    flaps, has_outages = flapping.count_flaps(cluster, ends)
     if not bursts:
-        return Quality(flaps=flaps) if flaps else None
-    limit = min((row["limit"] for row in bursts if row["limit"]), default=None)
-    if limit and limit >= LOW_MTU and not _is_exceeded_by_link(cluster, ends, limit):
-        limit = None  # a tunnel or a smaller MTU, to which knet and TCP adapt
-    return Quality(estimate_loss(bursts), limit, flaps)
+        return Quality(flaps=flaps, has_outages=True) if flaps else None
+    return Quality(estimate_loss(bursts), _find_limit(bursts), flaps, has_outages)
 
 
+@lru_cache(maxsize=4)
 def list_disturbing_paths(cluster: Cluster) -> list[dict[str, str]]:
     """Return ``{node: address}`` of the unstable paths that Corosync sends on.
 
     One whose link is down counts, because knet returns to the preferred link whenever it is up for a moment.
-    One that a guard blocks does not.
+    If the writes of all members hang and no burst shows where, every path that carries them counts.
     """
-    paths = []
+    measured, stalled = [], []
     for node in cluster.answered.values() if has_losses(cluster) else ():
-        for peer in node.links:
-            unstable = {}
-            for number, addresses in node.running.items():
-                ends = {name: addresses.get(name, "") for name in (node.name, peer)}
-                if any(cluster.node(name).guard.get("blocked") == ends[name] for name in ends):
-                    continue
-                if _is_measurable(cluster, node, peer, number) and _is_unstable(cluster, ends):
-                    unstable[number] = ends
-            connected = [number for number, is_up in node.links[peer].items() if is_up]
-            chosen = traffic.choose_links(node, [*connected, *unstable])
-            paths += [unstable[number] for number in chosen if number in unstable]
-    return paths
+        is_stalled = writes.is_membership_stalled(cluster, node)
+        for peer, links in node.links.items():
+            ends = _list_unblocked_links(cluster, node, peer)
+            unstable = [
+                n
+                for n in ends
+                if _is_measurable(cluster, node, peer, n) and _disturbs(cluster, node, ends[n])
+            ]
+            chosen = traffic.choose_links(node, [n for n in ends if links.get(n) or n in unstable])
+            measured += [ends[number] for number in chosen if number in unstable]
+            alive = [n for n in ends if links.get(n) or node.pings.get(ends[n][peer])] if is_stalled else []
+            stalled += [ends[number] for number in traffic.choose_links(node, alive)]
+    return measured or stalled
 
 
-def _is_unstable(cluster: Cluster, ends: Mapping[str, str]) -> bool:
-    return (measure_path(cluster, ends) or Quality()).is_unstable
+def _list_unblocked_links(cluster: Cluster, node: Node, peer: str) -> dict[int, dict[str, str]]:
+    """Return ``{link: {node: address}}`` of the links to a peer that no guard blocks."""
+    links = {n: {name: row.get(name, "") for name in (node.name, peer)} for n, row in node.running.items()}
+    return {
+        number: ends
+        for number, ends in links.items()
+        if not any(cluster.node(name).guard.get("blocked") == ends[name] for name in ends)
+    }
 
 
 def _is_measurable(cluster: Cluster, node: Node, peer: str, number: int) -> bool:
@@ -103,32 +127,70 @@ def _is_measurable(cluster: Cluster, node: Node, peer: str, number: int) -> bool
 
 
 def loses_only_echoes(cluster: Cluster, node: Node, addresses: Mapping[str, str]) -> bool:
-    """Return whether a node has exchanged UDP packets on a network, and found it stable.
+    """Return whether a node has tried a UDP exchange on a network, which has confirmed no loss.
 
     :param addresses: ``{node: address}`` of the network.
     """
     exchanged = [
-        {node.name: addresses.get(node.name, ""), name: address}
+        _measure_packets(cluster, {node.name: addresses.get(node.name, ""), name: address})
         for name, address in addresses.items()
-        if address in node.bursts and node.bursts[address].get("udp")
+        if node.has_exchanged(address)
     ]
-    return bool(exchanged) and not any(_is_unstable(cluster, ends) for ends in exchanged)
+    return bool(exchanged) and not any(row and row.is_unstable for row in exchanged)
 
 
 def has_losses(cluster: Cluster) -> bool:
-    """Return whether any burst has lost a packet, or any link flaps."""
+    """Return whether any burst has lost a packet, any link flaps, or any write hangs."""
     return any(
-        node.flaps or any(row["lost"] or row["limit"] for row in node.bursts.values())
+        node.flaps or node.write_hangs or any(row["lost"] or row["limit"] for row in node.bursts.values())
         for node in cluster.answered.values()
     )
 
 
 def list_bursts(cluster: Cluster, ends: Mapping[str, str]) -> list[Burst]:
-    """Return the results of both ends; only those of a UDP exchange if there was one."""
-    first, second = ends
-    rows = [cluster.node(first).bursts.get(ends[second]), cluster.node(second).bursts.get(ends[first])]
+    """Return the results of both ends; only those of a UDP exchange if there was one.
+
+    A filter that has stopped the exchange may limit echoes, too. Lost ones then count only if Corosync
+    confirms them.
+    """
+    rows = [cluster.node(name).bursts.get(ends[peer]) for name, peer in itertools.permutations(ends)]
     bursts = [row for row in rows if row and row["sent"]]
-    return [row for row in bursts if row.get("udp")] or bursts
+    if exchanged := [row for row in bursts if row.get("udp")]:
+        return exchanged
+    is_doubtful = any(row["lost"] for row in bursts) and is_filtered(cluster, ends)
+    return [] if is_doubtful and not _has_failing_link(cluster, ends) else bursts
+
+
+def is_filtered(cluster: Cluster, ends: Mapping[str, str]) -> bool:
+    """Return whether both ends have tried a UDP exchange, and neither got a reply."""
+    return all(ends[peer] in cluster.node(name).filtered for name, peer in itertools.permutations(ends))
+
+
+def _has_failing_link(cluster: Cluster, ends: Mapping[str, str]) -> bool:
+    """Return whether a link that both ends run on a path is down, or a daemon is too busy to say."""
+    one, two = map(cluster.node, ends)
+    is_busy = one.quorum.get("presumed") or two.quorum.get("presumed")
+    return any(
+        is_busy or not (one.seen(two.name, number) and two.seen(one.name, number))
+        for number, addresses in one.running.items()
+        if ends.items() <= addresses.items() & two.running.get(number, {}).items()
+    )
+
+
+def _list_neighbouring_bursts(cluster: Cluster, ends: Mapping[str, str]) -> list[Burst]:
+    """Return the bursts that stand for a link to a member that returns no echo and joins no exchange.
+
+    A node whose paths to all others are bad has no better one to that member.
+    """
+    for name, peer in itertools.permutations(ends):
+        node = cluster.node(name)
+        if peer in cluster.nodes or node.nodelist.get(peer, {}).get("nodeid") not in node.members:
+            continue
+        link = next((row for row in node.running.values() if ends.items() <= row.items()), {})
+        rows = [node.bursts[at] for at in link.values() if at in node.bursts and node.bursts[at].get("udp")]
+        if all(Quality(estimate_loss([row]), _find_limit([row])).is_unstable for row in rows):
+            return rows
+    return []
 
 
 def estimate_loss(bursts: Iterable[Burst]) -> float:
@@ -143,55 +205,35 @@ def combine(qualities: Iterable[Quality]) -> Quality:
     rows = list(qualities)
     limit = min((row.limit for row in rows if row.limit), default=None)
     flaps = max((row.flaps for row in rows), default=0)
-    return Quality(sum(row.loss for row in rows) / (len(rows) or 1), limit, flaps)
+    loss = sum(row.loss for row in rows) / (len(rows) or 1)
+    return Quality(loss, limit, flaps, any(row.has_outages for row in rows), any(row.stalls for row in rows))
 
 
-def list_flapping_pairs(cluster: Cluster) -> list[tuple[str, str]]:
-    """Return the pairs of members between which all of several links keep failing."""
-    pairs = {
-        in_order(node.name, peer)
-        for node in cluster.members.values()
-        for peer in node.flaps
-        if peer in cluster.members and _flaps_on_all_links(node, peer) and _confirm_flaps(cluster, node, peer)
-    }
-    return sorted(pairs)
+def _find_limit(bursts: list[Burst]) -> int | None:
+    """Return the largest size that passes, if the path silently drops one that both ends would send.
+
+    TCP and knet adapt to the smaller MTU of two nodes, and to one that a router reports. A lossy path can
+    lose every packet of a size by chance, so there both ends must have found a limit.
+    """
+    limits = [row["limit"] for row in bursts if row["limit"]]
+    if not limits or (len(limits) < len(bursts) and any(row["lost"] for row in bursts)):
+        return None
+    mtu = min(row.get("mtu", SIZES[0]) for row in bursts)
+    return max(limits) if _get_lost_size(max(limits)) <= mtu else None
 
 
-def _count_flaps(cluster: Cluster, ends: Mapping[str, str]) -> int:
-    """Return the recent failures of a link on a path. If all of several keep failing, the cause is a node."""
-    counts = [0]
-    for name, peer in (ends, reversed([*ends])):
-        node = cluster.node(name)
-        if _flaps_on_all_links(node, peer):
-            return 0
-        for number, count in _confirm_flaps(cluster, node, peer).items():
-            if node.running.get(number, {}).get(peer) == ends[peer]:
-                counts.append(count)
-    return max(counts)
+def _get_lost_size(limit: int) -> int:
+    return min((size for size in SIZES if size > limit), default=limit + 1)
 
 
-def _flaps_on_all_links(node: Node, peer: str) -> bool:
-    flaps = node.flaps.get(peer, {})
-    return len(flaps) > 1 and flaps.keys() >= node.running.keys()
+def _disturbs(cluster: Cluster, node: Node, ends: Mapping[str, str]) -> bool:
+    """Return whether a path is measured as too bad for the packets of a node's daemon.
 
-
-def _confirm_flaps(cluster: Cluster, node: Node, peer: str) -> dict[int, int]:
-    """Return ``{link: failures}`` that the peer has counted too: otherwise its Corosync was restarted."""
-    theirs = cluster.node(peer).measured.get(node.name, {})
-    return {
-        number: count
-        for number, count in node.flaps.get(peer, {}).items()
-        if (theirs.get(number, {}).get("down_count") or 0) >= MIN_FAILURES
-    }
-
-
-def _is_exceeded_by_link(cluster: Cluster, ends: Mapping[str, str], limit: int) -> bool:
-    """Return whether knet sends packets of a size that was lost. It finds a new MTU only after minutes."""
-    lost_size = min((size for size in SIZES if size > limit), default=limit + 1)
-    for name, peer in (ends, reversed([*ends])):
-        node = cluster.node(name)
-        for number, row in node.measured.get(peer, {}).items():
-            is_on_path = node.running.get(number, {}).get(peer) == ends[peer]
-            if is_on_path and (row.get("mtu") or 0) + KNET_OVERHEAD >= lost_size:
-                return True
-    return False
+    knet cuts messages by the lowest MTU of its connected links, and finds a new one only after minutes.
+    """
+    measured = _measure_packets(cluster, ends) or Quality()
+    if not measured.limit or measured.limit < LOW_MTU or replace(measured, limit=None).is_unstable:
+        return measured.is_unstable
+    rows = [row for links in node.measured.values() for row in links.values() if row.get("connected")]
+    payload = min((row["mtu"] for row in rows if row.get("mtu")), default=SIZES[0])
+    return payload + KNET_OVERHEAD >= _get_lost_size(measured.limit)

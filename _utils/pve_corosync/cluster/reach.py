@@ -13,7 +13,7 @@ from collections.abc import Collection, Mapping
 from functools import cached_property, lru_cache
 from typing import Any
 
-from pve_corosync.cluster import paths, response_schemas, substitutes
+from pve_corosync.cluster import paths, response_schemas, substitutes, traffic
 from pve_corosync.cluster.active_layout import list_regained_networks
 from pve_corosync.cluster.cluster import Cluster, Pair, in_order
 from pve_corosync.cluster.network_usage import Usage, find_usage
@@ -111,6 +111,19 @@ class NetworkView:
         return {name: pairs for name, pairs in preferred.items() if pairs}
 
     @cached_property
+    def tolerated(self) -> set[str]:
+        """The unstable networks that are only a warning: the loss is slight, and Corosync sends elsewhere."""
+        quiet = self.unstable.keys() - self.disturbing.keys() - self.cut.keys()
+        return {name for name in quiet if self.quality(name).is_slight}
+
+    @cached_property
+    def harmful(self) -> dict[str, list[Pair]]:
+        """The part of :attr:`unstable` from which Corosync, names, migration, replication or Ceph suffer."""
+        used = {name for name, usage in self.usage.items() if usage.has_movable_users or usage.ceph}
+        harmful = used - self.tolerated | self.disturbing.keys()
+        return {name: pairs for name, pairs in self.unstable.items() if name in harmful}
+
+    @cached_property
     def down(self) -> dict[str, list[Pair]]:
         """``{network: pairs}`` to stay away from: :attr:`cut`, and :attr:`unstable` if another is better."""
         down = dict(self.cut)
@@ -129,7 +142,7 @@ class NetworkView:
         for name, pairs in self.down.items():
             usage = self.usage[name]
             is_used = usage.has_movable_users or usage.ceph or self._are_servers_cut_off(usage)
-            if is_used or name in self.disturbing:
+            if (is_used and name not in self.tolerated) or name in self.disturbing:
                 failed[name] = pairs
         return failed
 
@@ -149,7 +162,7 @@ class NetworkView:
     def unheard(self) -> list[str]:
         """The networks whose links may be down from a cut or from loss, and that nobody has pinged.
 
-        Echoes tell the two apart, unless a firewall drops them all. It matters to a pair without any link.
+        Echoes tell the two apart, unless a firewall drops them all. It matters unless a better link is up.
         """
 
         def is_unheard(network: str, pair: Pair) -> bool:
@@ -157,7 +170,10 @@ class NetworkView:
             addresses = self.get_ends(network, pair).values()
             is_deaf = any(node.sends_bursts for node in nodes) and not any(node.bursts for node in nodes)
             is_pinged = any(address in node.pings for node in nodes for address in addresses)
-            return is_deaf and not is_pinged and not self.topology.connected[pair]
+            numbers = {n for n, row in nodes[0].running.items() if {*addresses} <= {*row.values()}}
+            connected = self.topology.connected[pair]
+            is_preferred = not numbers.isdisjoint(traffic.choose_links(nodes[0], [*numbers, *connected]))
+            return is_deaf and not is_pinged and is_preferred and not self.linked[network][pair]
 
         return [name for name, pairs in self.linked.items() if any(is_unheard(name, pair) for pair in pairs)]
 

@@ -234,7 +234,11 @@ SERVERS = {
 #: as ``corosync.ping`` returns it.
 PINGS = {text: maybe(flag)}
 #: the bursts in what ``pve_probe.links`` returns.
-EXCHANGED = {"links!": {text: {"peers": {text: {"sent lost limit": COUNT}}}}}
+EXCHANGED = {"links!": {text: {"peers": {text: {"sent lost limit route_mtu": COUNT, "out": flag}}}}}
+#: as ``corosync.time_write`` returns it.
+TIMED_WRITE = {"write_hangs!": flag}
+#: the beacon's counts of the links that keep failing.
+FLAP_PINGS = {text: {link_word: {"failures! sent! lost!": COUNT}}}
 VMID = fits("a VMID", lambda value: isinstance(value, str) and value.isdecimal())
 #: as ``pve_guests.missing_disks`` and ``pve_guests.replicas`` return them.
 MISSING_DISKS = {VMID: {"folder!": one_of("qemu-server", "lxc"), "disks! missing! unreadable!": TEXTS}}
@@ -270,7 +274,9 @@ _FACTS = {
     "replaced_for": {text: text},
     "pings": PINGS,
     "flaps": {text: {LINK: COUNT}},
-    "bursts": {text: {"sent! lost!": COUNT, "limit!": maybe(COUNT)}},
+    "bursts": {text: {"sent! lost!": COUNT, "limit!": maybe(COUNT), "mtu": COUNT}},
+    "flap_pings": FLAP_PINGS,
+    "write_hangs": flag,
     "undo": {"txn!": text, "since!": number, "undo!": [ENTRY]},
     "back": {"txn! layout!": text, "due!": number},
     "guard": GUARD,
@@ -294,7 +300,7 @@ LOOK = {
     "version local": COUNT,
     "links": {text: {link_word: flag}},
     "downs pings pongs dead_for": {text: {link_word: number}},
-    "flapping": {text: {link_word: {"failures! sent! lost!": COUNT}}},
+    "flapping": FLAP_PINGS,
     "interval": {link_word: number},
 }
 #: as ``corosync.watch_facts`` returns it.

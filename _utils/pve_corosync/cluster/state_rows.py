@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection
 
 from pve_corosync.addresses import canonical
-from pve_corosync.cluster import absent_members, quality, reach, substitutes
+from pve_corosync.cluster import absent_members, quality, reach, substitutes, writes
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.node import Node
 
@@ -38,10 +38,13 @@ def list_node_states(cluster: Cluster) -> list[dict]:
             "local": node.copies["local"].version,
             "cluster_file": node.copies["cluster_file"].version,
         }
-        # the token passes through every member, so one bad path stalls the writes of all
-        is_disturbed = any(cluster.node(other).nodeid in node.members for other in disturbed)
-        if row["writable"] and (is_disturbed or node.write_hangs):
+        # the token passes through every member, so the writes of all are in doubt with those of one
+        fellows = writes.list_fellows(cluster, node)
+        if row["writable"] and node.write_hangs:
             row |= {"writable": False, "stalls": True}
+        elif row["writable"] and node.write_hangs is None:
+            is_in_doubt = any(other.write_hangs or other.name in disturbed for other in fellows)
+            row["writable"] = None if is_in_doubt else True
         rows.append(row | ({"error": refusals[name].text} if name in refusals else {}))
     return rows
 

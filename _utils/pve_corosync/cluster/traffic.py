@@ -9,7 +9,7 @@ from __future__ import annotations
 from pve_corosync.cluster import effective_layout
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.node import Node
-from pve_corosync.texts import parse_integer
+from pve_corosync.pillar.link_options import rank_links
 
 
 def find_traffic_links(cluster: Cluster) -> list[dict[str, object]]:
@@ -31,9 +31,4 @@ def choose_links(node: Node, numbers: list[int]) -> list[int]:
     connected = [number for number in numbers if number in node.running]
     if not connected or node.conf.totem.get("link_mode", "passive") != "passive":
         return connected
-    return [min(connected, key=lambda number: (-_get_priority(node, number), number))]
-
-
-def _get_priority(node: Node, number: int) -> int:
-    """Return the priority of a link; Corosync turns 0, and none, into 1."""
-    return parse_integer(node.interfaces.get(number, {}).get("knet_link_priority")) or 1
+    return rank_links({number: node.interfaces.get(number, {}) for number in connected})[:1]

@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from pve_corosync import commands
-from pve_corosync.cluster.quality import list_flapping_pairs
+from pve_corosync.cluster.flapping import list_flapping_pairs
 from pve_corosync.cluster.reach import NetworkState
 from pve_corosync.diagnosis.diagnosis import Command, Conclusion, Diagnosis
 from pve_corosync.messages import format_message
@@ -44,8 +44,8 @@ def _check_networks(diagnosis: Diagnosis) -> Objections:
     for name, usage in view.usage.items():
         states = {state for pair, state in view.pairs[name].items() if console <= {*pair}} - {NetworkState.UP}
         needs_test = usage.ceph and not usage.ceph_storages & diagnosis.topology.cluster.active_storages
-        if not (usage.has_movable_users or usage.ceph or name in view.disturbing):
-            states.discard(NetworkState.UNSTABLE)  # a backup link that loses packets is only a warning
+        if name not in view.harmful:
+            states.discard(NetworkState.UNSTABLE)  # it is only a warning
         if states and (usage.links and name in linked or usage.has_movable_users or needs_test):
             is_fault = states != {NetworkState.UNKNOWN}
             yield format_message("health/network" if is_fault else "health/untested", network=name), is_fault

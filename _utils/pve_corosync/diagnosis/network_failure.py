@@ -36,7 +36,8 @@ def diagnose_stalled_writes(diagnosis: Diagnosis) -> Conclusion | None:
     }
     causes = [describe_instability(view, name, pairs) for name, pairs in stalling.items()]
     cause = "; ".join([*diagnosis.describe_down_networks(others), *causes])
-    headline = diagnosis.format_message("unstable", place=diagnosis.describe_active_layout(), cause=cause)
+    key = "unstable" if any(node.write_hangs for node in diagnosis.nodes.values()) else "unstable/may-stall"
+    headline = diagnosis.format_message(key, place=diagnosis.describe_active_layout(), cause=cause)
     absent = absent_members.list_members(view, stalling)
     if absent and not absent_members.has_substitute(view, stalling):
         return Conclusion(UNSTABLE, f"{headline} {format_message('unstable/repair', networks=networks)}")
@@ -115,7 +116,7 @@ def diagnose_failed_network(diagnosis: Diagnosis) -> Conclusion | None:
     view = diagnosis.networks
     awaited = {name: pairs for name, pairs in view.down.items() if name in view.left}
     # names or data traffic stay on an unstable network if no other is better
-    endured = {name: pairs for name, pairs in view.unstable.items() if view.usage[name].has_movable_users}
+    endured = {name: pairs for name, pairs in view.harmful.items() if view.usage[name].has_movable_users}
     down = awaited | endured | diagnosis.failed_networks
     if not down or (not (endured or diagnosis.failed_networks) and _has_other_obstacle(diagnosis)):
         return None

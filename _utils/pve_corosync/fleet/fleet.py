@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import collections
 import shlex
-from collections.abc import Collection
+from collections.abc import Callable, Collection
 from typing import Any
 
 from pve_corosync import commands
@@ -66,12 +66,13 @@ def judge(
     accepted: Collection[str],
     past: Collection[PastRun] = (),
     kept: dict | None = None,
+    measure: Callable[[ClusterConfig, Cluster], tuple[Cluster, bool]] | None = None,
 ) -> ClusterRow:
     """Return one cluster's row.
 
     :param group: of :func:`sort`. :param accepted: minions with an accepted key.
     :param past: as in ``diagnosis.status.build_status``. :param kept: what ``watch.store.read_watch_data``
-    returned.
+    returned. :param measure: ``FleetSurvey.measure``.
     """
     minions = shlex.quote(",".join(group["minions"]))
     if group["pillar"] is None:
@@ -81,7 +82,12 @@ def judge(
     cluster, findings = decode_cluster(nodes, answers, accepted)
     with commands.for_cluster(name):
         pillar = parse_pillar(group["pillar"])
+        is_cut_short = False
+        if measure and pillar.config:
+            cluster, is_cut_short = measure(pillar.config, cluster)
         report = status.build_status(name, pillar, cluster, findings, past=past)
+        if is_cut_short:
+            report["verdict"]["also"].append(format_message("health/unmeasured"))
         if kept:
             report = summary.add_watch_status(report, pillar.config, kept, cluster)
     verdict = report["verdict"]

@@ -235,6 +235,8 @@ class LocalBackend(base.BaseBackend):
             return self.sight.peers.salt_all({*nodes} - {own}, function, call, wait) | {
                 own: self._here(function, kwarg)
             }
+        if function == "corosync.time_write":
+            return self._time_writes(nodes)
         if function == "corosync.ping":
             return self._ping(nodes, kwarg)
         if own in nodes:
@@ -264,6 +266,15 @@ class LocalBackend(base.BaseBackend):
         asked = others if self.sight.has_quorum and len(others) > 1 else []
         answers = self.sight.peers.salt_all(asked, "corosync.answer_ping", kwarg, PROBE_S)
         return answers | {own: self._here("corosync.ping", kwarg)}
+
+    def _time_writes(self, nodes: Collection[str]) -> dict[str, dict]:
+        """Time a write here. Only if it hangs are the peers asked, who have to start their Salt first."""
+        own = self.request.node_name
+        if own not in nodes:
+            return {}
+        answer = self._here("corosync.time_write", {})
+        asked = [name for name in nodes if name != own and answer["return"] == {"write_hangs": True}]
+        return self.sight.peers.salt_all(asked, "corosync.time_write", {}, PROBE_S) | {own: answer}
 
     def _test_links(
         self, nodes: Collection[str], kwarg: dict, heard: Callable[[str, dict], None]

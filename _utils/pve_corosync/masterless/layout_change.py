@@ -330,9 +330,8 @@ def _announce_next_nodes(run: NodeRun, pending: list[str], command: str) -> None
 
 
 def _record_hanging_writes(run: NodeRun) -> Cluster:
-    """Return the cluster with this node's membership as not writable, after its wait for a write failed."""
-    members = [node for node in run.observed.answered.values() if node.nodeid in run.local_node.members]
-    return run.observed.with_nodes(*(node.with_facts(exit={"write_hangs": True}) for node in members))
+    """Return the cluster with this node as not writable, after its wait for a write failed."""
+    return run.observed.with_nodes(run.local_node.with_facts(write_hangs=True))
 
 
 def _continue_after_local_step(run: NodeRun, local_step: LocalStep, failed: list[Finding]) -> Result:

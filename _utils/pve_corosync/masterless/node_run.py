@@ -159,7 +159,7 @@ class NodeRun(LayoutRun):
             choice = console_choice.join_other_console(self.request, self.observed, self.record_at_choice)
         else:
             if self.local_node.quorate:  # without quorum, the facts have this node's pings
-                self.observed = complete_facts(self.request, self.backend, self.observed)
+                self.observed = complete_facts(self.request, self.backend, self.observed, Purpose.CHOICE)
             self.record_at_choice = pinned_layout.find_newest_record(self.request.config, self.observed)
             choice = console_choice.choose_on_console(self.request, self.observed)
         if not choice:

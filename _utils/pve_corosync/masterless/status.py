@@ -17,7 +17,7 @@ from pve_corosync.masterless.minion import LocalMinion
 from pve_corosync.pillar import reader
 from pve_corosync.report import Report, add_failure_finding
 from pve_corosync.run.planning import select_active_layout
-from pve_corosync.run.survey import complete_facts
+from pve_corosync.run.survey import Purpose, complete_facts
 
 
 def build_status(minion: LocalMinion, pillar: Any = None) -> Report:
@@ -38,7 +38,7 @@ def build_status(minion: LocalMinion, pillar: Any = None) -> Report:
         )
         observed, findings = local.sight.gather(facts)
         request = request.with_base(observed)
-        observed = complete_facts(select_active_layout(request, observed), local, observed)
+        observed = complete_facts(select_active_layout(request, observed), local, observed, Purpose.VERDICT)
         wanted = request.layout.name
         skip = request.skip
         in_force, differences = compare_layouts(request.config.layouts, wanted, observed, skip)

@@ -15,9 +15,11 @@ from pve_corosync import commands
 from pve_corosync.api import exit_codes
 from pve_corosync.cluster import reach, response_schemas
 from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.cluster.ha import list_stalled_nodes
 from pve_corosync.cluster.loss import Loss, predict_loss
 from pve_corosync.cluster.network_usage import find_usage
 from pve_corosync.cluster.topology import Topology
+from pve_corosync.cluster.writes import list_unheard_members
 from pve_corosync.diagnosis.network_users import list_users
 from pve_corosync.findings import Finding, errors, found, ordered
 from pve_corosync.members.ceph import SURVEY_SCHEMA, check_ceph
@@ -224,6 +226,7 @@ class _RebootChecks(NodeChecks):
         master_guest = guests.check_master(self.master.ids)
         checks = [
             *self._check_quorum(loss),
+            *self._check_writes(),
             guests.check_fencing(loss),
             *guests.check_guests(),
             replicas.check_replication(),
@@ -278,6 +281,15 @@ class _RebootChecks(NodeChecks):
             yield Check(subject, format_message("ready-quorum", **params))
         else:
             yield Check(subject, format_message("ready-quorum/nobody", node=self.node.name))
+
+    def _check_writes(self) -> Iterator[Check]:
+        """Check that quorum is worth something: the nodes that stay must be able to write."""
+        members = self.cluster.members
+        unlinked = [name for name, node in members.items() if node.quorate and list_unheard_members(node)]
+        if hanging := [name for name, node in members.items() if node.write_hangs]:
+            yield self._fail("writes", "reboot-writes", nodes=hanging)
+        elif disturbed := list_stalled_nodes(self.cluster) or unlinked:
+            yield self._fail("writes", "reboot-writes", "unstable", nodes=disturbed)
 
     def _classify_quorum_loss(self, offline: list[str]) -> str:
         if offline:

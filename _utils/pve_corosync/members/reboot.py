@@ -30,7 +30,7 @@ from pve_corosync.results import Result
 from pve_corosync.run.backend import MasterBackend
 from pve_corosync.run.plan_report import describe_request
 from pve_corosync.run.planning import select_active_layout
-from pve_corosync.run.survey import complete_facts
+from pve_corosync.run.survey import Purpose, complete_facts
 from pve_corosync.verification.acceptance import check_layout
 
 #: seconds for a node to report its reboot facts: up to four PVE programs at once, and ``pvesr status`` alone
@@ -126,7 +126,8 @@ def gather_readiness(
     :param observed: the observed cluster. :param maintenance: HA moves its guests away first.
     """
     request = select_active_layout(request, observed)
-    cluster = complete_facts(request, backend, observed).toward(request.layout, skip=request.skip)
+    observed = complete_facts(request, backend, observed, Purpose.VERDICT)
+    cluster = observed.toward(request.layout, skip=request.skip)
     reachable = [name for name in nodes if name in cluster.answered]
     answers = backend.call_nodes(reachable, "corosync.ready_facts", {}, ASK_S) if reachable else {}
     returned, errors = phases.values(reachable, answers)

@@ -13,6 +13,10 @@ reboot-unread | {node}: {part} could not be read: {error}
 reboot-unread/member | {members:and} {members:is|are} a member and {members:does|do} not answer: not known whether {members:it keeps|they keep} quorum while {node} is down
     -> salt -L {target} test.ping
 reboot-unread/start | {why}
+reboot-writes | writes to /etc/pve hang on {nodes:and}
+    -> {salt-run:corosync.status}
+reboot-writes/unstable | Corosync sends on an unstable network, so the others may lose quorum while {node} is down
+    -> {salt-run:corosync.status}
 reboot-quorum | {nodes:and} would lose quorum while {node} is down: {votes} of {needed} votes
     -> {salt-run:corosync.status}
 reboot-quorum/two | {nodes:and} would lose quorum while {node} is down: {votes} of {needed} votes

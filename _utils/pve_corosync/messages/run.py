@@ -93,6 +93,7 @@ by-hand/migration | correct the network in /etc/pve/datacenter.cfg: each node ne
 checks/failed | {bad} of {count} checks failed
 checks/unknown | {unknown} of {count} checks are unknown
 checks/both | {bad} of {count} checks failed, {unknown} are unknown
+checks/outage | the layout is in place, but the cluster does not work
 checks/silent | {summary}; {nodes} could not be asked
 failover-active | the failover to {layout} is active, so the checks of {wanted} cannot pass
 next-other-layout | {layout} is active: {command}

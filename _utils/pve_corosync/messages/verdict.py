@@ -13,6 +13,7 @@ down/pairs | {networks:and} {networks:is|are} down between {pairs}
 unstable/loss | {network} loses about {percent} % of its packets{place}
 unstable/size | {network} drops packets above {size:,} bytes{place}
 unstable/flaps | {network} has failed {count} times within {seconds} s{place}
+unstable/writes | no write gets through over {network}{place}
 unstable/node |  to and from {node}
 unstable/pairs |  between {pairs}
 stopped | Corosync does not run on {nodes:and}
@@ -121,6 +122,7 @@ read-only/off | {cluster} has quorum, but /etc/pve is not mounted on {nodes:and}
 
 read-only | {cluster} has quorum, but /etc/pve is not writable on {nodes:and}. That can take some seconds after a loss of quorum; if it lasts, check its service:
 unstable | {cluster} has quorum{place}, but writes stall: {cause}.
+unstable/may-stall | {cluster} has quorum{place}, but Corosync sends on an unstable network: {cause}.
 unstable/skipped | Remove {nodes:and} from skip, since a failover must move {nodes:its|their} Corosync too.
 unstable/consoles | {nodes:and} {nodes:does|do} not answer, and a failover must move {nodes:its|their} Corosync too. Type on every console:
 unstable/repair | No other network is better: repair {networks:and}.
@@ -188,6 +190,7 @@ health/compare | No node has a record of a failover. To compare the links with t
 health/network | {network} does not work between all nodes
 health/disks | {node} lacks disks of {guests:guest|guests} {guests:and}
 health/storages | The shared storages were not checked: {salt-run:corosync.status}
+health/unmeasured | There was no time to measure its networks: {salt-run:corosync.status}
 health/untested | it is not known whether {network} connects all nodes
 
 away/time |  (for {time})

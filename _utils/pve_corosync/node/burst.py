@@ -18,7 +18,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 from pve_corosync import addresses as ip
 from pve_corosync.cluster.node import Burst
-from pve_corosync.tools.packets import SIZES
+from pve_corosync.tools.packets import PORTS, SIZES
 
 #: bytes of a small packet, with its IP header.
 SMALL = 100
@@ -65,7 +65,7 @@ def start_bursts(name: str, networks: Iterable[dict[str, str]]) -> Callable[[], 
 
 def _measure_path(source: str, peer: str) -> Burst | None:
     with contextlib.suppress(OSError), contextlib.closing(Echo(source, peer)) as echo:
-        return measure(echo.send, echo.read_mtu()) if echo.greet() else None
+        return measure(echo.send, read_route_mtu(source, peer)) if echo.greet() else None
     return None  # no such address, no route, or no permission
 
 
@@ -90,7 +90,7 @@ def measure(send: Callable[[Sequence[int], float], list[bool]], mtu: int) -> Bur
         answered = send([SMALL, SMALL, SMALL, limit or mtu] * FULL_GROUPS, PAUSE_S)
     if not any(answered[-TAIL:]):
         return None
-    return {"sent": len(answered), "lost": answered.count(False), "limit": limit}
+    return {"sent": len(answered), "lost": answered.count(False), "limit": limit, "mtu": mtu}
 
 
 class Echo:
@@ -116,11 +116,6 @@ class Echo:
 
     def close(self) -> None:
         self.sock.close()
-
-    def read_mtu(self) -> int:
-        """Return the largest packet that the kernel sends in one piece."""
-        option = (socket.IPPROTO_IP, IP_MTU) if self.is_ipv4 else (socket.IPPROTO_IPV6, IPV6_MTU)
-        return min(self.sock.getsockopt(*option), SIZES[0])
 
     def greet(self) -> bool:
         """Return whether the peer answers. Silence costs less time than the facts' other queries."""
@@ -161,6 +156,16 @@ class Echo:
                 kind, _code, _checksum, identifier, number = _HEADER.unpack_from(data, offset)
                 if kind == (0 if self.is_ipv4 else 129) and identifier == self.identifier:
                     self.answered.add(number)
+
+
+def read_route_mtu(source: str, peer: str) -> int:
+    """Return the largest packet that the kernel sends in one piece. A router's report lowers it."""
+    is_ipv4 = ip.family(source) == "ipv4"
+    option = (socket.IPPROTO_IP, IP_MTU) if is_ipv4 else (socket.IPPROTO_IPV6, IPV6_MTU)
+    with socket.socket(socket.AF_INET if is_ipv4 else socket.AF_INET6, socket.SOCK_DGRAM) as sock:
+        sock.bind((source, 0))
+        sock.connect((peer, PORTS[0]))  # this sends nothing
+        return min(sock.getsockopt(*option), SIZES[0])
 
 
 def enlarge_buffer(sock: socket.socket) -> None:

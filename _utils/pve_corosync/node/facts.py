@@ -52,7 +52,9 @@ def gather_facts(minion: str | None, timeout: float = daemon.TIMEOUT, quick: boo
         report["next_boot"] |= boot_network.report_addresses(rows["addresses"].text, may_query, timeout)
     if corosync.OVS in report["cards"]:
         _add_open_vswitch(report, rows["addresses"].text)
-    report["alive_for"] = runs.alive_for(time.clock_gettime(time.CLOCK_BOOTTIME))
+    uptime = time.clock_gettime(time.CLOCK_BOOTTIME)
+    report["alive_for"] = runs.alive_for(uptime)
+    report["flap_pings"] = runs.read_beacon_note(uptime).get("flapping") or {}
     report["routes"] = _query_routes(report["runtime"], report["links"])
     report["database"] = _index_database(report["quorum"], report["runtime"], report["problems"])
     report["package"] = files.package("corosync")

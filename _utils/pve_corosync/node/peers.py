@@ -118,7 +118,8 @@ class Peers:
         """
         if name not in self.addresses:
             return _failed(self.why.get(name) or "no address of it answered")
-        words = ["salt-call", "--local", "--out=json", function, json.dumps(kwarg).encode().hex()]
+        words = ["salt-call", "--local", "--out=json", function]
+        words += [json.dumps(kwarg).encode().hex()] if kwarg else []
         result = self._run_command(name, self.addresses[name], words, seconds + SALT_TIMEOUT, b"")
         try:
             value = json.loads(result.out)["local"]

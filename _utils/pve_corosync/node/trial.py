@@ -14,9 +14,8 @@ from pve_corosync.node.wait import CHECK_TIMEOUT
 
 #: the seconds for all writes. Each lost token costs almost a second, and a sound link loses none.
 TRIAL_S = 10.0
-#: the number and the size of the writes.
+#: the number of the writes.
 WRITES = 6
-SIZE = 8192
 #: by this factor the writes grow if a link has failed during them: a blip is forgiven, and luck is no proof.
 GROWTH = 4
 PAUSE_S = 0.2
@@ -54,10 +53,9 @@ def _count_failures(paths: Paths) -> int | None:
 
 def _write_samples(count: int, end: float) -> str:
     """Write until a time on the monotonic clock; return why the writes did not get through, or ""."""
-    request = {"do": "write_samples", "count": count, "size": SIZE}
     while True:
         try:
-            etc_pve_client.ask(request, max(1.0, end - time.monotonic()))
+            etc_pve_client.write_samples(count, max(1.0, end - time.monotonic()))
         except etc_pve_client.NoAnswer as exc:
             if time.monotonic() >= end:
                 reason = "" if exc.late else f" ({exc})"

@@ -23,7 +23,7 @@ from pve_corosync.addresses import canonical
 from pve_corosync.cluster import write_guard
 from pve_corosync.cluster.node import Node
 from pve_corosync.cluster.step_outcome import WRITES_STALLED
-from pve_corosync.node import daemon, etc_pve_client, etc_pve_lock, files, link_block, runs, trial
+from pve_corosync.node import daemon, etc_pve_client, etc_pve_lock, files, link_block, runs
 from pve_corosync.node.systemd_timer import GUARD, ROLLBACK
 from pve_corosync.tools import corosync
 
@@ -145,7 +145,7 @@ class Guard:
         while not self.record.get("failed") and not self.has_ended.wait(PAUSE_S):
             if self.rule.state == "watching":
                 self.write_began = time.monotonic()
-                _ask({"do": "write_samples", "count": 1, "size": trial.SIZE})
+                etc_pve_client.is_write_hanging(write_guard.LIFETIME_S)
                 self.write_began = None
         cleanup = {"do": "clean_up", "lock_file": files.path(etc_pve_lock.PVECM_LOCK)}
         while self.record.get("failed") and not _ask(cleanup):

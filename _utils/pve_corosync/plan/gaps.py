@@ -5,7 +5,7 @@ from __future__ import annotations
 import enum
 from collections.abc import Collection
 
-from pve_corosync.cluster import quality, reach
+from pve_corosync.cluster import quality, reach, writes
 from pve_corosync.cluster.active_layout import list_regained_networks, runs_links_of
 from pve_corosync.cluster.backup_link import find_backup_links
 from pve_corosync.cluster.cluster import Cluster
@@ -17,9 +17,11 @@ from pve_corosync.plan.request import Request
 class Purpose(enum.Enum):
     """What the facts are needed for."""
 
-    VERDICT = "to judge the cluster: all networks that matter now"
+    VERDICT = "to judge the cluster: all networks that matter now, and a timed write"
+    CHOICE = "to choose a failover: the same, but no write if the bursts already show the fault"
+    NETWORKS = "for a command that tests writes itself: a write only where a burst has failed"
     CHANGE = "to change the links: only what can refuse the run or alter its plan"
-    FAILURE = "to explain a run that failed or was refused: only what shows an outage"
+    OUTCOME = "to report how a run has ended: only what shows an outage"
     INVENTORY = "to compare with a later state: also the networks that nothing uses"
 
 
@@ -28,7 +30,7 @@ def can_hurry(request: Request, observed: Cluster, purpose: Purpose, findings: C
 
     A failback needs the networks that were left. A pillar that does not compile is used only in an outage.
     """
-    if purpose is Purpose.FAILURE:
+    if purpose is Purpose.OUTCOME:
         return not (quality.has_losses(observed) or any(n.lost_quorum for n in observed.answered.values()))
     if purpose is not Purpose.CHANGE or may_hide_loss(request, observed):
         return False
@@ -55,6 +57,37 @@ def list_required(request: Request, observed: Cluster, purpose: Purpose) -> list
         return untested
     abandoned = set(request.layout.abandoned_addresses)
     return [name for name in untested if abandoned & {*request.layout.networks[name].values()}]
+
+
+def list_writers(request: Request, observed: Cluster, purpose: Purpose) -> list[str]:
+    """Return the nodes that have to time a write: all that can, or none. Lost quorum comes first."""
+    members = request.view(observed).members.values()
+    nodes = [node for node in members if node.quorate and node.writable]
+    if any(node.lost_quorum for node in members) or not _needs_write(request, observed, purpose):
+        return []
+    is_due = all(node.write_hangs is None and writes.can_time_write(node) for node in nodes)
+    return [node.name for node in nodes] if is_due else []
+
+
+def _needs_write(request: Request, observed: Cluster, purpose: Purpose) -> bool:
+    if purpose is Purpose.VERDICT:
+        return True
+    if quality.list_disturbing_paths(observed) or any(node.guard for node in observed.answered.values()):
+        return False  # the fault is known, or the guards of a run are timing writes
+    if purpose is Purpose.CHOICE or any(node.filtered for node in observed.answered.values()):
+        return True
+    is_failover = purpose is Purpose.CHANGE and request.layout.name != request.config.default_layout
+    return is_failover and not runs_links_of(observed, request.layout)
+
+
+def is_clean_cut(request: Request, observed: Cluster) -> bool:
+    """Return whether two running daemons have no link left, and nothing suggests loss."""
+    nodes = {name: node for name, node in observed.without(request.skip).answered.items() if node.runs}
+    return not quality.has_losses(observed) and any(
+        peer in nodes and not any(links.values())
+        for node in nodes.values()
+        for peer, links in node.links.items()
+    )
 
 
 def _is_lone_console(request: Request, observed: Cluster) -> bool:
@@ -101,7 +134,7 @@ def list_doubtful(view: reach.NetworkView) -> list[str]:
         if not any(cluster.node(name).sends_bursts for name in ends):
             return False
         measured = quality.measure_path(cluster, ends)
-        is_final = any(row.get("udp") for row in quality.list_bursts(cluster, ends))
+        is_final = any(cluster.node(name).has_exchanged(at) for name in ends for at in ends.values())
         return not is_final and (measured is None or measured.is_unstable)
 
     return [

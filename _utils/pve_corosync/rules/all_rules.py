@@ -13,6 +13,7 @@ RULES = (
     *nodes.RULES,
     *links.RULES,
     networks.check_stability,
+    networks.check_measurements,
     *conf_copies.RULES,
     *totem.RULES,
     *settings.RULES,

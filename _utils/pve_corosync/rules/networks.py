@@ -5,13 +5,14 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator
 from typing import Any
 
-from pve_corosync.cluster import absent_members, quality, reach
+from pve_corosync.cluster import absent_members, quality, reach, traffic
 from pve_corosync.cluster.active_layout import list_regained_networks
 from pve_corosync.cluster.cluster import Cluster, Pair
 from pve_corosync.findings import Finding, found
 from pve_corosync.messages import format_message
 from pve_corosync.pillar.link_options import rank_links
 from pve_corosync.tools.link_log import WINDOW_S
+from pve_corosync.tools.packets import PORTS
 
 CODE = "network-unstable"
 
@@ -44,6 +45,23 @@ def check_stability(cluster: Cluster) -> Iterator[Finding]:
             yield found(CODE, severity="warning", words=words, **data)
 
 
+def check_measurements(cluster: Cluster) -> Iterator[Finding]:
+    """The loss of each network that is up could be measured."""
+    if not any(node.filtered for node in cluster.answered.values()):
+        return
+    view = reach.view_networks(cluster)
+
+    def is_unmeasured(network: str, pair: Pair) -> bool:
+        ends = view.get_ends(network, pair)
+        return quality.is_filtered(cluster, ends) and not quality.list_bursts(cluster, ends)
+
+    networks = [
+        name for name, pairs in view.pairs.items() if any(is_unmeasured(name, pair) for pair in pairs)
+    ]
+    if networks := [name for name in networks if name not in view.cut]:
+        yield found("network-unmeasured", networks=networks, ports=[PORTS[0], PORTS[-1]])
+
+
 def check_skipped_members(cluster: Cluster) -> Iterator[Finding]:
     """No step gets through while a skipped node stays a member over an unstable link."""
     if not cluster.skip or not quality.has_losses(cluster):
@@ -71,6 +89,7 @@ def describe_instability(view: reach.NetworkView, network: str, absent: Collecti
     measured = view.quality(network, absent)
     is_lossy = measured.loss >= quality.UNSTABLE_LOSS
     key = "unstable/size" if measured.limit else "unstable/loss" if is_lossy else "unstable/flaps"
+    key = "unstable/writes" if measured.stalls else key
     figures = {"percent": measured.percent, "size": measured.limit, "count": measured.flaps}
     return format_message(key, network=network, place=place, seconds=WINDOW_S, **figures)
 
@@ -88,7 +107,16 @@ def _would_stall_writes(view: reach.NetworkView, network: str, pairs: list[Pair]
     is_disturbed = bool(quality.list_disturbing_paths(view.cluster))
     can_write = not is_disturbed and any(map(keeps_quorum, topology.partitions))
     on_network = {number for number, link in view.cluster.links.items() if link.network == network}
+    if _carries_traffic(view, network):  # and does no harm, as it drops only jumbo frames
+        pairs = [pair for pair in pairs if not view.linked[network].get(pair)]
     return can_write and any(topology.find_preferred_link(pair) in on_network for pair in pairs)
+
+
+def _carries_traffic(view: reach.NetworkView, network: str) -> bool:
+    return network in (
+        *view.disturbing,
+        *(row["network"] for row in traffic.find_traffic_links(view.cluster)),
+    )
 
 
 def _drops_last_sound_link(view: reach.NetworkView, network: str) -> bool:
@@ -112,6 +140,6 @@ def _is_entered(view: reach.NetworkView, network: str) -> bool:
         return False
     links = view.cluster.links
     preferred = rank_links({number: link.options for number, link in links.items()})[0]
-    if links[preferred].network == network and network not in view.disturbing:
+    if links[preferred].network == network and not _carries_traffic(view, network):
         return True
     return not usage.links and any(link.network == network and not link.optional for link in links.values())

@@ -13,6 +13,15 @@ Observation = tuple[Cluster, list[Finding]]
 ResponseCallback = Callable[[str, dict], None]
 
 
+class NodeCaller(Protocol):
+    """The part of :class:`RunBackend` that a measurement needs."""
+
+    @property
+    def jid(self) -> str: ...
+
+    def call_nodes(self, names: Collection[str], function: str, kwarg: dict, wait: float, /) -> dict: ...
+
+
 class RunBackend(Protocol):
     """The backend of any run: node calls, a clock, the journal and progress output."""
 

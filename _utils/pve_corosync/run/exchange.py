@@ -13,19 +13,18 @@ from typing import Any
 from pve_corosync.cluster import reach, response_schemas
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.node import Burst
+from pve_corosync.cluster.quality import LOW_MTU
 from pve_corosync.plan.gaps import list_doubtful
-from pve_corosync.run.backend import RunBackend
+from pve_corosync.run.backend import NodeCaller
 from pve_corosync.tools import packets
+from pve_corosync.tools.packets import PORTS
 
-#: the ports above Corosync's, which a link may need at any moment. Commands that run together use different
-#: ones.
-PORTS = range(5413, 5445)
 #: seconds that a node waits for the others, and that the master waits beyond that.
 WINDOW_S = 2.0
 GRACE_S = 2.0
 
 
-def measure_doubtful(backend: RunBackend, observed: Cluster, seen: Cluster) -> Cluster:
+def measure_doubtful(backend: NodeCaller, observed: Cluster, seen: Cluster) -> Cluster:
     """Return the cluster with an exchange on each doubtful network; the same object if there is none.
 
     :param seen: the same cluster, seen from a layout.
@@ -64,8 +63,9 @@ def record_exchange(cluster: Cluster, addresses: Mapping[str, str], results: Map
         peers = (result or {}).get("peers") or {}
         bursts = {addresses[peer]: read_burst(row) for peer, row in peers.items() if peer in addresses}
         bursts = {address: burst for address, burst in bursts.items() if burst}
-        if bursts and (node := cluster.answered.get(name)):
-            nodes.append(node.with_facts(bursts=node.bursts | bursts))
+        filtered = [at for peer, at in addresses.items() if peers.get(peer, {}).get("out") is False]
+        if node := cluster.answered.get(name):
+            nodes.append(node.with_facts(bursts=node.bursts | bursts, filtered=[*node.filtered, *filtered]))
     return cluster.with_nodes(*nodes) if nodes else cluster
 
 
@@ -73,4 +73,11 @@ def read_burst(row: Mapping[str, Any]) -> Burst | None:
     """Return the burst in a node's result for one peer; None if it is too short, or an older release's."""
     if (row.get("sent") or 0) < packets.BURST // 2:
         return None
-    return {"sent": row["sent"], "lost": row.get("lost") or 0, "limit": row.get("limit"), "udp": True}
+    mtu = row.get("route_mtu") or LOW_MTU
+    return {
+        "sent": row["sent"],
+        "lost": row.get("lost") or 0,
+        "limit": row.get("limit"),
+        "udp": True,
+        "mtu": mtu,
+    }

@@ -105,7 +105,7 @@ def choose_tested_layout(
         choice = choose(observed)
         if not gaps.list_untested(request.with_chosen_layout(choice.layout), observed, with_used=True):
             return choice, observed
-    observed = complete_facts(request, backend, observed)
+    observed = complete_facts(request, backend, observed, gaps.Purpose.CHOICE)
     return choose(observed), observed
 
 

@@ -15,7 +15,7 @@ from pve_corosync.report import PastRun, Report
 from pve_corosync.run import checks
 from pve_corosync.run.backend import MasterBackend
 from pve_corosync.run.guest_disks import add_missing_disks
-from pve_corosync.run.survey import complete_facts
+from pve_corosync.run.survey import Purpose, complete_facts, time_writes
 
 
 def examine_cluster(
@@ -43,6 +43,9 @@ def examine_cluster(
     report = build_status(name, pillar, observed, findings, skip=skip, past=past)
     # over a network that is down, the ssh of the exit facts would only time out
     if report["retcode"] or reach.view_networks(observed.toward(request.layout, request.skip)).failed:
-        return report, observed
-    observed = checks.add_exit_facts(request, backend, observed)
-    return build_status(name, pillar, observed, findings, skip=skip, past=past), observed
+        examined = time_writes(request, backend, observed, Purpose.VERDICT)
+    else:
+        examined = checks.add_exit_facts(request, backend, observed)  # they include a timed write
+    if examined is not observed:
+        report = build_status(name, pillar, examined, findings, skip=skip, past=past)
+    return report, examined

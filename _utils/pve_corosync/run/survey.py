@@ -4,14 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Collection
 
-from pve_corosync.cluster import reach
+from pve_corosync.cluster import reach, response_schemas, writes
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.findings import Finding
 from pve_corosync.plan import gaps
 from pve_corosync.plan.gaps import Purpose
 from pve_corosync.plan.request import Request
 from pve_corosync.run import exchange
-from pve_corosync.run.backend import RunBackend
+from pve_corosync.run.backend import NodeCaller
 
 #: seconds to wait for the nodes; each gives up its pings long before.
 WAIT_S = 3.0
@@ -19,9 +19,9 @@ WAIT_S = 3.0
 
 def complete_facts(
     request: Request,
-    backend: RunBackend,
+    backend: NodeCaller,
     observed: Cluster,
-    purpose: Purpose = Purpose.VERDICT,
+    purpose: Purpose = Purpose.NETWORKS,
     findings: Collection[Finding] = (),
 ) -> Cluster:
     """Return the cluster with the measurements that its facts lack; the same object if they lack none.
@@ -31,17 +31,36 @@ def complete_facts(
     if not gaps.can_hurry(request, observed, purpose, findings):
         observed = _add_pings(request, backend, observed)
         observed = exchange.measure_doubtful(backend, observed, observed.toward(request.layout, request.skip))
+    observed = time_writes(request, backend, observed, purpose)
     required = gaps.list_required(request, observed, purpose)
     return _add_pings(request, backend, observed, required) if required else observed
 
 
 def _add_pings(
-    request: Request, backend: RunBackend, observed: Cluster, networks: Collection[str] | None = None
+    request: Request, backend: NodeCaller, observed: Cluster, networks: Collection[str] | None = None
 ) -> Cluster:
     """Ping networks without a link. One that is up answers at once, one that is down takes 0.6 s."""
     cluster = observed.toward(request.layout, request.skip)
     targets = reach.choose_ping_targets(cluster, networks)
-    if not targets:
+    if all(
+        address in node.pings
+        for addresses in targets
+        for node in cluster.members.values()
+        for peer, address in addresses.items()
+        if node.name in addresses and peer != node.name
+    ):
         return observed
     responses = backend.call_nodes([*cluster.members], "corosync.ping", {"networks": targets}, WAIT_S)
     return reach.record_pings(observed, {name: row.get("return") for name, row in responses.items()})
+
+
+def time_writes(request: Request, backend: NodeCaller, observed: Cluster, purpose: Purpose) -> Cluster:
+    """Have nodes time a write. An error, as of an older release, leaves the result not known."""
+    nodes = gaps.list_writers(request, observed, purpose)
+    if not nodes:
+        return observed
+    responses = backend.call_nodes(nodes, "corosync.time_write", {}, writes.HANGING_S + WAIT_S)
+    for name, response in responses.items():
+        if answer := response_schemas.checked(response.get("return"), response_schemas.TIMED_WRITE)[0]:
+            observed = observed.with_nodes(observed.node(name).with_facts(write_hangs=answer["write_hangs"]))
+    return observed

@@ -20,6 +20,9 @@ ECHO = 2
 DONE = 1
 _HEADER = struct.Struct("!4sBBHI8sQ")
 
+#: the ports above Corosync's, which a link may need at any moment. Commands that run together use different
+#: ones.
+PORTS = range(5413, 5445)
 PING_EVERY = 0.1
 MTU_EVERY = 0.3
 MTU_ROUNDS = 3

@@ -26,14 +26,14 @@ def classify_trouble(
         cut = [link for link in down if link.pair in seen.cut_pairs]
         return "quorum", cut + seen.list_unstable_paths(seen.stalling)
     if layout:
-        unstable = seen.list_unstable_paths(seen.networks.values())
+        unstable = seen.list_unstable_paths({*seen.networks.values()} - seen.tolerated)
         if of_primary := [link for link in down + unstable if link.network == layout.primary]:
             return "primary", of_primary
         used = {name for name, usage in seen.usage.items() if list_users(usage)}
         needed = {name for number, name in seen.networks.items() if int(number) not in layout.optional}
         down = [link for link in down if int(link.number) not in layout.optional or link.network in used]
         down += [*seen.failed_pings, *seen.list_unstable_paths(needed | used)]
-        busy = {usage.network for usage in seen.get_usage(down) if usage.has_movable_users}
+        busy = {usage.network for usage in seen.get_usage(down) if usage.has_movable_users} - seen.tolerated
         if may_choose and busy:
             return "primary", [link for link in down if link.network in busy]
     return ("backup" if down else None), down
@@ -59,7 +59,7 @@ def describe_quorum_loss(seen: ClusterSnapshot, links: list[WatchedLink]) -> str
     """Add who has no quorum. Nodes without any link report their quorum for some seconds more."""
     cause = describe_cause(seen, links)
     if seen.stalling:
-        return format_message("cause/stalls", cause=cause)
+        return format_message("cause/stalls" if seen.hanging else "cause/may-stall", cause=cause)
     lost = [name for name, row in sorted(seen.answered.items()) if not row.quorate]
     if 0 < len(lost) < len(seen.nodes):
         return format_message("cause/quorum-of", cause=cause, nodes=lost)

@@ -113,7 +113,7 @@ def decide(
     edited = known.base if known.is_edited else None  # what runs, while an edit of the pillar is pending
     kind, links = classify_trouble(seen, known[seen.layout] if seen.layout else edited, case.may_choose)
     if seen.stalled_by_skipped and kind != "quorum":
-        cause = format_message("cause/stalls", cause=seen.stalled_by_skipped)
+        cause = format_message("cause/may-stall", cause=seen.stalled_by_skipped)
         cause = f"{describe_cause(seen, links)}; {cause}" if links else cause
         return case._do_nothing("watch-nothing-left", "skipped", cause=cause)
     if case.planned and not case.plan_is_over and kind != "quorum" and not case.half_way():
@@ -121,6 +121,9 @@ def decide(
     if kind in ("quorum", "primary") and not case.failed_over:
         return case.down(kind, links)
     case = case.keep(suspect=None)
+    if seen.hanging and kind != "quorum":
+        cause = format_message("cause/hanging", nodes=seen.hanging)
+        return case._do_nothing("watch-nothing-left", "no-layout", cause=cause)
     decision, state = case.away(kind, links) if case.is_away else case.at_home(kind, links)
     if kind == "quorum" and decision.layout is None and decision.why["severity"] == "info":
         cause = describe_quorum_loss(seen, links)  # waiting to fail back does not make stalled writes go on
@@ -266,6 +269,7 @@ class Situation:
 
     def report_stopped_users(self, links: list[WatchedLink]) -> Finding | None:
         """Return what has stopped with some links, but for what a failover had to leave behind."""
+        links = [link for link in links if link.network not in self.seen.tolerated]
         usages = [
             usage
             for usage in self.seen.get_usage(links)

@@ -9,7 +9,7 @@ from dataclasses import dataclass, field, replace
 from typing import Any
 
 from pve_corosync import addresses as ip
-from pve_corosync.cluster import absent_members, reach, response_schemas
+from pve_corosync.cluster import absent_members, ha, quality, reach, response_schemas
 from pve_corosync.cluster.active_layout import find_active_layouts, list_regained_networks
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.network_usage import Usage
@@ -120,6 +120,8 @@ class ClusterSnapshot:
     unstable: dict[str, UnstableNetwork] = field(default_factory=dict)  #: by network
     avoided: tuple[str, ...] = ()  #: the networks that are down, or worse than another
     stalled_by_skipped: str = ""  #: the unstable paths on which Corosync sends to skipped members, in words
+    tolerated: frozenset[str] = frozenset()  #: the unstable networks that are only a warning
+    hanging: tuple[str, ...] = ()  #: the nodes whose timed write has not ended
 
     @property
     def needs_polling(self) -> bool:
@@ -128,7 +130,7 @@ class ClusterSnapshot:
 
     @property
     def stalling(self) -> list[str]:
-        """The unstable networks on which writes stall."""
+        """The unstable networks that Corosync sends on."""
         return [name for name, row in self.unstable.items() if row.stalls_writes]
 
     def list_unstable_paths(self, networks: Collection[str | None]) -> list[WatchedLink]:
@@ -243,7 +245,7 @@ def _validate(event: dict | None, shape: Any) -> tuple[Any, str]:
 def choose_nodes_to_skip(
     cluster: Cluster, layout: Layout, skip: list[str], values: Iterable[dict]
 ) -> list[str]:
-    """Return the nodes to skip so that the others can fail over to a layout; none while a node has quorum.
+    """Return the nodes to skip so that the others can fail over to a layout; none while a node can write.
 
     The failover search chooses them. The others keep more than half of all votes, which rules out split
     brain.
@@ -251,7 +253,8 @@ def choose_nodes_to_skip(
     :param skip: nodes that are skipped anyway. :param values: from :func:`parse_responses`.
     """
     busy = any(row["look"]["state"] == "busy" for row in values)  # lasts a second after a membership change
-    if busy or any(node.quorate for node in cluster.answered.values()):
+    is_disturbed = bool(quality.list_disturbing_paths(cluster))  # then it can last as long as the loss
+    if (busy and not is_disturbed) or {*cluster.with_quorum} - {*ha.list_stalled_nodes(cluster)}:
         return []
     failover = search_failover({layout.name: layout}, cluster, layout.name, skip=skip)
     if failover.strategy != "live":
@@ -303,6 +306,8 @@ def build_snapshot(
             )
             for name, pairs in view.unstable.items()
         },
+        tolerated=frozenset(view.tolerated),
+        hanging=tuple(name for name, node in cluster.answered.items() if node.write_hangs),
         avoided=tuple(view.down),
         stalled_by_skipped="; ".join(
             describe_instability(view, name, pairs)

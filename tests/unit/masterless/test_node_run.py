@@ -115,7 +115,7 @@ def test_a_filtered_port_refuses_a_change_from_one_node_before_anything_is_writt
     backend.shut = {("0 public", "pve1", "pve2")}
     told = run(backend)
     assert (told["result"], told["findings"][0]["code"]) == ("refused", "port-filtered")
-    assert {call[0] for call in backend.calls} == {"pve_probe.links"}
+    assert {call[0] for call in backend.calls} == {"corosync.time_write", "pve_probe.links"}
     backend = SimulatedCluster(request("pve1"), sim)
     assert run(backend)["result"] == "reached"
 

@@ -30,7 +30,7 @@ def lose(share, seed, limit=9000):
 
 
 def test_a_sound_path_needs_only_the_quick_burst():
-    assert measure(lambda number, size: True) == {"sent": 40, "lost": 0, "limit": None}
+    assert measure(lambda number, size: True) == {"sent": 40, "lost": 0, "limit": None, "mtu": 1500}
 
 
 @pytest.mark.parametrize("share", [0.1, 0.2, 0.4])
@@ -70,4 +70,6 @@ def test_a_cut_or_a_rate_limit_gives_no_figure(answered):
 @pytest.mark.skipif(os.geteuid() != 0, reason="raw sockets need root")
 def test_the_kernel_answers_every_echo():
     networks = [{"pve1": "127.0.0.1", "pve2": "127.0.0.2"}, {"pve2": "127.0.1.2"}, {"pve1": "a", "pve2": "b"}]
-    assert burst.start_bursts("pve1", networks)() == {"127.0.0.2": {"sent": 40, "lost": 0, "limit": None}}
+    assert burst.start_bursts("pve1", networks)() == {
+        "127.0.0.2": {"sent": 40, "lost": 0, "limit": None, "mtu": 9000}
+    }

@@ -17,7 +17,11 @@ def test_a_planned_run_tests_the_ports_before_anything_is_staged():
     backend = cluster(dead=())
     report = run(backend)
     assert (report["result"], report["retcode"]) == ("reached", 0), report
-    assert [call[0] for call in backend.calls[:2]] == ["pve_probe.links", "corosync.stage"]
+    assert [call[0] for call in backend.calls[:3]] == [
+        "corosync.time_write",
+        "pve_probe.links",
+        "corosync.stage",
+    ]
     _function, nodes, kwarg = backend.calls[0]
     assert nodes == ["pve1", "pve2"] and kwarg["links"]["0 public"]["port"] == 5405
     (told,) = [item for item in report["before"] if item["code"] == "link-probed"]
@@ -29,7 +33,10 @@ def test_a_filtered_port_refuses_before_anything_is_written_and_can_be_forced():
     backend.shut = PUBLIC_SHUT
     report = run(backend)
     assert (report["result"], report["retcode"]) == ("refused", 1)
-    assert {call[0] for call in backend.calls} == {"pve_probe.links"} and not backend.locks
+    assert {call[0] for call in backend.calls} == {
+        "corosync.time_write",
+        "pve_probe.links",
+    } and not backend.locks
     assert "nothing was changed" in report["summary"]
     problem = report["findings"][0]
     assert (problem["code"], problem["data"]["nodes"]) == ("port-filtered", ["pve1", "pve2"])

@@ -1,0 +1,61 @@
+"""Links that keep failing. A burst misses them, because it mostly finds them up. Pure.
+
+A node has the failures from Corosync's log, and from its beacon if the watch is installed.
+"""
+
+from __future__ import annotations
+
+import itertools
+from collections.abc import Mapping
+
+from pve_corosync.cluster.cluster import Cluster, in_order
+from pve_corosync.cluster.node import Node
+from pve_corosync.tools.link_log import MIN_FAILURES
+
+#: one lost ping can take a link down. Real outages lose so many each, and this share of all pings.
+OUTAGE_PINGS = 2
+OUTAGE_SHARE = 0.2
+
+
+def count_flaps(cluster: Cluster, ends: Mapping[str, str]) -> tuple[int, bool]:
+    """Return the recent failures of a link on a path, and whether they were outages of the network.
+
+    If all of several links keep failing, the cause is a node.
+    """
+    most, are_outages = 0, False
+    for name, peer in itertools.permutations(ends):
+        node = cluster.node(name)
+        if _flaps_on_all_links(node, peer):
+            return 0, False
+        for number, count in _confirm_flaps(cluster, node, peer).items():
+            if node.running.get(number, {}).get(peer) == ends[peer]:
+                most = max(most, count)
+                if pings := node.flap_pings.get(peer, {}).get(str(number)):
+                    are_outages |= pings["lost"] >= max(OUTAGE_PINGS * count, OUTAGE_SHARE * pings["sent"])
+    return most, are_outages
+
+
+def list_flapping_pairs(cluster: Cluster) -> list[tuple[str, str]]:
+    """Return the pairs of members between which all of several links keep failing."""
+    pairs = {
+        in_order(node.name, peer)
+        for node in cluster.members.values()
+        for peer in node.flaps
+        if peer in cluster.members and _flaps_on_all_links(node, peer) and _confirm_flaps(cluster, node, peer)
+    }
+    return sorted(pairs)
+
+
+def _flaps_on_all_links(node: Node, peer: str) -> bool:
+    flaps = node.flaps.get(peer, {})
+    return len(flaps) > 1 and flaps.keys() >= node.running.keys()
+
+
+def _confirm_flaps(cluster: Cluster, node: Node, peer: str) -> dict[int, int]:
+    """Return ``{link: failures}`` that the peer has counted too: otherwise its Corosync was restarted."""
+    theirs = cluster.node(peer).measured.get(node.name, {})
+    return {
+        number: count
+        for number, count in node.flaps.get(peer, {}).items()
+        if (theirs.get(number, {}).get("down_count") or 0) >= MIN_FAILURES
+    }

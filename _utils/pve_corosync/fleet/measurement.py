@@ -1,0 +1,43 @@
+"""The measurements that the fleet's one call to all nodes leaves open."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Collection
+
+from pve_corosync.adapters.master import Master
+from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.pillar.config import ClusterConfig
+from pve_corosync.plan.request import build_request
+from pve_corosync.run.planning import select_active_layout
+from pve_corosync.run.survey import Purpose, complete_facts
+
+#: the seconds for all clusters together, which are measured one after another.
+BUDGET_S = 10.0
+
+
+class FleetSurvey:
+    """Has clusters measured as status does, while there is time."""
+
+    def __init__(self, master: Master) -> None:
+        self.master = master
+        self.jid = master.jid
+        self.spent = 0.0
+        self.minions: dict[str, str] = {}
+        self.is_cut_short = False  #: of the latest cluster
+
+    def measure(self, config: ClusterConfig, observed: Cluster) -> tuple[Cluster, bool]:
+        """Return the cluster with its measurements, and whether there was no time for some."""
+        request = select_active_layout(build_request(config), observed)
+        self.minions, self.is_cut_short = request.minions, False
+        return complete_facts(request, self, observed, Purpose.CHOICE), self.is_cut_short
+
+    def call_nodes(self, names: Collection[str], function: str, kwarg: dict, wait: float) -> dict[str, dict]:
+        if self.spent >= BUDGET_S:
+            self.is_cut_short = True
+            return {}
+        node_of = {self.minions[name]: name for name in names}
+        begun = time.monotonic()
+        events = self.master.publish([*node_of], function, kwarg, wait)
+        self.spent += time.monotonic() - begun
+        return {node_of[minion]: event for minion, event in events.items()}
