@@ -5,6 +5,7 @@ import time
 
 import pytest
 from _pve_world import World
+from pve_corosync.diagnosis import verdict
 from pve_corosync.node import files
 from pve_corosync.run.checks import verify_layout
 from pve_corosync.run.guest_disks import add_missing_disks
@@ -144,6 +145,15 @@ def test_verify_fails_but_no_run_does():
     backend = Diskless({"200": LOST})
     rebuild(backend)
     assert [verify_layout(backend.request, backend, ends)["retcode"] for ends in (False, True)] == [1, 0]
+
+
+@pytest.mark.parametrize(("guests", "kind"), [({"200": LOST}, "wrong"), ({}, "healthy")])
+def test_a_cluster_is_healthy_only_once_the_disks_were_seen(guests, kind):
+    backend = Diskless(guests)
+    rebuild(backend)
+    cluster = backend.gather_unlocked()[0]
+    assert verdict.of_request(backend.request, cluster)["kind"] == "unverified"
+    assert verdict.of_request(backend.request, add_missing_disks(backend, cluster))["kind"] == kind
 
 
 def test_nodes_without_doubts_are_not_asked():

@@ -64,6 +64,8 @@ def _check_guests(diagnosis: Diagnosis) -> Objections:
     for name, node in diagnosis.topology.cluster.members.items():
         if node.missing_disks:
             yield format_message("health/disks", node=name, guests=sorted(node.missing_disks)), True
+        elif node.disks_in_doubt or node.disks_error:
+            yield format_message("health/disks-untested", node=name), False
 
 
 CONDITIONS = (_check_nodes, _check_layout, _check_networks, _check_storages, _check_guests)

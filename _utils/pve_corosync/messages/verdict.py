@@ -189,6 +189,7 @@ health/layout | it runs {links:and}, which is no layout of the pillar
 health/compare | No node has a record of a failover. To compare the links with the pillar:
 health/network | {network} does not work between all nodes
 health/disks | {node} lacks disks of {guests:guest|guests} {guests:and}
+health/disks-untested | guests of the reinstalled {node} may still lack their disks
 health/storages | The shared storages were not checked: {salt-run:corosync.status}
 health/unmeasured | There was no time to measure its networks: {salt-run:corosync.status}
 health/untested | it is not known whether {network} connects all nodes

@@ -23,7 +23,7 @@ def add_missing_disks(backend: MasterBackend, cluster: Cluster) -> Cluster:
         return checked | {name: (None, error) for name, error in errors.items()}
 
     quorate = [name for name, node in cluster.answered.items() if node.quorate and node.writable]
-    doubtful = [name for name in quorate if cluster.node(name).facts.get("disks_in_doubt")]
+    doubtful = [name for name in quorate if cluster.node(name).disks_in_doubt]
     missing = ask(doubtful, "pve_guests.missing_disks", response_schemas.MISSING_DISKS)
     for name, (guests, error) in missing.items():
         node = cluster.node(name).with_facts(missing_disks=guests, disks_error=error, disks_in_doubt=False)

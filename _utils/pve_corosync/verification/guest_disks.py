@@ -24,15 +24,14 @@ def check_guest_disks(cluster: Cluster) -> list[Finding]:
     """
     findings = []
     for node in cluster.members.values():
-        if why := node.facts.get("disks_error"):
-            findings.append(found("guest-disks-unknown", node=node.name, why=why))
+        if node.disks_error:
+            findings.append(found("guest-disks-unknown", node=node.name, why=node.disks_error))
         findings += [_describe_guest(cluster, node, *guest) for guest in sorted(node.missing_disks.items())]
     return findings
 
 
 def _describe_guest(cluster: Cluster, node: Node, vmid: str, guest: Mapping[str, Any]) -> Finding:
-    replicas = {name: cluster.node(name).facts.get("replicas") for name in cluster.layout.nodes}
-    del replicas[node.name]
+    replicas = {name: cluster.node(name).replicas for name in cluster.layout.nodes if name != node.name}
     holder, ages = _choose_replica(guest["disks"], replicas)
     age_s = max(ages.values(), default=None)
     data = {"guest": vmid, "node": node.name, "disks": guest["missing"], "replica": holder, "age_s": age_s}
