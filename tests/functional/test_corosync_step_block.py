@@ -48,7 +48,7 @@ def run_trial(node):
 def test_a_trial_leaves_no_file(staged, read_rules):
     outcome = run_trial(staged)
     assert outcome["ok"] and "trial" in outcome["seconds"] and not read_rules()
-    assert not list(staged.pve.glob("priv/*sample*"))
+    assert not list(staged.pve.glob("priv/**/*sample*"))
 
 
 @pytest.mark.parametrize(("failures", "code"), [(1, None), (99, "writes-stalled")], ids=["a blip", "always"])
