@@ -132,6 +132,20 @@ def test_a_typed_failover_ends_hanging_writes_that_no_burst_explains(
     assert run(world, command)["retcode"] == 0 and can_write(world)
 
 
+@pytest.mark.slow
+def test_one_failover_is_enough_if_reads_hang_behind_the_writes(design_world):
+    world = design_world("guide/2/generated")
+    world.sim.lose("private", 30)
+
+    def block_reads():
+        for name, daemon in world.sim.daemons.items():
+            daemon.hung = world.sim.is_disturbed(name)
+
+    block_reads()
+    world.on_change = block_reads
+    assert run(world, "failover")["retcode"] == run(world, "verify degraded")["retcode"] == 0
+
+
 def test_one_node_whose_writes_hang_is_no_reason_to_fail_over(design_world):
     world = design_world("guide/3/generated")
     world.pillar["watch"] = WATCH

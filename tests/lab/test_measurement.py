@@ -52,7 +52,8 @@ def lab(with_watch):
     with_watch.reset()
     with_watch.wait_minions()
     forgotten(with_watch)
-    policy(with_watch, failover="auto", hold=5)
+    policy(with_watch, failover="auto", hold=5, primary_hold=10)
+    run(with_watch, "corosync.watch_look")
     said(with_watch, "watch-healthy")
     return with_watch
 

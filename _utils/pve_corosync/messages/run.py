@@ -194,6 +194,7 @@ quorum-back | QUORUM IS BACK after {seconds:.0f} s
 writes-back | /etc/pve takes writes again after {seconds:.0f} s
 asking | {cluster} -> {layout}: asking {nodes} nodes, at most {seconds:g} s
 planning-again | a network went down: planning again
+planning-again/etc-pve | /etc/pve answers again: planning the rest
 saving | split brain: {nodes:and} {nodes:saves|save} /etc/pve first
 files-refused | a node refused the new files
 steady/waiting | {networks:and} kept failing until just now: waiting up to {seconds} s to see that it has stopped

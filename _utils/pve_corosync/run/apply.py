@@ -71,6 +71,8 @@ def apply(
             run.observed = complete_facts(run.request, backend, run.observed)
         if result == "failed" and not rollback.has_hurt_writes and run.has_lost_network():
             result = _try_again(run, rollback)
+        elif result == "failed" and _has_regained_etc_pve(run):
+            result = _try_again(run, rollback, "planning-again/etc-pve")
         if result == "failed" and rollback.is_due and rollback.target:
             way = LayoutRun(
                 build_rollback_request(run.request, rollback.target),
@@ -139,9 +141,16 @@ def _attempt_rollback(way: LayoutRun, jid: str) -> Result:
 # -- between two attempts ------------------------------------------------------------------------------------
 
 
-def _try_again(run: LayoutRun, rollback: Rollback) -> Result:
+def _has_regained_etc_pve(run: LayoutRun) -> bool:
+    """Return whether the steps have freed an ``/etc/pve`` that hung everywhere, and has the old file."""
+    if not run.rounds or run.rounds[-1].failed or any(node.mounted for node in run.before.answered.values()):
+        return False
+    return any(node.writable for node in run.observed.answered.values())
+
+
+def _try_again(run: LayoutRun, rollback: Rollback, reason: str = "planning-again") -> Result:
     """Plan anew under another name: the nodes keep the outcomes of a run by its name and number."""
-    run.backend.report_progress(format_message("planning-again"))
+    run.backend.report_progress(format_message(reason))
     run.backend.write_journal("planning again", findings=run.report["findings"])
     summary = run.report.get("summary", "")
     run.report["first"] = {"summary": summary, "findings": run.report["findings"]}

@@ -17,6 +17,9 @@ from pve_corosync.run.backend import MasterBackend
 from pve_corosync.run.guest_disks import add_missing_disks
 from pve_corosync.run.survey import Purpose, complete_facts, time_writes
 
+#: after so many seconds, status does not wait for a write that only confirms a fault.
+LATE_S = 6.0
+
 
 def examine_cluster(
     name: str,
@@ -43,7 +46,8 @@ def examine_cluster(
     report = build_status(name, pillar, observed, findings, skip=skip, past=past)
     # over a network that is down, the ssh of the exit facts would only time out
     if report["retcode"] or reach.view_networks(observed.toward(request.layout, request.skip)).failed:
-        examined = time_writes(request, backend, observed, Purpose.VERDICT)
+        purpose = Purpose.VERDICT if backend.elapsed() < LATE_S else Purpose.CHOICE
+        examined = time_writes(request, backend, observed, purpose)
     else:
         examined = checks.add_exit_facts(request, backend, observed)  # they include a timed write
     if examined is not observed:

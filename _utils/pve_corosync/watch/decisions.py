@@ -373,14 +373,15 @@ class Situation:
         known = [max(seconds or 0 for seconds in link.dead_for) for link in links]
         since = self.now - min([hold, *known] if links else [0])
         first = self.now - min(row.ago for row in self.seen.answered.values())
+        networks = [*dict.fromkeys(link.network for link in links)]
+        if is_unstable := any(name in self.seen.unstable for name in networks):
+            since = min(since, first)  # the seconds of the measurement count
         if before:
             since = min(before.since, since)
             first = before.first
         second = max([SECOND_LOOK_S, *(SECOND_LOOK_PINGS * link.interval for link in links)])
         marks = before.links if before else _marks(links)
         due = max(since + hold, first + second)
-        networks = [*dict.fromkeys(link.network for link in links)]
-        is_unstable = any(name in self.seen.unstable for name in networks)
         return Suspicion(kind, first, marks, self.now, since, due, networks, is_unstable)
 
     def _fail_over(self, cause: str) -> Decided:
