@@ -59,25 +59,22 @@ def record_exchange(cluster: Cluster, addresses: Mapping[str, str], results: Map
     :param results: ``{node: what pve_probe.links returned for that network there}``.
     """
     nodes = []
-    for name, result in results.items():
-        peers = (result or {}).get("peers") or {}
-        bursts = {addresses[peer]: read_burst(row) for peer, row in peers.items() if peer in addresses}
-        bursts = {address: burst for address, burst in bursts.items() if burst}
-        filtered = [at for peer, at in addresses.items() if peers.get(peer, {}).get("out") is False]
-        if node := cluster.answered.get(name):
-            nodes.append(node.with_facts(bursts=node.bursts | bursts, filtered=[*node.filtered, *filtered]))
+    for name in results.keys() & cluster.answered.keys():
+        node, peers = cluster.node(name), (results[name] or {}).get("peers") or {}
+        rows = {addresses[peer]: row for peer, row in peers.items() if peer in addresses}
+        bursts = {at: burst for at, row in rows.items() if (burst := read_burst(row, node.bursts.get(at)))}
+        filtered = [at for at, row in rows.items() if row.get("out") is False]
+        nodes.append(node.with_facts(bursts=node.bursts | bursts, filtered=[*node.filtered, *filtered]))
     return cluster.with_nodes(*nodes) if nodes else cluster
 
 
-def read_burst(row: Mapping[str, Any]) -> Burst | None:
-    """Return the burst in a node's result for one peer; None if it is too short, or an older release's."""
+def read_burst(row: Mapping[str, Any], earlier: Burst | None = None) -> Burst | None:
+    """Return the burst in a node's result for one peer; None if it is too short, or an older release's.
+
+    :param earlier: the path's last burst. 0.6.0 does not report the route's MTU, but its echoes obey it.
+    """
     if (row.get("sent") or 0) < packets.BURST // 2:
         return None
-    mtu = row.get("route_mtu") or LOW_MTU
-    return {
-        "sent": row["sent"],
-        "lost": row.get("lost") or 0,
-        "limit": row.get("limit"),
-        "udp": True,
-        "mtu": mtu,
-    }
+    presumed_mtu = earlier.get("mtu", packets.SIZES[0]) if earlier and earlier["limit"] else LOW_MTU
+    burst: Burst = {"sent": row["sent"], "lost": row.get("lost") or 0, "limit": row.get("limit")}
+    return burst | {"udp": True, "mtu": row.get("route_mtu") or presumed_mtu}

@@ -418,7 +418,8 @@ class Situation:
             return self._do_nothing("watch-between")
         case = self.keep(goal=None)
         if kind == "backup":
-            return case._do_nothing("watch-backup-dead", cause=describe_cause(self.seen, links))
+            variant = "slight" if {link.network for link in links} <= self.seen.tolerated else ""
+            return case._do_nothing("watch-backup-dead", variant, cause=describe_cause(self.seen, links))
         return case._do_nothing("watch-healthy", layout=self.layout)
 
     # -- the failover layout is active
