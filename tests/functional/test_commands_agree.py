@@ -190,6 +190,20 @@ def test_the_watch_acts_while_a_node_is_off(design_world, failover, filter_name,
 
 
 @pytest.mark.slow
+@pytest.mark.parametrize("setup", ["guide/3/generated", "guide/3/bare", "recommended/3/generated"])
+@pytest.mark.parametrize("is_down_first", [True, False])
+def test_a_lossy_link_may_come_and_go_during_a_failover_without_a_node(design_world, setup, is_down_first):
+    world = design_world(setup)
+    world.power_off("pve3")
+    world.settle()
+    world.sim.lose(world.design.links[0], 30)
+    world.sim.down_share = is_down_first
+    world.on_change = lambda: setattr(world.sim, "down_share", not is_down_first)
+    report = run(world, "failover skip=pve3")
+    assert report["retcode"] == 0 and can_write(world), report["summary"]
+
+
+@pytest.mark.slow
 def test_behind_a_firewall_a_member_without_a_minion_is_moved_too(design_world):
     world = design_world("guide/3/generated")
     drop_echoes(world.sim, "private")

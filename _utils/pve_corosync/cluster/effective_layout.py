@@ -17,7 +17,7 @@ from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.node import Node
 from pve_corosync.pillar.derived_layouts import PRIORITY, demote_links
 from pve_corosync.pillar.layout import Layout, Link, Member
-from pve_corosync.pillar.link_options import MAX_LINK
+from pve_corosync.pillar.link_options import MAX_LINK, rank_links
 
 
 def adapt_layout(cluster: Cluster, layout: Layout) -> Layout:
@@ -202,7 +202,8 @@ def _keep_down_links(cluster: Cluster, layout: Layout) -> Layout:
     links: dict[int, Link] = {}
     for number, addresses in running[0].running.items():
         is_unanimous = all(node.running.get(number) == addresses for node in running)
-        if is_unanimous and set(addresses) == set(layout.nodes) and _is_down(cluster, running, number):
+        is_needed = _is_down(cluster, running, number) or _was_kept(layout, running[0], number)
+        if is_unanimous and set(addresses) == set(layout.nodes) and is_needed:
             options = cluster.view.interfaces.get(number, {})
             links[number] = Link(name_network(layout, addresses), addresses, options, kept=True)
     if not links:
@@ -237,6 +238,16 @@ def _rank_kept_last(layout: Layout, links: dict[int, Link]) -> dict[int, Link]:
             options[PRIORITY] = priority
         kept[number] = replace(link, options=options)
     return demote_links(links | kept, {link.network for link in kept.values()})
+
+
+def _was_kept(layout: Layout, node: Node, number: int) -> bool:
+    """Return whether a failover has left a link in place, and outranked it. A lossy one comes and goes."""
+    addresses = node.running[number]
+    wanted = [other for other, link in layout.links.items() if link.addresses == addresses]
+    if not wanted or number in wanted or not {*addresses.values()} <= {*layout.abandoned_addresses}:
+        return False
+    preferred = rank_links({other: node.interfaces.get(other, {}) for other in node.running})[0]
+    return node.running[preferred] != addresses
 
 
 def _is_down(cluster: Cluster, running: list[Node], number: int) -> bool:
