@@ -1,5 +1,5 @@
 """
-Highstate's checks on a node: whether anything needs to change, and whether to fail back.
+Highstate's checks on a node: whether anything needs to change, and whether to fail back. Also its journal.
 
 Part of the execution module ``corosync``.
 
@@ -14,9 +14,10 @@ from pve_corosync.node.upgrade import renew
 
 renew(globals())
 
+from pve_corosync.adapters import node_journal
 from pve_corosync.adapters import salt_module as shell
 from pve_corosync.adapters.salt_module import public
-from pve_corosync.api.arguments import Data, Flag, Name, SomeNames
+from pve_corosync.api.arguments import Count, Data, Flag, Name, SomeNames
 from pve_corosync.api.public_function import internal
 from pve_corosync.highstate import auto_failback, noop_check
 from pve_corosync.masterless.minion import LocalMinion
@@ -78,12 +79,26 @@ def keep_proof(note: Data) -> None:
 
 @internal
 @public
-def failback_due(skip: SomeNames | None = None) -> auto_failback.FailbackDecision:
-    """Return whether highstate fails back now, as ``failback: auto`` in the pillar asks. Nothing is changed.
+def failback_due(skip: SomeNames | None = None, note: Flag = False) -> auto_failback.FailbackDecision:
+    """Return whether highstate fails back now, as ``failback: auto`` in the pillar asks.
 
     :param skip: Nodes to skip.
+    :param note: Store since when the networks have been stable. Nothing else is changed.
 
     Returns ``{"due": bool, "waits_for": reason, "text": the same in words}``.
     """
     minion = LocalMinion(__salt__, __opts__, __grains__, __pillar__)
-    return auto_failback.decide_failback(minion, skip or (), (CommandExecutionError, SaltInvocationError))
+    return auto_failback.decide_failback(
+        minion, skip or (), (CommandExecutionError, SaltInvocationError), note
+    )
+
+
+@internal
+@public
+def read_journals(run: Name | None = None, last: Count = 10) -> list[node_journal.StoredJournal]:
+    """Return the journals of highstate and the console on this node, for ``salt-run corosync.journal``.
+
+    :param run: The ID of the one run to return in full.
+    :param last: The number of runs to return otherwise.
+    """
+    return node_journal.read_journals(run, last)

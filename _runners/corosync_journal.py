@@ -6,6 +6,7 @@ Part of the runner ``corosync``.
 .. versionadded:: 0.1.0
 """
 
+import contextlib
 import itertools
 import os
 import pathlib
@@ -17,14 +18,16 @@ renew(globals())
 
 import salt.utils.atomicfile
 import salt.utils.user
-from pve_corosync.adapters import cluster_store
+from pve_corosync.adapters import cluster_store, lookup, node_journal, salt_master
 from pve_corosync.adapters.salt_master import public
 from pve_corosync.api import exit_codes
 from pve_corosync.api.arguments import Count, Line, Name
 from pve_corosync.api.errors import RunError, bad_argument
+from pve_corosync.cluster.response_schemas import checked
 from pve_corosync.history import journal as run_journal
 from pve_corosync.history import outage_report
-from pve_corosync.report import Report
+from pve_corosync.report import PastRun, Report
+from salt.exceptions import SaltClientError
 
 if TYPE_CHECKING:
     from pve_corosync.adapters.salt_globals import __opts__
@@ -33,6 +36,8 @@ __virtualname__ = "corosync"
 
 #: file extension of a report -> its renderer.
 RENDERERS = {".html": outage_report.html, ".md": outage_report.markdown}
+#: seconds to wait for the nodes.
+WAIT_S = 5.0
 
 
 def __virtual__() -> str:
@@ -42,7 +47,9 @@ def __virtual__() -> str:
 @public
 def journal(jid: Name | None = None, last: Count = 10) -> Report:
     """
-    List the latest runs on this master and who started them, or show the full journal of one run.
+    List the latest runs and who started them, or show the full journal of one run.
+
+    The runs of highstate and of consoles are read from the nodes that answer.
 
     jid
         The job ID of the run to show.
@@ -58,12 +65,15 @@ def journal(jid: Name | None = None, last: Count = 10) -> Report:
         salt-run corosync.journal jid=20261123140000000000
     """
     journals = _read_journals(jid, last)
-    if jid is not None and not journals:
-        raise _make_unknown_run_error("jid", jid)
     runs = [
         cluster_store.summarize_run(*journal) | ({"notes": journal[1]} if jid else {}) for journal in journals
     ]
-    return {"runs": runs, "findings": [], "result": "ok", "retcode": exit_codes.OK}
+    node_runs, silent = ([], []) if jid and runs else _ask_nodes(jid, last)
+    if node_runs:
+        runs = sorted([*runs, *node_runs], key=lambda run: run["begun_at"], reverse=True)[:last]
+    if jid is not None and not runs:
+        raise _make_unknown_run_error("jid", jid)
+    return {"runs": runs, "silent": silent, "findings": [], "result": "ok", "retcode": exit_codes.OK}
 
 
 @public
@@ -75,7 +85,7 @@ def report(run: Name | None = None, out: Line | None = None) -> Report:
     files. Several runs in one outage, such as a repeated failover, share one report.
 
     run
-        The job ID of the run, as ``salt-run corosync.journal`` lists it. Default: the latest run.
+        The job ID of the run, as ``salt-run corosync.journal`` lists it. Default: this master's latest run.
 
     out
         The file to write: ``.html`` for a self-contained page, or ``.md`` for Markdown. An existing file
@@ -95,14 +105,16 @@ def report(run: Name | None = None, out: Line | None = None) -> Report:
     ):
         allowed = "; allowed: a file that ends with .html or .md, in a folder that exists"
         raise RunError(bad_argument("out", out, allowed, "write out=/tmp/run.html"))
-    if not (journals := _read_journals(run, 1)):
+    if journals := _read_journals(run, 1):
+        jid = str(journals[0][1][0]["jid"])
+        journals = _read_outage_journals(journals[0])
+        lines = [line for _path, run_lines, _newest in journals for line in run_lines]
+        summary = cluster_store.summarize_run(*journals[-1])
+    elif run and (node_runs := _ask_nodes(run, 1)[0]):
+        jid, lines, summary = run, node_runs[0]["notes"], node_runs[0]
+    else:
         raise _make_unknown_run_error("run", run)
-    jid = str(journals[0][1][0]["jid"])
-    journals = _read_outage_journals(journals[0])
-    lines = []
-    for _path, run_lines, _newest in journals:
-        lines += run_lines
-    page = RENDERERS[extension](outage_report.Account(lines, cluster_store.summarize_run(*journals[-1])))
+    page = RENDERERS[extension](outage_report.Account(lines, summary))
     if out is None:
         return {"text": page, "run": jid, "findings": [], "result": "ok", "retcode": exit_codes.OK}
     try:
@@ -137,6 +149,24 @@ def _read_journals(run: str | None, last: int) -> list[tuple[str, list[dict], bo
         (path, lines, newest) for path, newest in paths if (lines := cluster_store.read_journal(path))
     )
     return list(itertools.islice(readable, last))
+
+
+def _ask_nodes(jid: str | None, last: int) -> tuple[list[PastRun], list[str]]:
+    """Return the runs in the journals of the nodes, and the minions that did not answer."""
+    minions = [minion for minion, cluster in lookup.read(_get_state_dir()).items() if cluster]
+    events = {}
+    if minions:
+        master = salt_master.of(globals())
+        minions = sorted(master.accepted(minions, "list"))
+        with contextlib.suppress(SaltClientError):  # its own journals need no running master
+            events = master.publish(minions, "corosync.read_journals", {"run": jid, "last": last}, WAIT_S)
+    runs = [
+        run_journal.summarize_run(row["lines"], row["has_ended"]) | ({"notes": row["lines"]} if jid else {})
+        for event in events.values()
+        for row in checked(event.get("return"), node_journal.FORM)[0] or ()  # an earlier release has none
+        if row["lines"]
+    ]
+    return runs, [minion for minion in minions if minion not in events]
 
 
 def _read_outage_journals(journal: tuple[str, list[dict], bool]) -> list[tuple[str, list[dict], bool]]:

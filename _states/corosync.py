@@ -99,7 +99,7 @@ def ring_layout(
         master reports a successful rebuild.
 
     home
-        Fail back to the pillar's layout.
+        Fail back to the pillar's layout on every run, without a wait for stable networks.
 
     .. code-block:: yaml
 

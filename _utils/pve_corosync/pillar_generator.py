@@ -43,6 +43,11 @@ OF_A_NUMBER = ("network", "priority", "port")
 #: the size of a /30.
 CABLE_ADDRESSES = 4
 HOST_PREFIX = {"ipv4": 32, "ipv6": 128}
+#: the last lines of the file.
+OPTIONAL_KEYS = """\
+  # failback: auto       # highstate ends a failover,
+  # failback_after: 600  # once it has seen the networks stable for these seconds
+"""
 
 
 def adopt(answers: dict, target: str) -> tuple[dict, list[str]]:

@@ -268,6 +268,7 @@ class Report(TypedDict, total=False):
 
     # past runs
     runs: list[PastRun]
+    silent: list[str]  #: the minions whose journals could not be read
     run: str
     file: str
     text: str

@@ -77,6 +77,10 @@ PROGRAMS = {
         "guide/2/generated",
         "inactive backup,iso; salt-run corosync.status; inactive backup,images; salt-run corosync.status",
     ),
+    "highstate adds a ring during a derived failover": (
+        "recommended/3/generated",
+        "cut lan; salt-run corosync.failover; ring bulk; highstate",
+    ),
     "highstate keeps a failover, and follows the pillar": (
         "guide/2/generated",
         "cut private; salt-run corosync.failover; repair; highstate; layout degraded; highstate;"
@@ -133,10 +137,13 @@ def _call(world, line, got, program):
 
 
 def _happen(world, event, *words):
+    from tests.support.incidents.pillar_edits import add_ring
     from tests.support.node_pillars import override_pillar
 
     if event == "layout":
         world.pillar["layout"] = words[0]
+    elif event == "ring":
+        add_ring(world, words[0])
     elif event == "override":
         override_pillar(world, *words)
     elif event == "inactive":

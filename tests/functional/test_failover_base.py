@@ -101,8 +101,10 @@ def test_an_edit_does_not_ride_on_a_failover_of_migration(build, edit, how):
     site.set_down(*site.sim.dead, "bulk")
     site.fail_over(how)
     assert (site.find_network("names"), site.find_network("migration")) == ("lan", "lan")
-    assert site.highstate() == []
-    assert site.sim.daemons["pve1"].text == file and site.find_network("names") == "lan"
+    assert site.sim.daemons["pve1"].text == file
+    assert site.highstate() == [] and site.find_network("migration") != "bulk"
+    is_applied = site.sim.daemons["pve1"].text != file or site.find_network("names") != "lan"
+    assert is_applied == (edit != "a ring is only prepared")
 
 
 @pytest.mark.parametrize("how", ["master", "watch", "console"])

@@ -179,6 +179,7 @@ def test_failover_rebuild_and_return(lab):
     assert [lab.read(node, DISK) for node in lab.nodes] == [DATA, DATA]
     heal(lab)
     (edit,) = read_yaml("Return by the pillar")
+    edit = edit.replace("failback_after: 600", "failback_after: 0")
     lab.write(MASTER, PILLAR_FILE, lab.read(MASTER, PILLAR_FILE).replace("\ncorosync:\n", f"\n{edit}"))
     nodes = type_highstate(lab, highstate)
     assert sum(bool(layout_state(rows)["changes"]) for rows in nodes.values()) == 1

@@ -239,6 +239,8 @@ class SimulatedCluster(FollowupFunctions, GuardFunctions, MemberFunctions):
         """The facts of a node that are not its daemon's: its own records, and its copy of datacenter.cfg."""
         facts = {"undo": self.undo.get(name), "reached": self.reached.get(name), "replaced_for": {}}
         facts["manages_firewall"] = self.manages_firewall
+        if name in self.sim.daemons:
+            facts["stable"] = json.loads(self.sim.daemons[name].disk.get(runs.STABLE, "null"))
         if name in self.sim.daemons and self.sim.daemons[name].mounted:
             texts = self.sim.read_etc_pve(name)
             text, record = (texts.get(file) or "" for file in (data_network.CONFIG, data_network.RECORD))
@@ -321,6 +323,9 @@ class SimulatedCluster(FollowupFunctions, GuardFunctions, MemberFunctions):
 
     def has_lost_lock(self):
         return False
+
+    def warn(self, text):
+        self.report_progress(text)
 
     def announce(self, text):
         self.said.append(text)

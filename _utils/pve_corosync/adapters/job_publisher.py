@@ -46,7 +46,7 @@ SLOW_S = 30.0
 #: functions whose caller asks again by itself.
 POLLED = ("corosync.outcome", "corosync.step")
 #: functions whose caller can do with the answers of some minions, and so waits for no slow one.
-SAMPLED = ("config.option", "grains.items")
+SAMPLED = ("config.option", "corosync.read_journals", "grains.items")
 #: an answer is not waited for any more after two times in a row in which the minion said no, or four in which
 #: it said nothing: what each of them counts, and how much is too much.
 DENIAL = 2

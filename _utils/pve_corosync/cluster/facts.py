@@ -50,6 +50,7 @@ COMMANDS = (
     ("back", 'cat "$R/run/pve-corosync/back.json"'),
     ("guard", 'cat "$R/run/pve-corosync/guard.json"'),
     ("reached", 'cat "$R/var/lib/pve-corosync/reached.json"'),
+    ("stable", 'cat "$R/var/lib/pve-corosync/stable.json"'),
     ("hostname", 'cat "$R/etc/hostname"'),
     ("watchdog", 'test -d "$R/run/watchdog-mux.active"'),
     ("link", """sh -c 'exec stat --cached=never -c %f "$0" 2>&1' "$R/etc/pve/local\""""),
@@ -82,6 +83,7 @@ RECORDS: dict[str, dict[str, Any]] = {
     "back": {"txn! layout!": response_schemas.text, "due": response_schemas.number},
     "guard": response_schemas.GUARD,
     "reached": layout_record.FORM,
+    "stable": response_schemas.PERIOD,
 }
 #: what runs out of time under timeout(1).
 TIMED_OUT = (124, 137)
@@ -209,6 +211,7 @@ class _Builder:
             "back": back if back and back.get("due") else None,
             "guard": self.parse_record("guard"),
             "reached": self.parse_record("reached"),
+            "stable": self.parse_record("stable"),
             "noout": [],  # asked of a node by itself only
             "damaged": [],  # asked of a node by itself only
             "problems": self.problems,

@@ -46,10 +46,14 @@ FORM = {
         "abandoned!": [_ADDRESS],
     },
     "causes": _TEXTS,
+    "announced finishing": response_schemas.flag,
+    "relapses": response_schemas.COUNT,
     "console": response_schemas.text,
 }
 #: the cause of leaving a network that worked. Any other cause is a value of ``reach.NetworkState``.
 ASKED = "asked"
+#: the values of ``by`` for runs that nobody has typed.
+WATCH, HIGHSTATE = "watch", "highstate"
 #: the pillar's networks: ``{network: {node: address}}``.
 Networks = Mapping[str, Mapping[str, str]]
 ConsoleChoice = Literal["", "named", "chosen"]
@@ -101,6 +105,12 @@ class LayoutRecord:
     causes: dict[str, str] | None = None
     #: "" unless a console has moved the names. Only 0.6.0 writes "named", and may then fail back unasked.
     console: ConsoleChoice | None = None
+    #: the failover was given a reason while the pillar had ``failback: auto``.
+    announced: bool | None = None
+    #: the run is still at the phases after the links. Set only with ``failback: auto``.
+    finishing: bool | None = None
+    #: the automatic failbacks in a row that did not last. On the pillar's layout, None unless one led there.
+    relapses: int | None = None
 
     def list_left(self, networks: Networks) -> list[str]:
         """Return the present names of the networks that the layout left."""
@@ -128,6 +138,10 @@ class LayoutRecord:
     def is_planned(self, now: float) -> bool:
         """Return whether this is a planned failover that has not expired."""
         return self.until is not None and now < self.until
+
+    def is_held(self, now: float) -> bool:
+        """Return whether this is announced work, which no automatic failback may end yet."""
+        return self.is_planned(now) if self.until else bool(self.announced)
 
     @classmethod
     def read(cls, stored: Any) -> LayoutRecord | None:

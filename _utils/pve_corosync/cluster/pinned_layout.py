@@ -9,11 +9,22 @@ from typing import Any
 from pve_corosync import timespec
 from pve_corosync.cluster.active_layout import find_active_layouts, find_record, rebase_config
 from pve_corosync.cluster.cluster import Cluster
-from pve_corosync.cluster.layout_record import ASKED, FORMAT, LayoutRecord, describe_networks
+from pve_corosync.cluster.layout_record import (
+    ASKED,
+    FORMAT,
+    HIGHSTATE,
+    WATCH,
+    LayoutRecord,
+    describe_networks,
+)
 from pve_corosync.pillar.config import ClusterConfig
 
 #: the fields of a layout record that describe a planned failover.
 PLANNED = ("layout", "until", "offset", "why")
+#: those that stay while the work on a network goes on.
+WORK = ("why", "until", "offset", "announced")
+#: a network that fails within these seconds after an automatic failback has relapsed.
+RELAPSE_S = 86400
 
 
 def find_newest_record(config: ClusterConfig, cluster: Cluster) -> LayoutRecord | None:
@@ -96,28 +107,43 @@ def build_record(
     reached = config.get_layout(layout)
     networks = describe_networks(reached)
     origin: dict[str, Any] = {"since": None, "by": by, "run": run, "console": ""}
-    origin |= dict.fromkeys(("why", "until", "offset"))
+    origin |= dict.fromkeys(WORK)
     if before and before.layout == layout:
         origin = {key: value for key, value in before.to_dict().items() if key in origin}
     elif (
         before
-        and before.is_planned(time.time())
+        and before.is_held(time.time())
         and networks["left"].keys() & before.list_left(reached.networks)
     ):
-        origin |= {"why": before.why, "until": before.until, "offset": before.offset}  # the work goes on
+        origin |= {key: getattr(before, key) for key in WORK}
     causes = dict.fromkeys(reached.avoids, ASKED) | dict(faults or {})
     if before and before.derived:
         for cause in {*(before.causes or {}).values()}:
             causes |= dict.fromkeys(before.list_avoided(reached.networks, cause), cause)
+    if planned and config.failback == "auto":
+        is_over = origin["until"] and origin["until"] <= time.time()
+        origin |= {"announced": True} | ({"until": None, "offset": None} if is_over else {})
     origin |= planned or {}
+    is_home = layout == (wanted or config.default_layout)
     if planned and planned.get("until"):
         origin["offset"] = timespec.get_utc_offset(planned["until"])
     return origin | {
         **networks,
         "causes": {name: causes[name] for name in reached.avoids} or None,
+        "relapses": before and _count_relapses(before, is_home, by, bool(faults)),
         "format": FORMAT,
         "cluster": config.cluster_name,
         "layout": layout,
         "wanted": wanted or config.default_layout,
         "version": version,
     }
+
+
+def _count_relapses(before: LayoutRecord, is_home: bool, by: str, has_fault: bool) -> int | None:
+    """Return the next record's ``relapses``. A typed failback ends the series, and so does a drill."""
+    if is_home == (before.layout == before.wanted):
+        return before.relapses
+    if is_home:
+        return (before.relapses or 0) if by in (WATCH, HIGHSTATE) else None
+    is_relapse = has_fault and time.time() - before.since < RELAPSE_S
+    return before.relapses + 1 if is_relapse and before.relapses is not None else None

@@ -192,7 +192,7 @@ RUNTIME = {
     "members": {NODEID: TEXTS},
     "joined": {NODEID: {"status": text, "version": COUNT}},
 }
-LINK_STATE = {"connected! enabled": flag, "mtu down_count": COUNT, "latency_us": number}
+LINK_STATE = {"connected! enabled": flag, "mtu down_count pings pongs": COUNT, "latency_us": number}
 QUORUM = {
     "quorate!": flag,
     "ring_id": text,
@@ -243,6 +243,12 @@ VMID = fits("a VMID", lambda value: isinstance(value, str) and value.isdecimal()
 #: as ``pve_guests.missing_disks`` and ``pve_guests.replicas`` return them.
 MISSING_DISKS = {VMID: {"folder!": one_of("qemu-server", "lxc"), "disks! missing! unreadable!": TEXTS}}
 REPLICAS = {text: number}
+#: a ``stability.StablePeriod``.
+PERIOD = {
+    "since!": number,
+    "marks!": maybe([plain]),
+    "pings!": [fits("two counts", lambda row: isinstance(row, list) and [*map(type, row)] == [int, int])],
+}
 #: facts as ``corosync.facts`` returns them; what could not be read is None there.
 _FACTS = {
     "node minion pillar refused disk disk_folder gateway": text,
@@ -280,6 +286,7 @@ _FACTS = {
     "undo": {"txn!": text, "since!": number, "undo!": [ENTRY]},
     "back": {"txn! layout!": text, "due!": number},
     "guard": GUARD,
+    "stable": PERIOD,
     "servers": SERVERS,
     "damaged": [{"path! backup!": text, "in_place!": flag}],
     "disks_in_doubt guards_moves manages_firewall": flag,

@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import json
+import re
 import time
 from collections.abc import Collection
 
 from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.cluster.node import Node
 from pve_corosync.findings import Finding, found
 
 
@@ -19,11 +21,22 @@ def drop_dead_locks(
     """
     nodes = cluster.answered
     findings = []
-    held = {name: str(txn) for name, node in nodes.items() if (txn := node.busy.get("txn")) in finished_runs}
+    locks = {name: str(node.busy.get("txn")) for name, node in nodes.items() if node.busy}
+    held = {name: txn for name, txn in locks.items() if txn in finished_runs or is_stranded(nodes[name])}
     for txn in sorted(set(held.values())):
         holders = sorted(name for name in held if held[name] == txn)
-        findings.append(found("run-dead", txn=txn, words={"nodes": holders}))
+        variant = "" if txn in finished_runs else "stranded"
+        findings.append(found("run-dead", variant, txn=txn, words={"nodes": holders}))
     return cluster.with_nodes(*(nodes[name].with_facts(busy=None) for name in held)), held, findings
+
+
+def is_stranded(node: Node) -> bool:
+    """Return whether a node's own run holds it, and has lost the quorum that it needs. It counts as dead.
+
+    Local steps and rollbacks need no quorum; their IDs have a suffix.
+    """
+    own_run = rf"\d{{8}}T\d{{6}}-{re.escape(node.called)}"
+    return node.lost_quorum and bool(re.fullmatch(own_run, node.busy.get("txn") or ""))
 
 
 def describe_held_lock(text: str) -> Finding:

@@ -18,10 +18,12 @@ from pve_corosync.cluster.reach import NetworkView
 from pve_corosync.cluster.topology import Topology
 from pve_corosync.commands import Console
 from pve_corosync.diagnosis import rejoin
+from pve_corosync.diagnosis.failback_wait import list_uptimes
 from pve_corosync.diagnosis.failover_search import Failover, search_failover
 from pve_corosync.diagnosis.pillar_edit import PillarEdit, find_pillar_edit
 from pve_corosync.findings import Finding, errors
 from pve_corosync.messages import format_message
+from pve_corosync.pillar.config import ClusterConfig
 from pve_corosync.pillar.derived_layouts import Layouts
 from pve_corosync.pillar.layout import Layout
 from pve_corosync.pillar.link_options import FastPing
@@ -88,6 +90,7 @@ class Diagnosis:
         away: Iterable[str] = (),
         edit: PillarEdit | None = None,
         may_derive: bool = True,
+        config: ClusterConfig | None = None,
     ) -> None:
         self.observed = observed
         self.layouts = rebase_layouts(Layouts(layouts, wanted), observed)
@@ -99,6 +102,7 @@ class Diagnosis:
         self.now = time.time() if now is None else now
         self.on_node = on_node
         self.edit = edit
+        self.config = config  #: without it, the verdict does not say what highstate will do
         self.may_derive = may_derive  #: whether a failover may go to a derived layout
         #: until when and why the cluster is on another layout, if that is planned.
         self.planned_text = ""
@@ -253,11 +257,7 @@ class Diagnosis:
 
     def describe_uptime(self, networks: list[str]) -> str:
         """Describe the minimum uptime of these networks; "" unless every node's beacon reports it."""
-        uptimes = []
-        for network, (one, two), number in self.topology.networks():
-            if network in networks:
-                uptimes.append(self.nodes[one].alive_for.get(two, {}).get(number))
-                uptimes.append(self.nodes[two].alive_for.get(one, {}).get(number))
+        uptimes = list_uptimes(self.networks, networks)
         known = [time for time in uptimes if time is not None]
         return (
             format_message("away/time", time=lasting(min(known)))
@@ -364,6 +364,7 @@ def diagnose_request(
     # what the operator has forced does not stand in the way of the work, so it is not the verdict either
     unforced = [item for item in findings if item["severity"] != "error" or errors([item], request.force)]
     more |= {
+        "config": config,
         "skip": request.skip,
         "fast": config.fast_ping,
         "planned": pinned_layout.get_planned_failover(config, observed),

@@ -92,8 +92,9 @@ def advise(diagnosis: Diagnosis) -> tuple[str, Command]:
     if not is_live and start_alone and _can_start_stopped(diagnosis):
         return _advise_start(diagnosis)
     command = diagnosis.layout_command(failover.layout, skip=failover.skip, start=not is_live)
-    networks = diagnosis.list_networks(failover.layout)
-    impaired = {*diagnosis.down_networks, *diagnosis.networks.disturbing}
+    target = diagnosis.layouts[failover.layout]
+    networks = [*dict.fromkeys(filter(None, [*diagnosis.list_networks(failover.layout), target.via]))]
+    impaired = {*target.avoids, *diagnosis.down_networks, *diagnosis.networks.disturbing}
     networks = [network for network in networks if network not in impaired] or networks
     text = format_message("failover" if is_live else "failover/start", networks=networks)
     if advice.need == "traffic":

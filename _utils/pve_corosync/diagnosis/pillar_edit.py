@@ -6,7 +6,7 @@ After such an edit the running links match no layout. That is no failover, and t
 from __future__ import annotations
 
 from collections.abc import Iterable
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Literal
 
 from pve_corosync.cluster import effective_layout, pinned_layout
@@ -38,6 +38,35 @@ class PillarEdit:
     def describe(self) -> str:
         """Return the changes as a part of a sentence: ``adds link 1 on public``."""
         return join_names(format_message(f"edit/{change.action}", **vars(change)) for change in self.changes)
+
+
+@dataclass(frozen=True)
+class FailoverEdit:
+    """An edit of the layout from which the active failover was derived."""
+
+    config: ClusterConfig  #: it derives its layouts from the edited one
+    layout: str  #: the failover with the edit; "" if the edit needs a network that the failover has left
+    avoids: tuple[str, ...]
+
+    def describe(self) -> str:
+        return format_message("edit/pending" if self.layout else "edit/waits", networks=self.avoids)
+
+
+def find_failover_edit(config: ClusterConfig, observed: Cluster) -> FailoverEdit | None:
+    """Return the edit that a derived failover lacks; None if there is none, or no such failover is active."""
+    config = rebase_config(config, observed)
+    layouts = config.layouts
+    pin = pinned_layout.find_pin(config, observed)
+    base, edited = layouts.base, layouts[layouts.base.name]
+    if not pin or not pin.base or base is edited or pin.layout not in find_active_layouts(observed, layouts):
+        return None
+    active = layouts[pin.layout]
+    rebased = layouts.with_base(edited)
+    target = rebased.derive(active.avoids, active.via) or rebased.derive(active.avoids, "")
+    running = {(number, link.network) for number, link in base.links.items()}
+    added = {link.network for number, link in edited.links.items() if (number, link.network) not in running}
+    name = target.name if target and added.isdisjoint(active.avoids) else ""
+    return FailoverEdit(replace(config, layouts=rebased), name, active.avoids)
 
 
 def find_pillar_edit(config: ClusterConfig, observed: Cluster, skip: Iterable[str] = ()) -> PillarEdit | None:

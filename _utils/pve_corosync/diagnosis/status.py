@@ -70,7 +70,7 @@ def build_status(
         report["planned"] = planned if planned and time.time() < planned["until"] else None
         options: dict[str, Any] = {"skip": skip, "past": past, "fast": config.fast_ping, "planned": planned}
         options["edit"] = find_pillar_edit(config, observed, skip)
-        diagnosed = verdict.verdict(observed, layouts, wanted, findings=findings, **options)
+        diagnosed = verdict.verdict(observed, layouts, wanted, findings=findings, config=config, **options)
         if run := verdict.at_work(observed, past):
             findings = [all_rules.patient(item, run["txn"]) for item in findings]
         if diagnosed["kind"] == "healthy":

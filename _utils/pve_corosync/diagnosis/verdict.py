@@ -16,6 +16,7 @@ from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.node import Presence
 from pve_corosync.commands import Console
 from pve_corosync.diagnosis import (
+    failover_notes,
     ha_notes,
     health,
     missed_failover,
@@ -112,6 +113,8 @@ def _list_side_notes(case: Diagnosis, conclusion: Conclusion) -> list[str]:
         notes += join.format_note("fresh/later", node=installed[0])
     if case.quorate and kind not in DIRE:
         notes += ha_notes.describe_maintenance(case)
+    if case.quorate and kind not in (*DIRE, "busy"):
+        notes += failover_notes.describe_failover(case)
     if case.quorate and kind not in (*DIRE, READ_ONLY):
         notes += network_users.describe_shared_link(cluster)
     if kind in WELL:
@@ -155,6 +158,13 @@ def attach(
         if report.get("result") in ("planned", "already"):
             report |= {"result": "refused", "summary": "this layout does not help, nothing was changed"}
     return report
+
+
+def attach_fault(report: Report, request: Request, observed: Cluster, **more: Any) -> None:
+    """Give a failed run the verdict of status, if that finds a fault which a repeat would only meet again."""
+    judged = of_request(request, observed, **more)
+    if judged["kind"] in (*DIRE, network_failure.KIND):
+        report["verdict"] = judged
 
 
 def of_pillar(name: str, state: list[dict], broken: list[Finding]) -> Verdict:

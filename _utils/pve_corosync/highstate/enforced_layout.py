@@ -8,6 +8,7 @@ from dataclasses import replace
 from pve_corosync.cluster import layout_record, pinned_layout
 from pve_corosync.cluster.active_layout import rebase_config
 from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.diagnosis.pillar_edit import find_failover_edit
 from pve_corosync.findings import Finding, found
 from pve_corosync.masterless.node_request import NodeRequest
 from pve_corosync.run.request_commands import format_master_command
@@ -18,13 +19,15 @@ ASK_AFTER_S = (0, 3, 6, 12)
 
 
 def select_enforced_layout(
-    request: NodeRequest, observed: Cluster, home: bool = False
+    request: NodeRequest, observed: Cluster, home: bool = False, takes_edits: bool = False
 ) -> tuple[NodeRequest, dict | None]:
     """Return the request for the layout that highstate enforces: the pinned or the configured one.
 
     :param home: the state fails back automatically, as does a state that names a layout. Every highstate
         repeats this without a new decision, so a planned failover still lasts until it expires.
+    :param takes_edits: a derived failover takes over the pillar's edits, while all nodes have quorum.
     :returns: the request, and the layout record with the failback command (None for the configured layout).
+        If there is an edit, the record's ``edit`` says why it waits, or is "".
     """
     config = rebase_config(request.config, observed, anew=True)
     request = replace(request, config=config)
@@ -35,6 +38,12 @@ def select_enforced_layout(
         return replace(request, layout=config.get_layout(request.named_layout)), None
     failback = format_master_command(replace(request, layout=config.get_layout()))
     record = pinned.to_dict() | {"command": failback}
+    node = request.get_local_node(observed)
+    is_whole = node.quorate and len(node.members) >= len(node.nodelist.keys() - {*request.skip})
+    if takes_edits and is_whole and (edit := find_failover_edit(config, observed)):
+        record["edit"] = "" if edit.layout else edit.describe()
+        if edit.layout:
+            return replace(request, config=edit.config, layout=edit.config.get_layout(edit.layout)), record
     return replace(request, layout=config.get_layout(pinned.layout)), record
 
 

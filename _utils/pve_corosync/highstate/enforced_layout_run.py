@@ -2,15 +2,20 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from typing import Any
 
+from pve_corosync.cluster.layout_record import HIGHSTATE, LayoutRecord
+from pve_corosync.cluster.pinned_layout import find_pin
+from pve_corosync.diagnosis import verdict
 from pve_corosync.findings import Finding
 from pve_corosync.highstate.enforced_layout import check_record, select_enforced_layout
 from pve_corosync.masterless.node_request import NodeRequest
 from pve_corosync.masterless.node_run import NodeRun
 from pve_corosync.plan.plan import Plan
+from pve_corosync.report import Report
 from pve_corosync.run.backend import NodeBackend
+from pve_corosync.run.survey import complete_facts
 
 
 class HighstateRun(NodeRun):
@@ -22,8 +27,12 @@ class HighstateRun(NodeRun):
 
     def __init__(self, request: NodeRequest, backend: NodeBackend, home: bool = False, **options: Any):
         super().__init__(request, backend, **options)
+        self.by = HIGHSTATE
         self.home = home
         self.rejoin_only = False
+        #: the failover that ``failback: auto`` ends with this run, and the version at the first check.
+        self.pin: LayoutRecord | None = None
+        self.first_version = 0
 
     def stays_out(self) -> bool:
         return self.node_name in self.request.config.skip and not self.local_node.quorate
@@ -34,7 +43,34 @@ class HighstateRun(NodeRun):
     def select_layout(self) -> None:
         """Select the enforced layout from the latest facts, until the run has changed something."""
         if not self.touched:
-            self.request, away = select_enforced_layout(self.request, self.observed, self.home)
+            if self.home and self.request.config.failback == "auto":
+                self.pin = find_pin(self.request.config, self.observed)
+                self.first_version = self.first_version or self.local_node.version
+                if self.pin and self.local_node.version != self.first_version:
+                    self.home, self.pin = False, None  # another node has tried meanwhile, and rolled back
+            self.request, away = select_enforced_layout(
+                self.request, self.observed, self.home, takes_edits=not self.degraded
+            )
             self.wanted = None if away else self.request.named_layout
             self.report["away"] = away
             self.report["layout"] = self.request.layout.name
+
+    def stage_plan(self, plan: Plan, nodes: Sequence[str], rollback: dict | None = None) -> list[Finding]:
+        """Count an automatic failback as a relapse until it has succeeded: the run may not live to fail."""
+        if self.pin:
+            attempted = self.pin.to_dict() | {"relapses": (self.pin.relapses or 0) + 1}
+            self.give_back([self.node_name], reached=attempted)
+        return super().stage_plan(plan, nodes, rollback)
+
+    def build_record(self, version: int, wanted: str | None = None) -> dict[str, Any]:
+        self.previous_record = self.pin or self.previous_record
+        return super().build_record(version, wanted)
+
+    def final_report(self) -> Report:
+        """If a change has failed, name the master's command: the state's result is read there."""
+        report = super().final_report()
+        if report["result"] == "failed" and not self.degraded and not self.request.console.over_ssh:
+            verdict.attach_fault(
+                report, self.request, complete_facts(self.request, self.backend, self.observed)
+            )
+        return report

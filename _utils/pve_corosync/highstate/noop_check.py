@@ -39,7 +39,7 @@ def check_noop(minion: LocalMinion, layout: str | None, hold: bool, home: bool) 
             local_view = Cluster({request.node_name: Node(request.node_name, facts)})
             if unreadable := check_record(request, local_view, home):
                 return result | {"unproved": [item["text"] for item in unreadable]}
-            request, result["away"] = select_enforced_layout(request, local_view, home)
+            request, result["away"] = select_enforced_layout(request, local_view, home, takes_edits=True)
             if not result["away"] and pinned_layout.is_record_outdated(request.config, local_view, layout):
                 return result | {"unproved": [format_message("unproved-layout")]}
         if request.skip:

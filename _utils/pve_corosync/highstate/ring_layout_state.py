@@ -35,15 +35,24 @@ def enforce_layout(
     waiting = ""
     may_be_pinned = not (proof and is_proved) or proof["away"]
     if may_be_pinned and not (layout or options["home"] or options["degraded"]):
-        failback, waiting = _try_failback(functions, options, test)
+        decision: FailbackDecision = functions["corosync.failback_due"](options["skip"], not test)
+        failback, waiting = _try_failback(functions, options, test) if decision["due"] else (None, "")
+        waiting = state_comments.wrap_comment(waiting or decision["text"])
         if failback:
-            return _build_result(failback, test)
+            result = _build_result(failback, test)
+            return result | {"comment": _join(waiting, result["comment"])}
+        # another node may have begun the failback since the proof
+        is_proved = is_proved and decision["waits_for"] != "run"
     if proof and is_proved:
         text = f"already active (config_version {proof['version']})"
         return {"comment": _join(*state_comments.format_pinned_layout(proof["away"]), waiting, text)}
     report: Report = functions["corosync.apply"](layout, test=test, **options)
     if proof and report["result"] == "already" and not test:
         functions["corosync.keep_proof"](proof["note"])
+    if report["result"] == "refused" and (report.get("away") or {}).get("edit") == "":
+        # the failover works without the edit, and the states of the names must still run
+        refusal = state_comments.wrap_comment(_describe_refusal("edit/refused", report))
+        return {"comment": _join(*state_comments.format_pinned_layout(report["away"]), refusal, waiting)}
     rebuild = request_rebuild(functions, report, rebuild_timeout, test)
     if rebuild.changes and (test or not rebuild.is_complete):
         return {"changes": rebuild.changes, "result": None if test else False, "comment": rebuild.comment}
@@ -52,7 +61,7 @@ def enforce_layout(
     result = _build_result(report, test)
     return result | {
         "changes": rebuild.changes | result["changes"],
-        "comment": _join(rebuild.comment, result["comment"], waiting),
+        "comment": _join(rebuild.comment, result["comment"], waiting if report.get("away") else ""),
     }
 
 
@@ -80,15 +89,19 @@ def _complete_options(layout: str | None, options: dict[str, Any]) -> dict[str, 
 def _try_failback(
     functions: Mapping[str, Callable], options: dict[str, Any], test: bool
 ) -> tuple[Report | None, str]:
-    """Fail back if the pillar's ``failback: auto`` allows it now; return the report, or else why it waits."""
-    decision: FailbackDecision = functions["corosync.failback_due"](options["skip"])
-    if not decision["due"]:
-        return None, state_comments.wrap_comment(decision["text"])
+    """Fail back; return the report unless that is refused, and the sentence on what has happened."""
     report: Report = functions["corosync.apply"](None, test=test, **options | {"home": True})
     if report["result"] != "refused":
-        return report, ""
-    why = [item["text"] for item in report["findings"] if item["severity"] == "error"]
-    return None, state_comments.wrap_comment(format_message("auto-failback/refused", why=why))
+        key = {"reached": "done", "already": "done", "test": "test"}.get(report["result"], "failed")
+        text = format_message(f"auto-failback/{key}", layout=report.get("layout"))
+        return report, "" if report.get("away") else text
+    return None, _describe_refusal("auto-failback/refused", report)
+
+
+def _describe_refusal(key: str, report: Report) -> str:
+    return format_message(
+        key, why=[item["text"] for item in report["findings"] if item["severity"] == "error"]
+    )
 
 
 def _build_result(report: Report, test: bool) -> dict[str, Any]:

@@ -24,6 +24,8 @@ MEMBER_OPERATIONS = ("rebuild", "remove", "reboot")
 LINK_TESTS = {("probe", "done"): True, ("probe", "failed"): False, (LINKS_PHASE, "reached"): True}
 #: the event that marks a test of the active layout, which proves nothing about a later change to it.
 ACTIVE = "the layout is active"
+#: the event by which a node's run corrects the layout of its first line, once it has the facts.
+SELECTED = "layout selected"
 #: seconds within which a run can continue the previous one: the watch retries after 10 minutes at most.
 MAX_RETRY_GAP_S = 660
 #: seconds after which the same command starts anew instead of resuming.
@@ -70,8 +72,9 @@ def summarize_run(lines: list[dict], has_ended: bool) -> PastRun:
 
 
 def _find_layout(rows: list[dict]) -> str:
-    """Return the layout of the last link change: a failover may go on to a second one."""
-    return next((row["layout"] for row in reversed(rows) if row["phase"] == LINKS_PHASE), "")
+    """Return the layout of the last link change but a rollback: a failover may go on to a second one."""
+    changes = [row for row in rows if row["phase"] == LINKS_PHASE and not row["rollback"]]
+    return changes[-1]["layout"] if changes else ""
 
 
 def read_result(lines: list[dict]) -> Result:
@@ -179,6 +182,7 @@ def _summarize_phase(lines: list[dict]) -> dict:
         "codes": end.get("codes") or [],
         "summary": end.get("summary") or "",
         "active": any(line["event"] == ACTIVE for line in lines),
+        "rollback": bool(lines[0].get("is_rollback")),
         "test": bool(lines[0].get("test")),
         "fingerprint": lines[0].get("fingerprint") or "",
     }

@@ -8,6 +8,10 @@ from __future__ import annotations
 
 from pve_corosync.cluster.backup_link import find_backup_links
 from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.cluster.layout_record import HIGHSTATE
+from pve_corosync.diagnosis.diagnosis import diagnose_request
+from pve_corosync.diagnosis.failover_notes import describe_failover
+from pve_corosync.history import journal
 from pve_corosync.masterless import node_names
 from pve_corosync.masterless.layout_change import change_layout
 from pve_corosync.masterless.node_run import NameScope, NodeRun
@@ -18,6 +22,7 @@ from pve_corosync.report import Report
 from pve_corosync.results import Result, is_success
 from pve_corosync.run.apply import LAST
 from pve_corosync.run.layout_run import NOT_GATHERED
+from pve_corosync.run.survey import complete_facts
 from pve_corosync.run.write_guards import release_guards
 
 
@@ -26,8 +31,9 @@ def apply_on_node(run: NodeRun) -> Report:
 
     The run may replace the verdict on the cluster, which would only repeat the command that was just typed.
     """
-    with run.recorded():
+    with run.recorded(by=run.by if run.by == HIGHSTATE else "console"):
         findings = run.refresh_and_select_layout()
+        run.backend.write_journal(journal.SELECTED, layout=run.request.layout.name)
         if run.stays_out():
             run.joined, run.verdict = True, {}
             result = run.ends("already", format_message("alone-skipped", node=run.node_name))
@@ -71,6 +77,11 @@ def _finish(run: NodeRun, result: Result) -> Result:
     # a node that has executed only its local step leaves the others to the node that finished the links
     is_finished_elsewhere = bool(run.acts) and not (run.last_plan and run.last_plan.steps)
     result = node_names.move_names(run, result, run.names is NameScope.ALL and not is_finished_elsewhere)
+    if run.request.config.failback == "auto":  # it waits for this
+        run.save_layout_record(has_moved_names=True)
+        if is_success(result) and not run.follows_peer:
+            seen = complete_facts(run.request, run.backend, run.backend.gather()[0])
+            run.report["next"] = describe_failover(diagnose_request(run.request, seen))
     return _remove_backup_link(run, result) if is_success(result) and not run.follows_peer else result
 
 

@@ -16,6 +16,7 @@ from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
 from pve_corosync.adapters import base, terminal
+from pve_corosync.adapters.node_journal import NodeJournal
 from pve_corosync.api.settings import parse_settings
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.node import Node
@@ -129,20 +130,23 @@ class LocalBackend(base.BaseBackend):
         self.functions = functions
         self.failures = failures
         super().__init__(progress)
+        self.warn = self.announce
         self.jid = jid
+        self.journal = NodeJournal(jid, request.config.cluster_name)
         self.wait = wait
         self.finished_runs = frozenset(over)
         self.sight = Sight(request, functions)
         self.lock: etc_pve_client.Lock | None = None
 
-    def gather(self) -> tuple[Cluster, list]:
+    def gather(self, own: dict | None = None) -> tuple[Cluster, list]:
         """Return what this node can see of all, without the locks of dead runs, and findings."""
-        cluster, findings = self.sight.gather()
-        cluster, _held, dead = drop_dead_locks(cluster, self.finished_runs)
+        cluster, findings = self.sight.gather(own)
+        cluster, held, dead = drop_dead_locks(cluster, self.finished_runs)
+        self.finished_runs |= {*held.values()} - {self.jid}
         return cluster, findings + dead
 
     def read_origin_layouts(self) -> list[str]:
-        """A node keeps no journal of runs, so where the last one came from is not known."""
+        """A node knows only its own runs, so where the last one came from is not known."""
         return []
 
     def report_progress(self, text: str) -> None:
@@ -157,7 +161,8 @@ class LocalBackend(base.BaseBackend):
         terminal.write_line(text if text.startswith("  ") else "\n".join(wrap_text(text)))
 
     def write_journal(self, event: str, tag: str | int = "run", **data: Any) -> None:
-        """Put one line into the minion's log: a node keeps the outcomes of its steps, and no journal."""
+        """Put one line into the node's journal and the minion's log."""
+        self.journal.write(event, self.elapsed(), data)
         log.info("run %s (%s): %s %s", self.jid, tag, event, data)
 
     def gather_when_idle(self) -> tuple[Cluster, list]:

@@ -179,15 +179,16 @@ class NodeRun(LayoutRun):
         known = self.record_at_choice.layout if self.record_at_choice else self.request.config.default_layout
         return bool(self.choice) and self.request.layout.name != known
 
-    def save_layout_record(self) -> None:
+    def save_layout_record(self, has_moved_names: bool = False) -> None:
         """Record the layout on this node if its record differs: another node may have made the change."""
+        self.has_later_phases = self.names is not NameScope.NONE and not has_moved_names
         self.previous_record = pinned_layout.find_newest_record(self.request.config, self.observed)
         self.started_by = self.by
         record = self.build_record(self.local_node.version, self.wanted)
         if self.names is not NameScope.NONE and not self.follows_peer and self._is_failover(record["wanted"]):
             record["console"] = "chosen"
         stored = self.local_node.reached.to_dict() if self.local_node.reached else {}
-        if any(stored.get(key) != record[key] for key in RECORDED_KEYS):
+        if has_moved_names or any(stored.get(key) != record[key] for key in RECORDED_KEYS):
             self.give_back([self.node_name], reached=record)
 
     def _is_failover(self, wanted: str) -> bool:

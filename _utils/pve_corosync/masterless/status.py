@@ -36,7 +36,7 @@ def build_status(minion: LocalMinion, pillar: Any = None) -> Report:
         local = backend.LocalBackend(
             request, minion.functions, (shell.CommandExecutionError,), f"status-{facts['time']}"
         )
-        observed, findings = local.sight.gather(facts)
+        observed, findings = local.gather(facts)
         request = request.with_base(observed)
         observed = complete_facts(select_active_layout(request, observed), local, observed, Purpose.VERDICT)
         wanted = request.layout.name

@@ -53,6 +53,7 @@ last-pillar/age | {when} ({ago} ago)
 
 # other runs
 run-dead | run {txn} died and left its lock on {nodes:and}; the next run to a layout takes it over
+run-dead/stranded | run {txn} cannot finish without quorum; a failover takes over its lock on {nodes:and}
 run-under-way | another run is under way: job {jid} (process {pid}) since {since}
     -> wait for it: salt-run corosync.journal
 run-under-way/just-begun | another run is under way: it has only just begun

@@ -2,12 +2,28 @@
 """Messages of the state ``corosync.ring_layout``."""
 
 TEXT = """
-auto-failback/until | The pillar has failback: auto. The first highstate after the planned end fails back.
-auto-failback/down | The pillar has failback: auto, but {network} is still down. A later highstate fails back.
-auto-failback/unstable | The pillar has failback: auto, but {fault}. A later highstate fails back.
-auto-failback/unknown | The pillar has failback: auto, but {network} could not be tested between all nodes. A later highstate fails back.
-auto-failback/healthy_for | The pillar has failback: auto. The watch has failed over, so the links must stay up for {time} more (watch:healthy_for).
+auto-failback/until | The pillar has failback: auto. Highstate fails back after the planned end.
+auto-failback/announced | This is announced work, so failback: auto does not end it. Fail back when the work is done.
+auto-failback/due | The pillar has failback: auto, so the next highstate fails back.
+auto-failback/soon | The pillar has failback: auto, so the first highstate that finds {networks:and} stable fails back.
+auto-failback/after | Highstate fails back once it has seen {networks:and} stable for {time} ({rule}).
+auto-failback/counting | Highstate fails back if {networks:and} {networks:stays|stay} stable for {time} more ({rule}).
+auto-failback/failback_after | failback_after
+auto-failback/healthy_for | watch:healthy_for
+auto-failback/relapse | longer, because the last automatic failback did not hold
+auto-failback/down | {networks:and} {networks:is|are} still down.
+auto-failback/unstable | {faults:;}.
+auto-failback/unknown | {networks:and} could not be tested between all nodes.
+auto-failback/run | Another run is under way.
+auto-failback/unproven | {networks:and} {networks:is|are} not proven yet. A failback is safer after {time} more without a fault.
+auto-failback/advice | To keep it from returning to a network that fails again, set failback_after: 600 in the pillar.
+auto-failback/done | Failed back to {layout}, because the pillar has failback: auto and the networks are stable.
+auto-failback/test | Would fail back to {layout}, because the pillar has failback: auto and the networks are stable.
+auto-failback/failed | The automatic failback to {layout} has failed.
 auto-failback/refused | The pillar has failback: auto, but the failback is refused: {why:;}
+edit/pending | The pillar has an edit that the failover lacks. The next highstate applies it, unless a check refuses it.
+edit/waits | The pillar has an edit that depends on {networks:and}, so it waits for the failback.
+edit/refused | The pillar has an edit that waits, because it is refused: {why:;}
 rebuild-request/unfinished | {node} has joined, but the master has not finished within {seconds:g} s.
 rebuild-request/resume | To resume, type on the master:
 """

@@ -146,6 +146,7 @@ def _locate_records() -> dict[str, str]:
         "back": systemd_timer.ROLLBACK.locate_record(),
         "guard": systemd_timer.GUARD.record,
         "reached": runs.REACHED,
+        "stable": runs.STABLE,
     }
 
 

@@ -48,6 +48,7 @@ class ClusterConfig:
     layouts: Layouts
     default_layout: str  #: the pillar's ``layout``: the target of a failback
     failback: Literal["ask", "auto"]  #: whether highstate ends a failover
+    failback_after: int | None  #: seconds for which it must have seen the networks stable
     skip: tuple[str, ...]  #: nodes that every command skips
     fast_ping: FastPing
     firewall: FirewallPolicy
@@ -152,6 +153,7 @@ def _build_config(
         layouts=Layouts(layouts, values["layout"], values["fast_ping"]),
         default_layout=values["layout"],
         failback=values["failback"],
+        failback_after=values["failback_after"],
         skip=tuple(values["skip"]),
         fast_ping=values["fast_ping"],
         firewall=FirewallPolicy(**values["firewall"]),

@@ -179,6 +179,7 @@ def format_failover(report: Report) -> list[Block]:
     is_explained_below = summary != report.get("summary", "")
     ending = wrap_text(text) if is_explained_below else screen_blocks.format_failure(text, report, again)
     blocks = [
+        wrap_text(text) if screen_blocks.has_only_verdict(report) else [],
         screen_blocks.format_report_verdict(report, again) or ending,
         _format_next_outage(report.get("verdict", {})),
     ]

@@ -24,8 +24,10 @@ RESULT_LABELS = {
 def format_journal(report: Report) -> list[Block]:
     """Render all runs with one line each, or one run in full."""
     runs = report["runs"]
+    silent = ", ".join(report.get("silent", ()))
+    gaps = wrap_text(f"no answer from {silent}: runs that began there are not listed") if silent else []
     if not runs:
-        return [["no run is in the journal"]]
+        return [["no run is in the journal", *gaps]]
     if runs[0].get("notes") is not None:
         return _format_run(runs[0], runs[0]["notes"])
     columns = {
@@ -40,7 +42,7 @@ def format_journal(report: Report) -> list[Block]:
     if len(set(columns["cluster"])) == 1:  # omit a constant column to save width
         columns.pop("cluster")
     lines = format_table(tuple(columns), zip(*columns.values()), unwrapped=(0,))
-    return [lines, ["one run in full: salt-run corosync.journal RUN"]]
+    return [lines, [*gaps, "one run in full: salt-run corosync.journal RUN"]]
 
 
 def _label_result(run: PastRun) -> str:

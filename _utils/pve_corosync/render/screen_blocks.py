@@ -93,6 +93,11 @@ def _find_covered_codes(report: Report) -> set[str]:
     return codes
 
 
+def has_only_verdict(report: Report) -> bool:
+    """Return whether a run was rolled back and has a verdict, which replaces all its other advice."""
+    return bool(report.get("back") and report.get("verdict"))
+
+
 def format_findings(report: Report, severities: Sequence[str] = SEVERITIES) -> Block:
     """Render the findings, each with its remedy below it."""
     covered = _find_covered_codes(report)
@@ -105,6 +110,8 @@ def format_findings(report: Report, severities: Sequence[str] = SEVERITIES) -> B
         kind = item["severity"].upper() + (" (forced)" if forced else "")
         if not _is_only_in_head(report):
             lines += wrap_text(f"{kind} {item['code']}: {item['text']}", "    ")
+        if has_only_verdict(report):
+            continue
         remedy = item["remedy"]
         if is_error and item["forceable"] and not forced:
             force = commands.argument("force", item["code"])
@@ -120,7 +127,7 @@ def format_findings(report: Report, severities: Sequence[str] = SEVERITIES) -> B
 
 def format_next_steps(report: Report) -> Block:
     lines = []
-    for text in report.get("next", []):
+    for text in [] if has_only_verdict(report) else report.get("next", []):
         label, _colon, rest = text.partition(":")
         title = f"{label}:{' ' * (len(rest) - len(rest.lstrip()))}"
         is_command = bool(_SALT_PROGRAM.search(rest))
@@ -191,9 +198,9 @@ def _group_by_body(diffs: Iterable[tuple[str, str]]) -> dict[str, str]:
 
 
 def format_failure(text: str, report: Report, again: str) -> Block:
-    """Render a failure and the next command; for a refusal the remedy, as a retry would be refused too."""
+    """Render a failure and the next command; after a refusal or rollback the remedy, not a retry."""
     item = next(iter(errors(report.get("findings", []))), None)
-    if report.get("result") != "refused" or not item or not item["remedy"]:
+    if (report.get("result") != "refused" and not report.get("back")) or not item or not item["remedy"]:
         return [*wrap_text(f"{text}. Go on:"), *format_command_lines(again)]
     if item.get("command"):
         return [*wrap_text(f"{text}. Next:"), *format_command_lines(item["command"])]

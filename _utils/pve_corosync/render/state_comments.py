@@ -37,12 +37,20 @@ def format_comment(report: Report) -> str:
             lines = format_pinned_layout(report.get("away")) + lines
         elif not problems:
             problems = [item for item in findings if item["severity"] == "warning"]
+        # what a refusal lists must all be mended; a change that has failed has one cause
+        has_failed = report.get("result") == "failed"
+        has_advice = has_failed and bool(report.get("verdict"))
         for item in problems:
-            command = item.get("command")
             lines += wrap_text(item["text"])
-            lines += format_command_lines(command, "-> ") if command else wrap_text(f"-> {item['remedy']}")
-        if report.get("result") != "test":
-            lines += screen_blocks.format_next_steps(report)
+            if item["remedy"] and not has_advice:
+                command = item.get("command")
+                lines += (
+                    format_command_lines(command, "-> ") if command else wrap_text(f"-> {item['remedy']}")
+                )
+                has_advice = has_failed
+        if report.get("result") != "test" and not has_advice:
+            steps = report.get("next", [])
+            lines += screen_blocks.format_next_steps({"next": steps[-1:] if has_failed else steps})
         return "\n".join(map(clean, lines))
 
 
@@ -61,7 +69,7 @@ def format_pinned_layout(row: dict[str, Any] | None) -> Block:
     text = f"{row['cluster']} stays on {row['layout']}: {by} moved it there on {since}"
     text += f" ({details}). To fail back to {row['wanted']}:"
     with limit_width(COMMENT_WIDTH):
-        return [*wrap_text(text), *format_command_lines(row["command"])]
+        return [*wrap_text(text), *format_command_lines(row["command"]), *wrap_text(row.get("edit", ""))]
 
 
 def wrap_comment(text: str) -> str:

@@ -62,6 +62,7 @@ def apply(
     :param about: more for the first line of the journal.
     """
     run = LayoutRun(request, backend, jid, str(about.get("by") or ""))
+    run.has_later_phases = bool(about.get("has_later_phases"))
     rollback = Rollback(run, back, confirm)
     with run.recorded(**about):
         result = attempt(run, rollback, run.refresh_facts(seen))
@@ -259,10 +260,11 @@ def _note_active(run: LayoutRun, version: int) -> None:
     pillar's layout has changed."""
     request = run.request
     known = run.previous_record.to_dict() if run.previous_record else {}
-    changed = any(known.get(key) != value for key, value in request.purpose.items())
+    record = run.build_record(version)
+    changed = bool(request.purpose) and any(known.get(key) != record[key] for key in pinned_layout.WORK)
     changed = changed or pinned_layout.is_record_outdated(request.config, run.observed)
     if changed or pinned_layout.get_enforced_layout(request.config, run.observed) != request.layout.name:
-        run.give_back(request.nodes, reached=run.build_record(version))
+        run.give_back(request.nodes, reached=record)
 
 
 def _update_skipped(run: LayoutRun, last: Step) -> list[str]:

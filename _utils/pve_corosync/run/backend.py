@@ -25,6 +25,9 @@ class NodeCaller(Protocol):
 class RunBackend(Protocol):
     """The backend of any run: node calls, a clock, the journal and progress output."""
 
+    #: writes urgent progress, such as a notice about slow nodes; ``ProgressBackend`` sets it.
+    warn: Callable[[str], None]
+
     @property
     def jid(self) -> str:
         """The ID of the run."""
@@ -76,9 +79,6 @@ class RunBackend(Protocol):
 
 class MasterBackend(RunBackend, Protocol):
     """The backend of a run on a master."""
-
-    #: writes urgent progress, such as a notice about slow nodes; ``ProgressBackend`` sets it.
-    warn: Callable[[str], None]
 
     @property
     def findings(self) -> list[Finding]:

@@ -41,7 +41,7 @@ from pve_corosync.run.progress_backend import ProgressBackend
 from pve_corosync.run.survey import complete_facts
 
 #: report keys taken from the failed phase, or else from the last phase.
-INHERITED_KEYS = ("cluster", "layout", "skip", "force", "summary", "verdict", "checklist", "done")
+INHERITED_KEYS = ("cluster", "layout", "skip", "force", "summary", "verdict", "checklist", "done", "back")
 #: phases whose failure stops the run. The others are best effort.
 ESSENTIAL_PHASES = ("apply", "move_primary")
 #: phases that follow the links in a rollback.
@@ -201,7 +201,11 @@ class Phases:
         request = self.request
         self.request = rollback.build_rollback_request(request, target)
         self.backend.reuses_facts = False
-        reports = [self._call("apply", names_layout=True, jid=f"{self.backend.jid}{BACK}", back=False)]
+        reports = [
+            self._call(
+                "apply", names_layout=True, jid=f"{self.backend.jid}{BACK}", back=False, is_rollback=True
+            )
+        ]
         for function in UNDONE_PHASES:
             if not reports[-1]["retcode"]:
                 reports.append(self._call(function, names_layout=False))
@@ -290,6 +294,16 @@ class Phases:
         if choice.reason:
             self.screen.show_choice(choice.reason)
 
+    def _record_end(self) -> None:
+        """Tell the nodes that the failover is over: ``failback: auto`` waits for that."""
+        nodes = self.request.view(self.backend.observed).members
+        record = self.backend.observed.find_newest_note(self.request.config.cluster_name)
+        if record and any(node.reached and node.reached.finishing for node in nodes.values()):
+            call = {"txn": self.backend.jid, "reached": replace(record, finishing=False).to_dict()}
+            self.backend.call_nodes(
+                [*nodes], "corosync.finish", call, self.backend.settings["gather_timeout"]
+            )
+
     def _collect_findings(self) -> list[Finding]:
         findings = chain.from_iterable(report["findings"] for report in self.reports.values())
         # of duplicate findings, keep the later phase's, which has newer data
@@ -302,6 +316,7 @@ class Phases:
         """
         if not remaining:
             self.screen.finish()
+            self._record_end()
         backend = self.backend
         rows = list(self.reports.values())
         findings = self._collect_findings()
@@ -321,6 +336,8 @@ class Phases:
             diagnosis = diagnose_request(request, observed, findings)
             if not failed or _needs_other_command(diagnosis, request):
                 report["verdict"] = verdict.judge(diagnosis)
+            elif "back" in report:
+                verdict.attach_fault(report, request, observed)
         if not remaining and not failed:
             current = all_rules.check(request.view(observed))
             findings = ordered([*findings, *select_lasting_warnings(rows[0], current)])

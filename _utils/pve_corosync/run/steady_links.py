@@ -16,7 +16,7 @@ from pve_corosync.tools.link_log import RECENT_S
 def await_steady_links(run: LayoutRun, findings: list[Finding]) -> list[Finding]:
     """Wait while only past failures speak against the layout; return the findings of the latest facts."""
     if networks := _list_flapping(run, run.observed):
-        run.backend.report_progress(format_message("steady/waiting", networks=networks, seconds=RECENT_S))
+        run.backend.warn(format_message("steady/waiting", networks=networks, seconds=RECENT_S))
         run.observed, findings = run.until(
             RECENT_S + 1, run.backend.gather, lambda seen: not _list_flapping(run, seen[0])
         )

@@ -203,7 +203,8 @@ def link_stats(stats: dict, running: dict) -> dict:
 
     :param running: what :func:`runtime` returned, for the names; a node it does not know is ``#<nodeid>``.
     :returns: ``{node: {link: {"connected": bool, "enabled": bool, "mtu": bytes, "latency_us": average,
-        "down_count": int}}}``; None for a key that is not there (latency before the first sample).
+        "down_count": int, "pings": sent, "pongs": answered}}}``; None for a key that is not there (latency
+        before the first sample).
     """
     names = {entry["nodeid"]: name for name, entry in running["nodes"].items()}
     by_node: dict[str, dict] = {}
@@ -220,6 +221,8 @@ def link_stats(stats: dict, running: dict) -> dict:
                 "mtu": keys.get("mtu"),
                 "latency_us": keys.get("latency_ave"),
                 "down_count": keys.get("down_count"),
+                "pings": keys.get("tx_ping_packets"),
+                "pongs": keys.get("rx_pong_packets"),
             }
             for link, keys in sorted(links.items())
         }

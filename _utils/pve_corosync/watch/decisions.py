@@ -21,7 +21,7 @@ from dataclasses import dataclass, replace
 from typing import Any
 
 from pve_corosync import commands
-from pve_corosync.cluster import ha
+from pve_corosync.cluster import ha, stability
 from pve_corosync.diagnosis.network_users import list_fixed_users, list_users
 from pve_corosync.findings import Finding, found
 from pve_corosync.messages import format_message
@@ -30,7 +30,7 @@ from pve_corosync.pillar.derived_layouts import Layouts
 from pve_corosync.pillar.layout import Layout
 from pve_corosync.pillar.link_options import rank_links
 from pve_corosync.texts import on_purpose
-from pve_corosync.watch import auto_layout, healing
+from pve_corosync.watch import auto_layout
 from pve_corosync.watch.causes import classify_trouble, describe_cause, describe_quorum_loss
 from pve_corosync.watch.snapshot import ClusterSnapshot, WatchedLink
 from pve_corosync.watch.state import DAY_S, Goal, State, Suspicion
@@ -441,7 +441,7 @@ class Situation:
             return self._go_on(goal, format_message("cause/links-only", layout=layout))
         if self.plan_is_over and not self.state.away:  # the usual rule counts again
             case = self.keep(away={"since": self.planned["until"], "layout": layout})
-        if not case.state.away:
+        if not case.state.away or (self.seen.pin and self.seen.pin.is_held(self.now)):
             return self._do_nothing("watch-by-hand", layout=layout)
         networks = {number: name for number, name in self.seen.networks.items() if name in wanted}
         if unstable := self.seen.list_unstable_paths(wanted):
@@ -473,13 +473,16 @@ class Situation:
             case = self.keep(healthy=None, told=None)
             return case._do_nothing("watch-healing", "dead", networks=sorted(down), layout=self.layout)
         names = sorted({*networks.values(), *unlinked})
-        kept = healing.track_health(self.state.healthy, self.seen, up, self.now)
+        marks = [[*link.pair, link.number, link.downs] for link in up]
+        fresh = stability.StablePeriod(since=self.now, marks=marks, pings=self.seen.count_pings(up))
+        kept = stability.extend_period(self.state.healthy, fresh)
         told = self.state.told if kept["since"] < self.now else None
         # a daemon that is younger has forgotten what was before it
         youngest = self.now - min(row.age or 0 for row in self.seen.answered.values())
         since = max(kept["since"], youngest)
         case = self.keep(healthy=kept | {"since": since}, told=told)
-        left = since + healing.compute_wait(self.policy.healthy_for, len(self.state.unstable)) - self.now
+        relapses = max(len(self.state.unstable) - 1, (self.seen.pin and self.seen.pin.relapses) or 0)
+        left = stability.compute_wait(self.policy.healthy_for, relapses, self.now - since)
         if left > 0:
             again_in = min(left, LATER_S) if unlinked else left  # only a link counts its failures
             return case._wait("watch-healing", again_in, networks=names, seconds=left)

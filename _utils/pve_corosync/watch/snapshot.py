@@ -12,9 +12,11 @@ from pve_corosync import addresses as ip
 from pve_corosync.cluster import absent_members, ha, quality, reach, response_schemas
 from pve_corosync.cluster.active_layout import find_active_layouts, list_regained_networks
 from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.cluster.layout_record import LayoutRecord
 from pve_corosync.cluster.network_usage import Usage
 from pve_corosync.cluster.node import Node
 from pve_corosync.cluster.responses import extract_error
+from pve_corosync.cluster.run_locks import is_stranded
 from pve_corosync.diagnosis.failover_search import search_failover
 from pve_corosync.pillar.layout import Layout
 from pve_corosync.rules.networks import describe_instability
@@ -56,7 +58,7 @@ class DaemonStatus:
             age=status.get("age"),
             quorate=bool(status.get("quorate")),
             ago=ago,
-            busy="" if run in dead_runs else run,
+            busy="" if run in dead_runs or is_stranded(node) else run,
             armed=node.armed,
             dead_for=dead_for,
             **{key: status.get(key) or {} for key in ("links", "downs", "pings", "pongs", "interval")},
@@ -111,6 +113,7 @@ class ClusterSnapshot:
     skipped: tuple[str, ...] = ()  #: skipped nodes
     upgraded: tuple[str, ...] = ()  #: nodes on which this extension is being upgraded
     planned: dict[str, Any] | None = None  #: ``{"layout", "until", "why"}`` of a planned failover
+    pin: LayoutRecord | None = None  #: the record of the failover that the cluster is on
     usage: dict[str, Usage] = field(default_factory=dict)  #: by network
     chosen_layout: str | None = None  #: the layout that suits the outage, if the watch may choose
     #: the paths that are down on networks in use without a link.

@@ -9,6 +9,8 @@ import dataclasses
 from dataclasses import dataclass, field
 from typing import Any, TypeVar
 
+from pve_corosync.cluster.stability import StablePeriod
+
 T = TypeVar("T")
 
 DAY_S = 86400
@@ -48,7 +50,7 @@ class State:
     suspect: Suspicion | None = None
     goal: Goal | None = None
     away: dict[str, Any] | None = None  #: ``{"since", "layout"}`` of a failover that awaits failback
-    healthy: dict[str, Any] | None = None  #: ``{"since", "marks", "pings"}`` of the networks to fail back to
+    healthy: StablePeriod | None = None  #: of the networks to fail back to
     told: float | None = None  #: when the failback command was reported
     lost: float | None = None  #: when the fault began that keeps a node from writing
     last: dict[str, Any] | None = None  #: ``{"do", "layout", "ok", "time"}`` of the last action

@@ -4,6 +4,7 @@ The runners, the journals, the watch, the states and the masterless code are the
 replaced, and below the nodes' code the machine (``simulated_machine.py``).
 """
 
+import collections
 import contextlib
 import copy
 import functools
@@ -18,7 +19,7 @@ import tempfile
 
 import pve_corosync
 import salt.utils.args
-from pve_corosync.adapters import base, master, salt_master
+from pve_corosync.adapters import base, master, node_journal, salt_master
 from pve_corosync.cluster import compat
 from pve_corosync.cluster.step_outcome import make_outcome
 from pve_corosync.diagnosis import next_outage
@@ -63,6 +64,8 @@ class Nodes(SimulatedCluster):
         super().__init__(request, sim)
         self.on_step = lambda: None
         self.locked_at = {}
+        self.cut = set()  # (network, node, peer) of the paths that are down
+        self.failures = collections.Counter()  # how often each was
         self.first_release = set()  # the nodes that run it
 
     def report_facts(self, name):
@@ -73,7 +76,19 @@ class Nodes(SimulatedCluster):
         keys = [key for row in compat.OPTIONAL_ARGUMENTS.values() for key in row.values()]
         current = dict.fromkeys(keys, True) | {"code": {}}  # how a master tells the release of a node
         facts = current | super().report_facts(name) | {"time": Clock(self).time()}
+        for peer, links in (facts.get("links") or {}).items():
+            for number, row in links.items():
+                network = self.sim.nets.get(self.sim.daemons[name].links[number].get(name))
+                row["down_count"] += self.failures[network, name, peer]
         return {key: facts[key] for key in facts if name not in self.first_release or key not in current}
+
+    def count_failures(self):
+        """Count the paths that have failed since the last call, as knet does for its links."""
+        pairs = [*itertools.permutations(self.sim.daemons, 2)]
+        paths = [(network, *pair) for network in {*self.sim.nets.values()} for pair in pairs]
+        cut = {path for path in paths if path in self.sim.dead or path[0] in self.sim.dead}
+        self.failures.update(cut - self.cut)
+        self.cut = cut
 
     def corosync_stage(self, name, txn, steps, by, **options):
         self.report_facts(name)
@@ -248,6 +263,7 @@ class World:
 
     def settle(self):
         """Let Corosync and pmxcfs do what they do by themselves after a change of the hardware."""
+        self.nodes.count_failures()
         self.sim.ring += 1
         self.sim.settle()
         self.sim.sync_etc_pve()
@@ -453,6 +469,7 @@ def open_world(sim, pillar, design=None):
             *replace_everywhere(time=clock),
             *set_dunders(load_folder("_runners")[0], clock, context=world.context, opts={"cachedir": cache}),
             (base.BaseBackend, "sleep", staticmethod(clock.sleep)),
+            (node_journal, "locate_folder", lambda: f"{cache}/nodes/{files.host()}"),
             (salt_master, "of", build_master),
             (files, "append_line", lambda path, line: world.is_killed or append_line(path, line)),
             (Diagnosis, "format_message", record_message),

@@ -1,0 +1,125 @@
+"""What an unattended failback waits for. Highstate acts on it, and status reports it. Pure."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import cast
+
+from pve_corosync.cluster.layout_record import WATCH, LayoutRecord
+from pve_corosync.cluster.reach import NetworkState, NetworkView
+from pve_corosync.cluster.stability import StablePeriod, compute_wait, extend_period
+from pve_corosync.messages import format_message
+from pve_corosync.pillar.config import ClusterConfig
+from pve_corosync.texts import lasting
+
+#: seconds after which a failover that has not reported its end counts as dead.
+FINISH_S = 600
+
+
+@dataclass(frozen=True)
+class FailbackWait:
+    """The wait before the failback."""
+
+    #: "" if there is none; else ``until``, ``announced``, ``run``, a network's state, or :attr:`rule`.
+    reason: str
+    networks: list[str]  #: those that it waits for
+    rule: str  #: what sets the time: ``failback_after``, ``healthy_for`` or ``relapse``
+    required_s: float
+    remaining_s: float
+    period: StablePeriod | None = None  #: for the next check; None if the networks were not judged
+
+    def describe(self) -> str:
+        """Return the sentences that say when highstate fails back."""
+        if self.reason in ("", "until", "announced"):
+            key = self.reason or "due"
+        else:
+            key = "counting" if self.remaining_s < self.required_s else "after" if self.required_s else "soon"
+        return format_message(
+            f"auto-failback/{key}",
+            networks=self.networks,
+            time=lasting(self.remaining_s),
+            rule=format_message(f"auto-failback/{self.rule}"),
+        )
+
+
+def judge_failback(config: ClusterConfig, pin: LayoutRecord, view: NetworkView, now: float) -> FailbackWait:
+    """Return what the end of a pinned failover waits for.
+
+    :param view: seen from the pillar's layout.
+    """
+    layout = view.cluster.layout
+    links = [link.network for link in layout.links.values() if not link.optional]
+    needed = [*dict.fromkeys([*view.left, *links, layout.primary])]
+    times = {"failback_after": config.failback_after or 0}
+    if config.watch and pin.by == WATCH:  # or the two would take turns on a network that keeps failing
+        times["healthy_for"] = config.watch.healthy_for
+    rule = "relapse" if pin.relapses else max(times, key=times.__getitem__)
+    required_s = compute_wait(max(times.values()), pin.relapses or 0)
+    left = pin.list_left(layout.networks) or needed
+    if hold := _find_hold(pin, view, now):
+        return FailbackWait(hold, left, rule, required_s, required_s)
+    for state in (NetworkState.DOWN, NetworkState.UNSTABLE, NetworkState.UNKNOWN):
+        if faulty := [network for network in needed if _judge_network(view, network) is state]:
+            fault: StablePeriod = {"since": now, "marks": None, "pings": []}
+            return FailbackWait(state.value, faulty, rule, required_s, required_s, fault)
+    period = _find_period(config, pin, view, needed, now)
+    remaining_s = compute_wait(max(times.values()), pin.relapses or 0, now - period["since"])
+    return FailbackWait(rule if remaining_s else "", left, rule, required_s, remaining_s, period)
+
+
+def list_uptimes(view: NetworkView, networks: list[str]) -> list[float | None]:
+    """Return the seconds for which each end of the links on some networks has been up, by its beacon."""
+    nodes = view.cluster.answered
+    return [nodes[one].alive_for.get(two, {}).get(number) for one, two, number in _list_ends(view, networks)]
+
+
+def _find_hold(pin: LayoutRecord, view: NetworkView, now: float) -> str:
+    """Return what keeps the failover, whatever the networks do; "" if nothing does."""
+    if pin.is_held(now):
+        return "until" if pin.until else "announced"
+    for node in view.cluster.members.values():
+        record = node.reached
+        if node.busy or (record and record.finishing and abs(now - record.time) < FINISH_S):
+            return "run"
+    return ""
+
+
+def _judge_network(view: NetworkView, network: str) -> NetworkState:
+    """Return a network's state. If only one node could test it, its paths to all others must do."""
+    state = view.state(network)
+    nodes = view.cluster.members
+    is_tested = any(all(view.is_up(network, (one, two)) for two in nodes if two != one) for one in nodes)
+    return NetworkState.UP if state is NetworkState.UNKNOWN and is_tested and len(nodes) > 1 else state
+
+
+def _find_period(
+    config: ClusterConfig, pin: LayoutRecord, view: NetworkView, networks: list[str], now: float
+) -> StablePeriod:
+    """Return the period of networks that are stable now. A fault that any node has noted counts for all."""
+    nodes = view.cluster.members
+    ends = {end: nodes[end[0]].measured.get(end[1], {}).get(end[2], {}) for end in _list_ends(view, networks)}
+    counts = [(row.get("pings") or 0, row.get("pongs") or 0) for row in ends.values()]
+    fresh: StablePeriod = {
+        "since": now,
+        "marks": [[*end, row.get("down_count")] for end, row in ends.items()],
+        "pings": [[sent, sent - answered] for sent, answered in counts],
+    }
+    start: StablePeriod = {"since": min(now, max(pin.since, pin.until or 0)), "marks": None, "pings": []}
+    notes = [cast(StablePeriod, node.stable) for node in nodes.values() if node.stable]
+    kept = max([start, *notes], key=lambda note: (note["since"], note["marks"] is not None))
+    uptimes = [seconds for seconds in list_uptimes(view, networks) if seconds is not None]
+    has_beacon = uptimes and all(view.linked.get(name) for name in pin.list_left(config.networks))
+    # without failback_after, one highstate is enough after a repair; and without any, nobody takes notes
+    if config.failback != "auto" or (has_beacon and not config.failback_after and kept["marks"] is None):
+        return fresh | {"since": min(now, max([kept["since"], *(now - seconds for seconds in uptimes)]))}
+    return extend_period(kept, fresh)
+
+
+def _list_ends(view: NetworkView, networks: list[str]) -> list[tuple[str, str, int]]:
+    """Return ``(node, peer, link)`` for both ends of each link on some networks."""
+    return sorted(
+        (one, two, number)
+        for network, pair, number in view.topology.networks()
+        for one, two in (pair, pair[::-1])
+        if network in networks
+    )
