@@ -1,9 +1,16 @@
 """Highstate, watch and status agree on when a network has been stable for long enough."""
 
+import contextlib
+import io
+
 import pytest
+import yaml
 from pve_corosync.diagnosis.failback_wait import FINISH_S
+from pve_corosync.masterless.backend import LocalBackend
 from pve_corosync.messages import format_message
+from pve_corosync.pillar.config import load_config
 from pve_corosync.run.run import Interrupted
+from pve_corosync.tools.link_log import RECENT_S
 
 from tests.support.failed_over_site import (
     OUTAGES,
@@ -15,6 +22,7 @@ from tests.support.failed_over_site import (
     run_highstate,
     set_down,
 )
+from tests.support.relapse import Relapse
 
 pytestmark = pytest.mark.slow
 
@@ -212,3 +220,48 @@ def test_status_calls_a_network_unproven_that_the_watch_has_just_left():
         assert has_note(world.ask_status(), "unproven", networks=network)
         world.nodes.sleep(600)
         assert not has_note(world.ask_status(), "unproven", networks=network)
+
+
+def test_a_typed_failback_says_why_it_waits_for_a_link_that_kept_failing():
+    with failed_over() as (world, _before), contextlib.redirect_stderr(io.StringIO()) as screen:
+        set_down(world)
+        world.sim.flaps = {"private": 3}
+        world.run("corosync.failback")
+    reason = format_message("steady/waiting", networks=["private"], seconds=RECENT_S)
+    assert reason in " ".join(screen.getvalue().split())
+
+
+def test_a_node_that_waited_for_the_lock_does_not_repeat_a_failback_that_was_rolled_back(monkeypatch):
+    with failed_over() as (world, _before):
+        set_down(world)
+        failover = describe(world)
+        locked = LocalBackend.locked
+
+        def lock_after_other_node(backend, layout):
+            monkeypatch.undo()
+            Relapse(world, 2, "cut")
+            assert not world.highstate("pve2")["corosync.ring_layout"]["result"]
+            set_down(world)
+            return locked(backend, layout)
+
+        monkeypatch.setattr(LocalBackend, "locked", lock_after_other_node)
+        assert world.highstate("pve1")["corosync.ring_layout"]["result"]
+        assert describe(world) == failover
+
+
+def test_a_failover_from_the_consoles_says_that_highstate_will_end_it():
+    with open_site() as world:
+        world.pillar["failback"] = "auto"
+        set_down(world, "private")
+        report = world.type("salt-call --local corosync.apply degraded=True", world.running)[-1]
+        assert format_message("auto-failback/soon", networks=["private"]) in report["next"]
+        set_down(world)
+        assert ask(world) == ""
+
+
+def test_the_generated_pillar_has_both_keys_as_comments():
+    with open_site() as world:
+        text = world.run("corosync.pillar")["data"]
+    assert "failback" not in yaml.safe_load(text)["corosync"]
+    config = load_config(yaml.safe_load(text.replace("  # failback", "  failback"))["corosync"])
+    assert (config.failback, config.failback_after) == ("auto", 600)

@@ -3,6 +3,7 @@
 import re
 
 import pytest
+from pve_corosync.messages import format_message
 from pve_corosync.render import format_report
 
 from tests.support import failback_site
@@ -107,3 +108,12 @@ def test_a_failed_automatic_failback_names_one_command_and_is_not_repeated_at_on
         world.fire_timers()
         set_down(world)
         assert ask(world, "pve2") == "relapse"
+
+
+def test_the_advice_names_the_substitute_that_its_command_names():
+    with open_site("recommended/3") as world:
+        set_down(world, "lan")
+        world.sim.lose("ring0", 30)
+        verdict = world.ask_status()
+        assert verdict["command"].endswith("-via-bulk")
+        assert format_message("failover", networks=["ring1", "bulk"]) in verdict["text"]

@@ -25,7 +25,7 @@ LINK_TESTS = {("probe", "done"): True, ("probe", "failed"): False, (LINKS_PHASE,
 #: the event that marks a test of the active layout, which proves nothing about a later change to it.
 ACTIVE = "the layout is active"
 #: the event by which a node's run corrects the layout of its first line, once it has the facts.
-SELECTED = "layout selected"
+SELECTED = "selected"
 #: seconds within which a run can continue the previous one: the watch retries after 10 minutes at most.
 MAX_RETRY_GAP_S = 660
 #: seconds after which the same command starts anew instead of resuming.
