@@ -94,7 +94,7 @@ def list_disturbing_paths(cluster: Cluster) -> list[dict[str, str]]:
             unstable = [
                 n
                 for n in ends
-                if _is_measurable(cluster, node, peer, n) and _disturbs(cluster, node, ends[n])
+                if _is_measurable(cluster, node, peer, n) and is_disturbing(cluster, node, ends[n])
             ]
             chosen = traffic.choose_links(node, [n for n in ends if links.get(n) or n in unstable])
             measured += [ends[number] for number in chosen if number in unstable]
@@ -117,12 +117,14 @@ def _is_measurable(cluster: Cluster, node: Node, peer: str, number: int) -> bool
     """Return whether the bursts between a node and a peer measure the quality of their link.
 
     A peer that does not answer joins no UDP exchange. Its echoes count unless an exchange with the others
-    has shown that the network loses only echoes.
+    has shown that the network loses only echoes, or a write has passed while the link is up.
     """
     addresses = node.running[number]
     if peer in cluster.answered:
         theirs = cluster.node(peer).running.get(number, {})
         return all(name in addresses and addresses[name] == theirs.get(name) for name in (node.name, peer))
+    if node.write_hangs is False and node.seen(peer, number):
+        return False
     return bool(cluster.list_live_links(node.name, peer)) and not loses_only_echoes(cluster, node, addresses)
 
 
@@ -226,7 +228,7 @@ def _get_lost_size(limit: int) -> int:
     return min((size for size in SIZES if size > limit), default=limit + 1)
 
 
-def _disturbs(cluster: Cluster, node: Node, ends: Mapping[str, str]) -> bool:
+def is_disturbing(cluster: Cluster, node: Node, ends: Mapping[str, str]) -> bool:
     """Return whether a path is measured as too bad for the packets of a node's daemon.
 
     knet cuts messages by the lowest MTU of its connected links, and finds a new one only after minutes.

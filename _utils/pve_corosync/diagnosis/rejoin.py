@@ -90,10 +90,15 @@ def _would_stall(cluster: Cluster, name: str, peer: Node) -> bool:
     usable = {}
     for number, addresses in peer.running.items():
         ends = {node: addresses.get(node, "") for node in (name, peer.name)}
-        measured = quality.measure_path(cluster, ends)
-        if measured or not (paths.check_path(cluster, ends) is False or paths.is_unanswered(cluster, ends)):
-            usable[number] = measured or quality.Quality()
-    return any(usable[number].is_unstable for number in traffic.choose_links(peer, [*usable]))
+        if paths.check_path(cluster, ends) is not False and not paths.is_unanswered(cluster, ends):
+            usable[number] = ends
+    return any(_is_proven_unstable(cluster, peer, usable[n]) for n in traffic.choose_links(peer, [*usable]))
+
+
+def _is_proven_unstable(cluster: Cluster, peer: Node, ends: dict[str, str]) -> bool:
+    """Lost echoes alone keep no node out: a provider may limit them."""
+    is_proof = any(row.get("udp") or row["limit"] for row in quality.list_bursts(cluster, ends))
+    return is_proof and quality.is_disturbing(cluster, peer, ends)
 
 
 def find_current_file(

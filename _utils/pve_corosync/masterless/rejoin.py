@@ -17,6 +17,7 @@ from pve_corosync.results import Result
 from pve_corosync.rules.nodes import not_member
 from pve_corosync.run.plan_report import describe_steps
 from pve_corosync.run.run import texts_by_node
+from pve_corosync.run.survey import complete_facts
 
 #: seconds until a started daemon must respond.
 START_TIMEOUT_S = 20.0
@@ -35,6 +36,8 @@ def start_corosync(run: NodeRun, findings: list[Finding]) -> Result:
             *findings,
             safe_start.report_unreadable(run.local_node),
         )
+    if run.observed.with_quorum:  # this node could stall their writes
+        run.observed = complete_facts(run.request, run.backend, run.observed)
     step, reasons = safe_start.plan_safe_start(run.request, run.observed)
     if step and run.test:
         return _preview_start(run, findings, step)
