@@ -101,7 +101,7 @@ def _judge_links(cluster: Cluster, node: Node, numbers: set[int]) -> str:
     peers = [peer for peer in node.links if cluster.may_run(peer)]
     if not peers:
         return "?" if len(node.nodelist) > 1 else "up"
-    lost = [peer for peer in peers if any(node.seen(peer, number) is False for number in numbers)]
+    lost = [peer for peer in peers if any(cluster.is_path_down(node.name, peer, n) for n in numbers)]
     others = cluster.answered.values()
     is_reached = any(other.seen(peer, number) for peer in lost for other in others for number in numbers)
     return "DOWN" if lost == peers or is_reached else "up"
