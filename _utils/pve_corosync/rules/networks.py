@@ -39,6 +39,7 @@ def check_stability(cluster: Cluster) -> Iterator[Finding]:
         }
         words = {"fault": describe_instability(view, network, absent), "layout": cluster.layout.name}
         is_entered = is_working and network in view.unstable and _is_entered(view, network)
+        is_entered = is_entered or _would_spoil_traffic(view, network)
         if is_entered or _would_stall_writes(view, network, pairs) or _drops_last_sound_link(view, network):
             yield found(CODE, "entered", words=words, **data)
         elif network in view.unstable:
@@ -110,6 +111,21 @@ def _would_stall_writes(view: reach.NetworkView, network: str, pairs: list[Pair]
     if _carries_traffic(view, network):  # and does no harm, as it drops only jumbo frames
         pairs = [pair for pair in pairs if not view.linked[network].get(pair)]
     return can_write and any(topology.find_preferred_link(pair) in on_network for pair in pairs)
+
+
+def _would_spoil_traffic(view: reach.NetworkView, network: str) -> bool:
+    """Return whether names or data traffic of two nodes with quorum would leave a sound path for this one."""
+    layout = view.cluster.layout
+    if network != layout.primary or network in view.tolerated:
+        return False
+    abandoned = set(layout.abandoned_addresses)
+    sources = [
+        name
+        for name, usage in view.usage.items()
+        if usage.names or (usage.has_movable_users and not abandoned.isdisjoint(usage.addresses.values()))
+    ]
+    pairs = [pair for pair in view.unstable.get(network, ()) if {*pair} <= {*view.cluster.with_quorum}]
+    return any(view.is_up(name, pair) for name in sources for pair in pairs)
 
 
 def _carries_traffic(view: reach.NetworkView, network: str) -> bool:
