@@ -155,6 +155,8 @@ def attach(
     judged = of_request(request, observed, report.get("findings") or (), **more)
     if judged["kind"] in kinds:
         report |= {"verdict": judged, "retcode": exit_codes.FAILED}
+        if report.get("state"):
+            report["state"] = state_rows.list_node_states(observed)
         if report.get("result") in ("planned", "already"):
             report |= {"result": "refused", "summary": "this layout does not help, nothing was changed"}
     return report

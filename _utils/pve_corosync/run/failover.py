@@ -359,7 +359,7 @@ class Phases:
             "result": "failed" if result == "not true" else result,  # only verify returns "not true"
             "retcode": exit_codes.FAILED if failed else exit_codes.OK,
             "findings": findings,
-            "state": state_rows.list_node_states(backend.observed),
+            "state": state_rows.list_node_states(observed),
             "matrix": state_rows.build_link_matrix(backend.observed),
             "networks": state_rows.list_network_states(observed.toward(self.request.layout)),
             "seconds": seconds,
