@@ -34,7 +34,7 @@ HOSTS = "/etc/hosts"
 #: the resolver is slow if a DNS server is down.
 RESOLVE_TIMEOUT = 8.0
 MAX_WAIT = 600.0
-PAUSE = 0.1
+PAUSE = 0.05
 
 
 def update_hosts(addresses: dict, test: bool, force: Collection[str] = (), pillar: Any = None) -> dict:

@@ -78,7 +78,7 @@ def wait_for_certificate(before: ServedCertificate) -> None:
         return f"pveproxy does not answer on port {PORT}"
 
     try:
-        poll_until(find_obstacle, RELOAD_TIMEOUT_S, 0.1)
+        poll_until(find_obstacle, RELOAD_TIMEOUT_S, 0.05)
     except files.Failed as exc:
         raise files.Failed(f"{exc}. See: journalctl -u pveproxy") from exc
 

@@ -208,7 +208,7 @@ class StepExecutor:
             if self.remaining() <= 0:
                 unmet = [f"/etc/pve/corosync.conf {state}, version {self.version} wanted"]
                 break
-            time.sleep(0.2)
+            time.sleep(POLL_S)
         self.record_time("publish")
         self.wait()
         self.outcome["missing"] = unmet + self.outcome["missing"]
