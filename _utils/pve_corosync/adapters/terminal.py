@@ -23,6 +23,7 @@ from typing import Any
 from pve_corosync.adapters import cluster_store
 from pve_corosync.api import exit_codes
 from pve_corosync.render import progress
+from pve_corosync.render.progress_screen import ProgressScreen
 from pve_corosync.report import Report
 from pve_corosync.run.run import Interrupted
 
@@ -75,6 +76,13 @@ def get_startup_seconds(opts: Mapping) -> float:
     """
     started = cluster_store.get_process_start(os.getpid()) if "fun" in opts else None
     return max(0.0, time.time() - started) if started else 0.0
+
+
+def open_screen(opts: Mapping, is_shown: bool = True) -> ProgressScreen:
+    """Return the screen for the progress of a command; its seconds count from Enter."""
+    entered = time.monotonic() - get_startup_seconds(opts)
+    output = write if is_shown else lambda text: None
+    return ProgressScreen(output, lambda: time.monotonic() - entered, is_terminal=os.isatty(2))
 
 
 def has_one_screen(opts: Mapping) -> bool:

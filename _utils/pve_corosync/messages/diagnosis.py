@@ -117,7 +117,6 @@ reached/without | {nodes:and} without quorum for up to {seconds:.1f} s
 reached/many-without | {count} nodes without quorum for up to {seconds:.1f} s
 reached/quorate | quorate after {s:.1f} s
 reached/writable | writable after {s:.1f} s
-reached/after-outage | reached and verified; quorum was back after {seconds:.0f} s
 reached/kept | quorum kept all the time
 reached/all | all in {s:.1f} s
 link-dead | link {link} ({network}) is down between {pairs}; another link connects them

@@ -13,14 +13,18 @@ SLOW_S = 20.0
 
 
 class ProgressScreen:
-    """A writer of progress lines, each prefixed with the seconds that ``elapsed`` returns."""
+    """A writer of progress lines, each prefixed with the seconds that ``elapsed`` returns.
 
-    def __init__(self, write: Callable[[str], None], elapsed: Callable[[], float]):
+    :param is_terminal: a line can be overwritten, so the title of a phase is shown while it runs.
+    """
+
+    def __init__(self, write: Callable[[str], None], elapsed: Callable[[], float], is_terminal: bool = False):
         self.elapsed = elapsed
         self._write = write
+        self._is_terminal = is_terminal
         self._last_write = 0.0
         self._warnings: set[str] = set()
-        #: the title of the current phase, and whether a line has shown it.
+        #: the title of the current phase, and whether no line has shown it yet.
         self._title = ""
         self._is_title_due = False
         #: whether details followed the phase's line, so that its result needs a new line.
@@ -31,6 +35,8 @@ class ProgressScreen:
         self._title = title
         self._is_title_due = True
         self._has_details = False
+        if self._is_terminal:  # the next line starts with this title too, and so covers it
+            self._write(_format_line(self.elapsed(), f"{title}:").splitlines()[0] + "\r")
 
     def end_phase(self, report: Report) -> None:
         """Show the result of a phase, unless its line shows the plan and all went as planned."""
@@ -78,4 +84,8 @@ class ProgressScreen:
         if self._is_title_due:
             self._show_result(format_message("phase-under-way"))
         self._last_write = self.elapsed()
-        self._write(progress.wrap_line(text, f"{self._last_write:4.0f} s  ") + "\n")
+        self._write(_format_line(self._last_write, text) + "\n")
+
+
+def _format_line(seconds: float, text: str) -> str:
+    return progress.wrap_line(text, f"{seconds:4.0f} s  ")

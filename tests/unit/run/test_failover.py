@@ -206,6 +206,14 @@ def test_a_run_reports_as_changed_what_it_changed():
     ]
 
 
+def test_a_terminal_shows_the_running_phase_until_its_result_covers_it():
+    written = []
+    screen = ProgressScreen(written.append, iter([3, 9]).__next__, is_terminal=True)
+    screen.begin_phase("services")
+    screen.end_phase({"result": "done", "retcode": 0, "summary": "ok"})
+    assert written == ["   3 s  services:\r", "   9 s  services: ok\n"]
+
+
 def test_what_takes_long_shows_what_it_waits_for():
     written = []
     clock = iter(range(11, 200, 11))
