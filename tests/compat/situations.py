@@ -307,6 +307,8 @@ ANSWERED = {
     "pve_firewall.remove": {},
     "pve_firewall.state": {},
     "pve_guests.list": {},
+    "pve_node.data_network": {"layout": "nominal", "home": "nominal", "left": [], "test": True},
+    "pve_node.migration_network": {},
     "pvecm.drop_key": {"fingerprint": "SHA256:" + "a" * 43},
     "pvecm.nodes": {},
     "pvecm.status": {},

@@ -154,7 +154,8 @@ def move_primary(run: Phase, test: bool = False, services: bool = True) -> Resul
     for node in movers:
         if not _restart_pve_cluster(run, node, wanted[node]):
             return run.ends("failed", format_message("names-to/stopped", node=node))
-    data, followed = "", True
+    data = changes["datacenter"] = ""
+    followed = True
     has_data_settings = phases.may_have_data_settings(run.request.view(observed))
     # a failback also checks the record of what a failover has replaced
     if has_data_settings or run.request.layout.name == run.request.config.default_layout:
@@ -370,14 +371,14 @@ def _plan_updates(request: Request, answers: dict[str, dict], force: bool | None
     return updates
 
 
-def _update_nodes(run: Phase, updates: dict[str, bool], facts: dict[str, dict]) -> dict[str, dict]:
+def _update_nodes(run: Phase, updates: dict[str, bool], answers: dict[str, dict]) -> dict[str, dict]:
     """Have nodes write their host key files, and perhaps new certificates; return the successful outcomes.
 
     Nodes with an earlier release go one at a time: they may sign without the lock of the cluster.
     """
     settings = run.settings
     outcomes: dict[str, dict] = {}
-    together = [node for node, renews in updates.items() if renews and facts[node].get("reloads_services")]
+    together = [node for node, renews in updates.items() if renews and answers[node].get("reloads_services")]
     for start in range(0, len(together), RENEWALS_AT_ONCE):
         nodes = together[start : start + RENEWALS_AT_ONCE]
         wait = len(nodes) * settings["certs_timeout"] + settings["services_timeout"]
