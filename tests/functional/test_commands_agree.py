@@ -223,6 +223,16 @@ def test_migration_does_not_return_to_a_switch_without_jumbo_frames(design_world
     assert (report["result"], sizes) == ("refused", [1500])
 
 
+@pytest.mark.slow
+@pytest.mark.parametrize("percent", [10, 20, 30])
+def test_free_echoes_show_loss_behind_closed_test_ports(design_world, percent):
+    world = design_world("rented/2/generated")
+    world.sim.close_test_ports("public")
+    world.sim.lose("public", percent)
+    assert run(world, "failover")["layout"] == "avoid-public-via-private"
+    assert run(world, "failback")["result"] == "refused"
+
+
 def test_a_fleet_without_time_to_measure_still_sees_hanging_writes(design_world, monkeypatch):
     monkeypatch.setattr(measurement, "BUDGET_S", 0)
     world = design_world("guide/2/generated")

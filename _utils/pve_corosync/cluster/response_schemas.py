@@ -280,7 +280,7 @@ _FACTS = {
     "replaced_for": {text: text},
     "pings": PINGS,
     "flaps": {text: {LINK: COUNT}},
-    "bursts": {text: {"sent! lost!": COUNT, "limit!": maybe(COUNT), "mtu": COUNT}},
+    "bursts": {text: {"sent! lost!": COUNT, "limit!": maybe(COUNT), "mtu": COUNT, "scattered": flag}},
     "flap_pings": FLAP_PINGS,
     "write_hangs": flag,
     "undo": {"txn!": text, "since!": number, "undo!": [ENTRY]},

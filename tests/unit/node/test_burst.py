@@ -58,6 +58,12 @@ def test_a_black_hole_and_loss_are_told_apart():
     assert row["limit"] == 1000 and estimate_loss([row]) == pytest.approx(0.2, abs=0.09)
 
 
+@pytest.mark.parametrize("every", [2, 5, 20])
+def test_random_loss_is_told_from_a_rate_limit(every):
+    assert "scattered" not in measure(lambda number, size: number < 10 or number % every == 0)
+    assert sum("scattered" in measure(lose(0.2, 100 * every + seed)) for seed in range(50)) >= 45
+
+
 def test_a_blip_is_no_loss():
     assert measure(lambda number, size: not 5 <= number < 30)["lost"] == 0
 
