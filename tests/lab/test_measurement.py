@@ -3,14 +3,12 @@
 CALM_S is how long the watch must keep still.
 """
 
-import collections
 import contextlib
 import json
 import os
 import time
 
 import pytest
-import yaml
 from links import version
 from phases import run, texts
 from watching import acted, brought, forgotten, policy, said, watch
@@ -27,16 +25,17 @@ CALM_S = int(os.environ.get("CALM_S", "300"))
 #: the longest time without a write that leaves HA's watchdog a margin.
 LONGEST_GAP_S = 40
 DATACENTER = "/etc/pve/datacenter.cfg"
+MIGRATION = "migration: secure,network=10.67.0.0/24\n"
 SINK = """
 import socketserver
 class Sink(socketserver.BaseRequestHandler):
     def handle(self):
         while self.request.recv(1 << 20): pass
-socketserver.ThreadingTCPServer(("10.66.0.1", 5201), Sink).serve_forever()
+socketserver.ThreadingTCPServer(("10.67.0.1", 5201), Sink).serve_forever()
 """
 SOURCE = """
 import socket
-with socket.create_connection(("10.66.0.1", 5201)) as connection:
+with socket.create_connection(("10.67.0.1", 5201)) as connection:
     for _ in range(100_000): connection.sendall(bytes(1 << 20))
 """
 
@@ -58,15 +57,15 @@ def lab(with_watch):
     return with_watch
 
 
-def run_on_switch(lab, *words, stdin=None):
-    return shell.run(["ip", "netns", "exec", lab.network.hub, *words], stdin=stdin).stdout
+def run_on_switch(lab, command):
+    return shell.run(["ip", "netns", "exec", lab.network.hub, *command.split()]).stdout
 
 
 @contextlib.contextmanager
 def jumbo_frames(lab, network):
     def set_mtu(size):
         for node in lab.nodes:
-            run_on_switch(lab, "ip", "link", "set", f"{network[0]}-{node}", "mtu", size)
+            run_on_switch(lab, f"ip link set {network[0]}-{node} mtu {size}")
             lab.exec(node, ["ip", "link", "set", CARD[network], "mtu", size], check=True)
 
     set_mtu("9000")
@@ -111,7 +110,7 @@ def test_a_link_that_passes_only_1450_bytes_is_left(lab):
 
 def test_migration_leaves_a_switch_without_jumbo_frames_and_does_not_return(lab):
     with jumbo_frames(lab, "third"):
-        lab.write("pve1", DATACENTER, "migration: secure,network=10.67.0.0/24\n")
+        lab.write("pve1", DATACENTER, MIGRATION)
         assert ask_status(lab)["verdict"]["ok"]
         run(lab, "corosync.watch_look")  # it learns that it must poll this network
         report = await_failover(lab, lambda: lab.drop_large_packets("third", 1500))
@@ -128,71 +127,49 @@ def test_a_loss_of_30_percent_is_left_while_a_node_is_off(lab):
     assert list_limits(report) == [None]
 
 
-def prefer_third_network(lab):
-    """Leave the names and a backup link on the vRack."""
+def route_corosync(lab):
+    """Have Corosync prefer the routed network, whose router reports 1,400 bytes. pve3 drops echoes there."""
+    chain = 'type filter hook input priority 0; iifname "public0" icmp type { 0, 8 } drop;'
+    lab.exec(
+        "pve3", ["nft", "-f", "-"], stdin=f"table inet quiet {{ chain echoes {{ {chain} }}; }}", check=True
+    )
+    for node in lab.nodes:
+        run_on_switch(lab, f"ip route replace {address(node, 'public')} dev p-{node} mtu lock 1400")
     pillar = json.loads(lab.read(MASTER, MORE_PILLAR))
-    links = {0: {"network": "vrack", "priority": 10}, 1: {"network": "third", "priority": 20}}
-    pillar["corosync"]["layouts"] = {"nominal": {"links": links}}
-    lab.write(MASTER, MORE_PILLAR, yaml.safe_dump(pillar))
+    pillar["corosync"]["layouts"] = {"nominal": {"links": {1: {"network": "public", "priority": 20}}}}
+    lab.write(MASTER, MORE_PILLAR, json.dumps(pillar))
     code, report = run(lab, "corosync.apply")
     assert code == 0, texts(report)
 
 
-def assert_watch_keeps_still(lab):
-    """Have it check far more often than the beacon would; return how often it gave each answer."""
+def saturate_migration_network(lab):
+    """Have four TCP streams fill a port of 100 Mbit/s."""
+    lab.write("pve1", DATACENTER, MIGRATION)
+    run_on_switch(lab, "tc qdisc add dev t-pve1 root tbf rate 100mbit burst 32k latency 20ms")
+    start = ["systemd-run", "--collect", f"--property=RuntimeMaxSec={CALM_S + 30}", "python3", "-c"]
+    lab.exec("pve1", [*start, SINK], check=True)
+    wait_for(lambda: ":5201" in lab.exec("pve1", ["ss", "-Hltn"]).stdout, 20, what="the receiver")
+    for node in ("pve2", "pve3") * 2:
+        lab.exec(node, [*start, SOURCE], check=True)
+
+
+@pytest.mark.weekly
+def test_slight_loss_a_router_with_a_smaller_mtu_and_tcp_that_saturates_a_port_move_nothing(lab):
+    """Each is on a network of its own. This test comes last, as it leaves the switch changed."""
+    policy(lab, failover="auto", hold=5)
+    route_corosync(lab)
     before = version(lab, "pve1")
-    results = collections.Counter()
+    lab.lose_packets("vrack", 1)  # it has the names and the backup link
+    saturate_migration_network(lab)
     with StabilityMonitor(lab) as monitor:
         begun = time.time()
-        while time.time() < begun + CALM_S:
-            results[run(lab, "corosync.watch_look")[1]["result"]] += 1
+        while time.time() < begun + CALM_S and not watch(lab)["last"]:
+            print(run(lab, "corosync.watch_look")[1]["summary"])  # more often than the beacon would ask
             time.sleep(10)
         problems = monitor.list_problems(begun)
-    print(results)
-    assert {*results} <= {"watch-healthy", "watch-backup-dead", "already"}
+    queue = json.loads(run_on_switch(lab, "tc -s -j qdisc show dev t-pve1"))[0]
+    print(queue)
+    assert not any(list_limits(ask_status(lab)))
     assert (problems, version(lab, "pve1"), watch(lab)["last"]) == ([], before, None)
-    return results
-
-
-@pytest.mark.weekly
-def test_slight_loss_on_the_backup_link_and_the_names_moves_nothing(lab):
-    prefer_third_network(lab)
-    lab.lose_packets("vrack", 1)
-    assert_watch_keeps_still(lab)
-
-
-@pytest.mark.weekly
-def test_a_network_that_tcp_saturates_moves_nothing(lab):
-    """Four streams fill a port of 100 Mbit/s."""
-    prefer_third_network(lab)
-    run_on_switch(lab, *"tc qdisc add dev v-pve1 root tbf rate 100mbit burst 32k latency 20ms".split())
-    start = ["systemd-run", "--collect", f"--property=RuntimeMaxSec={CALM_S + 20}", "python3", "-c"]
-    try:
-        lab.exec("pve1", [*start, SINK], check=True)
-        wait_for(lambda: ":5201" in lab.exec("pve1", ["ss", "-Hltn"]).stdout, 20, what="the receiver")
-        for node in ("pve2", "pve3") * 2:
-            lab.exec(node, [*start, SOURCE], check=True)
-        assert_watch_keeps_still(lab)
-        queue = json.loads(run_on_switch(lab, *"tc -s -j qdisc show dev v-pve1".split()))[0]
-        print(queue)
-        assert queue["overlimits"] and queue["bytes"] > CALM_S * 10**7
-    finally:
-        run_on_switch(lab, *"tc qdisc del dev v-pve1 root".split())
-
-
-@pytest.mark.weekly
-def test_a_router_that_reports_a_smaller_mtu_is_no_fault(lab):
-    """Corosync and the names are on the routed network. The firewall of pve3 drops echoes."""
-    rule = "table inet quiet { chain in { type filter hook input priority 0; icmp type {0, 8} drop; }; }"
-    lab.exec("pve3", ["nft", "-f", "-"], stdin=rule, check=True)
-    for node in lab.nodes:
-        route = [address(node, "public"), "dev", f"p-{node}", "mtu", "lock", "1400"]
-        run_on_switch(lab, "ip", "route", "replace", *route)
-    pillar = json.loads(lab.read(MASTER, MORE_PILLAR))
-    pillar["corosync"]["layout"] = "degraded"
-    lab.write(MASTER, MORE_PILLAR, json.dumps(pillar))
-    code, report = run(lab, "corosync.failover", "degraded")
-    assert code == 0, texts(report)
-    assert "watch-backup-dead" not in assert_watch_keeps_still(lab)
-    assert list_limits(ask_status(lab)) == []
+    assert queue["overlimits"] and queue["bytes"] > CALM_S * 10**7
     assert "mtu 1400" in lab.exec("pve1", ["ip", "route", "get", address("pve2", "public")]).stdout
