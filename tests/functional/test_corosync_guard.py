@@ -5,7 +5,7 @@ import threading
 import time
 
 import pytest
-from _corosync_world import VRACK
+from _corosync_world import PUBLIC, VRACK, conf
 from _steps import local
 from pve_corosync.node import files, write_guard
 from salt.exceptions import SaltInvocationError
@@ -17,7 +17,6 @@ GUARD = {
     "layout": "nominal",
     "network": "vrack",
     "sockets": {name: [[address, 5405]] for name, address in VRACK.items()},
-    "patience": 0,
     "back": {"layout": "degraded", "pillar": {}, "is_in_pillar": True, "names": True},
 }
 
@@ -57,11 +56,28 @@ def test_a_request_without_this_node_starts_nothing(staged):
     assert not locate(staged, "guard").exists()
 
 
-def test_it_blocks_while_another_link_is_up_and_else_rolls_back(guarded, monkeypatch):
+@pytest.fixture
+def guard(guarded, monkeypatch):
+    """The guard's program on a node with two links, without its patience."""
     assert guarded.salt["corosync.step"]("run1", local())["ok"]
     monkeypatch.setattr(files, "root", lambda: str(guarded.root))
     monkeypatch.setattr("pve_corosync.cluster.write_guard.FAILED_AFTER_S", 0)
-    guard = write_guard.Guard(json.loads(locate(guarded, "guard").read_text()))
+    return write_guard.Guard(json.loads(locate(guarded, "guard").read_text()))
+
+
+def test_it_restores_a_backup_link_that_was_removed(guarded, guard):
+    guard.check()
+    assert guarded.salt["corosync.step"]("run1", local(2, conf(7), 7, connected=[0]))["ok"]
+    guard.check()
+    assert guarded.salt["corosync.runtime"]()["version"] == 7
+    guarded.daemon(dead_links=[0])
+    guard.check()
+    facts = guarded.salt["corosync.facts"]()
+    assert facts["local"]["text"] == conf(8, {0: VRACK, 2: PUBLIC}) and facts["runtime"]["version"] == 8
+
+
+def test_it_blocks_while_another_link_is_up_and_else_rolls_back(guarded, guard, monkeypatch):
+    monkeypatch.setattr("pve_corosync.cluster.write_guard.RESTORE_S", 0)
 
     def check(*dead_links):
         guarded.daemon(dead_links=list(dead_links))
@@ -78,7 +94,7 @@ def test_it_blocks_while_another_link_is_up_and_else_rolls_back(guarded, monkeyp
     assert guarded.calls("systemd-run")[-1].endswith("corosync.go_back run1")
 
 
-def test_a_failure_ends_a_step_that_hangs_but_not_the_next_run(guarded):
+def test_a_failure_ends_a_step_that_hangs_but_no_run_that_leaves_the_network(guarded):
     def note_failure():
         path = locate(guarded, "guard")
         files.write_json(str(path), json.loads(path.read_text()) | {"failed": time.time()})
@@ -87,5 +103,6 @@ def test_a_failure_ends_a_step_that_hangs_but_not_the_next_run(guarded):
     threading.Timer(1, note_failure).start()
     assert guarded.salt["corosync.step"]("run1", local(deadline_s=60))["code"] == "writes-stalled"
     guarded.daemon(syncs_until=0)
-    guarded.salt["corosync.stage"]("run2", [local()], takes_over=["run1"])
+    leaving = local(2, conf(7, {2: PUBLIC}), 7)
+    guarded.salt["corosync.stage"]("run2", [local(), leaving], takes_over=["run1"])
     assert guarded.salt["corosync.step"]("run2", local())["ok"]

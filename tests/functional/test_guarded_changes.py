@@ -24,14 +24,11 @@ from tests.support.relapse import FAULTS, WAYS, Relapse, prepare
 
 pytestmark = pytest.mark.slow
 
-#: seconds in which writes must be back, or the nodes must have begun to roll back.
-NOTICED_S = 20
-
 
 def leave_alone(world):
     """Let the nodes do what they do without an operator."""
     for _ in range(int(RUN_FIRST_S)):
-        world.nodes.sleep(1.5)
+        world.nodes.sleep(2)
         world.nodes.wake()
         world.fire_timers()
 
@@ -55,7 +52,7 @@ def test_a_failback_survives_a_fault_after_every_change(way, fault):
                 assert changes > 4 and list_links(world) == ["private"] and not world.nodes.guards
                 return
             leave_alone(world)
-            assert relapse.stalled_s <= NOTICED_S, changes
+            assert relapse.stalled_s < SAFE_LOSS, changes
             assert is_stable(world) and list_used_networks(world) == {"public"}, changes
 
 
@@ -81,10 +78,11 @@ def test_an_interrupted_failback_to_a_sound_network_is_left_as_it_is():
         assert run(world, FAILBACK)["retcode"] == 0 and not world.nodes.guards
 
 
-def test_a_master_takes_the_names_back_itself():
+@pytest.mark.parametrize("changes", [3, 5, 9], ids=["links", "names", "last step"])
+def test_a_master_takes_the_names_back_itself(changes):
     with open_site() as world:
         prepare(world, "master")
-        Relapse(world, 5, "all cables")
+        Relapse(world, changes, "all cables")
         report = run(world, FAILBACK)
         assert report["result"] == "failed" and list_codes(report).count("went-back") == 1
         assert list_used_networks(world) == {"public"} and not world.nodes.guards
@@ -111,7 +109,7 @@ def test_a_layout_with_two_rings_is_guarded_too(way):
         relapse = Relapse(world, 1, "black hole", "ring0")
         WAYS[way](world)
         leave_alone(world)
-        assert relapse.stalled_s <= NOTICED_S and is_stable(world) and list_links(world)[0] != "ring0"
+        assert relapse.stalled_s < SAFE_LOSS and is_stable(world) and list_links(world)[0] != "ring0"
 
 
 @pytest.mark.parametrize("way", ["master", "salt-ssh"])

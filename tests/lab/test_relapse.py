@@ -78,7 +78,7 @@ def three(booted_three):
     since = f"--since=@{time.time():.0f}"
     yield lab
     for node in lab.nodes:
-        print(lab.exec(node, ["journalctl", since, "-t", "python", "-t", "salt-call"]).stdout)
+        print(lab.exec(node, ["journalctl", since, "-t", "python", "-t", "salt-call", "--grep=^[^ ]"]).stdout)
 
 
 def fail_over(lab):
@@ -134,7 +134,7 @@ def test_the_nodes_roll_back_if_the_run_is_dead(three):
 @pytest.mark.weekly
 def test_a_busy_machine_causes_no_rollback(three):
     for _ in range(5):
-        assert run(three, "corosync.failover")[0] == 0
+        fail_over(three)
         with busy_machine(300):
             code, report = run(three, "corosync.failback")
         assert code == 0, report

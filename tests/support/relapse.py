@@ -47,13 +47,10 @@ def prepare(world, way, network="private"):
 
 
 class Relapse:
-    """Breaks a network after so many changes, and measures the time in which writes do not get through.
-
-    The time ends when a node's rollback is due: unlike real nodes, simulated ones wait for each other.
-    """
+    """Breaks a network after so many changes, and measures the time in which writes do not get through."""
 
     def __init__(self, world, changes, fault, network="private", end=None):
-        self.has_begun = self.is_rollback_due = False
+        self.has_begun = False
         self.stalled_s = 0.0
         counter = itertools.count(1)
         sim, sleep, call = world.sim, world.nodes.sleep, world.nodes.call
@@ -68,12 +65,10 @@ class Relapse:
 
         def sleep_and_measure(seconds):
             for part in [1] * int(seconds) + [seconds % 1]:
-                if not self.is_rollback_due:
-                    self.stalled_s += part * any(
-                        sim.is_disturbed(n) or not sim.has_quorum(n) for n in sim.daemons
-                    )
+                self.stalled_s += part * any(
+                    sim.is_disturbed(n) or not sim.has_quorum(n) for n in sim.daemons
+                )
                 sleep(part)
-                self.is_rollback_due |= bool(world.nodes.list_due_guards())
 
         def call_and_count(name, function, *args):
             value = call(name, function, *args)

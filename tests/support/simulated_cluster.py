@@ -125,7 +125,7 @@ class SimulatedCluster(FollowupFunctions, GuardFunctions, MemberFunctions):
 
         # what nodes keep
         self.txn, self.kept = None, {}  # the outcomes of a run's steps
-        self.locks, self.staged_at = set(), {}
+        self.locks, self.goals = set(), {}  # node -> the last file of the run that holds it
         self.guards = {}
         self.blocks, self.blocked_until = [], 0  # (node, links) of each block so far; the last one's end
         self.is_cluster_locked = False  # by a run on a node
@@ -410,7 +410,7 @@ class SimulatedCluster(FollowupFunctions, GuardFunctions, MemberFunctions):
             self.txn, self.kept = txn, {}
         if not said:
             self.locks.add(name)
-            self.clock = self.staged_at[name] = self.clock + 0.001 * bool(self.guards)
+            self.goals[name] = steps and steps[-1]["conf"]
             self.ready[name] = back
         told = {"ok": not said, "checks": [{"ok": not said, "text": said}]}
         return told | {"back": self.back_says.get(name, "")}

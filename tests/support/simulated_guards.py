@@ -2,6 +2,7 @@
 
 import dataclasses
 import json
+import math
 
 from pve_corosync.cluster import write_guard
 from pve_corosync.cluster.node import Node
@@ -9,7 +10,9 @@ from pve_corosync.cluster.node import Node
 from tests.support.simulation import NOW
 
 #: seconds after which the guards have reacted to a fault, and to each other.
-REACTION_S = 20
+REACTION_S = 30
+#: seconds until a node that blocks its only link takes a reload.
+MEMBERSHIP_S = 8
 
 
 @dataclasses.dataclass
@@ -21,6 +24,8 @@ class Guard:
     hanging_s: int = 0
     retransmits: int = 0
     is_rolling_back: bool = False
+    with_spare: str = ""
+    reloads_at: float = math.inf
 
 
 class GuardFunctions:
@@ -29,9 +34,8 @@ class GuardFunctions:
     def corosync_guard_writes(self, name, request):
         self.guards.pop(name, None)
         if record := json.loads(bytes.fromhex(request))["guard"]:
-            self.guards[name] = Guard(
-                record, record["sockets"][name][0][0], self.clock + write_guard.LIFETIME_S
-            )
+            record["address"] = record["sockets"][name][0][0]
+            self.guards[name] = Guard(record, record["address"], self.clock + write_guard.LIFETIME_S)
         self._apply_guards()
         return {"armed": bool(record)}
 
@@ -42,6 +46,7 @@ class GuardFunctions:
             self.clock = second
             for name, guard in self.guards.items():
                 self._check_guard(name, guard)
+                self._keep_spare_link(name, guard)
             self._apply_guards()
         self.clock = end
         self._apply_guards()
@@ -64,14 +69,18 @@ class GuardFunctions:
         ]
 
     def _get_lock(self, name):
-        return {"since": NOW + self.staged_at[name]} if name in self.locks else None
+        return (
+            {"leads_to": write_guard.list_preferred_addresses(self.goals[name])}
+            if name in self.locks and self.goals[name]
+            else None
+        )
 
     def is_interrupted(self, name):
         """Whether a node's guard ends the steps of the run that holds it."""
         guard = self.guards.get(name)
         return (
             bool(guard)
-            and name in self.locks
+            and bool(self._get_lock(name))
             and write_guard.is_interrupted(guard.record, self._get_lock(name))
         )
 
@@ -91,7 +100,27 @@ class GuardFunctions:
             guard.record.setdefault("failed", NOW + self.clock)
             guard.record["blocked"] = guard.address if guard.rule.state == "blocking" else None
 
+    def _keep_spare_link(self, name, guard):
+        daemon = self.sim.daemons[name]
+        if write_guard.has_spare_link(daemon.local, guard.address):
+            guard.with_spare = daemon.local
+        elif (
+            guard.rule.has_failed
+            and guard.with_spare
+            and (name not in self.locks or self.is_interrupted(name))
+        ):
+            if restored := write_guard.restore_links(guard.with_spare, daemon.local):
+                daemon.local, guard.reloads_at = restored, self.clock + MEMBERSHIP_S
+        if self.clock >= guard.reloads_at:
+            self.sim.change([name])
+            guard.reloads_at = math.inf
+        guard.record["restoring"] = guard.reloads_at < math.inf
+
     def _apply_guards(self):
+        for name, guard in self.guards.items():
+            if guard.rule.state == "left" and self.is_interrupted(name):
+                self.locks.discard(name)
+                self.busy.pop(name, None)
         self.guards = {
             name: guard
             for name, guard in self.guards.items()
@@ -100,5 +129,5 @@ class GuardFunctions:
         self.sim.shunned = frozenset(
             (self.sim.nets[guard.address], name)
             for name, guard in self.guards.items()
-            if guard.rule.state == "blocking"
+            if guard.rule.state == "blocking" or guard.record.get("restoring")
         )

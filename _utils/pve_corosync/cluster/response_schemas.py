@@ -223,6 +223,7 @@ GUARD = {
     "txn! layout! network!": text,
     "failed": number,
     "blocked": text,
+    "restoring": flag,
     "back": {"layout!": text, "pillar!": plain, "is_in_pillar!": flag},
 }
 SERVERS = {

@@ -9,16 +9,24 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import Any, Literal
 
+from pve_corosync import conf
+from pve_corosync.addresses import canonical
 from pve_corosync.cluster import traffic
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.node import Node
+from pve_corosync.conf.links import signatures
+from pve_corosync.pillar.link_options import rank_links
 
 #: seconds for which a write must hang, or the guarded network must be down.
 FAILED_AFTER_S = 5.0
 #: seconds for which evidence counts.
 WINDOW_S = 15.0
+#: so many unanswered samples show that a new membership does not get through.
+STUCK_SAMPLES = 3
 #: seconds that a node leaves the rollback to the run, while another link carries the writes.
 RUN_FIRST_S = 60.0
+#: the same while none does: the time for a restored backup link to connect.
+RESTORE_S = 30.0
 #: seconds after which a guard ends although no run has released it.
 LIFETIME_S = 900.0
 
@@ -35,6 +43,7 @@ class GuardSample:
     spare: frozenset[str] | None  #: the peers that other networks connect; None if these have no link
     retransmits: int
     token_s: float  #: a new link connects within Totem's token timeout
+    is_stale: bool = False  #: the daemon does not answer, as while it forms a membership
 
 
 def sample_links(node: Node, address: str, retransmits: int) -> GuardSample:
@@ -72,7 +81,7 @@ class GuardRule:
     def update(self, now: float, sample: GuardSample, hanging_s: float) -> None:
         """Take a sample into account.
 
-        :param hanging_s: the age of the write that is under way. One that was refused has ended.
+        :param hanging_s: the age of the write that is under way.
         """
         self.samples = {at: row for at, row in self.samples.items() if now - at <= WINDOW_S} | {now: sample}
         self.peers = self.peers.union(sample.reached, sample.spare or ())
@@ -94,13 +103,40 @@ class GuardRule:
         return lost if sample.spare is None else lost & sample.spare
 
     def _has_evidence(self, latest: GuardSample) -> bool:
-        """Return whether Totem has resent messages or a link has failed, and no absent peer explains it."""
+        """Return whether Totem resends or is stuck, or a link has failed, unless a peer is absent."""
         if latest.spare is not None and not self.peers <= latest.reached | latest.spare:
             return False
+        if sum(row.is_stale for row in self.samples.values()) >= STUCK_SAMPLES:
+            return True
         return any(
             row.retransmits < latest.retransmits or row.reached - latest.reached
             for row in self.samples.values()
         )
+
+
+def list_preferred_addresses(text: str) -> list[str]:
+    """Return the addresses of the preferred link in a corosync.conf."""
+    links = conf.parse(text).links()
+    ranked = rank_links({number: link["options"] for number, link in links.items()})
+    return [canonical(address) for number in ranked[:1] for address in links[number]["addresses"].values()]
+
+
+def has_spare_link(text: str, address: str) -> bool:
+    """Return whether a corosync.conf has a link beside those of a node's guarded address."""
+    links = conf.parse(text).links().values()
+    return any(address not in map(canonical, link["addresses"].values()) for link in links)
+
+
+def restore_links(earlier: str, current: str) -> str | None:
+    """Return the earlier corosync.conf as the next version, if links have only been removed since.
+
+    All nodes arrive at the same file without talking to each other.
+    """
+    restored, running = conf.parse(earlier), conf.parse(current)
+    if not signatures(running).items() < signatures(restored).items():
+        return None
+    restored.set_version(running.version + 1)
+    return restored.text
 
 
 def has_guard_fired(observed: Cluster) -> bool:
@@ -109,15 +145,15 @@ def has_guard_fired(observed: Cluster) -> bool:
 
 
 def is_interrupted(guard: dict[str, Any], lock: dict[str, Any]) -> bool:
-    """Return whether the network has failed since a run took a node's lock. A later run knows of that.
+    """Return whether the network has failed to which the run with a node's lock leads.
 
     :param guard: the guard's record. :param lock: of ``node.runs.holder``.
     """
-    return (guard.get("failed") or 0) >= lock["since"]
+    return bool(guard.get("failed")) and guard["address"] in lock.get("leads_to", ())
 
 
 def is_rollback_due(guard: dict[str, Any], state: State, lock: dict[str, Any] | None, now: float) -> bool:
     """Return whether a node whose guarded network has failed must roll back, because no run does."""
     if not guard.get("back") or (lock and not is_interrupted(guard, lock)):
         return False
-    return now - guard["failed"] >= (RUN_FIRST_S if state == "blocking" else guard["patience"])
+    return now - guard["failed"] >= (RUN_FIRST_S if state == "blocking" else RESTORE_S)

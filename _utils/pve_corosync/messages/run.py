@@ -19,6 +19,7 @@ file-older | {nodes:and} {nodes:has|have} an older corosync.conf, with which Cor
     -> once {nodes:it is|they are} back: {again}
 why-back | {lost:and} lost quorum
 why-back/writes | the new link did not carry the writes
+guards-restoring | waiting for the nodes to restore the backup link
 writes-unguarded | {nodes:and} ran no guard during the change: {error}
     -> check the result: {salt-run:corosync.status}
 network-relapsed | {network} failed during the change to {layout}

@@ -2,18 +2,20 @@
 
 It writes to ``/etc/pve`` and samples the links once a second (``cluster.write_guard`` has the rule). If the
 guarded network fails, it blocks that network's links and notes the failure in its record, which ends a step.
-If no run rolls back then, it starts this node's rollback.
+It restores a backup link that has been removed. If no run rolls back then, it starts this node's rollback.
 """
 
 from __future__ import annotations
 
 import contextlib
 import logging
+import math
 import os
 import sys
 import threading
 import time
 from collections.abc import Callable
+from dataclasses import replace
 
 if __name__ == "__main__":
     # isolated (-I): nothing but the standard library is on the path, until this puts the package's root there
@@ -23,6 +25,7 @@ from pve_corosync.addresses import canonical
 from pve_corosync.cluster import write_guard
 from pve_corosync.cluster.node import Node
 from pve_corosync.cluster.step_outcome import WRITES_STALLED
+from pve_corosync.conf import ConfError
 from pve_corosync.node import daemon, etc_pve_client, etc_pve_lock, files, link_block, runs
 from pve_corosync.node.systemd_timer import GUARD, ROLLBACK
 from pve_corosync.tools import corosync
@@ -50,6 +53,7 @@ def arm(record: dict) -> None:
     """Start the guard, in place of any other."""
     GUARD.stop()  # one that was released may still be ending
     release()
+    record = record | {"address": canonical(record["sockets"][0][0])}
     GUARD.arm(record, [sys.executable, "-I", "-S", os.path.abspath(__file__), files.root()], after=0.1)
 
 
@@ -69,7 +73,7 @@ def check_run() -> None:
 def check_address(address: str) -> None:
     """Raise :class:`NetworkFailed` if this node's name must not move to an address."""
     record = GUARD.read_record()
-    if record and record.get("failed") and _get_address(record) == address:
+    if record and record.get("failed") and record["address"] == address:
         raise NetworkFailed(record)
 
 
@@ -83,6 +87,10 @@ class Guard:
         self.write_began: float | None = None
         self.has_ended = threading.Event()
         self.is_rolling_back = False
+        #: the last local file with a link on another network, and when it was restored.
+        self.with_spare = ""
+        self.restored_at = -math.inf
+        self.is_spare_removed = self.needs_reload = False
 
     def run(self) -> None:
         """Guard until the network is left, the record is deleted, or the guard's lifetime is over."""
@@ -95,20 +103,38 @@ class Guard:
                 time.sleep(PAUSE_S)
         finally:
             release()
+        with runs.locked("run", 10.0):  # the lock of a dead run would keep the names from following
+            if (lock := runs.holder()) and write_guard.is_interrupted(self.record, lock):
+                runs.give_back(lock["txn"])
         self.has_ended.set()
         writer.join(CLEANUP_S)
 
     def check(self) -> None:
         """Take one sample, and act on it."""
-        self.sample = self._sample_links() or self.sample  # a daemon that forms a membership does not answer
+        _attempt(self._read_local_file)
+        self.sample = self._sample_links() or (self.sample and replace(self.sample, is_stale=True))
         if not self.sample:
             return
         now = time.monotonic()
-        self.rule.update(now, self.sample, now - (self.write_began or now))
+        # the peers may have loaded the file, even if this daemon has not
+        sample = replace(self.sample, spare=None) if self.is_spare_removed else self.sample
+        self.rule.update(now, sample, now - (self.write_began or now))
         if self.rule.has_failed:
             self.record.setdefault("failed", time.time())
-            for act in (self._renew_block, self._save_record, self._roll_back_if_due):
+            for act in (
+                self._restore_spare_link,
+                self._renew_block,
+                self._save_record,
+                self._reload,
+                self._roll_back_if_due,
+            ):
                 _attempt(act)
+
+    def _read_local_file(self) -> None:
+        text = files.read_text(files.path(files.LOCAL_CONF))
+        if write_guard.has_spare_link(text, self.record["address"]):
+            self.with_spare = text
+        self.is_spare_removed = self.with_spare not in ("", text)
 
     def _sample_links(self) -> write_guard.GuardSample | None:
         results = daemon.query("cmap", "stats", timeout=PAUSE_S)
@@ -117,18 +143,36 @@ class Guard:
             return None
         retransmits = daemon.parse_output(corosync.cmap, results["stats"]).get("stats.srp.mcast_retx", 0)
         node = Node("", {"runtime": runtime, "links": links})
-        return write_guard.sample_links(node, _get_address(self.record), retransmits)
+        return write_guard.sample_links(node, self.record["address"], retransmits)
+
+    def _restore_spare_link(self) -> None:
+        path, lock = files.path(files.LOCAL_CONF), runs.holder()
+        if not self.is_spare_removed or (lock and not write_guard.is_interrupted(self.record, lock)):
+            return
+        text = files.read_text(path)
+        if restored := write_guard.restore_links(self.with_spare, text):
+            files.back_up(files.LOCAL_COPIES, text.encode("latin-1"))
+            files.replace(path, restored.encode("latin-1"), None)
+            self.restored_at, self.needs_reload = time.monotonic(), True
+
+    def _reload(self) -> None:
+        if self.needs_reload and self.record["restoring"]:
+            self.needs_reload = not daemon.reload(timeout=2 * PAUSE_S)["accepted"]
 
     def _save_record(self) -> None:
         if GUARD.read_record() not in (None, self.record):
-            log.warning("%s has failed; the guard is %s", self.record["network"], self.rule.state)
+            log.warning(
+                "%s has failed; the guard is %s: %s", self.record["network"], self.rule.state, self.sample
+            )
             files.write_json(files.path(GUARD.record), self.record)
 
     def _renew_block(self) -> None:
         self.record.pop("blocked", None)
-        if self.rule.state == "blocking":
+        self.record["restoring"] = time.monotonic() - self.restored_at < write_guard.RESTORE_S
+        if self.rule.state == "blocking" or self.record["restoring"]:  # no reload passes a link that loses
             link_block.block(self.record["sockets"], BLOCK_S, link_block.OF_GUARD)
-            self.record["blocked"] = _get_address(self.record)
+            if self.rule.state == "blocking":
+                self.record["blocked"] = self.record["address"]
         else:
             link_block.lift(link_block.OF_GUARD)
 
@@ -144,23 +188,20 @@ class Guard:
         """Write until the network fails. Then free the lock of the cluster file, as only this node can."""
         while not self.record.get("failed") and not self.has_ended.wait(PAUSE_S):
             if self.rule.state == "watching":
-                self.write_began = time.monotonic()
-                etc_pve_client.is_write_hanging(write_guard.LIFETIME_S)
-                self.write_began = None
+                self.write_began = self.write_began or time.monotonic()
+                # a refusal counts only after the last step: before it, pve-cluster is restarted
+                if _succeeds(etc_pve_client.write_samples, 1) or not self.is_spare_removed:
+                    self.write_began = None
         cleanup = {"do": "clean_up", "lock_file": files.path(etc_pve_lock.PVECM_LOCK)}
-        while self.record.get("failed") and not _ask(cleanup):
+        while self.record.get("failed") and not _succeeds(etc_pve_client.ask, cleanup):
             time.sleep(PAUSE_S)
 
 
-def _get_address(record: dict) -> str:
-    """Return this node's address on the guarded network."""
-    return canonical(record["sockets"][0][0])
-
-
-def _ask(request: dict) -> bool:
+def _succeeds(send: Callable[..., object], request: object) -> bool:
     """Wait for ``/etc/pve`` as long as it takes, and return whether it has carried out a request."""
     with contextlib.suppress(etc_pve_client.NoAnswer):
-        return bool(etc_pve_client.ask(request, write_guard.LIFETIME_S))
+        send(request, write_guard.LIFETIME_S)
+        return True
     return False
 
 
@@ -168,7 +209,7 @@ def _attempt(act: Callable[[], None]) -> None:
     """Log an error and go on: a node without nft can still roll back."""
     try:
         act()
-    except (OSError, files.Failed) as exc:
+    except (OSError, files.Failed, ConfError) as exc:
         log.error("%s", files.why(exc))
 
 

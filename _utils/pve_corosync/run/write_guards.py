@@ -8,19 +8,18 @@ from typing import Any
 from pve_corosync import conf
 from pve_corosync.cluster import reach
 from pve_corosync.cluster.cluster import Cluster
-from pve_corosync.cluster.write_guard import has_guard_fired
+from pve_corosync.cluster.write_guard import RESTORE_S, has_guard_fired
 from pve_corosync.findings import Finding, found
+from pve_corosync.messages import format_message
 from pve_corosync.pillar import link_options
 from pve_corosync.pillar.config import parse_pillar
 from pve_corosync.plan.plan import Plan
 from pve_corosync.plan.request import Request
 from pve_corosync.plan.rollback_target import RollbackTarget
-from pve_corosync.run.backend import RunBackend
+from pve_corosync.run.backend import Observation, RunBackend
 from pve_corosync.run.layout_run import LayoutRun
 
 FUNCTION = "corosync.guard_writes"
-#: seconds that nodes without another link leave the rollback to a master's run, or to its watch.
-MASTER_FIRST_S = 25.0
 
 
 def arm_guards(run: LayoutRun, plan: Plan, target: RollbackTarget | None, moves_names: bool) -> None:
@@ -33,13 +32,11 @@ def arm_guards(run: LayoutRun, plan: Plan, target: RollbackTarget | None, moves_
         return
     step, trial = tried[-1]
     request = run.request
-    watch = request.config.watch
     guard: dict[str, Any] = {
         "txn": run.txn,
         "layout": request.layout.name,
         "network": step.links[trial["links"][0]],
         "sockets": {node: _list_sockets(plan, node, rows[0][0]) for node, rows in trial["sockets"].items()},
-        "patience": MASTER_FIRST_S if not request.console or (watch and watch.failover) else 0,
     }
     if target:
         guard["back"] = {
@@ -61,6 +58,21 @@ def _list_sockets(plan: Plan, node: str, address: str) -> list[list]:
         if link["addresses"].get(node) == address
     }
     return [[address, port] for port in sorted(ports)]
+
+
+def await_guards(run: LayoutRun, findings: list[Finding]) -> list[Finding]:
+    """Wait while guards restore a backup link, as that changes the files; return the latest findings."""
+
+    def is_settled(seen: Observation) -> bool:
+        guarded = [node for node in seen[0].answered.values() if node.guard]
+        has_moved = all(node.guard.get("blocked") and node.writable for node in guarded)
+        return has_moved or not any(node.guard.get("restoring") for node in guarded)
+
+    if not is_settled((run.observed, findings)):
+        run.backend.report_progress(format_message("guards-restoring"))
+        run.until(RESTORE_S, run.backend.gather, is_settled)
+        findings = run.refresh_facts()
+    return findings
 
 
 def release_guards(backend: RunBackend, observed: Cluster) -> None:

@@ -287,6 +287,10 @@ class World:
     def fire_timers(self):
         """Have the nodes roll back whose guard or timer says so; return the reports."""
         nodes = self.nodes
+        if nodes.guards:  # they act while a timer still waits for the run
+            nodes.sleep(
+                max((row["quiet"] for row in map(self._find_due_timer, self.running) if row), default=0)
+            )
         due = {}
         for name in nodes.list_due_guards():
             guard = nodes.guards[name]

@@ -3,7 +3,7 @@
 from dataclasses import replace
 
 import pytest
-from pve_corosync.cluster.write_guard import RUN_FIRST_S, GuardRule, GuardSample, is_rollback_due
+from pve_corosync.cluster.write_guard import RESTORE_S, RUN_FIRST_S, GuardRule, GuardSample, is_rollback_due
 
 BOTH, ONE, NONE = frozenset({"pve2", "pve3"}), frozenset({"pve2"}), frozenset()
 SOUND = GuardSample(is_preferred=True, reached=BOTH, spare=BOTH, retransmits=7, token_s=3.65)
@@ -27,6 +27,7 @@ CASES = {
     "a link blips": ("watching", (3, True, {"reached": ONE}), (9, False, {})),
     "a peer is frozen": ("watching", (60, True, {"reached": ONE, "spare": ONE, "retransmits": 9})),
     "packets are lost": ("blocking", (6, True, {"retransmits": 8})),
+    "Totem is stuck": ("blocking", (6, True, {"is_stale": True})),
     "a peer blocks": ("blocking", (6, False, {"reached": ONE})),
     "a good sample follows": ("blocking", CUT, (60, False, {})),
     "the other link fails too": ("stranded", CUT, (1, False, {"reached": NONE, "spare": ONE})),
@@ -49,10 +50,10 @@ def test_a_new_link_has_time_to_connect():
     assert play(before, (18, False, slow)) == "blocking"
 
 
-def test_a_node_leaves_the_rollback_to_a_run_that_knows_of_the_failure():
-    guard = {"back": {"layout": "degraded"}, "failed": 100, "patience": 0}
+def test_a_node_leaves_the_rollback_to_a_run_that_leaves_the_network():
+    guard = {"back": {"layout": "degraded"}, "failed": 100, "address": "10.66.0.1"}
     late = 100 + RUN_FIRST_S
-    assert is_rollback_due(guard, "stranded", None, 100)
+    assert is_rollback_due(guard, "stranded", None, 100 + RESTORE_S)
     assert not is_rollback_due(guard, "blocking", None, late - 1)
-    assert is_rollback_due(guard, "blocking", {"since": 99}, late)
-    assert not is_rollback_due(guard, "blocking", {"since": 101}, late)
+    assert is_rollback_due(guard, "blocking", {"leads_to": ["10.66.0.1"]}, late)
+    assert not is_rollback_due(guard, "blocking", {"leads_to": ["192.0.2.1"]}, late)

@@ -56,7 +56,7 @@ def test_a_return_whose_network_dies_goes_back_by_itself_and_fails():
 
 def test_a_run_leaves_the_cluster_where_it_is_if_it_is_told_so():
     lost = [n for n in range(1, 6) if "back" in homeward([n])[1]]
-    backend, report = homeward(lost[:1], back=False)
+    backend, report = homeward(lost[-1:], back=False)
     assert "back" not in report and not quorate(backend)
     assert "go back: salt-run corosync.apply degraded" in report["next"]
 
