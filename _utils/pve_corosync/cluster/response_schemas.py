@@ -228,7 +228,7 @@ GUARD = {
 }
 SERVERS = {
     "storages!": {text: {"type!": text, "servers!": TEXTS}},
-    "ceph! unlocated": TEXTS,
+    "ceph! unlocated for_disks": TEXTS,
     "arbiter!": text,
     "interfaces!": {text: text},
 }
