@@ -83,7 +83,12 @@ def list_commands(screen):
 
 @pytest.mark.parametrize(
     ("way", "changes", "fault"),
-    [("master", 3, "cut"), ("master", 5, "all cables"), ("console", 3, "all cables")],
+    [
+        ("master", 3, "cut"),
+        ("master", 3, "all cables"),
+        ("master", 5, "all cables"),
+        ("console", 3, "all cables"),
+    ],
 )
 def test_after_a_rollback_the_screen_names_only_the_command_of_status(way, changes, fault):
     with failback_site.open_site() as world:
