@@ -36,7 +36,7 @@ SUITE = "trixie"
 #: Salt needs it for times such as "tomorrow" only, and it would have to be built with a compiler.
 LEFT_OUT = "timelib"
 #: what the nodes share of /etc/pve.
-FOLDERS, FILES = ("nodes", "priv", "ha", "firewall"), ("corosync.conf", "datacenter.cfg")
+FOLDERS, FILES = ("priv", "ha", "firewall"), ("corosync.conf", "datacenter.cfg")
 #: a checkout may hold what Python compiled.
 COMPILED = ["*.pyc", "*/__pycache__/*"]
 
@@ -114,7 +114,7 @@ class Lab:
         """Give the nodes fresh disks, and the cluster its first state: one link, on the vRack."""
         conf, shared = seed.corosync_conf(self.nodes, naming=self.naming), self.folder / "pve"
         shutil.rmtree(shared, ignore_errors=True)
-        for name in (*FOLDERS, *(f"nodes/{node}" for node in self.nodes)):
+        for name in FOLDERS:
             (shared / name).mkdir(parents=True, exist_ok=True)
         (shared / "corosync.conf").write_text(conf)
         for node in self.nodes:
@@ -127,6 +127,10 @@ class Lab:
             disk.write("/etc/corosync/authkey", "the key of a simulated cluster", 0o400)
             disk.write("/etc/ssh/ssh_host_rsa_key.pub", f"ssh-rsa AAAA{node} root@{node}\n")
             disk.link("/etc/pve/local", f"nodes/{node}")
+            # its own folder is no link, so that local/../.. is its /etc/pve
+            (disk.root / f"etc/pve/nodes/{node}").mkdir(parents=True)
+            for peer in set(self.nodes) - {node}:
+                disk.link(f"/etc/pve/nodes/{peer}", f"{self.world.root(peer)}/etc/pve/nodes/{peer}")
             for name in (*FOLDERS, *FILES):
                 disk.link(f"/etc/pve/{name}", shared / name)
             for name in ("proc", "var/lock"):
