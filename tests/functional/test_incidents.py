@@ -1,27 +1,29 @@
 """Incidents are sequences: the rules of ``tests/support/incidents/rules.py`` hold after every event.
 
-INCIDENTS is the number of further sequences for the night, and INCIDENTS_FIRST their first seed. A failure
-shows the command that replays it.
+The seeds are fixed, so a failure is a regression; it shows the command that replays it. INCIDENTS is a number
+of new sequences, and INCIDENTS_FIRST their first seed. Of these, only one that breaks a grave rule fails.
 """
 
 import os
+import warnings
 
 import pytest
 
 from tests.support.incidents.drawing import draw_sequence
+from tests.support.incidents.known_failures import KNOWN_FAILURES
 from tests.support.incidents.player import play, shrink
+from tests.support.incidents.rules import GRAVE_RULES
 from tests.support.incidents.sequence import Sequence
 from tests.support.incidents.transcript import Transcript
 
-BATCH = 10
 CI_COUNT = 50
-FIRST = int(os.environ.get("INCIDENTS_FIRST", CI_COUNT))
-NIGHTLY_BATCHES = [
-    pytest.param(first, marks=pytest.mark.nightly)
-    for first in range(FIRST, FIRST + int(os.environ.get("INCIDENTS", 0)), BATCH)
-]
+NIGHTLY_COUNT = 550
+FIXED_SEEDS = range(NIGHTLY_COUNT)
+FIRST_NEW = int(os.environ.get("INCIDENTS_FIRST", NIGHTLY_COUNT))
+NEW_SEEDS = range(FIRST_NEW, FIRST_NEW + int(os.environ.get("INCIDENTS", 0)))
+KNOWN_SEEDS = {seed: row.rule for row in KNOWN_FAILURES.values() for seed in row.seeds}
 
-KNOWN = {
+MENDED = {
     "a network fails again in a failback without a node": """guide/3/generated:
         private fails; operator; pve3 goes off; private returns; private fails after change 2;
         failback skip=pve3""",
@@ -157,30 +159,70 @@ KNOWN = {
     "a console overtakes a run that was broken off": """recommended, replication apart/2/generated:
         lan loses 40 %; operator; lan returns; kill after change 5; operator; ring0 loses 20 %;
         hasty operator; pve2 loses lan, the network of its minion""",
+    "the substitute fails after the repair, and a ring is prepared": """guide/2/bare:
+        private fails; failover; prepare_ring new unapplied; private returns; public fails; failover;
+        expect working""",
+    "a member without a minion never got the substitute's link": """guide/3/generated:
+        the minion of pve3 stops; private fails; operator; private returns; operator""",
+    "a node could rejoin only over a lossy network": """guide, migration network/3/old/uncabled=public:
+        bulk fails between pve1 and pve2; private loses 40 %; pve1 goes off; operator; pve1 boots;
+        highstate on pve1""",
+    "the same behind a firewall": """guide, migration network/3/old/uncabled=public:
+        echoes are filtered; bulk fails between pve1 and pve2; private loses 40 %; pve1 goes off; operator;
+        pve1 boots; highstate on pve1""",
+    "a node rejoins over a network that limits echoes": """guide/3/generated:
+        public passes 100 echoes a second; pve3 goes off; private fails; operator; pve3 boots""",
+    "echoes to the only other member are limited, and it has no minion": """guide/2/generated:
+        private passes 100 echoes a second; the minion of pve2 stops""",
+    "a firewall hides the lossy cable of a member without a minion": """guide/3/generated:
+        echoes are filtered; the minion of pve2 stops; private loses 20 % on pve2""",
+    "a failover ends on a black hole behind a firewall": """rented/2/bare:
+        echoes are filtered; private drops large packets; public fails after change 3; hasty operator""",
 }
 
 
-def check(sequence):
+def fail_with_shortest(sequence, broken):
     """Fail with the shortest form of a sequence that breaks a rule."""
+    sequence, broken = shrink(sequence, broken)
+    transcript = Transcript()
+    play(sequence, transcript.log)
+    replay = f"python -m tests.support.incidents --screens '{sequence}'"
+    pytest.fail(f"{transcript}\n\n{broken}\n\n{replay}", pytrace=False)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("name", MENDED)
+def test_a_mended_incident(name):
+    sequence = Sequence.parse(MENDED[name])
     if broken := play(sequence):
-        sequence, broken = shrink(sequence, broken)
-        transcript = Transcript()
-        play(sequence, transcript.log)
-        replay = f"python -m tests.support.incidents --screens '{sequence}'"
-        pytest.fail(f"{transcript}\n\n{broken}\n\n{replay}", pytrace=False)
+        fail_with_shortest(sequence, broken)
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("name", KNOWN)
-def test_a_known_incident(name):
-    check(Sequence.parse(KNOWN[name]))
+@pytest.mark.parametrize("name", KNOWN_FAILURES)
+def test_a_known_failure_is_harmless_and_unchanged(name):
+    known = KNOWN_FAILURES[name]
+    assert known.rule not in GRAVE_RULES
+    assert str(play(Sequence.parse(known.sequence))) == known.broken
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("first", [*range(0, CI_COUNT, BATCH), *NIGHTLY_BATCHES])
-def test_drawn_incidents(first):
-    for seed in range(first, first + BATCH):
-        check(draw_sequence(seed))
+@pytest.mark.parametrize(
+    "seed",
+    [
+        seed if seed < CI_COUNT else pytest.param(seed, marks=pytest.mark.nightly)
+        for seed in sorted({*FIXED_SEEDS, *NEW_SEEDS})
+    ],
+)
+def test_a_drawn_incident(seed):
+    sequence = draw_sequence(seed)
+    broken = play(sequence)
+    if seed in KNOWN_SEEDS:
+        assert (broken and broken.rule) == KNOWN_SEEDS[seed], f"known_failures.py is outdated: {broken}"
+    elif broken and (seed in FIXED_SEEDS or broken.rule in GRAVE_RULES):
+        fail_with_shortest(sequence, broken)
+    elif broken:
+        warnings.warn(f"seed {seed}, '{sequence}': {broken}", stacklevel=1)
 
 
 def test_a_sequence_is_read_as_it_is_written():

@@ -99,6 +99,10 @@ class Networks:
         is_lossy = self.loss(net, one, two) >= STALLING_LOSS
         return self.alive(net, one, two) and not is_lossy and not self.is_black_hole(net)
 
+    def is_steady(self, net, one, two):
+        """Whether it is sound, and not only at the moment."""
+        return self.is_sound(net, one, two) and net not in self.flaps
+
     def is_port_open(self, net, port):
         return port not in self.blocked and (port in COROSYNC_PORTS or net not in self.no_test_ports)
 
@@ -110,6 +114,11 @@ class Networks:
         if percent < DISCONNECTING_LOSS:
             return False
         return random.Random(f"{net} {one} {two} {percent}").random() < self.down_share
+
+    def seems_sound(self, net, one, two):
+        """Whether a network is sound, or its filters let neither echoes nor test packets show its loss."""
+        is_hidden = net in self.no_test_ports and (net in self.no_echo or net in self.echo_rates)
+        return self.alive(net, one, two) if is_hidden else self.is_sound(net, one, two)
 
     def burst(self, net, one, two):
         """What the UDP exchange shows. It ignores a router's report, so it finds either kind of limit."""

@@ -203,15 +203,23 @@ class Sim(Networks):
         seconds = 0
         group = self.find_partition(name) if self.losses or self.size_limits else ()
         for one, two in itertools.permutations(group, 2):
-            daemon = self.daemons[one]
-            numbers = sorted(self.up(one, two), key=lambda n: (-daemon.priority(n), n))
-            nets = [self.nets[daemon.links[n][one]] for n in numbers]
+            nets = self.rank_connected(one, two)
             if self.get_path_mtu(nets[0]) < self.get_packet_size(one):
                 return math.inf
             if self.loss(nets[0], one, two) >= STALLING_LOSS:
                 has_backup = any(self.is_sound(net, one, two) for net in nets)
                 seconds = max(seconds, STALL_S if has_backup else math.inf)
         return seconds
+
+    def rank_networks(self, name, numbers):
+        """The networks of some links of a node, the one that it prefers first."""
+        daemon = self.daemons[name]
+        ranked = sorted(numbers, key=lambda n: (-daemon.priority(n), n))
+        return [self.nets[daemon.links[n][name]] for n in ranked]
+
+    def rank_connected(self, one, two):
+        """The networks of the links between two nodes; the first carries the traffic."""
+        return self.rank_networks(one, self.up(one, two))
 
     def get_packet_size(self, name):
         """The size to which a daemon cuts its messages: the lowest MTU of its connected links."""

@@ -3,6 +3,7 @@
 import random
 
 from tests.support.incidents.absences import add_absence
+from tests.support.incidents.conditions import add_conditions
 from tests.support.incidents.instability import add_instability
 from tests.support.incidents.sequence import DESIGNS, Sequence
 from tests.support.network_designs import PILLARS
@@ -23,7 +24,7 @@ def draw_sequence(seed):
     for _ in range(rng.randint(4, 10)):
         events += drawer.draw_events()
     sequence = Sequence(name, count, rng.choice(PILLARS), tuple(events), routed, uncabled)
-    return add_absence(add_instability(sequence, seed), seed)
+    return add_conditions(add_absence(add_instability(sequence, seed), seed), seed)
 
 
 class Drawer:

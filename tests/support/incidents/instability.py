@@ -1,12 +1,15 @@
 """Events in which a network loses some of its packets, and what must hold then.
 
-no harm    Nothing makes writes stall, or moves names, migration or replication from a sound network onto an
-           unstable one.
-stability  If a sound network connects the nodes, their writes do not stall, and their traffic is on a sound
-           one.
+no harm    Nothing makes writes stall, or slow ones hang. Nothing moves names, migration or replication from a
+           sound network onto an unstable one.
+stability  If a sound network connects the nodes, their writes do not stall, Corosync prefers no link that
+           flaps, and their traffic is on a sound network.
+
+Where filters stop both echoes and test packets, only the writes are judged: nothing else shows the loss.
 """
 
 import dataclasses
+import itertools
 import random
 import re
 
@@ -15,7 +18,9 @@ from tests.support.incidents.rules import BrokenRule, Judge, find_routes, list_q
 #: ``{pattern: method of Instability}``; "returns" ends them.
 EVENTS = {
     r"(\w+) loses (\d+) %(?: on (\w+))?": "lose_packets",
-    r"(\w+) drops large packets": "drop_large_packets",
+    r"(\w+) drops (?:large packets|packets above (\d+) bytes)": "drop_large_packets",
+    r"(\w+) flaps": "flap",
+    r"lossy links are (?:(mostly)|never) found down": "show_lossy_links",
 }
 #: the share of the sequences in which failures may be partial, and of these failures that the watch meets.
 SHARE = 0.35
@@ -30,10 +35,19 @@ class Instability:
         self.troubled.add(network)
         self._settle()
 
-    def drop_large_packets(self, network):
-        self.world.sim.drop_large(network)
+    def drop_large_packets(self, network, size):
+        self.world.sim.drop_large(network, int(size or 1000))
         self.troubled.add(network)
         self._settle()
+
+    def flap(self, network):
+        """Have a network fail again and again. It is up whenever a command looks."""
+        self.world.sim.flaps = self.world.sim.flaps | {network: 4}
+        self.troubled.add(network)
+        self._settle()
+
+    def show_lossy_links(self, is_mostly_down):
+        self.world.sim.down_share = 0.7 if is_mostly_down else 0
 
     def end_instability(self, network=None, node=None):
         """Repair one cable of a network, all of it, or all networks."""
@@ -43,9 +57,11 @@ class Instability:
             for (net, at), percent in sim.losses.items()
             if network not in (None, net) or node not in (None, at)
         }
-        sim.size_limits = {
-            net: size for net, size in sim.size_limits.items() if network not in (None, net) or node
-        }
+        if not node:
+            sim.size_limits = {
+                net: size for net, size in sim.size_limits.items() if network not in (None, net)
+            }
+            sim.flaps = {net: count for net, count in sim.flaps.items() if network not in (None, net)}
 
 
 class StabilityJudge(Judge):
@@ -53,15 +69,15 @@ class StabilityJudge(Judge):
 
     def accept_state(self):
         super().accept_state()
-        self.writers = [name for name in self.quorate if not self.sim.is_disturbed(name)]
+        self.waits = {name: self.sim.write_seconds(name) for name in self.quorate}
 
     def check_harm(self, spares_quorum=True):
-        writers, routes = self.writers, self.routes
+        waits, routes = self.waits, self.routes
         super().check_harm(spares_quorum)
-        if spares_quorum and (stalled := [name for name in writers if name not in self.writers]):
+        if spares_quorum and (stalled := [name for name in waits if self.waits[name] > waits[name]]):
             raise BrokenRule("no harm", f"writes now stall on {', '.join(stalled)}")
         for user, pair, old, new in self.list_moves(routes):
-            if self.sim.is_sound(old, *pair) and not self.sim.is_sound(new, *pair):
+            if self.sim.is_steady(old, *pair) and not self.sim.seems_sound(new, *pair):
                 raise BrokenRule("no harm", f"{user} of {'-'.join(pair)} moved onto {new}, which is unstable")
 
     def check_quorum(self):
@@ -70,12 +86,17 @@ class StabilityJudge(Judge):
         stalled = [name for name in list_quorate(self.sim) if name in present and self.sim.is_disturbed(name)]
         if stalled and (networks := self.list_sound(self.sim.find_partition(stalled[0]))):
             raise BrokenRule("stability", f"writes stall on {stalled[0]}, though {networks[0]} is sound")
+        if len(movable := self.list_movable()) > 1 and (networks := self.list_sound(list_quorate(self.sim))):
+            for pair in itertools.permutations(movable, 2):
+                if (network := self.sim.rank_connected(*pair)[0]) in self.sim.flaps:
+                    text = f"Corosync sends on {network}, which flaps, though {networks[0]} is sound"
+                    raise BrokenRule("stability", text)
 
     def check_traffic(self):
         super().check_traffic()
         networks = self.list_sound(list_quorate(self.sim))
         for (user, *pair), network in find_routes(self.sim, self.list_movable()).items() if networks else ():
-            if not self.sim.is_sound(network, *pair):
+            if not self.sim.seems_sound(network, *pair):
                 text = (
                     f"{user} of {'-'.join(pair)} is on the unstable {network}, though {networks[0]} is sound"
                 )
@@ -87,6 +108,7 @@ def add_instability(sequence, seed):
     rng = random.Random(f"instability {seed}")
     if rng.random() >= SHARE:
         return sequence
+    setup = rng.choice([[], ["lossy links are mostly found down"], ["lossy links are never found down"]])
     events = []
     for event in sequence.events:
         failure = re.fullmatch(r"(\w+) fails( on \w+)?", event)
@@ -95,6 +117,9 @@ def add_instability(sequence, seed):
             continue
         network, where = failure[1], failure[2] or ""
         faults = [f"loses {percent} %{where}" for percent in (10, 20, 30, 40)]
-        events.append(f"{network} {rng.choice(faults + ['drops large packets'] * (not where))}")
+        if not where:
+            faults += ["flaps", *(f"drops packets above {size} bytes" for size in (1000, 1450, 1500))]
+        events.append(f"{network} {rng.choice(faults)}")
+        setup += [f"{network} has jumbo frames"] * events[-1].endswith("1500 bytes")
         events += ["the watch checks"] * (rng.random() < WATCHED_SHARE)
-    return dataclasses.replace(sequence, events=tuple(events))
+    return dataclasses.replace(sequence, events=(*setup, *events))

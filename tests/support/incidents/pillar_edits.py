@@ -23,12 +23,17 @@ def add_ring(world, network):
         layout["links"][max(layout["links"]) + 1] = {"network": name}
 
 
-def drop_ring(world, network):
+def drop_ring(world, network, layout="nominal"):
     """Remove a network's link, unless it is link 0; the network stays in the pillar."""
     name = find_name(world, network)
-    links = world.pillar["layouts"]["nominal"]["links"]
+    links = world.pillar["layouts"][layout]["links"]
     for number in [number for number, link in links.items() if number and link["network"] == name]:
         del links[number]
+
+
+def drop_backup(world, network):
+    if "degraded" in world.pillar["layouts"]:
+        drop_ring(world, network, "degraded")
 
 
 def move_names(world, network):

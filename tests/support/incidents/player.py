@@ -1,14 +1,15 @@
 """Playing a sequence on a world, and shrinking one that breaks a rule."""
 
 import dataclasses
+import functools
 import itertools
 import re
 import traceback
 
 from pve_corosync.run.run import Interrupted
 
-from tests.support.incidents import absences, instability, pillar_edits, watch_duty
-from tests.support.incidents.rules import BrokenRule
+from tests.support.incidents import absences, conditions, instability, pillar_edits, watch_duty
+from tests.support.incidents.rules import GRAVE_RULES, BrokenRule
 from tests.support.incidents.truth import check_truth
 from tests.support.incidents.world import LOCK_TTL_S, Killed, build_world
 from tests.support.simulated_cluster import TwoSides
@@ -16,7 +17,7 @@ from tests.support.simulated_cluster import TwoSides
 #: how many commands the operator types after an event.
 MAX_COMMANDS = 3
 #: commands that only ask; the operator has nothing more to type then.
-ASKING = re.compile(r"^ssh | test\.ping$| corosync\.(facts|journal|probe|status)\b")
+ASKING = re.compile(r"^ssh | test\.ping$|'journalctl | corosync\.(facts|journal|probe|status)\b")
 FAILBACK = re.compile(r"corosync\.(failback|apply nominal)\b")
 FAILOVER = re.compile(r"corosync\.failover\b| degraded=True")
 DERIVED = re.compile(r"avoid-(.+?)(?:-via-.+)?")
@@ -33,7 +34,7 @@ EVENTS = {
     r"(\w+) goes off": "power_off",
     r"(\w+) boots": "boot",
     r"highstate(?: on (\w+))?": "highstate",
-    r"((?:add|drop|prepare)_ring|move_names|renumber|rename|remove) (\w+)( unapplied)?": "edit_pillar",
+    r"(\w+_ring|drop_backup|move_names|renumber|rename|remove) (\w+)( unapplied)?": "edit_pillar",
     r"the pillar wants (\w+)": "change_layout",
     r"work on (\w+) is announced": "announce_work",
     r"the last command is repeated": "repeat",
@@ -44,12 +45,14 @@ EVENTS = {
     r"(operator|hasty operator)": "operate",
     r"((?:failover|failback|apply)\b.*)": "type_unasked",
     r"expect (working|restored|refused|settled)": "expect",
+    r"expect a link on (\w+)": "expect_link",
     **absences.EVENTS,
+    **conditions.EVENTS,
     **instability.EVENTS,
 }
 
 
-class Player(absences.Absences, instability.Instability):
+class Player(absences.Absences, conditions.Conditions, instability.Instability):
     """The events of a sequence, and the operator who responds to them.
 
     :param log: gets a line for each event and command, and the report of a command.
@@ -75,11 +78,28 @@ class Player(absences.Absences, instability.Instability):
         world.on_effect = lambda: self.judge.check_harm(spares_quorum=not self.is_disturbed)
 
     def play(self):
-        """Play the events. Then the operator responds, all is repaired, and the operator responds again."""
-        for event in self.sequence.events:
-            self.happen(event)
+        """Play the events. Then the operator responds, all is repaired, and the operator responds again.
+
+        :raises BrokenRule: a grave one at once. Any other only at the end, since harm may follow it.
+        """
+        broken = []
+        scenes = [functools.partial(self.happen, event) for event in self.sequence.events]
+        for scene in [*scenes, self._respond_at_last, self._repair_all]:
+            try:
+                scene()
+            except BrokenRule as error:
+                if error.rule in GRAVE_RULES:
+                    raise
+                self.log(f"  BROKEN {error}")
+                broken.append(error)
+        if broken:
+            raise broken[0]
+
+    def _respond_at_last(self):
         self.trap = None
         self.happen("operator")
+
+    def _repair_all(self):
         self.log("all is repaired")
         self.is_over = self.world.has_master = True
         self.end_absences()
@@ -294,6 +314,10 @@ class Player(absences.Absences, instability.Instability):
         elif self.reports[0]["result"] != "refused":
             raise BrokenRule("no harm", "the command was not refused")
 
+    def expect_link(self, network):
+        if ("a link", network) not in self.judge.list_uses():
+            raise BrokenRule("restraint", f"the link on {network} is gone")
+
     def _ask_status(self):
         """Return ``(command, consoles)`` that status names: on the master, else on the first console."""
         for console in [None] if self.world.has_master else self.world.running:
@@ -326,7 +350,7 @@ class Player(absences.Absences, instability.Instability):
     def _is_for_later(self, verdict):
         """Return whether a verdict says "repair the network, then fail back", and the repair is to come."""
         sim = self.world.sim
-        is_down = bool(sim.dead - {self.sequence.uncabled} or sim.losses or sim.size_limits)
+        is_down = bool(sim.dead - {self.sequence.uncabled} or sim.losses or sim.size_limits or sim.flaps)
         awaited = verdict.get("after_repair") or ()
         return bool(awaited) and (is_down or (self.sequence.uncabled in awaited and not self.is_over))
 
@@ -354,6 +378,9 @@ class Player(absences.Absences, instability.Instability):
         is_failover = "watch_look" in line or (FAILOVER.search(line) and not applies_edit)
         if derived and is_failover and not self.is_disturbed:
             self.judge.check_restraint(uses, self._list_asked(derived[1].split("+")) | given_up)
+        is_reached = any(report.get("result") == "reached" for report in self.reports[-1:])
+        if is_failover and is_reached and not self.is_disturbed:
+            self.judge.check_rank(layouts[-1])
         return self.reports
 
     def _list_given_up(self, line):

@@ -7,8 +7,9 @@ restraint A derived failover moves nothing off a working network that it was not
 quorum    If a network connects a majority of the nodes, there is quorum. If one connects all running nodes,
           each has it; not an unstable one, which would stall the writes of the majority.
 traffic   Names, migration and replication work between the nodes with quorum, if a network connects those.
+rank      After a failover, Corosync would not return to a link that is down the moment it comes up.
 progress  No screen names a command that is refused, or one that has just changed nothing (``player.py``).
-truth     What a screen calls healthy, up or writable is so (``truth.py``).
+truth     What a screen calls healthy, up, down or writable is so (``truth.py``).
 return    When all is repaired, one failback restores every file.
 
 ``instability.py`` and ``watch_duty.py`` have the rules for unstable networks and for the watch.
@@ -21,6 +22,9 @@ import itertools
 from pve_corosync.conf.links import PRECISION
 
 from tests.support import simulation
+
+#: the rules that no incident may break, however rare it is.
+GRAVE_RULES = ("no harm", "truth")
 
 
 class BrokenRule(BaseException):
@@ -116,8 +120,19 @@ class Judge:
         after = self.list_uses() | {(user, network) for (user, *_pair), network in routes.items()}
         pairs = list(itertools.combinations(self.world.running, 2))
         for user, network in sorted(before - after) if list_quorate(self.sim) else ():
-            if network not in asked and all(self.sim.is_sound(network, *pair) for pair in pairs):
+            if network not in asked and all(self.sim.is_steady(network, *pair) for pair in pairs):
                 raise BrokenRule("restraint", f"{user} moved off {network}, which works")
+
+    def check_rank(self, layout):
+        """Judge the links after a failover that has succeeded. A layout of the pillar has its own order."""
+        links = self.world.pillar["layouts"].get(layout, {}).get("links", {})
+        ranked = sorted(links, key=lambda number: (-links[number].get("priority", 1), number))
+        asked = [self.sim.nets[self.get_addresses(links[number]["network"])["pve1"]] for number in ranked[:1]]
+        nodes = self.list_movable()
+        for name in nodes:
+            first, *others = self.sim.rank_networks(name, self.sim.daemons[name].links)
+            if first in self.sim.dead - {*asked} and set(others).intersection(self.list_sound(nodes)):
+                raise BrokenRule("rank", f"{name} still prefers the link on {first}, which is down")
 
     def check_quorum(self):
         running = self.world.present
@@ -184,5 +199,5 @@ class Judge:
         """Return the networks that connect some nodes without loss."""
         pairs = list(itertools.combinations(nodes, 2))
         return [
-            net for net in self.list_connecting(nodes) if all(self.sim.is_sound(net, *row) for row in pairs)
+            net for net in self.list_connecting(nodes) if all(self.sim.is_steady(net, *row) for row in pairs)
         ]

@@ -1,4 +1,4 @@
-"""The rule of truth: what a screen calls healthy, up or writable is so in the simulated cluster.
+"""The rule of truth: what a screen calls healthy, up, down or writable is so in the simulated cluster.
 
 It judges status, fleet, the watch and the last screen of a run. A verdict is read by the key and the data of
 its message, so the wording is free.
@@ -43,6 +43,18 @@ def _check_tables(world, report):
                 continue
             if peers and not any(sim.alive(_find_network(world, network), name, peer) for peer in peers):
                 yield f"{network} is shown as up on {name}, which reaches no node there"
+        for network in [network for network, state in states.items() if state in ("DOWN", "UNSTABLE")]:
+            if _is_faultless(world, network):
+                yield f"{network} is shown as {states[network]} on {name}, and has no fault"
+
+
+def _is_faultless(world, name):
+    """Return whether a network of the pillar is sound between all running nodes, and none blocks it."""
+    sim, network = world.sim, _find_network(world, name)
+    pairs = [*itertools.combinations(world.running, 2)]
+    if not network or not pairs or any(muted == network for muted, _node in sim.muted | sim.shunned):
+        return False
+    return all(sim.is_steady(network, *pair) and not sim.loss(network, *pair) for pair in pairs)
 
 
 def _check_verdict(world, verdict):
@@ -50,6 +62,9 @@ def _check_verdict(world, verdict):
     members = max(
         world.sim.partitions(), key=lambda group: (world.sim.quorate(group), len(group)), default=[]
     )
+    for network in verdict.get("after_repair", ()) if verdict.get("kind") == "dead-link" else ():
+        if _is_faultless(world, network):
+            yield f"{network} is to be repaired, and has no fault"
     if verdict.get("kind") == "healthy":
         yield from _check_health(world, skip)
         if data["count"] > len(members):
@@ -72,7 +87,7 @@ def _check_health(world, skip):
         if sim.is_disturbed(name):
             yield f"it is called healthy, and the writes of {name} stall"
     for (user, *pair), network in find_routes(sim, nodes).items():
-        if not sim.is_sound(network, *pair):
+        if not sim.seems_sound(network, *pair):
             yield f"it is called healthy, and {user} of {'-'.join(pair)} is on {network}, which fails"
     layout = world.pillar["layouts"][world.pillar["layout"]]
     needed = {link["network"] for link in layout["links"].values() if not link.get("optional")}

@@ -1,14 +1,13 @@
 """The rule of the watch: where docs/watch.md says that it acts, it may not stay idle."""
 
-from tests.support.incidents.rules import BrokenRule, list_quorate
+from tests.support.incidents.rules import BrokenRule
 
 
 def is_on_duty(world):
     """Return whether the watch must end an outage as an operator would. Ask this before it checks.
 
     It leaves to the operator: nodes that a run holds, a stopped daemon, a node that the master cannot ask,
-    a skipped node that stalls writes, and a node that is off while others have quorum. The player adds a
-    failover that the operator has begun.
+    and a skipped node that stalls writes. The player adds a failover that the operator has begun.
     """
     sim = world.sim
     skipped = world.pillar.get("skip", ())
@@ -16,9 +15,7 @@ def is_on_duty(world):
         return False
     if any(name in world.running and sim.is_disturbed(name) for name in skipped):
         return False
-    if not all(world.is_connected(name) and sim.daemons[name].runs for name in world.running):
-        return False
-    return all(name in world.running or name in skipped for name in sim.daemons) or not list_quorate(sim)
+    return all(world.is_connected(name) and sim.daemons[name].runs for name in world.running)
 
 
 def check_duty(judge):

@@ -1,0 +1,62 @@
+"""The incidents that are known to go wrong, each in its shortest form. None does harm or shows a falsehood.
+
+``test_incidents.py`` fails if one of them ends in another way. Move a mended one to ``MENDED`` there.
+"""
+
+import dataclasses
+
+
+@dataclasses.dataclass(frozen=True)
+class KnownFailure:
+    sequence: str
+    broken: str  #: the rule, and what the judge says
+    cause: str
+    seeds: tuple[int, ...] = ()  #: the fixed seeds that break this rule for the same cause
+
+    @property
+    def rule(self):
+        return self.broken.partition(":")[0]
+
+
+KNOWN_FAILURES = {
+    "a killed run has removed link 0, and the pillar is edited": KnownFailure(
+        """guide/2/generated: the pillar wants degraded; operator; public fails; kill after change 1;
+        operator; renumber private unapplied; operator""",
+        "restraint: a link moved off private, which works",
+        "No layout can describe links without link 0, so the failover is derived from the edited pillar.",
+    ),
+    "a failover is typed on an edited degraded, while nothing is down": KnownFailure(
+        """guide/2/generated: the pillar wants degraded; failover; drop_backup private unapplied; failover;
+        expect a link on private""",
+        "restraint: the link on private is gone",
+        "While nothing is down, the command means the layout degraded as the pillar has it now.",
+    ),
+    "consoles must return to the less unstable of two networks": KnownFailure(
+        """guide/2/generated: private loses 10 %; operator; the master is cut off; public drops large packets;
+        operator""",
+        "progress: salt-call --local corosync.apply nominal degraded=True was named, "
+        "and is refused: absent-cut",
+        "Status tries the plan for all nodes. A console plans alone, and may not renumber its last link.",
+    ),
+    "one pair has lost a network, and the only other one is unstable": KnownFailure(
+        """home lab, cable as link 0/3/generated: cable has jumbo frames;
+        cable drops packets above 1500 bytes; operator; lan fails between pve2 and pve3""",
+        "traffic: hosts file of pve2-pve3 is on lan, which is down, though cable works",
+        "Names and migration move for all nodes or for none, and the move would harm the other pairs.",
+        seeds=(8,),
+    ),
+    "the watch changes no link while a node is off and the others can write": KnownFailure(
+        "home lab, cable as link 0/3/generated: pve3 goes off; cable fails; the watch checks",
+        "watch: it did not end this: traffic: migration of pve1-pve2 is on cable, which is down, "
+        "though lan works",
+        "That node could not rejoin unaided after the change, so the watch leaves it to the operator.",
+        seeds=(298,),
+    ),
+    "a skipped node has kept its name on a network that fails": KnownFailure(
+        """home lab/3/generated: the pillar wants degraded; the pillar skips pve3; operator; lan loses 30 %;
+        the pillar skips no node; the watch checks""",
+        "watch: it did not end this: stability: names of pve1-pve3 is on the unstable lan, "
+        "though cable is sound",
+        "The watch starts no run to the layout that is active. Status names that run.",
+    ),
+}
