@@ -178,6 +178,12 @@ MENDED = {
         echoes are filtered; the minion of pve2 stops; private loses 20 % on pve2""",
     "a failover ends on a black hole behind a firewall": """rented/2/bare:
         echoes are filtered; private drops large packets; public fails after change 3; hasty operator""",
+    "a firewall hides two faults, and the spare has no cables": """
+        home lab, spare card/3/generated/uncabled=bulk: echoes are filtered; the pillar wants degraded;
+        operator; lan loses 10 %; cable drops packets above 1450 bytes""",
+    "echoes show the loss where the test ports are closed": """rented/2/generated:
+        public closes the test ports; public fails; operator; public returns; public loses 30 %; failback;
+        expect refused""",
 }
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection
 
-from pve_corosync.cluster import reach, response_schemas, writes
+from pve_corosync.cluster import quality, reach, response_schemas, writes
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.findings import Finding
 from pve_corosync.plan import gaps
@@ -30,7 +30,10 @@ def complete_facts(
     """
     if not gaps.can_hurry(request, observed, purpose, findings):
         observed = _add_pings(request, backend, observed)
-        observed = exchange.measure_doubtful(backend, observed, observed.toward(request.layout, request.skip))
+        measured = exchange.measure_doubtful(backend, observed, observed.toward(request.layout, request.skip))
+        # a fault that only the exchange shows makes the unused networks matter
+        is_news = quality.has_losses(measured) and not quality.has_losses(observed)
+        observed = _add_pings(request, backend, measured) if is_news else measured
     observed = time_writes(request, backend, observed, purpose)
     required = gaps.list_required(request, observed, purpose)
     return _add_pings(request, backend, observed, required) if required else observed
