@@ -570,6 +570,9 @@ class SimulatedCluster(FollowupFunctions, GuardFunctions, MemberFunctions):
     def pve_probe_links(self, name, txn, links, seconds=None):
         found = {}
         for key, link in links.items():
+            if name not in link["addresses"]:
+                found[key] = {"error": "0 and not 1 of the addresses are on this node"}
+                continue
             network = self.sim.nets[link["addresses"][name]]
             ways = set(itertools.permutations(link["addresses"], 2))
             alive = {way for way in ways if self.sim.alive(network, *way) and (key, *way) not in self.shut}

@@ -59,4 +59,18 @@ KNOWN_FAILURES = {
         "though cable is sound",
         "The watch starts no run to the layout that is active. Status names that run.",
     ),
+    "a failover is repeated by a name whose network was renumbered, and interrupted": KnownFailure(
+        """recommended/2/old: ring1 fails; ring0 fails; operator; renumber ring0 unapplied; ring0 returns;
+        Ctrl-C after change 2; the last command is repeated""",
+        "progress: salt-run corosync.failover avoid-ring0+ring1-via-lan has just changed nothing, "
+        "and is named again",
+        "The name has a new meaning, and the checklist expects other links than the run leaves.",
+        seeds=(243,),
+    ),
+    "one of two nodes is skipped, and a firewall hides the loss between them": KnownFailure(
+        "minimum/2/bare: echoes are filtered; the pillar skips pve1; ring0 loses 10 %",
+        "stability: writes stall on pve2, though lan is sound",
+        "A skipped node joins no exchange, and one node's hanging write may be its disk. Status reports it.",
+        seeds=(320,),
+    ),
 }
