@@ -7,7 +7,7 @@ import pytest
 pytest.importorskip("salt")
 
 from pve_corosync.cluster.ha import SAFE_LOSS
-from pve_corosync.cluster.write_guard import RUN_FIRST_S
+from pve_corosync.cluster.write_guard import LIFETIME_S, RUN_FIRST_S
 from pve_corosync.run.run import Interrupted
 
 from tests.support.failback_site import (
@@ -49,7 +49,7 @@ def test_a_failback_survives_a_fault_after_every_change(way, fault):
             relapse = Relapse(world, changes, fault)
             WAYS[way](world)
             if not relapse.has_begun:
-                assert changes > 4 and list_links(world) == ["private"] and not world.nodes.guards
+                assert changes > 7 and list_links(world) == ["private"] and not world.nodes.guards
                 return
             leave_alone(world)
             assert relapse.stalled_s < SAFE_LOSS, changes
@@ -66,6 +66,20 @@ def test_the_nodes_roll_back_without_the_run(changes, end):
         leave_alone(world)
         assert relapse.stalled_s < SAFE_LOSS
         assert is_stable(world) and list_used_networks(world) == {"public"}
+
+
+def test_a_highstate_that_comes_late_removes_the_backup_link_under_new_guards():
+    with open_site() as world:
+        prepare(world, "highstate")
+        world.pillar["failback"] = "auto"
+        world.highstate("pve1")
+        world.highstate("pve2")
+        world.nodes.sleep(LIFETIME_S)
+        assert not world.nodes.guards
+        relapse = Relapse(world, 2, "cut")
+        world.highstate("pve3")
+        leave_alone(world)
+        assert 0 < relapse.stalled_s < SAFE_LOSS and "corosync.failover" in world.ask_status()["command"]
 
 
 def test_an_interrupted_failback_to_a_sound_network_is_left_as_it_is():

@@ -76,4 +76,5 @@ class Relapse:
                 count_change()
             return value
 
+        world.nodes.on_restart = count_change
         world.on_change, world.nodes.sleep, world.nodes.call = count_change, sleep_and_measure, call_and_count

@@ -159,6 +159,7 @@ class SimulatedCluster(FollowupFunctions, GuardFunctions, MemberFunctions):
         self.earlier = []  # the journal of the same work, if it was interrupted
 
         # faults
+        self.on_restart = lambda: None  # called when a state has restarted pve-cluster
         self.called = 1e9  # when an operator's command waits for the end of this work
         self.boots_for = 60.0  # seconds that a node is away when it is rebooted
         self.away = {}  # node -> when it is back

@@ -248,6 +248,7 @@ class Machine:
         if arguments == ["restart", "pve-cluster.service"]:
             self.daemon.published = self.daemon.hosts[self.name]
             self.backend.due.add(self.name)
+            self.backend.on_restart()
         elif arguments == ["start", "corosync.service"]:
             if not self.daemon.runs and (error := self.backend.start_corosync(self.name)):
                 return 1, error

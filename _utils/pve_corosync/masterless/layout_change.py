@@ -215,7 +215,7 @@ def _stage_and_execute(run: NodeRun, plan: Plan, nodes: Sequence[str], merge: Me
             return failed
         if failed := run.stage_plan(plan, nodes):
             return failed
-        if any(step.trial for step in plan.steps) and not run.jid.endswith(BACK):
+        if plan.path == "planned" and not run.jid.endswith(BACK):
             moves_names = run.keep_backup or run.names is not NameScope.NONE
             write_guards.arm_guards(run, plan, Rollback(run).target, moves_names)
         return run.execute_steps(plan, earlier_steps)

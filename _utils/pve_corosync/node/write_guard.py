@@ -53,7 +53,9 @@ def arm(record: dict) -> None:
     """Start the guard, in place of any other."""
     GUARD.stop()  # one that was released may still be ending
     release()
-    record = record | {"address": canonical(record["sockets"][0][0])}
+    # a step may replace the local file before the program has started
+    copy = files.back_up(files.LOCAL_COPIES, files.read(files.path(files.LOCAL_CONF)) or b"")
+    record = record | {"address": canonical(record["sockets"][0][0]), "first_file": copy}
     GUARD.arm(record, [sys.executable, "-I", "-S", os.path.abspath(__file__), files.root()], after=0.1)
 
 
@@ -88,7 +90,7 @@ class Guard:
         self.has_ended = threading.Event()
         self.is_rolling_back = False
         #: the last local file with a link on another network, and when it was restored.
-        self.with_spare = ""
+        self.with_spare = files.read_text(record["first_file"])
         self.restored_at = -math.inf
         self.is_spare_removed = self.needs_reload = False
 
@@ -134,7 +136,7 @@ class Guard:
         text = files.read_text(files.path(files.LOCAL_CONF))
         if write_guard.has_spare_link(text, self.record["address"]):
             self.with_spare = text
-        self.is_spare_removed = self.with_spare not in ("", text)
+        self.is_spare_removed = self.with_spare != text
 
     def _sample_links(self) -> write_guard.GuardSample | None:
         results = daemon.query("cmap", "stats", timeout=PAUSE_S)
@@ -161,9 +163,7 @@ class Guard:
 
     def _save_record(self) -> None:
         if GUARD.read_record() not in (None, self.record):
-            log.warning(
-                "%s has failed; the guard is %s: %s", self.record["network"], self.rule.state, self.sample
-            )
+            log.warning("%s has failed; the guard is %s", self.record["network"], self.rule.state)
             files.write_json(files.path(GUARD.record), self.record)
 
     def _renew_block(self) -> None:

@@ -7,7 +7,9 @@ from typing import Any
 
 from pve_corosync import conf
 from pve_corosync.cluster import reach
+from pve_corosync.cluster.backup_link import find_backup_links
 from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.cluster.step_outcome import WRITES_STALLED
 from pve_corosync.cluster.write_guard import RESTORE_S, has_guard_fired
 from pve_corosync.findings import Finding, found
 from pve_corosync.messages import format_message
@@ -28,17 +30,19 @@ def arm_guards(run: LayoutRun, plan: Plan, target: RollbackTarget | None, moves_
     :param moves_names: the node names follow the links, and so must follow a rollback, too.
     """
     tried = [(step, step.trial) for step in plan.steps if step.trial]
-    if not tried or has_guard_fired(run.observed):
+    if has_guard_fired(run.observed) or not (tried or _removes_backup_unguarded(run, plan)):
         return
-    step, trial = tried[-1]
+    step = tried[-1][0] if tried else plan.steps[-1]
+    number = min(tried[-1][1]["links"] if tried else step.links)
+    addresses = conf.parse(step.conf).links()[number]["addresses"]
     request = run.request
     guard: dict[str, Any] = {
         "txn": run.txn,
         "layout": request.layout.name,
-        "network": step.links[trial["links"][0]],
-        "sockets": {node: _list_sockets(plan, node, rows[0][0]) for node, rows in trial["sockets"].items()},
+        "network": step.links[number],
+        "sockets": {node: _list_sockets(plan, node, address) for node, address in addresses.items()},
     }
-    if target:
+    if target and tried:
         guard["back"] = {
             "layout": target.layout,
             "pillar": target.config.raw_pillar | {"skip": request.skip},
@@ -47,6 +51,14 @@ def arm_guards(run: LayoutRun, plan: Plan, target: RollbackTarget | None, moves_
         }
     if problems := run.ask(request.nodes, FUNCTION, _encode(guard), run.settings["stage_timeout"])[1]:
         run.add_findings(found("writes-unguarded", nodes=sorted(problems), error=min(problems.values())))
+
+
+def _removes_backup_unguarded(run: LayoutRun, plan: Plan) -> bool:
+    """Return whether a plan leaves one link, after the guards have expired while the names were moving."""
+    request = run.request
+    if plan.path != "planned" or len(plan.steps[-1].links) > 1 or WRITES_STALLED in request.force:
+        return False
+    return bool(find_backup_links(run.observed, request.layout)) and not find_guard(request, run.observed)
 
 
 def _list_sockets(plan: Plan, node: str, address: str) -> list[list]:
