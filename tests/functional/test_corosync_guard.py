@@ -65,6 +65,20 @@ def guard(guarded, monkeypatch):
     return write_guard.Guard(json.loads(locate(guarded, "guard").read_text()))
 
 
+@pytest.mark.parametrize(("lines", "state"), [(1, "watching"), (50, "blocking")])
+def test_refused_writes_count_only_while_totem_keeps_resending(guarded, guard, monkeypatch, lines, state):
+    monkeypatch.setattr("pve_corosync.cluster.write_guard.FAILED_AFTER_S", 5)
+    guarded.tool("journalctl", f"yes '[TOTEM ] Retransmit List: 1a' | head -{lines}")
+    guard.unwritten_since = time.monotonic() - 6
+    guard.check()
+    assert guard.rule.state == state
+
+
+def test_a_run_cannot_release_it_while_a_write_hangs(guarded, monkeypatch):
+    monkeypatch.setattr("pve_corosync.node.etc_pve_client.is_write_hanging", lambda: True)
+    assert send(guarded, None) == {"armed": True} and locate(guarded, "guard").exists()
+
+
 def test_it_restores_a_backup_link_that_was_removed(guarded, guard):
     guard.check()
     assert guarded.salt["corosync.step"]("run1", local(2, conf(7), 7, connected=[0]))["ok"]

@@ -39,7 +39,7 @@ WAYS = {
 }
 MARKS = {
     ("master", "names", "loss"): [],
-    ("master", "last", "large"): NIGHTLY,
+    ("master", "names", "large"): NIGHTLY,
     ("highstate", "links", "loss"): NIGHTLY,
     ("highstate", "last", "cut"): NIGHTLY,
 }
@@ -99,7 +99,10 @@ def check_relapse(lab, way, moment, inject):
         print(f"fault at {time.strftime('%X')}")
         try:
             print(command.result().stderr, command.result().stdout, sep="\n")
-            wait_for(lambda: is_on(lab, "public"), 150, every=2, what="the rollback")
+            if way == "highstate" and inject is FAULTS["large"]:
+                time.sleep(SAFE_LOSS)  # knet may send small packets; writes then pass, and no node rolls back
+            else:
+                wait_for(lambda: is_on(lab, "public"), 150, every=2, what="the rollback")
             assert monitor.observe(11) == []
         finally:
             longest = max(monitor.find_longest_gap(node, begun) for node in lab.nodes)

@@ -32,8 +32,11 @@ class GuardFunctions:
     """The part of ``SimulatedCluster`` that runs ``self.guards``, ``{node: Guard}``."""
 
     def corosync_guard_writes(self, name, request):
+        record = json.loads(bytes.fromhex(request))["guard"]
+        if not record and self.sim.is_disturbed(name):
+            return {"armed": True}
         self.guards.pop(name, None)
-        if record := json.loads(bytes.fromhex(request))["guard"]:
+        if record:
             record["address"] = record["sockets"][name][0][0]
             self.guards[name] = Guard(record, record["address"], self.clock + write_guard.LIFETIME_S)
         self._apply_guards()

@@ -44,6 +44,7 @@ class GuardSample:
     retransmits: int
     token_s: float  #: a new link connects within Totem's token timeout
     is_stale: bool = False  #: the daemon does not answer, as while it forms a membership
+    is_resending: bool = False  #: by its log; only the sender of a lost message counts ``retransmits``
 
 
 def sample_links(node: Node, address: str, retransmits: int) -> GuardSample:
@@ -106,7 +107,7 @@ class GuardRule:
         """Return whether Totem resends or is stuck, or a link has failed, unless a peer is absent."""
         if latest.spare is not None and not self.peers <= latest.reached | latest.spare:
             return False
-        if sum(row.is_stale for row in self.samples.values()) >= STUCK_SAMPLES:
+        if latest.is_resending or sum(row.is_stale for row in self.samples.values()) >= STUCK_SAMPLES:
             return True
         return any(
             row.retransmits < latest.retransmits or row.reached - latest.reached

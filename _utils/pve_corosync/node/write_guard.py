@@ -26,9 +26,9 @@ from pve_corosync.cluster import write_guard
 from pve_corosync.cluster.node import Node
 from pve_corosync.cluster.step_outcome import WRITES_STALLED
 from pve_corosync.conf import ConfError
-from pve_corosync.node import daemon, etc_pve_client, etc_pve_lock, files, link_block, runs
+from pve_corosync.node import daemon, etc_pve_client, etc_pve_lock, files, link_block, runs, subprocesses
 from pve_corosync.node.systemd_timer import GUARD, ROLLBACK
-from pve_corosync.tools import corosync
+from pve_corosync.tools import corosync, link_log
 
 log = logging.getLogger(__name__)
 
@@ -86,6 +86,8 @@ class Guard:
         self.record = record
         self.rule = write_guard.GuardRule()
         self.sample: write_guard.GuardSample | None = None
+        #: when the oldest write began that is not followed by a success, and the one under way.
+        self.unwritten_since: float | None = None
         self.write_began: float | None = None
         self.has_ended = threading.Event()
         self.is_rolling_back = False
@@ -120,7 +122,13 @@ class Guard:
         now = time.monotonic()
         # the peers may have loaded the file, even if this daemon has not
         sample = replace(self.sample, spare=None) if self.is_spare_removed else self.sample
-        self.rule.update(now, sample, now - (self.write_began or now))
+        unwritten_s = now - (self.unwritten_since or now)
+        if unwritten_s >= write_guard.FAILED_AFTER_S and not self.rule.has_failed:
+            latest = subprocesses.run(link_log.LATEST_COMMAND, timeout=2 * PAUSE_S).out
+            sample = replace(sample, is_resending=link_log.is_resending(latest))
+        # a refused write may be due to our restart of pve-cluster, unless that is over or Totem is stuck
+        counts_refusals = self.is_spare_removed or sample.is_resending
+        self.rule.update(now, sample, unwritten_s if counts_refusals else now - (self.write_began or now))
         if self.rule.has_failed:
             self.record.setdefault("failed", time.time())
             for act in (
@@ -188,10 +196,11 @@ class Guard:
         """Write until the network fails. Then free the lock of the cluster file, as only this node can."""
         while not self.record.get("failed") and not self.has_ended.wait(PAUSE_S):
             if self.rule.state == "watching":
-                self.write_began = self.write_began or time.monotonic()
-                # a refusal counts only after the last step: before it, pve-cluster is restarted
-                if _succeeds(etc_pve_client.write_samples, 1) or not self.is_spare_removed:
-                    self.write_began = None
+                self.write_began = time.monotonic()
+                self.unwritten_since = self.unwritten_since or self.write_began
+                if _succeeds(etc_pve_client.write_samples, 1):
+                    self.unwritten_since = None
+                self.write_began = None
         cleanup = {"do": "clean_up", "lock_file": files.path(etc_pve_lock.PVECM_LOCK)}
         while self.record.get("failed") and not _succeeds(etc_pve_client.ask, cleanup):
             time.sleep(PAUSE_S)

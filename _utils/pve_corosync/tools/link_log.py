@@ -16,6 +16,9 @@ COMMAND = (
     *("journalctl", "-t", "corosync", f"--since=-{WINDOW_S}s"),
     *("-o", "short-unix", "--no-pager", f"--grep={_DOWN}|{_RESET}"),
 )
+#: Corosync's latest lines, and how many of them must ask for a message again to be more than one lost packet.
+LATEST_COMMAND = ("journalctl", "--unit=corosync", "--since=-15s", "--lines=50", "--output=cat", "--quiet")
+MIN_RESENDS = 10
 
 
 def count_flaps(text: str, now: float) -> dict[tuple[int, int], int]:
@@ -31,3 +34,8 @@ def count_flaps(text: str, now: float) -> dict[tuple[int, int], int]:
         for link, times in failures.items()
         if len(times) >= MIN_FAILURES and now - max(times) <= RECENT_S
     }
+
+
+def is_resending(text: str) -> bool:
+    """Return whether the output of :data:`LATEST_COMMAND` shows that Totem keeps asking for lost messages."""
+    return text.count("Retransmit List") >= MIN_RESENDS
