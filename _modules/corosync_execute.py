@@ -28,7 +28,7 @@ from pve_corosync.adapters.salt_module import public
 from pve_corosync.api.arguments import Data, Flag, Name, Number, Rows, Seconds, Text
 from pve_corosync.api.public_function import internal
 from pve_corosync.cluster.step_outcome import StepOutcome, StillRunning
-from pve_corosync.node import daemon, etc_pve_client, files, link_block, runs, systemd_timer, write_guard
+from pve_corosync.node import daemon, files, link_block, runs, systemd_timer, write_guard
 from pve_corosync.node import stage as staging
 from pve_corosync.node import step as step_executor
 from pve_corosync.node.runs import Phase, Txn, Txns
@@ -304,7 +304,7 @@ def guard_writes(request: Text) -> dict:
     """Arm or release the guard that takes this node off a network that fails during a change.
 
     :param request: ``guard`` as JSON in hexadecimal digits, because it may come by ssh: the guard's record
-        with the ``sockets`` of all nodes, or None to release it. It stays if a write hangs now.
+        with the ``sockets`` of all nodes, or None to release it. It stays if it has fired or a write hangs.
 
     Returns ``{"armed": bool}``. Raises CommandExecutionError if the guard could not be started.
     """
@@ -316,7 +316,7 @@ def guard_writes(request: Text) -> dict:
         raise SaltInvocationError(f"request: no guard with sockets for this node: {exc!r}") from None
     if guard:
         write_guard.arm(guard)
-    elif etc_pve_client.is_write_hanging():
+    elif write_guard.is_needed():
         return {"armed": True}
     else:
         write_guard.release()

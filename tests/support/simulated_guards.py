@@ -33,7 +33,9 @@ class GuardFunctions:
 
     def corosync_guard_writes(self, name, request):
         record = json.loads(bytes.fromhex(request))["guard"]
-        if not record and self.sim.is_disturbed(name):
+        has_fired = name in self.guards and self.guards[name].rule.has_failed
+        if not record and (has_fired or self.sim.is_disturbed(name)):
+            self.sleep(1)  # the call and its test write; a guard whose network was left ends meanwhile
             return {"armed": True}
         self.guards.pop(name, None)
         if record:

@@ -23,7 +23,7 @@ from pve_corosync.results import Result, is_success
 from pve_corosync.run.apply import LAST
 from pve_corosync.run.layout_run import NOT_GATHERED
 from pve_corosync.run.survey import complete_facts
-from pve_corosync.run.write_guards import release_guards
+from pve_corosync.run.write_guards import check_guards, release_guards
 
 
 def apply_on_node(run: NodeRun) -> Report:
@@ -52,6 +52,8 @@ def apply_on_node(run: NodeRun) -> Report:
             result = _finish(run, result)
         if run.before is not NOT_GATHERED:
             run.report["diffs"] = diff_files(run.before, run.observed)
+        if result == "reached" and (relapses := check_guards(run.request, run.observed)):
+            result = run.ends("failed", relapses[0]["text"], *relapses)
         if backup := find_backup_links(run.observed, run.request.layout):
             run.report["backup_links"] = sorted(backup)
         elif result == "reached" and not run.follows_peer and not run.joined:

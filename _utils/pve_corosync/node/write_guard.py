@@ -65,6 +65,11 @@ def release() -> None:
     link_block.lift(link_block.OF_GUARD)
 
 
+def is_needed() -> bool:
+    """Return whether the guard must outlast its run. One that has fired ends once its network is left."""
+    return etc_pve_client.is_write_hanging() or bool((GUARD.read_record() or {}).get("failed"))
+
+
 def check_run() -> None:
     """Raise :class:`NetworkFailed` if the run that holds this node must not go on."""
     record, lock = GUARD.read_record(), runs.holder()
