@@ -116,6 +116,7 @@ def test_a_peer_that_is_absent_costs_no_more_than_the_time_given(net):
     begin = time.monotonic()
     results = exchange(net, only="pve1", seconds=0.5)
     assert time.monotonic() - begin < patient(5) and results["pve1"]["seconds"] < patient(0.8)
+    assert results["pve1"]["peers"]["pve2"].pop("route_mtu") <= results["pve1"]["interface_mtu"]
     assert results["pve1"]["peers"]["pve2"] == {
         "in": False,
         "out": False,
