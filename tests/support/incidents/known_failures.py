@@ -54,7 +54,7 @@ KNOWN_FAILURES = {
     ),
     "a skipped node has kept its name on a network that fails": KnownFailure(
         """home lab/3/generated: the pillar wants degraded; the pillar skips pve3; operator; lan loses 30 %;
-        the pillar skips no node; the watch checks""",
+        failover; the pillar skips no node; the watch checks""",
         "watch: it did not end this: stability: names of pve1-pve3 is on the unstable lan, "
         "though cable is sound",
         "The watch starts no run to the layout that is active. Status names that run.",
