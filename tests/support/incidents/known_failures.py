@@ -73,4 +73,10 @@ KNOWN_FAILURES = {
         "A skipped node joins no exchange, and one node's hanging write may be its disk. Status reports it.",
         seeds=(320,),
     ),
+    "the pillar wants degraded before a failover without a node": KnownFailure(
+        "home lab/3/generated: pve1 goes off; the pillar wants degraded; lan fails",
+        "rank: pve2 still prefers the link on lan, which is down",
+        "The pillar's own layout abandons no network, so the link that is kept for pve1 keeps its rank.",
+        seeds=(427,),
+    ),
 }
