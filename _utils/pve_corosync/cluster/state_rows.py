@@ -75,7 +75,7 @@ def list_network_states(cluster: Cluster) -> dict[str, dict[str, str]]:
         for network, addresses in cluster.layout.networks.items():
             address = canonical(addresses.get(name, ""))
             numbers = {number for number, rows in node.running.items() if rows.get(name) == address}
-            if view.is_unstable_at(network, name):
+            if view.is_unstable_at(network, name) and not _has_only_lost_echoes(cluster, node, addresses):
                 state = "UNSTABLE"
             elif numbers:
                 state = _judge_links(cluster, node, numbers)
@@ -94,6 +94,13 @@ def list_network_states(cluster: Cluster) -> dict[str, dict[str, str]]:
         for name in set[str]().union(*pairs) - cluster.members.keys():
             states.setdefault(name, dict.fromkeys(cluster.layout.networks, "?"))[network] = "DOWN"
     return states
+
+
+def _has_only_lost_echoes(cluster: Cluster, node: Node, addresses: dict[str, str]) -> bool:
+    """Return whether a node was left out of an exchange that found a network stable, as a skipped one is."""
+    if any(map(node.has_exchanged, addresses.values())):
+        return False
+    return any(quality.loses_only_echoes(cluster, other, addresses) for other in cluster.members.values())
 
 
 def _judge_links(cluster: Cluster, node: Node, numbers: set[int]) -> str:
