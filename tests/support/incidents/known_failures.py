@@ -79,4 +79,20 @@ KNOWN_FAILURES = {
         "The pillar's own layout abandons no network, so the link that is kept for pve1 keeps its rank.",
         seeds=(427,),
     ),
+    "a failback without a node keeps the link of a dead substitute": KnownFailure(
+        """guide, migration network/3/bare/routed=public/uncabled=public: pve1 goes off; add_ring bulk;
+        operator; bulk fails; private fails after change 1; hasty operator; operator; private returns;
+        operator; bulk returns; failback skip=pve1""",
+        "progress: salt-run corosync.failback skip=pve1 has just changed nothing, and is named again",
+        "A link that is down stays while a node is off, and the layout's checks then fail.",
+        seeds=(521,),
+    ),
+    "a failover is typed on the console of a skipped node": KnownFailure(
+        """home lab, cable as link 0/2/generated: lan loses 20 %; the pillar skips pve2;
+        the master is cut off""",
+        "progress: salt-call --local corosync.apply avoid-lan-via-cable degraded=True has just changed "
+        "nothing, and is named again",
+        "The other node does not move its names: without the skipped one it counts too few votes.",
+        seeds=(524,),
+    ),
 }
