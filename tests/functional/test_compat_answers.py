@@ -39,6 +39,7 @@ def lacking(part, old, now):
     return sorted(set(old) - set(now))
 
 
+@pytest.mark.slow
 def test_of_nodes_that_are_a_model():
     assert gone(interface.got()) == {}
 

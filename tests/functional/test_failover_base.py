@@ -92,6 +92,7 @@ EDITS = {
 }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("how", ["master", "watch", "console"])
 @pytest.mark.parametrize("edit", EDITS)
 def test_an_edit_does_not_ride_on_a_failover_of_migration(build, edit, how):
@@ -107,6 +108,7 @@ def test_an_edit_does_not_ride_on_a_failover_of_migration(build, edit, how):
     assert is_applied == (edit != "a ring is only prepared")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("how", ["master", "watch", "console"])
 @pytest.mark.parametrize("edit", EDITS)
 def test_an_edit_does_not_keep_a_failover_from_restoring_quorum(build, edit, how):

@@ -180,6 +180,7 @@ def played(fault, caller, given):
         return {"ok": ok, "text": plain(text)} | after(world)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("fault", FAULTS)
 def test_every_caller_does_sees_and_notes_the_same(fault):
     first = played(fault, the_watch, {})

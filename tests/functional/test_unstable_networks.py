@@ -133,6 +133,7 @@ def test_an_unstable_substitute_is_better_than_none():
         assert world.sim.has_quorum("pve1")
 
 
+@pytest.mark.slow
 @with_each_fault
 @with_and_without_firewall
 @pytest.mark.parametrize("design, network", [("guide", "private"), ("recommended", "bulk")])

@@ -50,6 +50,7 @@ def look(nodes):
     return observed, found
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("dead", [(), pytest.param(("vrack",), marks=pytest.mark.slow)])
 @pytest.mark.parametrize("part", sorted(world()["pve2"]))
 def test_no_changed_value_is_a_traceback_and_none_costs_another_node(part, dead):

@@ -96,6 +96,7 @@ def test_names_that_cloud_init_wrote_anew():
     assert report["verdict"]["command"] == "salt-run corosync.failback"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("part", [0, *(pytest.param(n, marks=pytest.mark.nightly) for n in range(1, PARTS))])
 def test_no_failed_item_behind_a_good_status(part):
     wrong, good = [], 0

@@ -118,6 +118,7 @@ def check(tmp_path_factory, monkeypatch):
     return check_reboot
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", SITES)
 def test_one_fault_in_each_step(check, kind):
     choose = random.Random(kind).choice
@@ -125,6 +126,7 @@ def test_one_fault_in_each_step(check, kind):
         check(kind, choose(FAULTS), number)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("fault", FAULTS)
 def test_each_fault_in_each_step_that_changes_something(check, fault):
     steps = check("two nodes")

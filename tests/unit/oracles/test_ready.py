@@ -176,6 +176,7 @@ def report(wrong, count):
     return "\n".join([f"answers: {dict(count)}, wrong: {sum(map(len, wrong.values()))}", *rows])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("part", repeat_nightly(*range(PARTS)))
 def test_a_reboot_does_what_ready_says(part):
     wrong, count = run(range(FIRST + part, FIRST + CASES, PARTS))

@@ -35,6 +35,7 @@ def stops_in_time(sim, plan, layout):
     assert "goal-cannot-carry" in {f["code"] for f in again.findings} and again.steps == []
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "dead",
     [
@@ -77,6 +78,7 @@ def test_every_interruption_of_the_failover_whichever_node_it_hits(dead):
     assert replay(sim, layout) >= 8
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("dead", ["", "vrack"])
 def test_interruptions_with_three_nodes(dead):
     rng = random.Random(7)

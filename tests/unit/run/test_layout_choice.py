@@ -41,6 +41,7 @@ def list_outages(design):
     return sorted({down for down in (*design.failures, *pairs) if len(down) < len(design.networks)})
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("design", "down"),
     [

@@ -298,6 +298,7 @@ class Day:
         return self
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("links", ["single", "double"])
 @pytest.mark.parametrize("nodes", [("pve1", "pve2"), ("pve1", "pve2", "pve3")], ids=["two", "three"])
 @pytest.mark.parametrize("seed", [0, *(pytest.param(seed, marks=pytest.mark.slow) for seed in (1, 2))])
