@@ -35,6 +35,8 @@ MENDED = {
         lan fails; Ctrl-C after change 1; operator; lan returns; bulk fails""",
     "the network fails again between /etc/hosts and the restart": """home lab, cable as link 0/2/generated:
         lan fails; operator; lan returns; lan fails after change 2; operator""",
+    "the pillar wants degraded before a failover without a node": """home lab/3/generated:
+        pve1 goes off; the pillar wants degraded; lan fails""",
     "a failover without a node keeps the links": """home lab, cable as link 0/3/generated:
         pve3 goes off; cable fails; operator""",
     "the watch moves migration while a node is off": """recommended/3/generated:

@@ -223,12 +223,15 @@ def _keep_down_links(cluster: Cluster, layout: Layout) -> Layout:
 def _rank_kept_last(layout: Layout, links: dict[int, Link]) -> dict[int, Link]:
     """Return links with the kept ones ranked last, if the layout leaves the network of one of them.
 
+    The same holds if one of them occupies the number of the link that the layout prefers.
     The priorities follow from the layout alone, so they are the same before and after a run.
     """
     kept = {number: link for number, link in links.items() if link.kept}
     configured = {link.network: link.options for link in layout.links.values()}
     abandoned = set(layout.abandoned_addresses)
-    if all(
+    preferred = rank_links({number: link.options for number, link in layout.links.items()})[0]
+    is_displaced = preferred in kept and kept[preferred].network != layout.links[preferred].network
+    if not is_displaced and all(
         link.network in configured and abandoned.isdisjoint(link.addresses.values()) for link in kept.values()
     ):
         return links

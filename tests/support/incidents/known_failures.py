@@ -73,12 +73,6 @@ KNOWN_FAILURES = {
         "A skipped node joins no exchange, and one node's hanging write may be its disk. Status reports it.",
         seeds=(320,),
     ),
-    "the pillar wants degraded before a failover without a node": KnownFailure(
-        "home lab/3/generated: pve1 goes off; the pillar wants degraded; lan fails",
-        "rank: pve2 still prefers the link on lan, which is down",
-        "The pillar's own layout abandons no network, so the link that is kept for pve1 keeps its rank.",
-        seeds=(427,),
-    ),
     "a failback without a node keeps the link of a dead substitute": KnownFailure(
         """guide, migration network/3/bare/routed=public/uncabled=public: pve1 goes off; add_ring bulk;
         operator; bulk fails; private fails after change 1; hasty operator; operator; private returns;
