@@ -236,8 +236,10 @@ def test_free_echoes_show_loss_behind_closed_test_ports(design_world, percent):
 def test_a_fleet_without_time_to_measure_still_sees_hanging_writes(design_world, monkeypatch):
     monkeypatch.setattr(measurement, "BUDGET_S", 0)
     world = design_world("guide/2/generated")
+    assert run(world, "fleet")["clusters"][0]["kind"] == "healthy", "its echoes leave no doubt"
     drop_echoes(world.sim, "private")
     (row,) = run(world, "fleet")["clusters"]
+    assert (row["kind"], row["ok"]) == ("unverified", True) and "healthy" not in row["text"]
     assert any("corosync.status" in line for line in row["also"])
     world.sim.drop_large("private")
     assert run(world, "fleet")["clusters"][0]["kind"] == "unstable"

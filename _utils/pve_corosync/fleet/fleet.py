@@ -19,7 +19,7 @@ from pve_corosync.pillar import reader
 from pve_corosync.pillar.config import ClusterConfig, parse_pillar
 from pve_corosync.pillar.digest import compute_digest
 from pve_corosync.render.fleet_screens import label_kind
-from pve_corosync.report import ClusterRow, PastRun, Report
+from pve_corosync.report import ClusterRow, PastRun, Report, Verdict
 from pve_corosync.watch import summary
 
 #: kinds of ``diagnosis.verdict``, the worst first; the star stands for one that is not here.
@@ -87,7 +87,7 @@ def judge(
             cluster, is_cut_short = measure(pillar.config, cluster)
         report = status.build_status(name, pillar, cluster, findings, past=past)
         if is_cut_short:
-            report["verdict"]["also"].append(format_message("health/unmeasured"))
+            report["verdict"] = _mark_unmeasured(name, report["verdict"])
         if kept:
             report = summary.add_watch_status(report, pillar.config, kept, cluster)
     verdict = report["verdict"]
@@ -121,6 +121,13 @@ def judge(
         "since": since,
         "advice": [item["code"] for item in advice(report["findings"])],
     }
+
+
+def _mark_unmeasured(name: str, verdict: Verdict) -> Verdict:
+    """Return the verdict on a cluster for whose measurements there was no time. It is never ``healthy``."""
+    if verdict["kind"] == "healthy":
+        verdict = verdict | {"kind": "unverified", "text": format_message("health/doubtful", cluster=name)}
+    return verdict | {"also": [*verdict["also"], format_message("health/unmeasured")]}
 
 
 def _away_since(

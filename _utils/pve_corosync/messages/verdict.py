@@ -191,6 +191,7 @@ health/network | {network} does not work between all nodes
 health/disks | {node} lacks disks of {guests:guest|guests} {guests:and}
 health/disks-untested | guests of the reinstalled {node} may still lack their disks
 health/storages | The shared storages were not checked: {salt-run:corosync.status}
+health/doubtful | {cluster} has quorum, but it is not known whether its networks are stable.
 health/unmeasured | There was no time to measure its networks: {salt-run:corosync.status}
 health/untested | it is not known whether {network} connects all nodes
 
