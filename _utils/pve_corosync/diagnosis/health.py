@@ -54,7 +54,10 @@ def _check_networks(diagnosis: Diagnosis) -> Objections:
 def _check_storages(diagnosis: Diagnosis) -> Objections:
     """Each node that was asked has reported all storages as active; a backup server may be switched off."""
     cluster = diagnosis.topology.cluster
-    for_disks = {name for node in cluster.members.values() for name in node.servers.get("for_disks") or ()}
+    for_disks: set[str] = set()
+    for node in cluster.members.values():
+        reported = node.servers.get("for_disks")  # an earlier release does not say, so any may hold disks
+        for_disks.update(node.storages if reported is None else reported)
     for item in check_storages(cluster):
         yield item["text"], item["code"] == "storage-inactive" and item["data"]["storage"] in for_disks
 

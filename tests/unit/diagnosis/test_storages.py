@@ -109,6 +109,15 @@ def test_status_names_any_inactive_storage_and_fails_if_it_is_for_disks(section,
     assert report["retcode"] == retcode
 
 
+def test_an_inactive_storage_fails_status_if_an_earlier_release_does_not_say_what_it_is_for():
+    backend, tree = site_with("nfs: store\n\tserver 192.0.2.50\n")
+    answer_with(backend, "pve2", {"storages": {"store": False}})
+    observed = checks.add_exit_facts(backend.request, backend, backend.gather()[0])
+    for node in observed.answered.values():
+        del node.servers["for_disks"]
+    assert status.build_status("prod", parse_pillar(tree), observed, [])["retcode"] == 1
+
+
 def test_the_states_of_the_enabled_storages_are_read():
     assert storage.parse_states(STATUS) == {"flash": False, "local": True}
     with pytest.raises(OutputError):
