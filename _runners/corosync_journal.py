@@ -49,7 +49,7 @@ def journal(jid: Name | None = None, last: Count = 10) -> Report:
     """
     List the latest runs and who started them, or show the full journal of one run.
 
-    The runs of highstate and of consoles are read from the nodes that answer.
+    The runs of highstate and of consoles are read from the nodes that answer, into ``node_runs``.
 
     jid
         The job ID of the run to show.
@@ -68,12 +68,14 @@ def journal(jid: Name | None = None, last: Count = 10) -> Report:
     runs = [
         cluster_store.summarize_run(*journal) | ({"notes": journal[1]} if jid else {}) for journal in journals
     ]
-    node_runs, silent = ([], []) if jid and runs else _ask_nodes(jid, last)
-    if node_runs:
-        runs = sorted([*runs, *node_runs], key=lambda run: run["begun_at"], reverse=True)[:last]
-    if jid is not None and not runs:
-        raise _make_unknown_run_error("jid", jid)
-    return {"runs": runs, "silent": silent, "findings": [], "result": "ok", "retcode": exit_codes.OK}
+    report: Report = {"runs": runs, "findings": [], "result": "ok", "retcode": exit_codes.OK}
+    if jid is None:
+        report["node_runs"], report["silent"] = _ask_nodes(None, last)
+    elif not runs:
+        report["runs"] = _ask_nodes(jid, last)[0]
+        if not report["runs"]:
+            raise _make_unknown_run_error("jid", jid)
+    return report
 
 
 @public
@@ -152,7 +154,7 @@ def _read_journals(run: str | None, last: int) -> list[tuple[str, list[dict], bo
 
 
 def _ask_nodes(jid: str | None, last: int) -> tuple[list[PastRun], list[str]]:
-    """Return the runs in the journals of the nodes, and the minions that did not answer."""
+    """Return the latest runs in the journals of the nodes, and the minions that did not answer."""
     minions = [minion for minion, cluster in lookup.read(_get_state_dir()).items() if cluster]
     events = {}
     if minions:
@@ -166,7 +168,8 @@ def _ask_nodes(jid: str | None, last: int) -> tuple[list[PastRun], list[str]]:
         for row in checked(event.get("return"), node_journal.FORM)[0] or ()  # an earlier release has none
         if row["lines"]
     ]
-    return runs, [minion for minion in minions if minion not in events]
+    runs.sort(key=lambda run: run["begun_at"], reverse=True)
+    return runs[:last], [minion for minion in minions if minion not in events]
 
 
 def _read_outage_journals(journal: tuple[str, list[dict], bool]) -> list[tuple[str, list[dict], bool]]:

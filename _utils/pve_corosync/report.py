@@ -268,6 +268,7 @@ class Report(TypedDict, total=False):
 
     # past runs
     runs: list[PastRun]
+    node_runs: list[PastRun]  #: apart from the master's, of which a program takes the first for its own
     silent: list[str]  #: the minions whose journals could not be read
     run: str
     file: str

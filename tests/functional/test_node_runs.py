@@ -3,6 +3,7 @@
 import re
 
 import pytest
+from pve_corosync import render
 from pve_corosync.messages import format_message
 from pve_corosync.render import format_report
 
@@ -15,8 +16,8 @@ pytestmark = pytest.mark.slow
 CONSOLE = "salt-call --local corosync.apply degraded=True"
 
 
-def list_runs(world):
-    return [(run["by"], run["layout"], run["result"]) for run in world.run("corosync.journal")["runs"]]
+def list_runs(world, key="node_runs"):
+    return [(run["by"], run["layout"], run["result"]) for run in world.run("corosync.journal")[key]]
 
 
 def test_the_journal_lists_the_runs_that_changed_something_wherever_they_began():
@@ -31,8 +32,12 @@ def test_the_journal_lists_the_runs_that_changed_something_wherever_they_began()
         world.pillar["failback"] = "auto"
         run_highstate(world)
         world.run("corosync.failover")
-        assert list_runs(world)[:2] == [("", "degraded", "reached"), ("highstate", "nominal", "reached")]
-        for run in world.run("corosync.journal")["runs"]:
+        assert list_runs(world)[0] == ("highstate", "nominal", "reached")
+        assert list_runs(world, "runs") == [("", "degraded", "reached")]
+        report = world.run("corosync.journal")
+        screen = "\n".join(render.format_report(report))
+        for run in report["runs"] + report["node_runs"]:
+            assert run["jid"] in screen
             assert world.run("corosync.journal", run["jid"])["runs"][0]["notes"][-1]["jid"] == run["jid"]
             assert world.run("corosync.report", run["jid"])["run"] == run["jid"]
 

@@ -43,5 +43,5 @@ def test_highstate_does_not_return_to_a_network_that_is_back_for_a_moment(lab):
         print("longest time without a write:", [monitor.find_longest_gap(node, since) for node in lab.nodes])
     assert apply_highstate(lab) == NOMINAL
     assert members(lab, "pve1") == {node: VRACK[node] for node in lab.nodes}
-    latest = run(lab, "corosync.journal")[1]["runs"][0]
+    latest = run(lab, "corosync.journal")[1]["node_runs"][0]
     assert (latest["by"], latest["layout"], latest["result"]) == ("highstate", "nominal", "reached")

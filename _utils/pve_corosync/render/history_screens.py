@@ -24,6 +24,8 @@ RESULT_LABELS = {
 def format_journal(report: Report) -> list[Block]:
     """Render all runs with one line each, or one run in full."""
     runs = report["runs"]
+    if node_runs := report.get("node_runs"):
+        runs = sorted([*runs, *node_runs], key=lambda run: run["begun_at"], reverse=True)
     silent = ", ".join(report.get("silent", ()))
     gaps = wrap_text(f"no answer from {silent}: runs that began there are not listed") if silent else []
     if not runs:
