@@ -37,6 +37,12 @@ def list_networks(world):
     return set(rules.find_routes(world.sim, NODES).values())
 
 
+def find_pending(report):
+    """Return ``{node: command}`` of the warnings on nodes that have yet to move their names."""
+    warnings = [item for item in report["findings"] if item["code"] == "alone-to-follow"]
+    return {item["data"]["node"]: item["remedy"] for item in warnings}
+
+
 def remove_salt(monkeypatch):
     """Leave the nodes with no Salt but the one that salt-ssh brings along."""
     ask = PeerSsh.ask
@@ -65,15 +71,24 @@ def test_a_return_on_all_nodes_needs_no_salt_on_them(world, monkeypatch):
     assert {report["retcode"] for report in reports} == {0} and list_networks(world) == {"private"}
 
 
-def test_a_return_that_leaves_names_behind_fails_until_they_have_moved(world, monkeypatch):
+@pytest.mark.parametrize("words", ["nominal", "nominal names=True"])
+def test_a_script_returns_one_node_after_another_without_salt_on_them(world, monkeypatch, words):
+    fail_over_and_repair(world)
+    remove_salt(monkeypatch)
+    for count, name in enumerate(NODES, 1):
+        (report,) = type_over_ssh(world, f"salt-ssh {name} corosync.apply {words}")
+        assert (report["retcode"], [*find_pending(report)]) == (0, NODES[count:])
+    assert list_networks(world) == {"private"} and not report.get("backup_links")
+
+
+def test_a_return_that_leaves_names_behind_warns_until_they_have_moved(world, monkeypatch):
     fail_over_and_repair(world)
     line = "salt-ssh pve1 corosync.apply nominal"
     with monkeypatch.context() as patch:
         remove_salt(patch)
         (report,) = type_over_ssh(world, line)
-    failed = [item for item in report["findings"] if item["code"] == "phase-failed"]
-    assert report["retcode"] == 1 and [item["data"]["node"] for item in failed] == ["pve2", "pve3"]
-    assert f"salt-ssh -L {','.join(world.node_of)} corosync.apply nominal names=True" in report["next"][0]
+    command = f"salt-ssh -L {','.join(world.node_of)} corosync.apply nominal names=True"
+    assert report["retcode"] == 0 and find_pending(report) == {"pve2": command, "pve3": command}
     assert type_over_ssh(world, line)[0]["retcode"] == 0 and list_networks(world) == {"private"}
 
 

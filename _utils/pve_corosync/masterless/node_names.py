@@ -39,18 +39,22 @@ def move_names(run: NodeRun, links_result: Result, asks_peers: bool) -> Result:
         changed, failed = _run_own_phases(run)
     except LockHeld as exc:
         changed, failed = False, exc.findings
+    pending: dict[str, str] = {}
     if asks_peers and not failed:
-        peers_changed, failed = _run_peer_phases(run)
+        peers_changed, failed, pending = _run_peer_phases(run)
         changed = changed or peers_changed
     if changed or failed:
         run.refresh_facts()
         run.report["findings"] = [item for item in run.report["findings"] if item["code"] not in MOVED_CODES]
     report_checklist(run, check_layout(run.request.view(run.observed))[0])
-    run.add_findings(*failed, first=True)
+    run.add_findings(*failed, *(_describe_pending(run, *row) for row in pending.items()), first=True)
     if failed:
         again = _format_repeat(run)
         run.report["next"] = [format_message("next-go-on", command=again)]
         return run.ends("failed", format_message("alone-names/failed"))
+    if pending:
+        summary = format_message("alone-names/pending", nodes=[*pending])
+        return run.ends("reached" if changed else links_result, summary)
     if not changed:
         return links_result
     key = "alone-names" if links_result == "reached" else "alone-names/only"
@@ -106,27 +110,39 @@ def _describe_failure(run: NodeRun, report: Report) -> Finding:
     return found("phase-failed", "act", words=words, node=run.node_name, error=report["summary"])
 
 
+def _describe_pending(run: NodeRun, node: str, error: str) -> Finding:
+    words = {"again": _format_repeat(run)}
+    return found("alone-to-follow", "peer", words=words, items=[f"names on {node}"], node=node, error=error)
+
+
 def _can_check_certificate(run: NodeRun) -> bool:
     """Return whether ``pve_certs`` loads; over salt-ssh it needs python3-cryptography on the node."""
     return not run.request.console.over_ssh or bool(run.ask([run.node_name], "pve_certs.facts", {}, 0)[0])
 
 
-def _run_peer_phases(run: NodeRun) -> tuple[bool, list[Finding]]:
-    """Have the other nodes run their phases; return whether one changed something, and the errors."""
+def _run_peer_phases(run: NodeRun) -> tuple[bool, list[Finding], dict[str, str]]:
+    """Have the other nodes run their phases.
+
+    Return whether one changed something, the errors, and ``{node: why}`` of those that are left to a later
+    salt-ssh: a script may call it for one node after another, and they need no Salt of their own.
+    """
     request = run.request
     peers = [name for name, minion in request.peers.items() if minion not in request.targets]
     if request.console.over_ssh:  # a peer's own Salt may lack the code, so none is asked without need
         peers = [name for name in phases.movers(request.view(run.observed)) if name in peers]
     if not peers:
-        return False, []
+        return False, [], {}
     run.backend.announce(format_message("alone-names/peers", nodes=peers))
     started = run.backend.elapsed()
     call = {"layout": request.layout.name, "skip": request.skip, "force": request.force}
     reports, problems = run.ask(peers, "corosync.follow_layout", call, PEER_TIMEOUT_S)
+    pending: dict[str, str] = {}
+    if request.console.over_ssh:
+        pending, problems = problems, {}
     for name, report in reports.items():
         if report["retcode"]:
             problems[name] = next((item["text"] for item in errors(report["findings"])), report["summary"])
-    changed = [name for name in peers if name not in problems and reports[name]["result"] != "already"]
+    changed = [name for name in reports if name not in problems and reports[name]["result"] != "already"]
     if changed or problems:
         run.add_row(format_message("alone-names/row"), [*changed, *problems], problems, started)
     variant = "ssh" if request.console.over_ssh else "console"
@@ -134,7 +150,7 @@ def _run_peer_phases(run: NodeRun) -> tuple[bool, list[Finding]]:
         found("phase-failed", variant, node=name, error=error, words={"again": _format_repeat(run)})
         for name, error in problems.items()
     ]
-    return bool(changed), failed
+    return bool(changed), failed, pending
 
 
 def _format_repeat(run: NodeRun) -> str:

@@ -21,6 +21,8 @@ record-unreadable/peers | {node} cannot ask {nodes:and} whether a failover is in
     -> check: {salt-run:corosync.status}
 alone-to-follow | not yet as layout {layout} needs it: {items}
     -> once quorum is back: {finish}; without a master: {local}
+alone-to-follow/peer | {node} has yet to move its names; its own Salt could not be asked: {error}
+    -> {again}
 alone-not-started | {node}: Corosync is stopped, and it is not safe to start it: {why:;}
     -> by hand: put the same /etc/corosync/corosync.conf, with config_version {version}, on every node; then on every node: systemctl start corosync
 runtime-unreadable/alone | {node}: Corosync is {state}, but does not report its state, so it is not started again
@@ -78,6 +80,7 @@ alone-already | already active (config_version {version})
 alone-reached | reached, and verified as far as one node can see, version {version}
 alone-names | {links}; the node names are on {network}
 alone-names/only | the links were in place; names, migration and replication now match them
+alone-names/pending | the links are in place, but the names have yet to follow on {nodes:and}
 alone-names/failed | the links are in place, but the node names have not all followed
 alone-open | nothing to change, but some checks failed
 alone-no-cluster | in no cluster; nothing was changed
