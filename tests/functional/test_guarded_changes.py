@@ -92,6 +92,17 @@ def test_an_interrupted_failback_to_a_sound_network_is_left_as_it_is():
         assert run(world, FAILBACK)["retcode"] == 0 and not world.nodes.guards
 
 
+def test_a_console_ends_the_guards_of_a_failback_that_was_interrupted_after_its_last_step():
+    with open_site() as world:
+        prepare(world, "master")
+        Relapse(world, 9, "cut", network="unused", end=Interrupted)
+        run(world, FAILBACK)
+        run(world, "salt-call --local corosync.apply nominal test=True")
+        world.highstate("pve1")
+        assert world.nodes.guards
+        assert WAYS["console"](world)["result"] == "already" and not world.nodes.guards
+
+
 @pytest.mark.parametrize("changes", [3, 5, 9], ids=["links", "names", "last step"])
 def test_a_master_takes_the_names_back_itself(changes):
     with open_site() as world:

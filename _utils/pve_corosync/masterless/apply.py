@@ -23,7 +23,7 @@ from pve_corosync.results import Result, is_success
 from pve_corosync.run.apply import LAST
 from pve_corosync.run.layout_run import NOT_GATHERED
 from pve_corosync.run.survey import complete_facts
-from pve_corosync.run.write_guards import check_guards, release_guards
+from pve_corosync.run.write_guards import check_guards, find_guard, release_guards
 
 
 def apply_on_node(run: NodeRun) -> Report:
@@ -56,7 +56,7 @@ def apply_on_node(run: NodeRun) -> Report:
             result = run.ends("failed", relapses[0]["text"], *relapses)
         if backup := find_backup_links(run.observed, run.request.layout):
             run.report["backup_links"] = sorted(backup)
-        elif result == "reached" and not run.follows_peer and not run.joined:
+        elif _ends_change(run, result):
             release_guards(run.backend, run.observed)
         if not is_success(result):
             run.report_state(run.observed)
@@ -67,6 +67,15 @@ def apply_on_node(run: NodeRun) -> Report:
     if run.verdict:
         report["verdict"] = run.verdict
     return report
+
+
+def _ends_change(run: NodeRun, result: Result) -> bool:
+    """Return whether a run completes a change, or repeats one that was interrupted after its last step."""
+    if run.follows_peer or run.joined or run.test:
+        return False
+    if result == "already" and run.by != HIGHSTATE:  # a highstate may come between the phases of a live run
+        return bool(find_guard(run.request, run.observed))
+    return result == "reached"
 
 
 def _finish(run: NodeRun, result: Result) -> Result:
