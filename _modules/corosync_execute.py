@@ -249,7 +249,7 @@ def disarm_back(txn: Txn | None = None) -> str | None:
     """
     Cancel this node's pending rollback, and return the layout that it would have restored, or None.
 
-    Without ``txn``, it also ends the node's guard and its block, and raises CommandExecutionError if the
+    Without ``txn``, it also ends the node's guard and its block, or raises CommandExecutionError if the
     rollback has already started.
 
     txn
@@ -261,13 +261,12 @@ def disarm_back(txn: Txn | None = None) -> str | None:
 
         salt 'pve*' corosync.disarm_back
     """
+    record = systemd_timer.cancel_rollback(txn)
     if txn is None:
+        if not record and runs.is_locked(runs.GOING_BACK):
+            raise CommandExecutionError("it is too late: this node is going back now")
         write_guard.release()
-    if record := systemd_timer.cancel_rollback(txn):
-        return record["layout"]
-    if txn is None and runs.is_locked(runs.GOING_BACK):
-        raise CommandExecutionError("it is too late: this node is going back now")
-    return None
+    return record["layout"] if record else None
 
 
 @internal

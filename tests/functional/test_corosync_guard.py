@@ -7,8 +7,8 @@ import time
 import pytest
 from _corosync_world import PUBLIC, VRACK, conf
 from _steps import local
-from pve_corosync.node import files, write_guard
-from salt.exceptions import SaltInvocationError
+from pve_corosync.node import files, runs, write_guard
+from salt.exceptions import CommandExecutionError, SaltInvocationError
 
 pytestmark = pytest.mark.slow
 
@@ -120,3 +120,26 @@ def test_a_failure_ends_a_step_that_hangs_but_no_run_that_leaves_the_network(gua
     leaving = local(2, conf(7, {2: PUBLIC}), 7)
     guarded.salt["corosync.stage"]("run2", [local(), leaving], takes_over=["run1"])
     assert guarded.salt["corosync.step"]("run2", local())["ok"]
+
+
+@pytest.mark.parametrize(
+    ("unwritten_s", "unguarded", "version", "blocks"),
+    [(0, [], 8, False), (6, [], 8, True), (6, ["pve2"], 7, False)],
+    ids=["writes pass", "writes fail", "a peer has no guard"],
+)
+def test_the_block_of_the_only_link(guarded, guard, monkeypatch, unwritten_s, unguarded, version, blocks):
+    monkeypatch.setattr("pve_corosync.cluster.write_guard.FAILED_AFTER_S", 5)
+    guard.record["unguarded"] = unguarded
+    guard.check()
+    assert guarded.salt["corosync.step"]("run1", local(2, conf(7), 7, connected=[0]))["ok"]
+    guard.rule.state, guard.unwritten_since = "stranded", time.monotonic() - unwritten_s
+    (rules := guarded.root / "nft-input").touch()
+    guard.check()
+    assert guarded.salt["corosync.runtime"]()["version"] == version
+    assert ("10.66.0.1 . 5405" in rules.read_text()) == blocks
+
+
+def test_a_confirmation_that_is_too_late_leaves_it(guarded, guard):
+    with runs.locked(runs.GOING_BACK, 1.0), pytest.raises(CommandExecutionError):
+        guarded.salt["corosync.disarm_back"]()
+    assert locate(guarded, "guard").exists()

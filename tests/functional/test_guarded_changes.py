@@ -153,3 +153,35 @@ def test_the_guard_can_be_turned_off(option):
         prepare(world, "master")
         assert run(world, f"salt-run corosync.apply nominal {option}")["retcode"] == 0
         assert "corosync.guard_writes" not in world.called
+
+
+def interrupt_after_last_step(world):
+    prepare(world, "master")
+    Relapse(world, 9, "cut", network="unused", end=Interrupted)
+    run(world, FAILBACK)
+    world.nodes.sleep(8)
+
+
+@pytest.mark.parametrize("obstacle", ["dead backup network", "node without a guard"])
+def test_a_peer_that_dies_after_the_last_step_costs_no_quorum(obstacle):
+    with open_site() as world:
+        if obstacle == "node without a guard":
+            world.nodes.returns["corosync.guard_writes", "pve2"] = "'corosync.guard_writes' is not available."
+        interrupt_after_last_step(world)
+        if obstacle == "dead backup network":
+            world.sim.dead.add("public")
+        world.power_off("pve3")
+        for second in range(int(RUN_FIRST_S)):
+            world.nodes.sleep(1)
+            world.fire_timers()
+            assert all(map(world.sim.has_quorum, world.running)), second
+            assert world.sim.daemons["pve1"].local == world.sim.daemons["pve2"].local, second
+
+
+def test_the_restored_link_brings_back_a_node_whose_cable_is_cut():
+    with open_site() as world:
+        interrupt_after_last_step(world)
+        world.sim.dead |= {("private", "pve3", peer) for peer in ("pve1", "pve2")}
+        assert not world.sim.has_quorum("pve3")
+        world.nodes.sleep(20)
+        assert all(map(world.sim.has_quorum, world.running))

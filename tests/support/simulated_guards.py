@@ -26,6 +26,8 @@ class Guard:
     is_rolling_back: bool = False
     with_spare: str = ""
     reloads_at: float = math.inf
+    restored_at: float = -math.inf
+    is_stuck: bool = False
 
 
 class GuardFunctions:
@@ -102,6 +104,7 @@ class GuardFunctions:
         )
         guard.rule.update(self.clock, sample, guard.hanging_s)
         if guard.rule.has_failed:
+            guard.is_stuck = guard.is_stuck or guard.rule.is_stuck(sample, guard.hanging_s)
             guard.record.setdefault("failed", NOW + self.clock)
             guard.record["blocked"] = guard.address if guard.rule.state == "blocking" else None
 
@@ -112,14 +115,16 @@ class GuardFunctions:
         elif (
             guard.rule.has_failed
             and guard.with_spare
+            and guard.rule.may_restore(guard.record)
             and (name not in self.locks or self.is_interrupted(name))
         ):
             if restored := write_guard.restore_links(guard.with_spare, daemon.local):
                 daemon.local, guard.reloads_at = restored, self.clock + MEMBERSHIP_S
-        if self.clock >= guard.reloads_at:
+                guard.restored_at = self.clock
+        if self.clock >= guard.reloads_at and not self.sim.is_disturbed(name):
             self.sim.change([name])
             guard.reloads_at = math.inf
-        guard.record["restoring"] = guard.reloads_at < math.inf
+        guard.record["restoring"] = self.clock - guard.restored_at < write_guard.RESTORE_S
 
     def _apply_guards(self):
         for name, guard in self.guards.items():
@@ -134,5 +139,5 @@ class GuardFunctions:
         self.sim.shunned = frozenset(
             (self.sim.nets[guard.address], name)
             for name, guard in self.guards.items()
-            if guard.rule.state == "blocking" or guard.record.get("restoring")
+            if guard.rule.state == "blocking" or (guard.record.get("restoring") and guard.is_stuck)
         )

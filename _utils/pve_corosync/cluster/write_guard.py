@@ -23,6 +23,8 @@ FAILED_AFTER_S = 5.0
 WINDOW_S = 15.0
 #: so many unanswered samples show that a new membership does not get through.
 STUCK_SAMPLES = 3
+#: token timeouts for which writes pause when a peer is lost: the token's own, and that of the consensus.
+MEMBERSHIP_TOKENS = 2.2
 #: seconds that a node leaves the rollback to the run, while another link carries the writes.
 RUN_FIRST_S = 60.0
 #: the same while none does: the time for a restored backup link to connect.
@@ -97,6 +99,16 @@ class GuardRule:
             self.state = "blocking" if sample.spare and sample.spare >= self.peers else "stranded"
         else:
             self.state = "watching"
+
+    def may_restore(self, guard: dict[str, Any]) -> bool:
+        """Return whether all peers restore a backup link too. One without a guard would be cut off."""
+        return self.peers.isdisjoint(guard.get("unguarded", ()))
+
+    def is_stuck(self, sample: GuardSample, unwritten_s: float) -> bool:
+        """Return whether writes fail for longer than a lost peer explains, so that no reload would pass."""
+        is_regrouping = bool(sample.reached) and sample.reached < self.peers and not sample.is_resending
+        pause_s = MEMBERSHIP_TOKENS * sample.token_s if is_regrouping else 0.0
+        return unwritten_s >= FAILED_AFTER_S + pause_s
 
     def _find_lost(self, sample: GuardSample) -> frozenset[str]:
         """Return the peers that only the guarded network has lost."""

@@ -100,6 +100,8 @@ class Guard:
         self.with_spare = files.read_text(record["first_file"])
         self.restored_at = -math.inf
         self.is_spare_removed = self.needs_reload = False
+        #: whether even the only link may be blocked. It stays set, as the block hides what the link does.
+        self.is_stuck = False
 
     def run(self) -> None:
         """Guard until the network is left, the record is deleted, or the guard's lifetime is over."""
@@ -128,7 +130,7 @@ class Guard:
         # the peers may have loaded the file, even if this daemon has not
         sample = replace(self.sample, spare=None) if self.is_spare_removed else self.sample
         unwritten_s = now - (self.unwritten_since or now)
-        if unwritten_s >= write_guard.FAILED_AFTER_S and not self.rule.has_failed:
+        if unwritten_s >= write_guard.FAILED_AFTER_S and self._is_undecided():
             latest = subprocesses.run(link_log.LATEST_COMMAND, timeout=2 * PAUSE_S).out
             sample = replace(sample, is_resending=link_log.is_resending(latest))
         # a refused write may be due to our restart of pve-cluster, unless that is over or Totem is stuck
@@ -136,6 +138,7 @@ class Guard:
         self.rule.update(now, sample, unwritten_s if counts_refusals else now - (self.write_began or now))
         if self.rule.has_failed:
             self.record.setdefault("failed", time.time())
+            self.is_stuck = self.is_stuck or self.rule.is_stuck(sample, unwritten_s)
             for act in (
                 self._restore_spare_link,
                 self._renew_block,
@@ -144,6 +147,13 @@ class Guard:
                 self._roll_back_if_due,
             ):
                 _attempt(act)
+
+    def _is_undecided(self) -> bool:
+        """Return whether writes have yet to show if the network has failed, or if its only link is stuck."""
+        if not (failed := self.record.get("failed")):
+            return True
+        is_recent = time.time() - failed < write_guard.RESTORE_S
+        return is_recent and self.rule.state == "stranded" and not self.is_stuck
 
     def _read_local_file(self) -> None:
         text = files.read_text(files.path(files.LOCAL_CONF))
@@ -162,7 +172,9 @@ class Guard:
 
     def _restore_spare_link(self) -> None:
         path, lock = files.path(files.LOCAL_CONF), runs.holder()
-        if not self.is_spare_removed or (lock and not write_guard.is_interrupted(self.record, lock)):
+        if not self.is_spare_removed or not self.rule.may_restore(self.record):
+            return
+        if lock and not write_guard.is_interrupted(self.record, lock):
             return
         text = files.read_text(path)
         if restored := write_guard.restore_links(self.with_spare, text):
@@ -182,7 +194,7 @@ class Guard:
     def _renew_block(self) -> None:
         self.record.pop("blocked", None)
         self.record["restoring"] = time.monotonic() - self.restored_at < write_guard.RESTORE_S
-        if self.rule.state == "blocking" or self.record["restoring"]:  # no reload passes a link that loses
+        if self.rule.state == "blocking" or (self.record["restoring"] and self.is_stuck):
             link_block.block(self.record["sockets"], BLOCK_S, link_block.OF_GUARD)
             if self.rule.state == "blocking":
                 self.record["blocked"] = self.record["address"]
@@ -198,9 +210,9 @@ class Guard:
             self.is_rolling_back = True
 
     def _keep_writing(self) -> None:
-        """Write until the network fails. Then free the lock of the cluster file, as only this node can."""
-        while not self.record.get("failed") and not self.has_ended.wait(PAUSE_S):
-            if self.rule.state == "watching":
+        """Write until the verdict. Then free the lock of the cluster file, as only this node can."""
+        while self._is_undecided() and not self.has_ended.wait(PAUSE_S):
+            if self.rule.state in ("watching", "stranded"):
                 self.write_began = time.monotonic()
                 self.unwritten_since = self.unwritten_since or self.write_began
                 if _succeeds(etc_pve_client.write_samples, 1):

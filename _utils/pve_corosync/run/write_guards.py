@@ -41,6 +41,7 @@ def arm_guards(run: LayoutRun, plan: Plan, target: RollbackTarget | None, moves_
         "layout": request.layout.name,
         "network": step.links[number],
         "sockets": {node: _list_sockets(plan, node, address) for node, address in addresses.items()},
+        "unguarded": sorted(addresses.keys() - request.nodes),
     }
     if target and tried:
         guard["back"] = {
@@ -51,6 +52,9 @@ def arm_guards(run: LayoutRun, plan: Plan, target: RollbackTarget | None, moves_
         }
     if problems := run.ask(request.nodes, FUNCTION, _encode(guard), run.settings["stage_timeout"])[1]:
         run.add_findings(found("writes-unguarded", nodes=sorted(problems), error=min(problems.values())))
+        guard["unguarded"] += sorted(problems)
+        if armed := [node for node in request.nodes if node not in problems]:
+            run.ask(armed, FUNCTION, _encode(guard), run.settings["stage_timeout"])
 
 
 def _removes_backup_unguarded(run: LayoutRun, plan: Plan) -> bool:

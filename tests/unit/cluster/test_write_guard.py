@@ -57,3 +57,14 @@ def test_a_node_leaves_the_rollback_to_a_run_that_leaves_the_network():
     assert not is_rollback_due(guard, "blocking", None, late - 1)
     assert is_rollback_due(guard, "blocking", {"leads_to": ["10.66.0.1"]}, late)
     assert not is_rollback_due(guard, "blocking", {"leads_to": ["192.0.2.1"]}, late)
+
+
+@pytest.mark.parametrize(
+    ("changes", "seconds"),
+    [({}, 5), ({"reached": NONE}, 5), ({"reached": ONE, "is_resending": True}, 5), ({"reached": ONE}, 14)],
+    ids=["loss", "cut", "loss and a lost peer", "a lost peer"],
+)
+def test_only_a_lost_peer_excuses_writes_that_pause(changes, seconds):
+    rule, sample = GuardRule(), replace(SOUND, spare=None, **changes)
+    rule.update(0, SOUND, 0)
+    assert rule.is_stuck(sample, seconds) and not rule.is_stuck(sample, seconds - 1)
