@@ -73,11 +73,12 @@ def missing_disks() -> dict:
     """Return the guests of this node that lack local disks. While there are any, the node's facts say so.
 
     Returns ``{"100": {"folder", "disks": [all local volumes], "missing": [volume], "unreadable":
-    [storage]}}``. The volumes of an unreadable storage are among the missing ones.
+    [storage]}}``. The volumes of an unreadable storage, such as a disabled one, are among the missing ones.
     """
-    enabled = storage.parse_storages(_read_storage_cfg(), files.host())
-    local = [name for name, row in enabled.items() if not row.is_shared]
-    list_volumes = functools.cache(storages.list_volumes)
+    config = _read_storage_cfg()
+    enabled = storage.parse_storages(config, files.host())
+    local = storage.list_local_storages(config)
+    list_volumes = functools.cache(lambda name: storages.list_volumes(name) if name in enabled else None)
     result = {}
     for (folder, vmid), text in _read_configs().items():
         disks = {disk: name for disk in guests.list_disks(text) if (name := disk.partition(":")[0]) in local}

@@ -161,3 +161,26 @@ def test_nodes_without_doubts_are_not_asked():
     cluster = backend.gather()[0]
     backend.calls.clear()
     assert add_missing_disks(backend, cluster) is cluster and backend.calls == []
+
+
+@pytest.mark.parametrize("unreadable", [[], ["tank"]])
+@pytest.mark.parametrize("replicated", [DISKS, [SECOND]])
+def test_no_move_is_advised_that_would_overwrite_a_surviving_disk(replicated, unreadable):
+    guest = LOST | {"missing": [FIRST], "unreadable": unreadable}
+    item = rebuild_with_warning(Diskless({"200": guest}, pve1=dict.fromkeys(replicated, 60)))
+    assert item["data"]["disks"] == [FIRST] and "file.rename" not in str(item)
+    assert unreadable or SECOND in str(item)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("option", ["disable", "nodes other"])
+def test_disks_on_a_disabled_storage_stay_in_doubt(node, option):
+    node.file("etc/pve/storage.cfg", f"zfspool: tank\n\tpool rpool/data\n\t{option}\n")
+    assert node.salt["pve_guests.missing_disks"]()["200"] == LOST | {"unreadable": ["tank"]}
+    assert [*node.salt["pvesr.run_all"]()["skipped"]] == ["200-0"]
+
+
+def test_a_failed_check_is_reported_for_a_node_without_doubts():
+    backend = Joining("quorum")
+    backend.returns["pve_guests.missing_disks", "pve2"] = "pvesm hangs"
+    assert rebuild_with_warning(backend)["code"] == "guest-disks-unknown"

@@ -1,6 +1,7 @@
 """A node's own pillar refuses a run, and its preview, only if highstate would undo that run."""
 
 import pytest
+from pve_corosync.run.run import Run
 
 from tests.support.incidents.sequence import Sequence
 from tests.support.incidents.world import build_world
@@ -81,3 +82,18 @@ def test_no_pillar_undoes_a_reboot(world):
     override_pillar(world, "pve2", "token", 5000)
     reports = [world.run("corosync.ready", "pve2"), *preview_and_run(world, "reboot pve2")]
     assert [report["retcode"] for report in reports] == [0, 0, 0]
+
+
+@pytest.mark.parametrize("outcome", [({}, {"pve2": "no answer"}), ({"pve2": {"pillar": {}}}, {})])
+def test_a_differing_pillar_that_cannot_be_read_refuses_the_run(world, monkeypatch, outcome):
+    ask = Run.ask
+
+    def ask_in_vain(run, nodes, function, *args, **kwargs):
+        return outcome if function == "corosync.fleet_facts" else ask(run, nodes, function, *args, **kwargs)
+
+    monkeypatch.setattr(Run, "ask", ask_in_vain)
+    override_pillar(world, "pve2", "token", 5000)
+    report = world.type("salt-run corosync.failover")[0]
+    conflicts = [item["data"] for item in report["findings"] if item["code"] == "pillar-conflict"]
+    assert (report["retcode"], conflicts) == (1, [{"nodes": ["pve2"], "keys": []}])
+    assert world.type("salt-run corosync.failover force=pillar-conflict")[0]["retcode"] == 0

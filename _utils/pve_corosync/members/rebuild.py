@@ -201,8 +201,16 @@ def _put_in_service(run: Procedure, node: str, result: Result, new_keys: bool = 
         text = format_message("reload-services/node", node=name)
         run.run_on_node(name, text, "corosync.refresh_services", kwargs, settings["services_timeout"])
     _use_quorum_device(run, node)
-    run.ask([node], "pve_guests.missing_disks", {}, WAIT)  # a node that was joined manually has no doubts yet
+    _check_disks(run, node)
     return _verify(run, node, result)
+
+
+def _check_disks(run: Procedure, node: str) -> None:
+    """Have the node look for its guests' disks: one that was joined manually has no doubts yet."""
+    error = run.ask([node], "pve_guests.missing_disks", {}, WAIT)[1].get(node)
+    if error and not run.observe_cluster().node(node).disks_in_doubt:  # with doubts, it is asked again
+        retry = commands.command("rebuild", node)
+        run.add_findings(found("guest-disks-unknown", command=retry, node=node, why=error))
 
 
 def _use_quorum_device(run: Procedure, node: str) -> None:

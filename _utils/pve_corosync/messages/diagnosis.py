@@ -41,6 +41,8 @@ pillar-differs/preview | {nodes:and} {nodes:has|have} another pillar `corosync` 
     -> the run refreshes it
 pillar-conflict | {nodes:and} {nodes:gets|get} another pillar than the master, and highstate would undo this run: {how:;}
     -> give all nodes the same pillar and pillarenv; compare: salt {minion} pillar.item corosync
+pillar-conflict/unknown | {node} has another pillar than the master, and it is not known whether highstate would undo this run: {why}
+    -> try again, or compare: salt {minion} pillar.item corosync
 pillar-key/own | only the master has {key}
 pillar-key/other | the master lacks {key}
 pillar-key/value | {key} has another value

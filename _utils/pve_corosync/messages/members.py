@@ -26,14 +26,16 @@ rebuild-replication | the replicas on {node} are gone with its old disk; the nex
 guest-disks-missing | the disks of guest {guest} are gone from {node}. Its replica on {replica} is {age} old, and deleting the guest or its job would destroy it. Move the guest there, then start it:
 guest-disks-missing/partial | guest {guest} has lost {disks:and} on {node}. Its replica on {replica} is {age} old, and lacks {lacking:and}
     -> restore it from a backup; or move it, and detach {lacking:that disk|those disks} before you start it: {move}
+guest-disks-missing/surviving | guest {guest} has lost {disks:and} on {node}, but still has {surviving:and}. Its replica on {replica} is {age} old: if you move the guest there, replication can overwrite the newer data on {node}
+    -> restore only what is lost: from {replica} if it is there (zfs send), or else from a backup
 guest-disks-missing/none | guest {guest} has lost {disks:and} on {node}, and no node has a replica
     -> restore it from a backup, or remove it
 guest-disks-missing/unasked | guest {guest} has lost {disks:and} on {node}; it is not known whether {unasked:or} has a replica
     -> keep the guest and its replication job. On {unasked:and}: zfs list -t snapshot
 guest-disks-missing/storage | guest {guest} has disks on {storages:and}, which {node} cannot read
-    -> on {node}, import the storage if it has survived (zpool import), or else create it; then: {salt-run:corosync.status}
+    -> on {node}, enable the storage if it is disabled. Import it if it has survived (zpool import), or else create it; then: {salt-run:corosync.status}
 guest-disks-missing/storage-replica | guest {guest} has disks on {storages:and}, which {node} cannot read. Its replica on {replica} is {age} old
-    -> on {node}, import the pool if it has survived (zpool import). If it is gone, move the guest: {move}
+    -> on {node}, enable the storage if it is disabled, and import the pool if it has survived (zpool import). If it is gone, move the guest: {move}
 guest-disks-unknown | it is not known whether the guests of {node} have their disks: {why}
     -> on {node}: pvesm status
 rebuild-old-key/unknown | cannot tell whether old keys of {node} are still valid: {error}

@@ -64,13 +64,20 @@ def _can_wait(request: Request, backend: RunBackend, observed: Cluster) -> bool:
 
 
 def find_conflict(run: Run) -> list[Finding]:
-    """Refresh the nodes, and return the error on those whose pillar would still undo the run."""
+    """Refresh the nodes, and return the error on those whose pillar would still undo the run, or may."""
     observed = refresh_pillars(run)
     differing = _list_differing(run.report["findings"])
     nodes = [name for name in differing if observed and observed.answered[name].pillar]
-    answers = run.ask(nodes, "corosync.fleet_facts", {"brief": True})[0] if nodes else {}
-    copies = {name: (checked(answer, LAST_PILLAR)[0] or {}).get("pillar") for name, answer in answers.items()}
-    if conflict := check_copies(run.request, copies):
+    answers, errors = run.ask(nodes, "corosync.fleet_facts", {"brief": True}) if nodes else ({}, {})
+    copies, unknown = {}, []
+    for name in nodes:
+        answer, error = checked(answers.get(name), LAST_PILLAR)
+        if answer:
+            copies[name] = answer["pillar"]
+        else:
+            words = {"node": name, "why": errors.get(name, error), "minion": run.request.minions[name]}
+            unknown.append(found("pillar-conflict", "unknown", words=words, nodes=[name], keys=[]))
+    if conflict := check_copies(run.request, copies) + unknown:
         run.report["findings"] = [item for item in run.report["findings"] if item["code"] != CODE]
     return conflict
 

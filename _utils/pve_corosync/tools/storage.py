@@ -73,6 +73,11 @@ def parse_storages(text: str, node: str) -> dict[str, Storage]:
     return storages
 
 
+def list_local_storages(text: str) -> list[str]:
+    """Return the names of the storages that are not shared, whether or not they are enabled."""
+    return [name for name, properties in _split_sections(text).items() if not is_shared(properties)]
+
+
 def is_shared(properties: Mapping[str, str]) -> bool:
     """Return whether all nodes see the same volumes in a storage; ``type`` is among its properties."""
     return properties["type"] in SHARED_TYPES or properties.get("shared", "0") != "0"

@@ -37,15 +37,18 @@ def _describe_guest(cluster: Cluster, node: Node, vmid: str, guest: Mapping[str,
     data = {"guest": vmid, "node": node.name, "disks": guest["missing"], "replica": holder, "age_s": age_s}
     unasked = [name for name, reported in replicas.items() if reported is None]
     lacking = [disk for disk in guest["disks"] if disk not in ages]
+    surviving = [disk for disk in guest["disks"] if disk not in guest["missing"]]
     move = _format_move(cluster, node, holder, vmid, guest["folder"]) if holder else ""
     if guest["unreadable"]:  # a pool that is only not imported has newer data than any replica
-        variant = "storage-replica" if holder else "storage"
+        variant = "storage-replica" if holder and not surviving else "storage"
     elif not holder:
         variant = "unasked" if unasked else "none"
+    elif surviving:
+        variant = "surviving"
     else:
         variant = "partial" if lacking else ""
     words = {"age": lasting(age_s or 0), "unasked": unasked, "lacking": lacking, "move": move}
-    words["storages"] = guest["unreadable"]
+    words |= {"storages": guest["unreadable"], "surviving": surviving}
     return found("guest-disks-missing", variant, command="" if variant else move, words=words, **data)
 
 
