@@ -24,6 +24,7 @@ def test_another_nodes_facts_have_the_shape_of_its_own(pair):
         "guards_moves",
         "bursts",
         "flaps",
+        "flap_pings",
         "manages_firewall",
         "open_subnet",
         "hosts_changed",
@@ -72,6 +73,7 @@ def test_a_node_has_the_same_facts_whoever_asks(pair, monkeypatch, state):
     del here["package"]
     del here["guards_moves"]  # it describes a node's code, and none of that runs over ssh
     assert here.pop("bursts") == here.pop("flaps") == {}, "a console measures its own paths"
+    del here["flap_pings"]  # they belong to the flaps
     del here["hosts_changed"]  # over ssh, the address that pmxcfs publishes shows a rewrite
     del here["servers"]  # storage.cfg and ceph.conf are never sent over ssh
     # only a node's own minion asks ifupdown2
