@@ -319,3 +319,9 @@ def add_failure_finding(report: Report) -> Report:
     text = verdict.get("text") or report["summary"]
     finding = reason(verdict.get("kind", ""), text, verdict.get("command", ""))
     return report | {"findings": ordered([*findings, finding])}
+
+
+def has_failed_midway(report: Report) -> bool:
+    """Return whether a change has begun and failed: in its steps, or before its backup link could go."""
+    result = report.get("result")
+    return result == "failed" or (result == "refused" and bool(report.get("backup_links")))

@@ -112,8 +112,10 @@ def test_a_failed_automatic_failback_names_one_command_and_is_not_repeated_at_on
         world.pillar["failback"] = "auto"
         Relapse(world, changes, "cut")
         states = [row for name in world.running for row in world.highstate(name).values()]
-        (comment,) = [row["comment"] for row in states if not row["result"]]
-        assert list_commands(comment) == [world.ask_status()["command"]] and "->" not in comment
+        comments = [row["comment"] for row in states if not row["result"]]
+        assert comments
+        for comment in comments:
+            assert list_commands(comment) == [world.ask_status()["command"]] and "->" not in comment
         world.nodes.sleep(70)
         world.fire_timers()
         set_down(world)

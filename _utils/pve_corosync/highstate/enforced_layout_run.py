@@ -13,7 +13,7 @@ from pve_corosync.highstate.enforced_layout import check_record, select_enforced
 from pve_corosync.masterless.node_request import NodeRequest
 from pve_corosync.masterless.node_run import NodeRun
 from pve_corosync.plan.plan import Plan
-from pve_corosync.report import Report
+from pve_corosync.report import Report, has_failed_midway
 from pve_corosync.run.backend import NodeBackend
 from pve_corosync.run.survey import complete_facts
 
@@ -69,7 +69,7 @@ class HighstateRun(NodeRun):
     def final_report(self) -> Report:
         """If a change has failed, name the master's command: the state's result is read there."""
         report = super().final_report()
-        if report["result"] == "failed" and not self.degraded and not self.request.console.over_ssh:
+        if has_failed_midway(report) and not self.degraded and not self.request.console.over_ssh:
             verdict.attach_fault(
                 report, self.request, complete_facts(self.request, self.backend, self.observed)
             )

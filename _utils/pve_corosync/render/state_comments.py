@@ -9,7 +9,7 @@ from pve_corosync import results, timespec
 from pve_corosync.render import format_report, screen_blocks
 from pve_corosync.render.screen_blocks import Block
 from pve_corosync.render.wrapping import WIDTH, format_command_lines, limit_width, wrap_text
-from pve_corosync.report import BriefReport, Report, normalize_report
+from pve_corosync.report import BriefReport, Report, has_failed_midway, normalize_report
 from pve_corosync.texts import clean
 
 #: the width of a state comment, which Salt indents by 14 columns.
@@ -38,7 +38,7 @@ def format_comment(report: Report) -> str:
         elif not problems:
             problems = [item for item in findings if item["severity"] == "warning"]
         # what a refusal lists must all be mended; a change that has failed has one cause
-        has_failed = report.get("result") == "failed"
+        has_failed = has_failed_midway(report)
         has_advice = has_failed and bool(report.get("verdict"))
         for item in problems:
             lines += wrap_text(item["text"])
