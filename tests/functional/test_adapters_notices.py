@@ -46,8 +46,9 @@ def test_a_typed_failover_is_three_sentences(world):
 
 def test_the_end_of_a_link_change_names_its_run(world):
     report = world.run("corosync.apply", "degraded")
+    ending = world.run("corosync.journal", report["jid"])["runs"][0]["notes"][-1]
     assert sentences(world)[1:] == [
-        f"the change to layout degraded (run {report['jid']}) succeeded: {report['summary']}"
+        f"the change to layout degraded (run {report['jid']}) succeeded: {ending['summary']}"
     ]
 
 

@@ -158,15 +158,15 @@ def test_the_command_line_of_a_runner_is_kept_for_the_journal():
     seen = []
 
     @salt_master.public
-    def status(cluster: Name = None, brief: Flag = False) -> dict:
+    def status(cluster: Name = None, brief: Flag = False, full: Flag = False) -> dict:
         seen.append(context[master.ORCHESTRATED]["command"])
         return {"result": "ok", "findings": [], "retcode": 0}
 
     context = globals()["__context__"] = {}
-    status("my cluster", brief=True)
+    status("my cluster", brief=True, full=True)
     status("x", __run={"command": "salt-run state.orchestrate orch.failover"})
     assert seen == [
-        "salt-run corosync.status 'my cluster' brief=True",
+        "salt-run corosync.status 'my cluster' full=True",
         "salt-run state.orchestrate orch.failover",
     ]
 

@@ -194,7 +194,8 @@ def test_the_runs_with_a_journal_here_are_over(tmp_path):
         for name in ("20261123.jsonl", "notes.txt"):
             with open(os.path.join(ours.folder, name), "w", encoding="utf-8"):
                 pass
-        assert backend.finished_runs == {f"20261123{end}" for end in ("", "-again", "-next", "-next-again")}
+        parts = ("20261123", "20261123-next", "20261123-last")
+        assert backend.finished_runs == {part + end for part in parts for end in ("", "-again", "-back")}
 
 
 def test_a_journal_of_a_full_disk_lacks_the_line_that_was_cut_and_no_other(tmp_path):
