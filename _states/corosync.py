@@ -32,7 +32,7 @@ __virtualname__ = "corosync"
 #: seconds for a node to come back into its cluster: pvecm add takes 10 to 12, and an ssh key is made.
 REBUILD_WAIT = 240
 #: in ``__context__``: the arguments of the ``ring_layout`` that has left a backup link.
-BACKUP = "corosync.backup_link"
+BACKUP = "corosync.backup_link_removed"
 
 
 def __virtual__() -> str | tuple[bool, str]:

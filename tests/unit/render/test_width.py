@@ -162,6 +162,7 @@ def test_the_state_of_a_layout_fits():
     module.__opts__ = {"test": False}
     module.__salt__ = {"corosync.proved": lambda *_, **__: {}, "corosync.apply": lambda *_, **__: report}
     module.__salt__["corosync.failback_due"] = lambda *_: {"due": False, "waits_for": "", "text": ""}
+    module.__pillar__ = {}
     ret = module.ring_layout("links")
     assert ret["result"] is False and max(map(len, ret["comment"].splitlines())) <= 66
     assert "\n-> salt pve2 test.ping\n" in ret["comment"]
@@ -175,6 +176,7 @@ def test_a_state_that_leaves_the_cluster_where_it_is_says_why_and_how_it_ends():
     known = {"unproved": [], "version": 9, "away": note | {"command": ORCHESTRATION}}
     module.__opts__, module.__salt__ = {"test": False}, {"corosync.proved": lambda *_, **__: known}
     module.__salt__["corosync.failback_due"] = lambda *_: {"due": False, "waits_for": "", "text": ""}
+    module.__pillar__ = {}
     lines = module.ring_layout("links")["comment"].splitlines()
     assert max(map(len, lines)) <= 66 and lines[-1] == "already active (config_version 9)"
     assert " ".join(lines).startswith(

@@ -22,7 +22,7 @@ def test_a_planned_run_tests_the_ports_before_anything_is_staged():
         "pve_probe.links",
         "corosync.stage",
     ]
-    _function, nodes, kwarg = backend.calls[0]
+    _function, nodes, kwarg = backend.calls[1]
     assert nodes == ["pve1", "pve2"] and kwarg["links"]["0 public"]["port"] == 5405
     (told,) = [item for item in report["before"] if item["code"] == "link-probed"]
     assert told["severity"] == "info" and "0 public" in told["text"]
