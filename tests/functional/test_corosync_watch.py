@@ -48,8 +48,9 @@ def list_questions(world):
 
 
 def list_work(world):
-    """What was asked of the nodes besides their facts."""
-    return [name for name in world.called if name != QUICK and not name.endswith("facts")]
+    """What was asked of the nodes besides their facts and measurements."""
+    looks = (QUICK, "corosync.ping", "corosync.time_write")
+    return [name for name in world.called if name not in looks and not name.endswith("facts")]
 
 
 def count_down(world):
@@ -159,7 +160,7 @@ def test_a_planned_failover_stays_until_its_time_is_over(world):
     assert world.watch_runs == []
     world.nodes.sleep(until - 20 - world.now)  # it waits for the end itself
     assert look(world)["result"] == "watch-healing"
-    assert world.now == pytest.approx(until + CALL_S, abs=0.01)
+    assert world.now == pytest.approx(until + 2 * CALL_S, abs=0.01)
     world.nodes.sleep(600)
     assert look(world)["result"] == "watch-home"
     assert world.watch_runs == [("nominal", [])]
@@ -310,7 +311,7 @@ def test_a_node_that_is_dead_for_days_is_asked_for_more_and_more_rarely(world):
     for _ in range(5):
         look(world)
         pauses.append(world.next_check - world.now)
-        world.nodes.sleep(max(10, pauses[-1]) - COMMAND_S - CALL_S)
+        world.nodes.sleep(max(10, pauses[-1]) - COMMAND_S - 2 * CALL_S)
     assert pauses == pytest.approx([0, 10, 20, 40, 60], abs=1)
 
 
