@@ -48,8 +48,8 @@ def list_questions(world):
 
 
 def list_work(world):
-    """What was asked of the nodes besides their facts and measurements."""
-    looks = (QUICK, "corosync.ping", "corosync.time_write")
+    """What was asked of the nodes besides their facts and a timed write."""
+    looks = (QUICK, "corosync.time_write")
     return [name for name in world.called if name not in looks and not name.endswith("facts")]
 
 
@@ -214,7 +214,7 @@ def test_two_of_three_that_lost_quorum_go_without_the_third(world, fault):
     world.sim.daemons["pve3"].runs = False
     world.sim.silent = {"pve3"} if fault == "silent" else set()
     assert look(world)["result"] in ("watch-silent", "watch-daemon"), "they have quorum"
-    assert list_work(world) == []
+    assert set(list_work(world)) <= {"corosync.ping"}
     world.sim.dead.add("vrack")
     report = look(world)
     assert (report["retcode"], report["result"]) == (0, "watch-failover"), report
