@@ -520,7 +520,9 @@ def test_two_of_three_cannot_help_the_third():
         {"nodes": {n: sim.observed()["nodes"][n] for n in TWO}, "silent": ["pve3"]},
         skip=["pve3"],
     )
-    assert skipped.complete and skipped.steps == [], "pve3 waits for link 0, as it is"
+    (step,) = skipped.steps  # it only ranks public first
+    assert skipped.complete and not step.remove, "pve3 waits for link 0, as it is"
+    assert step.links == {0: "vrack", 1: "public"}
 
 
 # -- what leaves
