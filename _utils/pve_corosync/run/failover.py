@@ -243,6 +243,7 @@ class Phases:
             return removal
         if removal["result"] == "reached":
             self.reports["apply"]["result"] = "reached"
+            self.backend.reuses_facts = True  # they were gathered after the last step
         return self._call("verify", names_layout=False) | {"done": removal["done"]}
 
     def _hand_over(self, function: str) -> None:
@@ -250,7 +251,7 @@ class Phases:
 
         The phases after the links read back what they change, and need of the facts only which nodes can
         write. But with HA or a guard armed, fresh facts decide whether replication starts. The exit checklist
-        always gathers its own.
+        takes none from before the last change.
         """
         report = self.reports[function]
         is_armed = any(node.armed or node.guard for node in self.backend.observed.answered.values())

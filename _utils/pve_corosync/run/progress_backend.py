@@ -75,6 +75,11 @@ class ProgressBackend:
         self.reuses_facts = True
 
     def gather_unlocked(self) -> Observation:
+        """Gather the facts with ``ifquery``, unless those to be reused have its cached answer."""
+        nodes = self.observed.answered.values()
+        if self.reuses_facts and not any(node.next_boot.get("unread") or node.busy for node in nodes):
+            return self.gather()
+        self.reuses_facts = False
         self.observed, findings = self.backend.gather_unlocked()
         return self.observed, findings
 

@@ -111,3 +111,20 @@ def test_an_orchestration_hands_nothing_over_as_other_states_may_run_in_between(
     backend.calls.clear()
     assert run.run_one("services")["retcode"] == 0
     assert backend.calls[0][0] == "gather" and not backend.due
+
+
+@pytest.mark.parametrize(("unread", "gathers"), [("", 1), ("ifquery is not run in a hurry", 2)])
+def test_the_checklist_takes_the_facts_after_the_last_step_if_they_are_complete(unread, gathers):
+    backend = cluster("nominal", dead=(), links={0: "public", 1: "vrack"})
+    gather = backend.gather
+
+    def list_and_gather():
+        backend.calls.append(("gather", [], {}))
+        observed, findings = gather()
+        node = observed.node("pve1")
+        return observed.with_nodes(node.with_facts(next_boot=node.next_boot | {"unread": unread})), findings
+
+    backend.gather = list_and_gather
+    assert make_run(backend).run_all()["retcode"] == 0
+    latest_first = [call[0] for call in reversed(backend.calls)]
+    assert latest_first[: latest_first.index("corosync.step")].count("gather") == gathers
