@@ -139,7 +139,7 @@ def gather_readiness(
         if facts:
             facts_by_node[name] = RebootFacts.from_dict(facts)
     runs = backend.list_active_runs()
-    disarms = _can_disarm(request, backend, cluster)
+    disarms = _can_disarm(backend, cluster)
     master = MasterMachine(backend.boot, backend.machine_ids)
     return {
         name: ready.assess_readiness(
@@ -157,7 +157,7 @@ def gather_readiness(
     }
 
 
-def _can_disarm(request: Request, backend: MasterBackend, cluster: Cluster) -> bool:
+def _can_disarm(backend: MasterBackend, cluster: Cluster) -> bool:
     """Return whether HA is armed and every node's pve-ha-manager supports disarming it."""
     nodes = list(cluster.members)
     if not list_armed_nodes(cluster, nodes):
