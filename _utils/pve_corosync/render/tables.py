@@ -66,10 +66,10 @@ def _choose_gap(widths: Sequence[int]) -> str:
     return "  " if sum(widths) + 2 * (len(widths) - 1) <= width or width >= WIDTH else " "
 
 
-def format_flag(value: Any, yes: str = "yes", no: str = "NO", unknown: str = "?") -> str:
+def format_flag(value: Any, yes: str = "yes", no: str = "NO") -> str:
     """Format a true, false or None value as a table cell."""
     if value is None:
-        return unknown
+        return "?"
     return yes if value else no
 
 
