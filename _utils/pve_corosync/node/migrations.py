@@ -2,10 +2,8 @@
 
 from __future__ import annotations
 
-import contextlib
 import json
 import logging
-import os
 import time
 from collections.abc import Callable, Mapping
 from concurrent.futures import ThreadPoolExecutor
@@ -97,12 +95,8 @@ def read_last_error(service: str, seconds: float) -> str:
 
 def has_incoming() -> bool:
     """Return whether a VM is migrating to this node: it has no task here, only a tunnel (QemuMigrate.pm)."""
-    for pid in filter(str.isdigit, os.listdir(files.path("/proc"))):
-        with contextlib.suppress(OSError):  # it ended between the listing and now
-            argv = (files.read(files.path(f"/proc/{pid}/cmdline")) or b"").rstrip(b"\0").split(b"\0")
-            if argv[-2:] == [b"/usr/sbin/qm", b"mtunnel"]:
-                return True
-    return False
+    commands = (line.rstrip(b"\0").split(b"\0") for line in files.read_command_lines())
+    return any(argv[-2:] == [b"/usr/sbin/qm", b"mtunnel"] for argv in commands)
 
 
 def _query_api(path: str, timeout: float, *options: str) -> tuple[Any, str]:

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import contextlib
-import os
 from collections.abc import Iterable
 from typing import Any
 
@@ -36,10 +34,7 @@ def read_units(names: Iterable[str]) -> dict[str, dict]:
 
 def list_tasks() -> list[str]:
     """Return the UPIDs of the PVE tasks that run on this node now."""
-    upids: set[str | None] = set()
-    for pid in filter(str.isdigit, os.listdir(files.path("/proc"))):
-        with contextlib.suppress(OSError):  # the process has exited since the listing
-            upids.add(system.task(files.read(files.path(f"/proc/{pid}/cmdline")) or b""))
+    upids = {system.task(line) for line in files.read_command_lines()}
     return sorted(filter(None, upids))
 
 
