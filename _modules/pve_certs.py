@@ -214,12 +214,8 @@ def _is_foreign(text: str, authorities: str | None) -> bool:
     subjects = []
     for part in (authorities or "").split(PEM_BEGIN)[1:]:
         with contextlib.suppress(ValueError):
-            subjects.append(_load(PEM_BEGIN + part).subject)
-    return bool(subjects) and _load(text).issuer not in subjects
-
-
-def _load(text: str) -> "x509.Certificate":
-    return x509.load_pem_x509_certificate(text.encode("latin-1"))
+            subjects.append(certificate_backups.parse_pem(PEM_BEGIN + part).subject)
+    return bool(subjects) and certificate_backups.parse_pem(text).issuer not in subjects
 
 
 def _certificate(
@@ -229,7 +225,7 @@ def _certificate(
     if text is None:
         return None, "", [f"{path} does not exist"]
     try:
-        certificate = _load(text)
+        certificate = certificate_backups.parse_pem(text)
         sans = _sans(certificate)
     except ValueError as exc:
         damaged = f"it is empty or damaged: {exc}"

@@ -30,7 +30,7 @@ def restore(current: str, address: str) -> str | None:
     Without such a certificate, or if it does not fit the key, nothing changes and None is returned.
     """
     text = next((text for text, addresses in _list_candidates(current) if address in addresses), None)
-    if text is None or not _fits_key(_load(text)):
+    if text is None or not _fits_key(parse_pem(text)):
         return None
     backup = files.back_up(certificate.BACKUP, current.encode("latin-1"))
     certificate.replace(current, text)
@@ -39,12 +39,12 @@ def restore(current: str, address: str) -> str | None:
 
 def _list_candidates(current: str) -> Iterator[tuple[str, list[str]]]:
     """Yield text and addresses of the valid backups with the current key and issuer, the newest first."""
-    reference = _load(current)
+    reference = parse_pem(current)
     key = _encode_public_key(reference)
     for path in reversed(files.backups(certificate.BACKUP)):
         text = files.read_text(path)
         try:
-            earlier = _load(text)
+            earlier = parse_pem(text)
             names = earlier.extensions.get_extension_for_class(x509.SubjectAlternativeName).value
         except (ValueError, x509.ExtensionNotFound):
             continue
@@ -79,5 +79,6 @@ def _encode_public_key(owner: x509.Certificate | PrivateKeyTypes) -> bytes:
     return owner.public_key().public_bytes(serialization.Encoding.DER, form)
 
 
-def _load(text: str) -> x509.Certificate:
+def parse_pem(text: str) -> x509.Certificate:
+    """Return the certificate in a text; raise ValueError if it has none."""
     return x509.load_pem_x509_certificate(text.encode("latin-1"))
