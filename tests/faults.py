@@ -16,6 +16,7 @@ import time
 
 from lab.cluster import MASTER, LabError, wait_for
 from lab.network import PUBLIC, VRACK, address
+from tests.support.quorum_script import QUORATE
 
 BY_ITSELF, AGAIN, TWICE, NEVER = "by itself", "same command", "by it twice", "NOT AT ALL"
 #: of a run that could not begin: the lab itself was not to be had. It counts for nothing.
@@ -63,21 +64,13 @@ while True:
 PATTERN = "/var/cache/salt/master/pve-corosync/*/*.jsonl"
 
 # Writes "SECONDS 0|1" whenever this node's quorum has come or gone, to its end.
-QUORUM = """
-import ctypes as c, time
-lib = c.CDLL("libquorum.so.5"); handle = c.c_uint64(); kind = c.c_uint32(); last = None
-def quorate():
-    global handle
-    if not handle.value and lib.quorum_initialize(c.byref(handle), None, c.byref(kind)) != 1:
-        handle = c.c_uint64(); return False
-    value = c.c_int()
-    if lib.quorum_getquorate(handle, c.byref(value)) != 1:
-        handle = c.c_uint64(); return False
-    return bool(value.value)
+QUORUM = f"""{QUORATE}
+import time
+last = None
 while True:
     now = quorate()
     if now != last:
-        print(f"{time.time():.2f} {int(now)}", flush=True)
+        print(f"{{time.time():.2f}} {{int(now)}}", flush=True)
         last = now
     time.sleep(0.05)
 """

@@ -13,6 +13,7 @@ import time
 
 from lab.cluster import LabError, wait_for
 from tests.stalls import Watch
+from tests.support.quorum_script import QUORATE
 
 NODES = ("pve1", "pve2")
 FLOOR_S = 2.0
@@ -28,17 +29,8 @@ reactor:
 ext_pillar:
   - cmd_json: cat /etc/salt/watch-pillar.json
 """
-WATCHER = """
-import ctypes as c, os, time
-lib = c.CDLL("libquorum.so.5"); handle = c.c_uint64(); kind = c.c_uint32()
-def quorate():
-    global handle
-    if not handle.value and lib.quorum_initialize(c.byref(handle), None, c.byref(kind)) != 1:
-        handle = c.c_uint64(); return False
-    value = c.c_int()
-    if lib.quorum_getquorate(handle, c.byref(value)) != 1:
-        handle = c.c_uint64(); return False
-    return bool(value.value)
+WATCHER = f"""{QUORATE}
+import os, time
 def writes():
     try:
         os.close(os.open(PATH, os.O_CREAT | os.O_WRONLY)); os.unlink(PATH)

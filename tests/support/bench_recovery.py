@@ -5,19 +5,11 @@ import time
 
 from lab.cluster import LabError, wait_for
 from lab.stability import StabilityMonitor
+from tests.support.quorum_script import QUORATE
 
-WATCHER = """
-import ctypes as c, os, sys, time
-lib = c.CDLL("libquorum.so.5"); handle = c.c_uint64(); kind = c.c_uint32()
-found, end = {}, time.monotonic() + 60
-def quorate():
-    global handle
-    if not handle.value and lib.quorum_initialize(c.byref(handle), None, c.byref(kind)) != 1:
-        handle = c.c_uint64(); return False
-    value = c.c_int()
-    if lib.quorum_getquorate(handle, c.byref(value)) != 1:
-        handle = c.c_uint64(); return False
-    return bool(value.value)
+WATCHER = f"""{QUORATE}
+import os, sys, time
+found, end = {{}}, time.monotonic() + 60
 def writable():
     try: return bool(os.lstat("/etc/pve/local").st_mode & 0o200)
     except OSError: return False
