@@ -1,4 +1,4 @@
-"""The screens in docs/commands.md are what the commands print, and its pages leave nothing out."""
+"""The screen in docs/commands.md is what the command prints, and the tables leave nothing out."""
 
 import re
 
@@ -15,27 +15,19 @@ from tests.support.package_layout import REPO
 from tests.support.simulated_machine import replaced
 
 PAGE = REPO / "docs/commands.md"
-HEADING_OR_EXAMPLE = re.compile(r"^### ([^\n]+)$|^```console\n\$ ([^\n]+)\n.*?^```$", re.M | re.S)
-#: ``{heading: what has happened}``
-EVENTS = {
-    "On an ordinary day": lambda world: None,
-    "Both rings are down": lambda world: world.sim.dead.update({"ring0", "ring1"}),
-}
+EXAMPLE = re.compile(r"^```console\n\$ ([^\n]+)\n.*?^```$", re.M | re.S)
 
 
 def test_the_examples_show_what_the_commands_print():
     def play(match):
-        heading, command = match.groups()
-        if heading:
-            EVENTS[heading](world)
-            world.settle()
-            return match[0]
+        command = match[1]
         (report,) = world.type(command)
         return "\n".join(["```console", f"$ {command}", *render.format_report(report), "```"])
 
     forecast = [(next_outage, "predict_outage", next_outage.predict_outage)]  # the world leaves it out
     with build_world(Sequence.parse("recommended/3/generated")) as world, replaced(forecast):
-        golden.same(PAGE, HEADING_OR_EXAMPLE.sub(play, PAGE.read_text(encoding="utf-8")))
+        world.settle()
+        golden.same(PAGE, EXAMPLE.sub(play, PAGE.read_text(encoding="utf-8")))
 
 
 def test_the_table_has_every_command():
