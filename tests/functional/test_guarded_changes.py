@@ -68,7 +68,8 @@ def test_the_nodes_roll_back_without_the_run(changes, end):
         assert is_stable(world) and list_used_networks(world) == {"public"}
 
 
-def test_a_highstate_that_comes_late_removes_the_backup_link_under_new_guards():
+@pytest.mark.parametrize("fault", ["cut", "all cables"])
+def test_a_highstate_that_comes_late_removes_the_backup_link_under_new_guards(fault):
     with open_site() as world:
         prepare(world, "highstate")
         world.pillar["failback"] = "auto"
@@ -76,10 +77,13 @@ def test_a_highstate_that_comes_late_removes_the_backup_link_under_new_guards():
         world.highstate("pve2")
         world.nodes.sleep(LIFETIME_S)
         assert not world.nodes.guards
-        relapse = Relapse(world, 2, "cut")
+        relapse = Relapse(world, 2, fault)
         world.highstate("pve3")
         leave_alone(world)
         assert 0 < relapse.stalled_s < SAFE_LOSS and "corosync.failover" in world.ask_status()["command"]
+        world.nodes.sleep(LIFETIME_S)
+        assert not any(map(world.sim.is_disturbed, world.running))
+        assert run(world, world.ask_status()["command"])["retcode"] == 0 and is_stable(world)
 
 
 def test_an_interrupted_failback_to_a_sound_network_is_left_as_it_is():

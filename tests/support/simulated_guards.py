@@ -19,7 +19,7 @@ MEMBERSHIP_S = 8
 class Guard:
     record: dict
     address: str
-    ends: float
+    began: float
     rule: write_guard.GuardRule = dataclasses.field(default_factory=write_guard.GuardRule)
     hanging_s: int = 0
     retransmits: int = 0
@@ -42,7 +42,7 @@ class GuardFunctions:
         self.guards.pop(name, None)
         if record:
             record["address"] = record["sockets"][name][0][0]
-            self.guards[name] = Guard(record, record["address"], self.clock + write_guard.LIFETIME_S)
+            self.guards[name] = Guard(record, record["address"], self.clock)
         self._apply_guards()
         return {"armed": bool(record)}
 
@@ -134,7 +134,7 @@ class GuardFunctions:
         self.guards = {
             name: guard
             for name, guard in self.guards.items()
-            if guard.rule.state != "left" and self.clock < guard.ends and not self.sim.daemons[name].off
+            if not guard.rule.is_over(self.clock - guard.began) and not self.sim.daemons[name].off
         }
         self.sim.shunned = frozenset(
             (self.sim.nets[guard.address], name)

@@ -29,7 +29,7 @@ MEMBERSHIP_TOKENS = 2.2
 RUN_FIRST_S = 60.0
 #: the same while none does: the time for a restored backup link to connect.
 RESTORE_S = 30.0
-#: seconds after which a guard ends although no run has released it.
+#: seconds after which a guard ends although no run has released it, unless it has blocked its network.
 LIFETIME_S = 900.0
 
 #: ``stranded``: the network has failed, and no other link can take over. ``left``: Corosync prefers another.
@@ -72,6 +72,7 @@ class GuardRule:
 
     def __init__(self) -> None:
         self.state: State = "waiting"
+        self.has_blocked = False
         self.samples: dict[float, GuardSample] = {}
         #: the peers that any link has connected, and since when the guarded network has lost some.
         self.peers: frozenset[str] = frozenset()
@@ -97,8 +98,13 @@ class GuardRule:
             self.state = "waiting" if self.state == "waiting" else "left"
         elif self.has_failed or is_down or (hanging_s >= FAILED_AFTER_S and self._has_evidence(sample)):
             self.state = "blocking" if sample.spare and sample.spare >= self.peers else "stranded"
+            self.has_blocked |= self.state == "blocking"
         else:
             self.state = "watching"
+
+    def is_over(self, age_s: float) -> bool:
+        """Return whether the guard ends. Time ends no block: knet would return to the failed network."""
+        return self.state == "left" or (age_s >= LIFETIME_S and not self.has_blocked)
 
     def may_restore(self, guard: dict[str, Any]) -> bool:
         """Return whether all peers restore a backup link too. One without a guard would be cut off."""

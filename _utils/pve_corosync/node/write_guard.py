@@ -104,12 +104,12 @@ class Guard:
         self.is_stuck = False
 
     def run(self) -> None:
-        """Guard until the network is left, the record is deleted, or the guard's lifetime is over."""
+        """Guard until the rule ends the guard, or the record is deleted."""
         writer = threading.Thread(target=self._keep_writing, daemon=True)
         writer.start()
-        end = time.monotonic() + write_guard.LIFETIME_S
+        began = time.monotonic()
         try:
-            while self.rule.state != "left" and time.monotonic() < end and GUARD.read_record():
+            while not self.rule.is_over(time.monotonic() - began) and GUARD.read_record():
                 self.check()
                 time.sleep(PAUSE_S)
         finally:
