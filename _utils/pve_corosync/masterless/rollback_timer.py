@@ -56,6 +56,7 @@ def _roll_back(functions: Mapping[str, Callable], record: dict, retry_on: type[E
         "takes_over": [record["txn"]],
     }
     options["pillar"] = record.get("pillar")  # an earlier release started this with a pillar of its own
+    began = time.time()
     for retries_left in reversed(range(ATTEMPTS)):
         try:
             report: Report = functions["corosync.apply"](record["layout"], **options)
@@ -68,4 +69,15 @@ def _roll_back(functions: Mapping[str, Callable], record: dict, retry_on: type[E
             if not report["retcode"] or not retries_left:
                 return report
         time.sleep(RETRY_PAUSE_S)
+        if _is_superseded(record, began):
+            log.warning("not going back to layout %s: another run has taken over", record["layout"])
+            break
     return None
+
+
+def _is_superseded(record: dict, began: float) -> bool:
+    """Return whether another run holds this node, or has reached another layout since the rollback began."""
+    lock, reached = runs.holder(), runs.read_reached()
+    if lock and lock["txn"] != record["txn"]:
+        return True
+    return reached is not None and reached.time >= began and reached.layout != record["layout"]
