@@ -42,3 +42,14 @@ def test_an_edit_that_needs_the_failed_network_waits_for_the_failback(network, e
         set_down(world)
         run_highstate(world)
         assert list_links(world) == pillar_edits.list_links(world.pillar["layouts"]["nominal"])
+
+
+@pytest.mark.parametrize("is_sound", [True, False])
+def test_a_refused_edit_hides_no_other_refusal(is_sound):
+    with failed_over("recommended/3", "lan") as (world, _before):
+        pillar_edits.add_ring(world, "bulk")
+        set_down(world, "lan", "bulk")
+        if not is_sound:
+            world.sim.daemons["pve2"].key = None
+        assert world.highstate("pve1")["corosync.ring_layout"]["result"] is is_sound
+        assert list_links(world) == ["ring0", "ring1"]

@@ -49,7 +49,7 @@ def enforce_layout(
     report: Report = functions["corosync.apply"](layout, test=test, **options)
     if proof and report["result"] == "already" and not test:
         functions["corosync.keep_proof"](proof["note"])
-    if report["result"] == "refused" and (report.get("away") or {}).get("edit") == "":
+    if _is_only_edit_refused(functions, layout, options, report):
         # the failover works without the edit, and the states of the names must still run
         refusal = state_comments.wrap_comment(_describe_refusal("edit/refused", report))
         return {"comment": _join(*state_comments.format_pinned_layout(report["away"]), refusal, waiting)}
@@ -84,6 +84,16 @@ def remove_backup_link(
 def _complete_options(layout: str | None, options: dict[str, Any]) -> dict[str, Any]:
     """A failover that is written as a state pins its layout, like any other failover."""
     return options | {"hold": not (layout and options["degraded"]), "names": False}
+
+
+def _is_only_edit_refused(
+    functions: Mapping[str, Callable], layout: str | None, options: dict[str, Any], report: Report
+) -> bool:
+    """Return whether a refused run would pass without the pillar's edit, which a degraded run leaves out."""
+    if report["result"] != "refused" or (report.get("away") or {}).get("edit") != "":
+        return False
+    unedited: Report = functions["corosync.apply"](layout, test=True, **options | {"degraded": True})
+    return unedited["result"] == "already"
 
 
 def _try_failback(
