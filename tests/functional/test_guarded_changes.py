@@ -1,5 +1,7 @@
 """A network that fails while a change moves to it: after every change, and by every way in."""
 
+import contextlib
+import io
 import itertools
 
 import pytest
@@ -8,6 +10,7 @@ pytest.importorskip("salt")
 
 from pve_corosync.cluster.ha import SAFE_LOSS
 from pve_corosync.cluster.write_guard import LIFETIME_S, RUN_FIRST_S
+from pve_corosync.messages import format_message
 from pve_corosync.run.run import Interrupted
 
 from tests.support.failback_site import (
@@ -189,3 +192,28 @@ def test_the_restored_link_brings_back_a_node_whose_cable_is_cut():
         assert not world.sim.has_quorum("pve3")
         world.nodes.sleep(20)
         assert all(map(world.sim.has_quorum, world.running))
+
+
+def refuse_second_call(world, node):
+    """Have a node arm its guard, and fail any call about it afterwards."""
+    call = world.nodes.corosync_guard_writes
+    world.nodes.corosync_guard_writes = lambda name, request: (
+        "no bus" if name == node and name in world.nodes.guards else call(name, request)
+    )
+
+
+def test_a_node_that_fails_the_second_arming_counts_as_unguarded():
+    with open_site() as world:
+        world.nodes.returns["corosync.guard_writes", "pve2"] = "no bus"
+        refuse_second_call(world, "pve3")
+        interrupt_after_last_step(world)
+        assert world.nodes.guards["pve1"].record["unguarded"] == ["pve2", "pve3"]
+
+
+def test_a_guard_that_is_not_released_is_named():
+    with open_site() as world, contextlib.redirect_stderr(io.StringIO()) as screen:
+        prepare(world, "master")
+        refuse_second_call(world, "pve3")
+        assert world.run("corosync.failback")["retcode"] == 0
+    warning = format_message("guards-kept", nodes=["pve3"], error="no bus")
+    assert warning in " ".join(screen.getvalue().split())

@@ -20,6 +20,7 @@ file-older | {nodes:and} {nodes:has|have} an older corosync.conf, with which Cor
 why-back | {lost:and} lost quorum
 why-back/writes | the new link did not carry the writes
 guards-restoring | waiting for the nodes to restore the backup link
+guards-kept | The guard on {nodes:and} was not ended, and may still undo the change: {error}. To end it, type there: salt-call --local corosync.disarm_back
 writes-unguarded | {nodes:and} ran no guard during the change: {error}
     -> check the result: {salt-run:corosync.status}
 network-relapsed | {network} failed during the change to {layout}

@@ -15,6 +15,7 @@ from pve_corosync.findings import Finding, found
 from pve_corosync.messages import format_message
 from pve_corosync.pillar import link_options
 from pve_corosync.pillar.config import parse_pillar
+from pve_corosync.plan import phases
 from pve_corosync.plan.plan import Plan
 from pve_corosync.plan.request import Request
 from pve_corosync.plan.rollback_target import RollbackTarget
@@ -50,11 +51,12 @@ def arm_guards(run: LayoutRun, plan: Plan, target: RollbackTarget | None, moves_
             "is_in_pillar": target.is_in_pillar,
             "names": moves_names,
         }
-    if problems := run.ask(request.nodes, FUNCTION, _encode(guard), run.settings["stage_timeout"])[1]:
+    nodes, timeout = request.nodes, run.settings["stage_timeout"]
+    # each guard must know all peers that have none
+    while nodes and (problems := run.ask(nodes, FUNCTION, _encode(guard), timeout)[1]):
         run.add_findings(found("writes-unguarded", nodes=sorted(problems), error=min(problems.values())))
         guard["unguarded"] += sorted(problems)
-        if armed := [node for node in request.nodes if node not in problems]:
-            run.ask(armed, FUNCTION, _encode(guard), run.settings["stage_timeout"])
+        nodes = [node for node in nodes if node not in problems]
 
 
 def _removes_backup_unguarded(run: LayoutRun, plan: Plan) -> bool:
@@ -94,7 +96,9 @@ def await_guards(run: LayoutRun, findings: list[Finding]) -> list[Finding]:
 def release_guards(backend: RunBackend, observed: Cluster) -> None:
     """End the guards that nodes have reported."""
     if nodes := [name for name, node in observed.answered.items() if node.guard]:
-        backend.call_nodes(nodes, FUNCTION, _encode(None), backend.settings["gather_timeout"])
+        answers = backend.call_nodes(nodes, FUNCTION, _encode(None), backend.settings["gather_timeout"])
+        if problems := phases.values(nodes, answers)[1]:
+            backend.warn(format_message("guards-kept", nodes=sorted(problems), error=min(problems.values())))
 
 
 def _encode(guard: dict[str, Any] | None) -> dict[str, str]:
