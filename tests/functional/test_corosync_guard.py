@@ -7,6 +7,7 @@ import time
 import pytest
 from _corosync_world import PUBLIC, VRACK, conf
 from _steps import local
+from pve_corosync.conf import parse
 from pve_corosync.node import files, runs, write_guard
 from salt.exceptions import CommandExecutionError, SaltInvocationError
 
@@ -81,13 +82,17 @@ def test_a_run_cannot_release_it_while_a_write_hangs(guarded, monkeypatch):
 
 def test_it_restores_a_backup_link_that_was_removed(guarded, guard):
     guard.check()
-    assert guarded.salt["corosync.step"]("run1", local(2, conf(7), 7, connected=[0]))["ok"]
+    edited = parse(conf(7))
+    edited.set("totem.token", 5000)
+    assert guarded.salt["corosync.step"]("run1", local(2, edited.text, 7, connected=[0]))["ok"]
     guard.check()
     assert guarded.salt["corosync.runtime"]()["version"] == 7
     guarded.daemon(dead_links=[0])
     guard.check()
     facts = guarded.salt["corosync.facts"]()
-    assert facts["local"]["text"] == conf(8, {0: VRACK, 2: PUBLIC}) and facts["runtime"]["version"] == 8
+    restored = parse(facts["local"]["text"])
+    assert {number: link["addresses"] for number, link in restored.links().items()} == {0: VRACK, 2: PUBLIC}
+    assert restored.get("totem.token") == "5000" and facts["runtime"]["version"] == 8
 
 
 def test_it_blocks_while_another_link_is_up_and_else_rolls_back(guarded, guard, monkeypatch):

@@ -14,7 +14,7 @@ from pve_corosync.addresses import canonical
 from pve_corosync.cluster import traffic
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.node import Node
-from pve_corosync.conf.links import signatures
+from pve_corosync.conf.links import document, signatures
 from pve_corosync.pillar.link_options import rank_links
 
 #: seconds for which a write must hang, or the guarded network must be down.
@@ -147,15 +147,15 @@ def has_spare_link(text: str, address: str) -> bool:
 
 
 def restore_links(earlier: str, current: str) -> str | None:
-    """Return the earlier corosync.conf as the next version, if links have only been removed since.
+    """Return the next corosync.conf with the links of an earlier one, if some have only been removed since.
 
     All nodes arrive at the same file without talking to each other.
     """
     restored, running = conf.parse(earlier), conf.parse(current)
     if not signatures(running).items() < signatures(restored).items():
         return None
-    restored.set_version(running.version + 1)
-    return restored.text
+    links = {number: (link["addresses"], link["options"]) for number, link in restored.links().items()}
+    return document(running, links, running.version + 1).text
 
 
 def has_guard_fired(observed: Cluster) -> bool:
