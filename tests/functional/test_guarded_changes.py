@@ -217,3 +217,29 @@ def test_a_guard_that_is_not_released_is_named():
         assert world.run("corosync.failback")["retcode"] == 0
     warning = format_message("guards-kept", nodes=["pve3"], error="no bus")
     assert warning in " ".join(screen.getvalue().split())
+
+
+def fire_guards_and_repair(world):
+    prepare(world, "master")
+    Relapse(world, 5, "cut", end=Interrupted)
+    run(world, FAILBACK)
+    world.nodes.sleep(15)
+    world.sim.repair("private")
+    world.settle()
+
+
+def test_status_names_a_block_and_the_command_that_lifts_it():
+    with open_site() as world:
+        fire_guards_and_repair(world)
+        note = format_message("run/guard-blocks", nodes=world.running, network="private")
+        for verdict in (world.ask_status(), world.ask_status("pve2")):
+            notes = verdict["also"]
+            assert not verdict["ok"] and notes[notes.index(note) + 1].endswith("corosync.disarm_back")
+
+
+def test_force_does_not_overrule_a_guard_that_has_fired():
+    with open_site() as world:
+        fire_guards_and_repair(world)
+        assert run(world, f"{FAILBACK} force=writes-stalled")["retcode"]
+        leave_alone(world)
+        assert is_stable(world) and list_used_networks(world) == {"public"}

@@ -71,6 +71,18 @@ def describe_unfinished_run(diagnosis: Diagnosis) -> list[str]:
     return notes
 
 
+def describe_fired_guards(diagnosis: Diagnosis) -> list[str]:
+    """Return the note on guards whose network has failed: their block looks like a link that is down."""
+    guards = {name: node.guard for name, node in diagnosis.nodes.items() if node.guard}
+    fired = sorted(name for name, guard in guards.items() if guard.get("failed"))
+    if not fired:
+        return []
+    blocking = [name for name in fired if guards[name].get("blocked")]
+    key = "run/guard-blocks" if blocking else "run/guard-fired"
+    command = diagnosis.node_command([*guards], "corosync.disarm_back")
+    return command.format_note(key, nodes=blocking or fired, network=guards[fired[0]]["network"])
+
+
 def _is_to_layout(run: PastRun) -> bool:
     return (run.get("does") or "apply") == "apply"
 

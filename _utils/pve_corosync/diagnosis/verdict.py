@@ -107,7 +107,7 @@ def judge(case: Diagnosis) -> Verdict:
 def _list_side_notes(case: Diagnosis, conclusion: Conclusion) -> list[str]:
     """Return the notes on what else is the matter."""
     kind, cluster = conclusion.kind, case.topology.cluster
-    notes = []
+    notes = unfinished_run.describe_fired_guards(case)
     if kind not in ("fresh", "busy") and (installed := case.list_nodes(Presence.FRESH)):
         join = Command(commands.command("rebuild", installed[0]))
         notes += join.format_note("fresh/later", node=installed[0])

@@ -147,6 +147,8 @@ run | {cluster} has quorum, but {ended}. Go on:
 run/past | Note: {ended}: {show}
 run/again | To go on with it:
 run/backup | {cluster} has quorum, but the change to {layout} is not finished: a backup link on {networks:and} is left. Go on:
+run/guard-blocks | Note: {network} failed during a change, so the guard on {nodes:and} blocks its link, even after a repair. Only if {network} is repaired, lift the block on each node:
+run/guard-fired | Note: {network} failed during a change, so the guard on {nodes:and} has stopped that change. Only if {network} is repaired, end it on each node:
 run/home | Or fail back to {layout}:
 run/show | What it did: {show}
 next | {cluster} works until the next start of Corosync: on {nodes:and} {why}.
