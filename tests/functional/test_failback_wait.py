@@ -265,3 +265,19 @@ def test_the_generated_pillar_has_both_keys_as_comments():
     assert "failback" not in yaml.safe_load(text)["corosync"]
     config = load_config(yaml.safe_load(text.replace("  # failback", "  failback"))["corosync"])
     assert (config.failback, config.failback_after) == ("auto", 600)
+
+
+def test_a_refused_run_does_not_declare_another_failover_finished():
+    with open_site() as world:
+        world.pillar["failback"] = "auto"
+        set_down(world, "private")
+
+        def interrupt_after_links():
+            if world.called[-1] != "corosync.step":
+                raise Interrupted
+
+        world.on_change = interrupt_after_links
+        world.type(FAILOVER)
+        assert world.type("salt-run corosync.failback")[0]["result"] == "refused"
+        set_down(world)
+        assert ask(world) == "run"

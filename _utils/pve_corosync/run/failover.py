@@ -296,6 +296,8 @@ class Phases:
 
     def _record_end(self) -> None:
         """Tell the nodes that the failover is over: ``failback: auto`` waits for that."""
+        if "apply" in self.reports and self.reports["apply"]["result"] == "refused":
+            return  # the record is that of another run, which may still be at work
         nodes = self.request.view(self.backend.observed).members
         record = self.backend.observed.find_newest_note(self.request.config.cluster_name)
         if record and any(node.reached and node.reached.finishing for node in nodes.values()):
