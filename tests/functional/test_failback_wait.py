@@ -281,3 +281,11 @@ def test_a_refused_run_does_not_declare_another_failover_finished():
         assert world.type("salt-run corosync.failback")[0]["result"] == "refused"
         set_down(world)
         assert ask(world) == "run"
+
+
+def test_a_failback_whose_files_are_refused_is_no_relapse():
+    with failed_over() as (world, _before):
+        set_down(world)
+        world.nodes.stage_says["pve1"] = "parse error in config"
+        assert not world.highstate("pve1")["corosync.ring_layout"]["result"]
+        assert ask(world) == ""

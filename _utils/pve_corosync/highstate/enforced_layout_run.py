@@ -60,7 +60,10 @@ class HighstateRun(NodeRun):
         if self.pin:
             attempted = self.pin.to_dict() | {"relapses": (self.pin.relapses or 0) + 1}
             self.give_back([self.node_name], reached=attempted)
-        return super().stage_plan(plan, nodes, rollback)
+        failed = super().stage_plan(plan, nodes, rollback)
+        if self.pin and failed:  # the network was not tried
+            self.give_back([self.node_name], reached=self.pin.to_dict())
+        return failed
 
     def build_record(self, version: int, wanted: str | None = None) -> dict[str, Any]:
         self.previous_record = self.pin or self.previous_record
