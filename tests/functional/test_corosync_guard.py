@@ -7,8 +7,13 @@ import time
 import pytest
 from _corosync_world import PUBLIC, VRACK, conf
 from _steps import local
+from _two_nodes import PILLAR
+from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.cluster.node import Node
+from pve_corosync.cluster.write_guard import has_change_failed
 from pve_corosync.conf import parse
 from pve_corosync.node import files, runs, write_guard
+from pve_corosync.pillar.config import load_config
 from salt.exceptions import CommandExecutionError, SaltInvocationError
 
 pytestmark = pytest.mark.slow
@@ -148,3 +153,9 @@ def test_a_confirmation_that_is_too_late_leaves_it(guarded, guard):
     with runs.locked(runs.GOING_BACK, 1.0), pytest.raises(CommandExecutionError):
         guarded.salt["corosync.disarm_back"]()
     assert locate(guarded, "guard").exists()
+
+
+@pytest.mark.parametrize("other", [{}, {"failed": None}, {"layout": "degraded"}, {"network": "third"}])
+def test_only_its_own_guard_fails_a_change(other):
+    observed = Cluster().with_nodes(Node("pve1", {"guard": GUARD | {"failed": 1} | other}))
+    assert has_change_failed(observed, load_config(PILLAR).get_layout("nominal")) == (not other)

@@ -15,6 +15,7 @@ from pve_corosync.cluster import traffic
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.node import Node
 from pve_corosync.conf.links import document, signatures
+from pve_corosync.pillar.layout import Layout
 from pve_corosync.pillar.link_options import rank_links
 
 #: seconds for which a write must hang, or the guarded network must be down.
@@ -161,6 +162,13 @@ def restore_links(earlier: str, current: str) -> str | None:
 def has_guard_fired(observed: Cluster) -> bool:
     """Return whether any node reports that its guarded network has failed."""
     return any(node.guard.get("failed") for node in observed.answered.values())
+
+
+def has_change_failed(observed: Cluster, layout: Layout) -> bool:
+    """Return whether a guard over the change to a layout has fired. An edit's rollback has the same name."""
+    networks = {link.network for link in layout.links.values()}
+    fired = (node.guard for node in observed.answered.values() if node.guard.get("failed"))
+    return any(guard["layout"] == layout.name and guard["network"] in networks for guard in fired)
 
 
 def is_interrupted(guard: dict[str, Any], lock: dict[str, Any]) -> bool:
