@@ -1,5 +1,7 @@
 """A network that fails while a change moves to it: after every change, and by every way in."""
 
+import contextlib
+import io
 import itertools
 
 import pytest
@@ -8,6 +10,7 @@ pytest.importorskip("salt")
 
 from pve_corosync.cluster.ha import SAFE_LOSS
 from pve_corosync.cluster.write_guard import LIFETIME_S, RUN_FIRST_S
+from pve_corosync.messages import format_message
 from pve_corosync.run.run import Interrupted
 
 from tests.support.failback_site import (
@@ -68,7 +71,8 @@ def test_the_nodes_roll_back_without_the_run(changes, end):
         assert is_stable(world) and list_used_networks(world) == {"public"}
 
 
-def test_a_highstate_that_comes_late_removes_the_backup_link_under_new_guards():
+@pytest.mark.parametrize("fault", ["cut", "all cables"])
+def test_a_highstate_that_comes_late_removes_the_backup_link_under_new_guards(fault):
     with open_site() as world:
         prepare(world, "highstate")
         world.pillar["failback"] = "auto"
@@ -76,10 +80,13 @@ def test_a_highstate_that_comes_late_removes_the_backup_link_under_new_guards():
         world.highstate("pve2")
         world.nodes.sleep(LIFETIME_S)
         assert not world.nodes.guards
-        relapse = Relapse(world, 2, "cut")
+        relapse = Relapse(world, 2, fault)
         world.highstate("pve3")
         leave_alone(world)
         assert 0 < relapse.stalled_s < SAFE_LOSS and "corosync.failover" in world.ask_status()["command"]
+        world.nodes.sleep(LIFETIME_S)
+        assert not any(map(world.sim.is_disturbed, world.running))
+        assert run(world, world.ask_status()["command"])["retcode"] == 0 and is_stable(world)
 
 
 def test_an_interrupted_failback_to_a_sound_network_is_left_as_it_is():
@@ -185,3 +192,54 @@ def test_the_restored_link_brings_back_a_node_whose_cable_is_cut():
         assert not world.sim.has_quorum("pve3")
         world.nodes.sleep(20)
         assert all(map(world.sim.has_quorum, world.running))
+
+
+def refuse_second_call(world, node):
+    """Have a node arm its guard, and fail any call about it afterwards."""
+    call = world.nodes.corosync_guard_writes
+    world.nodes.corosync_guard_writes = lambda name, request: (
+        "no bus" if name == node and name in world.nodes.guards else call(name, request)
+    )
+
+
+def test_a_node_that_fails_the_second_arming_counts_as_unguarded():
+    with open_site() as world:
+        world.nodes.returns["corosync.guard_writes", "pve2"] = "no bus"
+        refuse_second_call(world, "pve3")
+        interrupt_after_last_step(world)
+        assert world.nodes.guards["pve1"].record["unguarded"] == ["pve2", "pve3"]
+
+
+def test_a_guard_that_is_not_released_is_named():
+    with open_site() as world, contextlib.redirect_stderr(io.StringIO()) as screen:
+        prepare(world, "master")
+        refuse_second_call(world, "pve3")
+        assert world.run("corosync.failback")["retcode"] == 0
+    warning = format_message("guards-kept", nodes=["pve3"], error="no bus")
+    assert warning in " ".join(screen.getvalue().split())
+
+
+def fire_guards_and_repair(world):
+    prepare(world, "master")
+    Relapse(world, 5, "cut", end=Interrupted)
+    run(world, FAILBACK)
+    world.nodes.sleep(15)
+    world.sim.repair("private")
+    world.settle()
+
+
+def test_status_names_a_block_and_the_command_that_lifts_it():
+    with open_site() as world:
+        fire_guards_and_repair(world)
+        note = format_message("run/guard-blocks", nodes=world.running, network="private")
+        for verdict in (world.ask_status(), world.ask_status("pve2")):
+            notes = verdict["also"]
+            assert not verdict["ok"] and notes[notes.index(note) + 1].endswith("corosync.disarm_back")
+
+
+def test_force_does_not_overrule_a_guard_that_has_fired():
+    with open_site() as world:
+        fire_guards_and_repair(world)
+        assert run(world, f"{FAILBACK} force=writes-stalled")["retcode"]
+        leave_alone(world)
+        assert is_stable(world) and list_used_networks(world) == {"public"}

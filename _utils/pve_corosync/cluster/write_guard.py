@@ -14,7 +14,8 @@ from pve_corosync.addresses import canonical
 from pve_corosync.cluster import traffic
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.node import Node
-from pve_corosync.conf.links import signatures
+from pve_corosync.conf.links import document, signatures
+from pve_corosync.pillar.layout import Layout
 from pve_corosync.pillar.link_options import rank_links
 
 #: seconds for which a write must hang, or the guarded network must be down.
@@ -29,7 +30,7 @@ MEMBERSHIP_TOKENS = 2.2
 RUN_FIRST_S = 60.0
 #: the same while none does: the time for a restored backup link to connect.
 RESTORE_S = 30.0
-#: seconds after which a guard ends although no run has released it.
+#: seconds after which a guard ends although no run has released it, unless it has blocked its network.
 LIFETIME_S = 900.0
 
 #: ``stranded``: the network has failed, and no other link can take over. ``left``: Corosync prefers another.
@@ -72,6 +73,7 @@ class GuardRule:
 
     def __init__(self) -> None:
         self.state: State = "waiting"
+        self.has_blocked = False
         self.samples: dict[float, GuardSample] = {}
         #: the peers that any link has connected, and since when the guarded network has lost some.
         self.peers: frozenset[str] = frozenset()
@@ -97,8 +99,13 @@ class GuardRule:
             self.state = "waiting" if self.state == "waiting" else "left"
         elif self.has_failed or is_down or (hanging_s >= FAILED_AFTER_S and self._has_evidence(sample)):
             self.state = "blocking" if sample.spare and sample.spare >= self.peers else "stranded"
+            self.has_blocked |= self.state == "blocking"
         else:
             self.state = "watching"
+
+    def is_over(self, age_s: float) -> bool:
+        """Return whether the guard ends. Time ends no block: knet would return to the failed network."""
+        return self.state == "left" or (age_s >= LIFETIME_S and not self.has_blocked)
 
     def may_restore(self, guard: dict[str, Any]) -> bool:
         """Return whether all peers restore a backup link too. One without a guard would be cut off."""
@@ -141,20 +148,27 @@ def has_spare_link(text: str, address: str) -> bool:
 
 
 def restore_links(earlier: str, current: str) -> str | None:
-    """Return the earlier corosync.conf as the next version, if links have only been removed since.
+    """Return the next corosync.conf with the links of an earlier one, if some have only been removed since.
 
     All nodes arrive at the same file without talking to each other.
     """
     restored, running = conf.parse(earlier), conf.parse(current)
     if not signatures(running).items() < signatures(restored).items():
         return None
-    restored.set_version(running.version + 1)
-    return restored.text
+    links = {number: (link["addresses"], link["options"]) for number, link in restored.links().items()}
+    return document(running, links, running.version + 1).text
 
 
 def has_guard_fired(observed: Cluster) -> bool:
     """Return whether any node reports that its guarded network has failed."""
     return any(node.guard.get("failed") for node in observed.answered.values())
+
+
+def has_change_failed(observed: Cluster, layout: Layout) -> bool:
+    """Return whether a guard over the change to a layout has fired. An edit's rollback has the same name."""
+    networks = {link.network for link in layout.links.values()}
+    fired = (node.guard for node in observed.answered.values() if node.guard.get("failed"))
+    return any(guard["layout"] == layout.name and guard["network"] in networks for guard in fired)
 
 
 def is_interrupted(guard: dict[str, Any], lock: dict[str, Any]) -> bool:
