@@ -15,7 +15,7 @@ from itertools import chain
 
 from pve_corosync import addresses as ip
 from pve_corosync.pillar.layout import Layout, Link
-from pve_corosync.pillar.link_options import FAST_PING, MAX_LINK, OPTIONS, FastPing
+from pve_corosync.pillar.link_options import FAST_PING, MAX_LINK, OPTIONS, FastPing, rank_links
 
 PREFIX = "avoid-"
 VIA = "-via-"
@@ -152,10 +152,9 @@ def _list_usable_networks(base: Layout) -> Iterable[str]:
 def demote_links(links: dict[int, Link], avoided: Collection[str]) -> dict[int, Link]:
     """Return links with priorities that put those on avoided networks last; unchanged if they are last.
 
-    corosync.conf(5): the highest priority wins, then the lowest number. No priority is lower than the default
-    of 1, so the other links are raised.
+    No priority is lower than the default of 1, so the other links are raised.
     """
-    order = sorted(links, key=lambda number: (-(int(links[number].options.get(PRIORITY, 1)) or 1), number))
+    order = rank_links({number: link.options for number, link in links.items()})
     preferred = [number for number in order if links[number].network not in avoided]
     if order[: len(preferred)] == preferred:
         return links
