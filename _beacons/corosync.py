@@ -54,9 +54,11 @@ NOTE = "/run/pve-corosync/watch.json"
 
 #: a daemon loses pings in its first seconds, whatever the network does.
 FRESH_S = 15
-#: a link flaps if it failed so often within the window, and the last time was recently.
+#: the rule of ``cluster/flapping.py``, which a beacon cannot import. A test keeps the two equal.
 FLAP_FAILURES = 3
 FLAP_WINDOW_S = 120
+FLAP_RECENT_S = 45
+#: the seconds for which lost pings and retransmits count.
 RECENT_S = 30
 #: a link loses packets after so many separate runs of unanswered pings; a cut or a reboot is one run.
 LOSS_RUNS = 2
@@ -108,7 +110,7 @@ class History:
         for (node, link), samples in self.links.items():
             last = samples[-1]
             failures, lost = last.downs - samples[0].downs, last.lost - samples[0].lost
-            is_recent = any(row.downs < last.downs for row in samples if now - row.at <= RECENT_S)
+            is_recent = any(row.downs < last.downs for row in samples if now - row.at <= FLAP_RECENT_S)
             if is_recent and FLAP_FAILURES <= failures <= lost:
                 first = max(row for row in samples if row.lost <= samples[0].lost)  # before the first failure
                 counts = {"failures": failures, "sent": last.sent - first.sent, "lost": lost}

@@ -10,7 +10,7 @@ from pve_corosync.masterless.backend import LocalBackend
 from pve_corosync.messages import format_message
 from pve_corosync.pillar.config import load_config
 from pve_corosync.run.run import Interrupted
-from pve_corosync.tools.link_log import RECENT_S
+from pve_corosync.cluster.flapping import RECENT_S
 
 from tests.support.failed_over_site import (
     OUTAGES,

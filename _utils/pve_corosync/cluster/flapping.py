@@ -10,11 +10,22 @@ from collections.abc import Mapping
 
 from pve_corosync.cluster.cluster import Cluster, in_order
 from pve_corosync.cluster.node import Node
-from pve_corosync.tools.link_log import MIN_FAILURES
 
+#: a link flaps if it has failed this often within ``link_log.WINDOW_S``, and the last time within RECENT_S.
+MIN_FAILURES = 3
+RECENT_S = 45
 #: one lost ping can take a link down. Real outages lose so many each, and this share of all pings.
 OUTAGE_PINGS = 2
 OUTAGE_SHARE = 0.2
+
+
+def select_flaps(failures: Mapping[tuple[int, int], list[float]], now: float) -> dict[tuple[int, int], int]:
+    """Return ``{(nodeid, link): failures}`` of the links that flap, from the times of their failures."""
+    return {
+        link: len(times)
+        for link, times in failures.items()
+        if len(times) >= MIN_FAILURES and now - max(times) <= RECENT_S
+    }
 
 
 def count_flaps(cluster: Cluster, ends: Mapping[str, str]) -> tuple[int, bool]:

@@ -12,7 +12,7 @@ from typing import Any
 
 from pve_corosync import addresses as ip
 from pve_corosync import conf
-from pve_corosync.cluster import external_servers
+from pve_corosync.cluster import external_servers, flapping
 from pve_corosync.cluster import facts as node_facts
 from pve_corosync.cluster.facts import CLUSTER_FW
 from pve_corosync.cluster.node import Node
@@ -106,9 +106,10 @@ def _add_open_vswitch(report: dict[str, Any], ip_text: str) -> None:
 def _count_flaps(node: Node) -> dict[str, dict[int, int]]:
     """Return ``{peer: {link: recent failures}}`` of the links that flap. Without quorum there is no time."""
     counts = [row.get("down_count") or 0 for rows in node.measured.values() for row in rows.values()]
-    if not node.quorate or max(counts, default=0) < link_log.MIN_FAILURES:
+    if not node.quorate or max(counts, default=0) < flapping.MIN_FAILURES:
         return {}
-    failures = link_log.count_flaps(subprocesses.run(link_log.COMMAND, timeout=0.5).out, time.time())
+    logged = link_log.parse_failures(subprocesses.run(link_log.COMMAND, timeout=0.5).out)
+    failures = flapping.select_flaps(logged, time.time())
     flaps = {
         name: {number: count for (nodeid, number), count in failures.items() if nodeid == row["nodeid"]}
         for name, row in node.nodelist.items()

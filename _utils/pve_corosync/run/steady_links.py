@@ -6,11 +6,11 @@ No test tells a repair from the pause between two failures, so time decides.
 from __future__ import annotations
 
 from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.cluster.flapping import RECENT_S
 from pve_corosync.findings import Finding, errors
 from pve_corosync.messages import format_message
 from pve_corosync.rules.networks import check_stability
 from pve_corosync.run.layout_run import LayoutRun
-from pve_corosync.tools.link_log import RECENT_S
 
 
 def await_steady_links(run: LayoutRun, findings: list[Finding]) -> list[Finding]:

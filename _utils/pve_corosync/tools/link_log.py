@@ -4,10 +4,8 @@ from __future__ import annotations
 
 import re
 
-#: a link flaps if it has failed this often within the window, and the last time within RECENT_S.
-MIN_FAILURES = 3
+#: the seconds of the log that are read.
 WINDOW_S = 120
-RECENT_S = 45
 #: libknet's ``threads_heartbeat.c``.
 _DOWN = r"link: host: (\d+) link: (\d) is down"
 #: what happened before a reload or a start concerns other links (``exec/cfg.c``, ``exec/main.c``).
@@ -21,19 +19,15 @@ LATEST_COMMAND = ("journalctl", "--unit=corosync", "--since=-15s", "--lines=50",
 MIN_RESENDS = 10
 
 
-def count_flaps(text: str, now: float) -> dict[tuple[int, int], int]:
-    """Return ``{(nodeid, link): failures}`` of the links that flap, from the output of :data:`COMMAND`."""
+def parse_failures(text: str) -> dict[tuple[int, int], list[float]]:
+    """Return ``{(nodeid, link): times at which it failed}``, from the output of :data:`COMMAND`."""
     lines = [(float(time), line) for time, line in re.findall(r"(?m)^(\d+\.\d+) (.*)", text)]
     since = max((time for time, line in lines if re.search(_RESET, line)), default=0.0)
     failures: dict[tuple[int, int], list[float]] = {}
     for time, line in lines:
         if time > since and (match := re.search(_DOWN, line)):
             failures.setdefault((int(match[1]), int(match[2])), []).append(time)
-    return {
-        link: len(times)
-        for link, times in failures.items()
-        if len(times) >= MIN_FAILURES and now - max(times) <= RECENT_S
-    }
+    return failures
 
 
 def is_resending(text: str) -> bool:

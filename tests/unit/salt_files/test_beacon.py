@@ -5,6 +5,8 @@ import pathlib
 
 import pytest
 import yaml
+from pve_corosync.cluster import flapping
+from pve_corosync.tools import link_log
 
 from _beacons import corosync as beacon
 
@@ -224,7 +226,16 @@ def test_the_third_failure_within_two_minutes_is_noted_until_it_is_long_ago(mini
     assert link.flapping == {}
     assert link.play(flap) == ["link 0 to pve2 keeps failing"]
     assert link.flapping == {"pve2": {"0": {"failures": 3, "sent": 89, "lost": 9}}}
-    assert link.play("." * 31) == [] and link.flapping == {}
+    assert link.play("." * flapping.RECENT_S) == [] and link.flapping == {}
+
+
+def test_a_link_flaps_for_as_long_as_by_the_log(minion):
+    assert (beacon.FLAP_FAILURES, beacon.FLAP_WINDOW_S) == (flapping.MIN_FAILURES, link_log.WINDOW_S)
+    link = Link(minion)
+    link.play("..xX" * flapping.MIN_FAILURES + "." * (flapping.RECENT_S - 1))
+    assert link.flapping
+    link.play("..")
+    assert not link.flapping
 
 
 def test_failures_that_are_minutes_apart_are_no_flapping(minion):
