@@ -24,8 +24,8 @@ def stall_totem(sim, network):
     sim.write_seconds = hang
 
 
-def lose_jumbo_frames(sim, network):
-    sim.mtus = {network: 9000}
+def lose_jumbo_frames(sim, network, mtu=9000):
+    sim.mtus = {network: mtu}
     sim.drop_large(network, 1500)
 
 
@@ -50,6 +50,7 @@ FAULTS = {
     "one bad cable": lambda sim, network: sim.lose(network, 15, "pve2"),
     "1450 bytes": lambda sim, network: sim.drop_large(network, 1450),
     "no jumbo frames": lose_jumbo_frames,
+    "1550 over 1500": lambda sim, network: lose_jumbo_frames(sim, network, 1550),
     "a tunnel": lambda sim, network: sim.report_mtu(network, 1400),
     "stuck Totem": stall_totem,
 }

@@ -222,8 +222,10 @@ def _find_limit(bursts: list[Burst]) -> int | None:
     limits = [row["limit"] for row in bursts if row["limit"]]
     if not limits or (len(limits) < len(bursts) and any(row["lost"] for row in bursts)):
         return None
+    limit = max(limits)
+    tried = min(row.get("mtu", SIZES[0]) for row in bursts if row["limit"] == limit)
     mtu = min(row.get("mtu", SIZES[0]) for row in bursts)
-    return max(limits) if _get_lost_size(max(limits)) <= mtu else None
+    return limit if limit < min(_get_lost_size(limit), tried) <= mtu else None
 
 
 def _get_lost_size(limit: int) -> int:

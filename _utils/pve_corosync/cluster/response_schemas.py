@@ -235,7 +235,8 @@ SERVERS = {
 #: as ``corosync.ping`` returns it.
 PINGS = {text: maybe(flag)}
 #: the bursts in what ``pve_probe.links`` returns.
-EXCHANGED = {"links!": {text: {"peers": {text: {"sent lost limit route_mtu": COUNT, "out": flag}}}}}
+EXCHANGED_WITH_PEER = {"sent lost limit route_mtu": COUNT, "out": flag}
+EXCHANGED = {"links!": {text: {"interface_mtu": COUNT, "peers": {text: EXCHANGED_WITH_PEER}}}}
 #: as ``corosync.time_write`` returns it.
 TIMED_WRITE = {"write_hangs!": flag}
 #: the beacon's counts of the links that keep failing.

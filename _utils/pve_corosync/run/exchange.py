@@ -60,8 +60,9 @@ def record_exchange(cluster: Cluster, addresses: Mapping[str, str], results: Map
     """
     nodes = []
     for name in results.keys() & cluster.answered.keys():
-        node, peers = cluster.node(name), (results[name] or {}).get("peers") or {}
-        rows = {addresses[peer]: row for peer, row in peers.items() if peer in addresses}
+        node, result = cluster.node(name), results[name] or {}
+        peers, interface = result.get("peers") or {}, {"interface_mtu": result.get("interface_mtu")}
+        rows = {addresses[peer]: row | interface for peer, row in peers.items() if peer in addresses}
         bursts = {at: burst for at, row in rows.items() if (burst := read_burst(row, node.bursts.get(at)))}
         filtered = [at for at, row in rows.items() if row.get("out") is False]
         nodes.append(node.with_facts(bursts=node.bursts | bursts, filtered=[*node.filtered, *filtered]))
@@ -77,4 +78,6 @@ def read_burst(row: Mapping[str, Any], earlier: Burst | None = None) -> Burst | 
         return None
     presumed_mtu = earlier.get("mtu", packets.SIZES[0]) if earlier and earlier["limit"] else LOW_MTU
     burst: Burst = {"sent": row["sent"], "lost": row.get("lost") or 0, "limit": row.get("limit")}
-    return burst | {"udp": True, "mtu": row.get("route_mtu") or presumed_mtu}
+    mtu = row.get("route_mtu") or presumed_mtu
+    tried = [size for size in (row.get("interface_mtu"), *packets.SIZES) if size and size <= mtu]
+    return burst | {"udp": True, "mtu": max(tried, default=mtu)}

@@ -28,3 +28,22 @@ def test_a_limit_counts_if_both_ends_would_exceed_it(there, back, lost, expected
     }
     cluster = record_exchange(Cluster({name: Node(name, {}) for name in ENDS}), ENDS, results)
     assert measure_path(cluster, ENDS).limit == expected
+
+
+@pytest.mark.parametrize(
+    ("there", "back", "expected"),
+    [
+        ((1500, 1550, 1550), (1500, 1550, 1550), 1500),
+        ((1500, 9000, 9000), (1500, 1600, 1600), 1500),
+        ((1500, 1550, 1600), (1500, 1550, 1600), None),
+        ((1500, 9000, 9000), (None, 1600, 1600), None),
+    ],
+    ids=["a switch", "a switch between unequal nodes", "a router", "unequal nodes"],
+)
+def test_an_unusual_mtu_counts_if_it_was_tried(there, back, expected):
+    results = {
+        name: {"interface_mtu": mtu, "peers": {peer: {"sent": 100, "limit": limit, "route_mtu": route}}}
+        for name, peer, (limit, route, mtu) in (("pve1", "pve2", there), ("pve2", "pve1", back))
+    }
+    cluster = record_exchange(Cluster({name: Node(name, {}) for name in ENDS}), ENDS, results)
+    assert measure_path(cluster, ENDS).limit == expected
