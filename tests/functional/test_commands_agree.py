@@ -254,3 +254,36 @@ def test_the_usual_status_needs_no_call_for_loss_or_writes(design_world, cut):
     world.settle()
     run(world, "status")
     assert {"corosync.time_write", "pve_probe.links"}.isdisjoint(world.called)
+
+
+@pytest.mark.parametrize(
+    ("answer", "codes"),
+    [
+        (..., ["reboot-unread"]),
+        ("ERROR: Cannot allocate memory", ["reboot-unread"]),
+        ({}, ["reboot-unread"]),
+        ("'corosync.time_write' is not available.", []),
+    ],
+    ids=["late", "an error", "empty", "an earlier release"],
+)
+def test_a_write_that_is_not_known_allows_no_reboot(design_world, answer, codes):
+    world = design_world("guide/3/generated")
+    world.nodes.returns["corosync.time_write", "pve2"] = answer
+    assert [item["code"] for item in run(world, "ready pve1")["findings"]] == codes
+
+
+def test_ready_times_the_writes_of_a_majority(design_world):
+    world = design_world("guide/3/generated")
+    world.sim.dead = {("private", "pve3", peer) for peer in ("pve1", "pve2")}
+    world.settle()
+    world.sim.write_seconds = lambda name: math.inf
+    assert "reboot-writes" in [item["code"] for item in run(world, "ready pve3")["findings"]]
+
+
+@pytest.mark.parametrize(("fault", "kind"), [("stuck Totem", "unstable"), ("nothing", "read-only")])
+def test_a_member_whose_reads_hang_times_a_write_too(design_world, fault, kind):
+    world = design_world("guide/3/generated")
+    FAULTS[fault](world.sim, "private")
+    world.sim.daemons["pve2"].hung = True
+    assert run(world, "status")["verdict"]["kind"] == run(world, "fleet")["clusters"][0]["kind"] == kind
+    assert "reboot-writes" in [item["code"] for item in run(world, "ready pve1")["findings"]]

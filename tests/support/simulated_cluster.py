@@ -368,7 +368,7 @@ class SimulatedCluster(FollowupFunctions, GuardFunctions, MemberFunctions):
         return self.run_on_node(name, ping.ping_all, node, networks)
 
     def corosync_time_write(self, name):
-        return {"write_hangs": self.sim.write_seconds(name) > HANGING_S}
+        return {"write_hangs": self.sim.daemons[name].hung or self.sim.write_seconds(name) > HANGING_S}
 
     def corosync_wait(self, name, deadline, version=None, quorate=False, writable=False, connected=None):
         daemon = self.sim.daemons[name]

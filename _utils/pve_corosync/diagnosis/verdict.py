@@ -316,7 +316,7 @@ def read_only(case: Diagnosis) -> Conclusion | None:
     off = [name for name in bad if name not in hung and not case.nodes[name].mounted]
     if not bad:
         return None
-    if stalled := [name for name in bad if case.nodes[name].write_hangs]:
+    if stalled := [name for name in bad if name not in hung and case.nodes[name].write_hangs]:
         log = case.node_command(stalled, "cmd.run 'journalctl -n 20 -u corosync -u pve-cluster'")
         return case.conclude(READ_ONLY, "read-only/stalls", log, nodes=stalled)
     key = "read-only/hangs" if hung else "read-only/off" if off else "read-only"

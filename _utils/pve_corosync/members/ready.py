@@ -290,6 +290,9 @@ class _RebootChecks(NodeChecks):
             yield self._fail("writes", "reboot-writes", nodes=hanging)
         elif disturbed := list_stalled_nodes(self.cluster) or unlinked:
             yield self._fail("writes", "reboot-writes", "unstable", nodes=disturbed)
+        elif untimed := [name for name, node in members.items() if node.write_error]:
+            error = members[untimed[0]].write_error
+            yield self._fail("writes", "reboot-unread", "writes", members=untimed, error=error)
 
     def _classify_quorum_loss(self, offline: list[str]) -> str:
         if offline:

@@ -126,7 +126,7 @@ def gather_readiness(
     :param observed: the observed cluster. :param maintenance: HA moves its guests away first.
     """
     request = select_active_layout(request, observed)
-    observed = complete_facts(request, backend, observed, Purpose.VERDICT)
+    observed = complete_facts(request, backend, observed, Purpose.REBOOT)
     cluster = observed.toward(request.layout, skip=request.skip)
     reachable = [name for name in nodes if name in cluster.answered]
     answers = backend.call_nodes(reachable, "corosync.ready_facts", {}, ASK_S) if reachable else {}

@@ -12,6 +12,8 @@ reboot-unread | {node}: {part} could not be read: {error}
     -> correct that, then: {salt-run:corosync.ready {node}}
 reboot-unread/member | {members:and} {members:is|are} a member and {members:does|do} not answer: not known whether {members:it keeps|they keep} quorum while {node} is down
     -> salt -L {target} test.ping
+reboot-unread/writes | not known whether {members:and} can write to /etc/pve: {error}
+    -> {salt-run:corosync.status}
 reboot-unread/start | {why}
 reboot-writes | writes to /etc/pve hang on {nodes:and}
     -> {salt-run:corosync.status}

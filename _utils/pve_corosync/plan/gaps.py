@@ -12,13 +12,15 @@ from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.findings import Finding
 from pve_corosync.plan.broken_pillar import is_pillar_broken
 from pve_corosync.plan.request import Request
+from pve_corosync.tools import pve
 
 
 class Purpose(enum.Enum):
     """What the facts are needed for."""
 
     VERDICT = "to judge the cluster: all networks that matter now, and a timed write"
-    CHOICE = "to choose a failover: the same, but no write if the bursts already show the fault"
+    REBOOT = "to allow a reboot: the same, and the write even while some node has no quorum"
+    CHOICE = "to choose a failover: as for a verdict, but no write if the bursts already show the fault"
     NETWORKS = "for a command that tests writes itself: a write only where a burst has failed"
     CHANGE = "to change the links: only what can refuse the run or alter its plan"
     OUTCOME = "to report how a run has ended: only what shows an outage"
@@ -60,17 +62,18 @@ def list_required(request: Request, observed: Cluster, purpose: Purpose) -> list
 
 
 def list_writers(request: Request, observed: Cluster, purpose: Purpose) -> list[str]:
-    """Return the nodes that have to time a write: all that can, or none. Lost quorum comes first."""
+    """Return the nodes that still have to time a write, also if their reads hang. Lost quorum comes first."""
     members = request.view(observed).members.values()
-    nodes = [node for node in members if node.quorate and node.writable]
-    if any(node.lost_quorum for node in members) or not _needs_write(request, observed, purpose):
+    nodes = [node for node in members if node.quorate and (node.writable or pve.hangs(node.pmxcfs))]
+    is_urgent = purpose is not Purpose.REBOOT and any(node.lost_quorum for node in members)
+    if is_urgent or any(map(writes.list_unheard_members, nodes)):
         return []
-    is_due = all(node.write_hangs is None and writes.can_time_write(node) for node in nodes)
-    return [node.name for node in nodes] if is_due else []
+    untimed = [node.name for node in nodes if node.write_hangs is None and not node.write_error]
+    return untimed if _needs_write(request, observed, purpose) else []
 
 
 def _needs_write(request: Request, observed: Cluster, purpose: Purpose) -> bool:
-    if purpose is Purpose.VERDICT:
+    if purpose in (Purpose.VERDICT, Purpose.REBOOT):
         return True
     if quality.list_disturbing_paths(observed) or any(node.guard for node in observed.answered.values()):
         return False  # the fault is known, or the guards of a run are timing writes

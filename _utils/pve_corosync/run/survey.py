@@ -7,11 +7,12 @@ from collections.abc import Collection
 from pve_corosync.cluster import quality, reach, response_schemas, writes
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.findings import Finding
-from pve_corosync.plan import gaps
+from pve_corosync.plan import gaps, phases
 from pve_corosync.plan.gaps import Purpose
 from pve_corosync.plan.request import Request
 from pve_corosync.run import exchange
 from pve_corosync.run.backend import NodeCaller
+from pve_corosync.tools import salt_errors
 
 #: seconds to wait for the nodes; each gives up its pings long before.
 WAIT_S = 3.0
@@ -58,12 +59,17 @@ def _add_pings(
 
 
 def time_writes(request: Request, backend: NodeCaller, observed: Cluster, purpose: Purpose) -> Cluster:
-    """Have nodes time a write. An error, as of an older release, leaves the result not known."""
+    """Have nodes time a write. An earlier release lacks the function, which is no error."""
     nodes = gaps.list_writers(request, observed, purpose)
     if not nodes:
         return observed
     responses = backend.call_nodes(nodes, "corosync.time_write", {}, writes.HANGING_S + WAIT_S)
-    for name, response in responses.items():
-        if answer := response_schemas.checked(response.get("return"), response_schemas.TIMED_WRITE)[0]:
-            observed = observed.with_nodes(observed.node(name).with_facts(write_hangs=answer["write_hangs"]))
+    values, errors = phases.values(nodes, responses)
+    for node in map(observed.node, nodes):
+        answer, unfit = response_schemas.checked(values.get(node.name), response_schemas.TIMED_WRITE)
+        error = errors.get(node.name, unfit)
+        if answer:
+            observed = observed.with_nodes(node.with_facts(write_hangs=answer["write_hangs"]))
+        elif salt_errors.classify_error(error) != "unavailable":
+            observed = observed.with_nodes(node.with_facts(write_error=error))
     return observed
