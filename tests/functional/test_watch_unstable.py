@@ -225,3 +225,15 @@ def test_a_skipped_member_whose_cable_stalls_all_writes_is_not_called_healthy(wa
     assert report["result"] == "watch-nothing-left"
     assert "no failover can move a node that is skipped" in str(report)
     assert "corosync.failover" not in str(report)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("seconds", [5, 99])
+@pytest.mark.parametrize("setup", ["recommended/3/generated", "guide/2/generated"])
+def test_slow_disks_on_all_nodes_cost_one_failover(watched, setup, seconds):
+    world = watched(setup)
+    world.sim.write_seconds = lambda name: seconds
+    results = [look(world, after=400) for _ in range(5)]
+    assert (len(world.watch_runs), results[-1]) == (1, "watch-nothing-left")
+    del world.sim.write_seconds
+    assert [look(world, after=700) for _ in range(5)][-1] == "watch-healthy"

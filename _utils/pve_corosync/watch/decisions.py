@@ -118,10 +118,12 @@ def decide(
         return case._do_nothing("watch-nothing-left", "skipped", cause=cause)
     if case.planned and not case.plan_is_over and kind != "quorum" and not case.half_way():
         return case.stay()
-    if kind in ("quorum", "primary") and not case.failed_over:
+    # if writes hang on a second network that loses no packet, the cause is in the nodes, as with slow disks
+    is_futile = case.state.blamed and {*seen.blamed} - {*case.state.blamed} and not seen.cut_pairs
+    if kind in ("quorum", "primary") and not case.failed_over and not is_futile:
         return case.down(kind, links)
     case = case.keep(suspect=None)
-    if seen.hanging and kind != "quorum":
+    if is_futile or (seen.hanging and kind != "quorum"):
         cause = format_message("cause/hanging", nodes=seen.hanging)
         return case._do_nothing("watch-nothing-left", "no-layout", cause=cause)
     decision, state = case.away(kind, links) if case.is_away else case.at_home(kind, links)
@@ -202,6 +204,8 @@ class Situation:
     def noted(self) -> Situation:
         """Return the case with what a check notes that could tell everything."""
         case = self.keep(lost=self._find_fault_time())
+        if self.layout == self.home and not case.state.lost:
+            case = case.keep(blamed=[])
         # between two layouts it is as much away as before
         return case if self.layout is None or self.is_away else case.keep(away=None, healthy=None, told=None)
 
@@ -502,7 +506,8 @@ class Situation:
         if self.state.suspect and self.state.suspect.is_unstable:
             goal = replace(goal, unstable=True)
         why = found(code, words={"cause": cause, "layout": layout})
-        return Decision(do, why, layout), self.keep(goal=goal).state
+        blamed = self.state.blamed or self.seen.blamed
+        return Decision(do, why, layout), self.keep(goal=goal, blamed=blamed).state
 
     def _wait(self, code: str, again_in: float, **words: Any) -> Decided:
         return Decision("wait", found(code, words=words), again_in=round(again_in, 2)), self.state

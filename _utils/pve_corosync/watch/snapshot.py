@@ -125,6 +125,7 @@ class ClusterSnapshot:
     stalled_by_skipped: str = ""  #: the unstable paths on which Corosync sends to skipped members, in words
     tolerated: frozenset[str] = frozenset()  #: the unstable networks that are only a warning
     hanging: tuple[str, ...] = ()  #: the nodes whose timed write has not ended
+    blamed: list[str] = field(default_factory=list)  #: the networks against which only hanging writes speak
 
     @property
     def needs_polling(self) -> bool:
@@ -311,6 +312,7 @@ def build_snapshot(
         },
         tolerated=frozenset(view.tolerated),
         hanging=tuple(name for name, node in cluster.answered.items() if node.write_hangs),
+        blamed=[name for name in view.disturbing if view.quality(name).stalls],
         avoided=tuple(view.down),
         stalled_by_skipped="; ".join(
             describe_instability(view, name, pairs)

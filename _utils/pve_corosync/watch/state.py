@@ -59,6 +59,7 @@ class State:
     paused_until: float = 0.0
     said: dict[str, Any] | None = None  #: ``{"code", "text", "remedy", "time"}`` of the last event
     times: dict[str, float] = field(default_factory=dict)  #: the timeline of the last action
+    blamed: list[str] = field(default_factory=list)  #: the networks that were left only for hanging writes
 
     @classmethod
     def from_dict(cls, row: dict) -> State:

@@ -48,6 +48,7 @@ _STATE_SHAPE = {
     "told lost": response_schemas.number,
     "last": {"do!": response_schemas.text, "time!": response_schemas.number},
     "failovers unstable": [response_schemas.number],
+    "blamed": response_schemas.TEXTS,
     "said": {"code!": response_schemas.text, "time!": response_schemas.number},
     "times": {response_schemas.text: response_schemas.maybe(response_schemas.number)},
 }
