@@ -3,6 +3,7 @@
 import pytest
 
 from tests.support.incidents.instability import StabilityJudge
+from tests.support.incidents.world import Master
 
 AUTO = {"failover": "auto", "home": "auto", "healthy_for": 600, "at_most": 9}
 FAULTS = {
@@ -237,3 +238,25 @@ def test_slow_disks_on_all_nodes_cost_one_failover(watched, setup, seconds):
     assert (len(world.watch_runs), results[-1]) == (1, "watch-nothing-left")
     del world.sim.write_seconds
     assert [look(world, after=700) for _ in range(5)][-1] == "watch-healthy"
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("is_off", [True, False], ids=["offline", "Corosync stopped"])
+def test_the_second_check_waits_for_a_skipped_node_only_if_it_has_answered(watched, monkeypatch, is_off):
+    world = watched()
+    if is_off:
+        world.power_off("pve3")
+    else:
+        world.nodes.service_stop("pve3", "corosync")
+    world.settle()
+    world.sim.lose("private", 30)
+    publish, unawaited = Master.publish, []
+
+    def record(self, ids, fun, *args, **options):
+        if fun == "corosync.watch_facts":
+            unawaited.append(len(options["optional"]))
+        return publish(self, ids, fun, *args, **options)
+
+    monkeypatch.setattr(Master, "publish", record)
+    look(world)
+    assert (unawaited[:2], world.watch_runs) == ([0, is_off], [("degraded", ["pve3"])])
