@@ -287,3 +287,12 @@ def test_a_member_whose_reads_hang_times_a_write_too(design_world, fault, kind):
     world.sim.daemons["pve2"].hung = True
     assert run(world, "status")["verdict"]["kind"] == run(world, "fleet")["clusters"][0]["kind"] == kind
     assert "reboot-writes" in [item["code"] for item in run(world, "ready pve1")["findings"]]
+
+
+def test_a_fleet_without_time_to_measure_tells_limited_echoes_from_loss(design_world, monkeypatch):
+    monkeypatch.setattr(measurement, "BUDGET_S", 0)
+    world = design_world("recommended/2/generated")
+    world.sim.limit_echoes("ring0")
+    assert run(world, "fleet")["clusters"][0]["kind"] == "unverified"
+    world.sim.lose("bulk", 20)
+    assert not run(world, "fleet")["clusters"][0]["ok"]

@@ -152,17 +152,16 @@ def has_losses(cluster: Cluster) -> bool:
 def list_bursts(cluster: Cluster, ends: Mapping[str, str]) -> list[Burst]:
     """Return the results of both ends; only those of a UDP exchange if there was one.
 
-    A filter that has stopped the exchange may limit echoes, too. Lost ones then count only if they are
-    scattered, or Corosync confirms them.
+    A filter may limit echoes. If it has stopped the exchange, or there was no time for one, lost echoes count
+    only if they are scattered, or Corosync confirms them.
     """
     rows = [cluster.node(name).bursts.get(ends[peer]) for name, peer in itertools.permutations(ends)]
     bursts = [row for row in rows if row and row["sent"]]
     if exchanged := [row for row in bursts if row.get("udp")]:
         return exchanged
     is_doubtful = any(row["lost"] for row in bursts) and not any(row.get("scattered") for row in bursts)
-    return (
-        [] if is_doubtful and is_filtered(cluster, ends) and not _has_failing_link(cluster, ends) else bursts
-    )
+    is_final = is_filtered(cluster, ends) or any(cluster.node(name).lacks_exchange for name in ends)
+    return [] if is_doubtful and is_final and not _has_failing_link(cluster, ends) else bursts
 
 
 def is_filtered(cluster: Cluster, ends: Mapping[str, str]) -> bool:

@@ -30,7 +30,10 @@ class FleetSurvey:
         """Return the cluster with its measurements, and whether there was no time for some."""
         request = select_active_layout(build_request(config), observed)
         self.minions, self.is_cut_short = request.minions, False
-        return complete_facts(request, self, observed, Purpose.CHOICE), self.is_cut_short
+        observed = complete_facts(request, self, observed, Purpose.CHOICE)
+        nodes = observed.answered.values() if self.is_cut_short else ()
+        observed = observed.with_nodes(*(node.with_facts(lacks_exchange=True) for node in nodes))
+        return observed, self.is_cut_short
 
     def call_nodes(self, names: Collection[str], function: str, kwarg: dict, wait: float) -> dict[str, dict]:
         if self.spent >= BUDGET_S:
