@@ -100,8 +100,6 @@ def test_all_commands_agree_with_the_cluster(design_world, place, filter_name, f
     world = design_world(f"{design}/3/generated")
     FILTERS[filter_name](world.sim, network)
     FAULTS[fault](world.sim, network)
-    if place == "second ring":  # a backup link that is found down fails status, but not verify
-        world.sim.down_share = 0
     is_well = can_write(world) and can_transfer(world)
     verify = run(world, "verify")
     said = {

@@ -162,7 +162,7 @@ class NetworkView:
     def unheard(self) -> list[str]:
         """The networks whose links may be down from a cut or from loss, and that nobody has pinged.
 
-        Echoes tell the two apart, unless a firewall drops them all. It matters unless a better link is up.
+        Echoes tell the two apart, unless a firewall drops them all. An optional backup does not matter.
         """
 
         def is_unheard(network: str, pair: Pair) -> bool:
@@ -173,7 +173,8 @@ class NetworkView:
             numbers = {n for n, row in nodes[0].running.items() if {*addresses} <= {*row.values()}}
             connected = self.topology.connected[pair]
             is_preferred = not numbers.isdisjoint(traffic.choose_links(nodes[0], [*numbers, *connected]))
-            return is_deaf and not is_pinged and is_preferred and not self.linked[network][pair]
+            is_missed = is_preferred or network in self.failed
+            return is_deaf and not is_pinged and is_missed and not self.linked[network][pair]
 
         return [name for name, pairs in self.linked.items() if any(is_unheard(name, pair) for pair in pairs)]
 
