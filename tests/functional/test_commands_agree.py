@@ -294,3 +294,27 @@ def test_a_fleet_without_time_to_measure_tells_limited_echoes_from_loss(design_w
     assert run(world, "fleet")["clusters"][0]["kind"] == "unverified"
     world.sim.lose("bulk", 20)
     assert not run(world, "fleet")["clusters"][0]["ok"]
+
+
+@pytest.mark.parametrize("is_link_down", [True, False])
+def test_loss_that_corosync_confirms_needs_no_exchange(design_world, is_link_down):
+    world = design_world("guide/3/generated")
+    world.power_off("pve3")
+    world.settle()
+    world.sim.lose("private", 30)
+    world.sim.down_share = is_link_down
+    assert run(world, "status")["verdict"]["command"] == "salt-run corosync.failover skip=pve3"
+    assert ("pve_probe.links" in world.called) != is_link_down
+
+
+def test_status_waits_once_for_an_offline_node_while_a_daemon_is_busy(design_world):
+    world = design_world("guide/3/generated")
+    world.power_off("pve3")
+    world.settle()
+    report_facts = world.nodes.report_facts
+    world.nodes.report_facts = lambda name: report_facts(name) | (
+        {"quorum": None} if world.called.count("corosync.facts") == 1 else {}
+    )
+    run(world, "status")
+    asked = [nodes for function, nodes, _arguments in world.calls if function == "corosync.facts"]
+    assert asked == [["pve1", "pve2", "pve3"], ["pve1", "pve2"]]

@@ -81,9 +81,11 @@ class ManagedCluster(MasterRunBackend):
 
         :param quick: no node waits for ``ifquery``; what it would say may be "not known" then.
         """
-        return base.gather_until_settled(lambda: self._gather_once(quick))
+        offline = set[str]()
+        return base.gather_until_settled(lambda: self._gather_once(quick, offline))
 
-    def _gather_once(self, quick: bool) -> tuple[Cluster, list[Finding]]:
+    def _gather_once(self, quick: bool, offline: set[str]) -> tuple[Cluster, list[Finding]]:
+        """Ask all nodes but the ``offline`` ones, and add to these each that was waited for in vain."""
         wait = self.settings["gather_timeout"]
         call = {"timeout": compute_facts_timeout(wait), "keep_pillar": True, "quick": quick}
         begun = time.monotonic()
@@ -93,7 +95,9 @@ class ManagedCluster(MasterRunBackend):
             if (elapsed := time.monotonic() - begun) > wait:
                 late[name] = elapsed
 
-        answers = self.call_nodes(list(self.minions), "corosync.facts", call, wait, record_delay)
+        asked = [name for name in self.minions if name not in offline]
+        answers = self.call_nodes(asked, "corosync.facts", call, wait, record_delay)
+        offline.update({*asked} - {*answers, *self.skip})
         cluster, findings = self.observe(answers)
         if late:
             command = commands.salt([self.minions[name] for name in sorted(late)], "status.loadavg")

@@ -164,6 +164,12 @@ def list_bursts(cluster: Cluster, ends: Mapping[str, str]) -> list[Burst]:
     return [] if is_doubtful and is_final and not _has_failing_link(cluster, ends) else bursts
 
 
+def is_loss_evident(cluster: Cluster, ends: Mapping[str, str]) -> bool:
+    """Return whether both ends lose scattered echoes, and Corosync confirms the loss."""
+    scattered = [row for row in list_bursts(cluster, ends) if row.get("scattered")]
+    return len(scattered) == len(ends) and _has_failing_link(cluster, ends)
+
+
 def is_filtered(cluster: Cluster, ends: Mapping[str, str]) -> bool:
     """Return whether both ends have tried a UDP exchange, and neither got a reply."""
     return all(ends[peer] in cluster.node(name).filtered for name, peer in itertools.permutations(ends))

@@ -130,12 +130,14 @@ def list_untested(request: Request, observed: Cluster, with_used: bool = False) 
 
 
 def list_doubtful(view: reach.NetworkView) -> list[str]:
-    """Return the networks that carry packets between two nodes, and that no burst has shown to be stable."""
+    """Return the networks that carry packets between two nodes, and whose quality the bursts leave open."""
     cluster = view.cluster
 
     def is_doubtful(ends: dict[str, str]) -> bool:
         if not any(cluster.node(name).sends_bursts for name in ends):
             return False
+        if quality.is_loss_evident(cluster, ends) and not view.topology.list_absent_members():
+            return False  # the path to an absent member is judged by the exchange of the others
         measured = quality.measure_path(cluster, ends)
         is_final = any(cluster.node(name).has_exchanged(at) for name in ends for at in ends.values())
         return not is_final and (measured is None or measured.is_unstable)

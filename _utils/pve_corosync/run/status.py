@@ -17,8 +17,9 @@ from pve_corosync.run.backend import MasterBackend
 from pve_corosync.run.guest_disks import add_missing_disks
 from pve_corosync.run.survey import Purpose, complete_facts, time_writes
 
-#: after so many seconds, status does not wait for a write that only confirms a fault.
-LATE_S = 6.0
+#: after so many seconds, status does not wait for a write that only confirms a fault. The wait for an
+#: offline node takes as long.
+LATE_S = 5.0
 
 
 def examine_cluster(
