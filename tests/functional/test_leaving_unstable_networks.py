@@ -215,3 +215,12 @@ def test_no_link_is_preferred_that_loses_packets_toward_a_skipped_member():
         report = run(world, f"{FAILOVER} skip=pve3")
         assert not any(map(world.sim.is_disturbed, world.running))
     assert report["result"] == "refused" and "network-unstable" in list_codes(report)
+
+
+def test_a_console_rolls_back_from_a_blocked_link_that_also_flaps():
+    with open_site() as world:
+        fail_over_and_repair(world, "private")
+        world.sim.drop_large("private")
+        world.sim.flaps = {"private": 3}
+        report = run(world, "salt-call --local corosync.apply nominal names=True force=network-unstable")
+        assert {"writes-stalled", "went-back"} <= set(list_codes(report)) and is_stable(world)

@@ -8,6 +8,7 @@ run first executes this node's local step (:mod:`.local_step`) and waits for the
 from __future__ import annotations
 
 from collections.abc import Sequence
+from dataclasses import replace
 
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.diagnosis import verdict
@@ -168,16 +169,15 @@ def _roll_back_if_stalled(run: NodeRun) -> None:
     if step.trial and not all(run.observed.node(name).guard.get("failed") for name in run.request.nodes):
         _have_peers_abandon(run, step.trial)
     run.wait_for(writable=True, deadline=ABANDON_S)
-    way = NodeRun(build_rollback_request(run.request, rollback.target), run.backend)
+    request = replace(run.request, has_blocked_links=True)
+    way = NodeRun(build_rollback_request(request, rollback.target), run.backend)
     way.jid = f"{run.jid}{BACK}"
     rollback.carry_out(rollback.target, way, lambda: _attempt_rollback(way))
 
 
 def _attempt_rollback(way: NodeRun) -> Result:
-    """Roll back through the cluster file: the unstable link is blocked, so its loss does not count."""
-    findings = way.refresh_facts()
-    way.observed = way.observed.with_nodes(way.local_node.with_facts(bursts={}))
-    result = _plan_and_execute(way, findings)
+    """Roll back through the cluster file."""
+    result = _plan_and_execute(way, way.refresh_facts())
     if is_success(result):
         write_guards.release_guards(way.backend, way.observed)
     return result

@@ -14,6 +14,7 @@ from pve_corosync.diagnosis.diagnosis import diagnose_request
 from pve_corosync.findings import Finding, found, ordered
 from pve_corosync.masterless.node_request import NodeRequest
 from pve_corosync.messages import format_message
+from pve_corosync.plan.escape import Escape
 from pve_corosync.plan.plan import Plan, Step
 from pve_corosync.report import Verdict
 from pve_corosync.run.planning import plan_request
@@ -25,7 +26,7 @@ def plan_on_node(request: NodeRequest, observed: Cluster, findings: Iterable[Fin
 
     A plan that this node cannot execute alone has no steps; its first step is kept in ``first``.
     """
-    plan = plan_request(request, observed, findings)
+    plan = plan_request(request, observed, findings, Escape() if request.has_blocked_links else None)
     plan.steps = [replace(step, writers=[request.node_name]) for step in plan.steps]
     remote_steps = [step for step in plan.steps if step.act in ("local", "restart")]
     if not remote_steps:

@@ -28,6 +28,8 @@ class NodeRequest(Request):
     findings: list[Finding]
     #: the minion ids to which salt-ssh has sent the same command.
     targets: tuple[str, ...] = ()
+    #: the run has blocked its unstable links, so that steps get through the cluster file.
+    has_blocked_links: bool = False
 
     @property
     def node_name(self) -> str:

@@ -13,12 +13,15 @@ from pve_corosync.findings import Finding, found, ordered
 from pve_corosync.pillar.layout import choose_reference_layout
 from pve_corosync.plan import planner
 from pve_corosync.plan.broken_pillar import grade_findings
+from pve_corosync.plan.escape import Escape
 from pve_corosync.plan.plan import Plan
 from pve_corosync.plan.request import Request
 from pve_corosync.rules.networks import check_skipped_members
 
 
-def plan_request(request: Request, observed: Cluster, findings: Iterable[Finding] = ()) -> Plan:
+def plan_request(
+    request: Request, observed: Cluster, findings: Iterable[Finding] = (), escape: Escape | None = None
+) -> Plan:
     """Return the plan that takes a cluster to the requested layout.
 
     Within a run, call ``LayoutRun.make_plan``: a run on a node overrides it.
@@ -27,7 +30,7 @@ def plan_request(request: Request, observed: Cluster, findings: Iterable[Finding
     """
     cluster = observed.toward(request.layout, request.skip, request.strategy)
     plan = planner.plan(
-        cluster, request.force, request.config.fast_ping, request.restart_all, backup=request.backup
+        cluster, request.force, request.config.fast_ping, request.restart_all, escape, request.backup
     )
     # not among the planner's rules, by which a console still chooses the layout for its local step
     stalling = check_skipped_members(cluster) if plan.steps and request.strategy == "live" else ()
