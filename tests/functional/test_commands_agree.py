@@ -312,8 +312,8 @@ def test_status_waits_once_for_an_offline_node_while_a_daemon_is_busy(design_wor
     world.power_off("pve3")
     world.settle()
     report_facts = world.nodes.report_facts
-    world.nodes.report_facts = lambda name: report_facts(name) | (
-        {"quorum": None} if world.called.count("corosync.facts") == 1 else {}
+    world.nodes.report_facts = lambda name: (
+        report_facts(name) | ({"quorum": None} if world.called.count("corosync.facts") == 1 else {})
     )
     run(world, "status")
     asked = [nodes for function, nodes, _arguments in world.calls if function == "corosync.facts"]

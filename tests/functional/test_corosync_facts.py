@@ -478,3 +478,14 @@ def test_of_a_file_that_is_too_large_only_a_part_is_told_and_a_run_can_replace_i
     assert told["version"] is None and len(told["text"]) == corosync_conf.MAX_FILE + 1
     new = step(1, "local", conf(6), 6, starts_from=[told["sha256"]])
     assert node.salt["corosync.stage"]("run1", [new])["ok"]
+
+
+@pytest.mark.parametrize(("is_lossy", "pings"), [(True, {"192.0.2.2": True}), (False, None)])
+def test_a_node_that_loses_packets_pings_the_peers_that_are_online(node, monkeypatch, is_lossy, pings):
+    networks = [{f"pve{n}": f"{subnet}.{n}" for n in (1, 2, 3)} for subnet in ("10.66.0", "192.0.2")]
+    bursts = {"10.66.0.2": {"sent": 100, "lost": 50 * is_lossy, "limit": None, "scattered": is_lossy}}
+    monkeypatch.setattr("pve_corosync.pillar.reader.list_networks", lambda pillar: networks)
+    monkeypatch.setattr("pve_corosync.node.burst.start_bursts", lambda *_: lambda: bursts)
+    monkeypatch.setattr("pve_corosync.node.ping._ping", lambda *_: True)
+    monkeypatch.setattr("pve_corosync.node.ping.BRIEF_S", 10)
+    assert node.salt["corosync.facts"]().get("pings") == pings

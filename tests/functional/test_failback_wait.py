@@ -5,12 +5,12 @@ import io
 
 import pytest
 import yaml
+from pve_corosync.cluster.flapping import RECENT_S
 from pve_corosync.diagnosis.failback_wait import FINISH_S
 from pve_corosync.masterless.backend import LocalBackend
 from pve_corosync.messages import format_message
 from pve_corosync.pillar.config import load_config
 from pve_corosync.run.run import Interrupted
-from pve_corosync.cluster.flapping import RECENT_S
 
 from tests.support.failed_over_site import (
     OUTAGES,

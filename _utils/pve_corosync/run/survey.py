@@ -70,6 +70,6 @@ def time_writes(request: Request, backend: NodeCaller, observed: Cluster, purpos
         error = errors.get(node.name, unfit)
         if answer:
             observed = observed.with_nodes(node.with_facts(write_hangs=answer["write_hangs"]))
-        elif salt_errors.classify_error(error) != "unavailable":
+        elif salt_errors.classify_error(error) != "unavailable" and not request.console:  # it asks only some
             observed = observed.with_nodes(node.with_facts(write_error=error))
     return observed
