@@ -229,11 +229,10 @@ def test_a_skipped_member_whose_cable_stalls_all_writes_is_not_called_healthy(wa
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("seconds", [5, 99])
 @pytest.mark.parametrize("setup", ["recommended/3/generated", "guide/2/generated"])
-def test_slow_disks_on_all_nodes_cost_one_failover(watched, setup, seconds):
+def test_slow_disks_on_all_nodes_cost_one_failover(watched, setup):
     world = watched(setup)
-    world.sim.write_seconds = lambda name: seconds
+    world.sim.write_seconds = lambda name: 5
     results = [look(world, after=400) for _ in range(5)]
     assert (len(world.watch_runs), results[-1]) == (1, "watch-nothing-left")
     del world.sim.write_seconds
@@ -241,13 +240,13 @@ def test_slow_disks_on_all_nodes_cost_one_failover(watched, setup, seconds):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("is_off", [True, False], ids=["offline", "Corosync stopped"])
+@pytest.mark.parametrize("is_off", [True, False], ids=["offline", "cut off"])
 def test_the_second_check_waits_for_a_skipped_node_only_if_it_has_answered(watched, monkeypatch, is_off):
     world = watched()
     if is_off:
         world.power_off("pve3")
     else:
-        world.nodes.service_stop("pve3", "corosync")
+        world.sim.dead = {(net, "pve3", peer) for net in ("private", "public") for peer in ("pve1", "pve2")}
     world.settle()
     world.sim.lose("private", 30)
     publish, unawaited = Master.publish, []

@@ -206,6 +206,8 @@ class Situation:
         case = self.keep(lost=self._find_fault_time())
         if self.layout == self.home and not case.state.lost:
             case = case.keep(blamed=[])
+        if self.layout != self.home and self.state.blamed:  # it stays, although another layout seems to fit
+            return case
         # between two layouts it is as much away as before
         return case if self.layout is None or self.is_away else case.keep(away=None, healthy=None, told=None)
 
