@@ -145,10 +145,8 @@ def test_a_failback_waits_for_the_real_repair(fault, firewall, design, network):
         version = world.sim.daemons["pve1"].version
         report = run(world, FAILBACK)
         errors = [item["code"] for item in report["findings"] if item["severity"] == "error"]
-        # without echoes, a link that is found down everywhere looks like a cut
-        looks_cut = firewall and (fault, network) == ("all cables", "private")
         assert report["result"] == "refused"
-        assert errors == ["goal-cannot-carry" if looks_cut else "network-unstable"]
+        assert errors == ["network-unstable"]
         assert world.sim.daemons["pve1"].version == version
         world.sim.repair(network)
         assert run(world, FAILBACK)["retcode"] == 0
