@@ -24,8 +24,8 @@ def stall_totem(sim, network):
     sim.write_seconds = hang
 
 
-def lose_jumbo_frames(sim, network):
-    sim.mtus = {network: 9000}
+def lose_jumbo_frames(sim, network, mtu=9000):
+    sim.mtus = {network: mtu}
     sim.drop_large(network, 1500)
 
 
@@ -50,6 +50,7 @@ FAULTS = {
     "one bad cable": lambda sim, network: sim.lose(network, 15, "pve2"),
     "1450 bytes": lambda sim, network: sim.drop_large(network, 1450),
     "no jumbo frames": lose_jumbo_frames,
+    "1550 over 1500": lambda sim, network: lose_jumbo_frames(sim, network, 1550),
     "a tunnel": lambda sim, network: sim.report_mtu(network, 1400),
     "stuck Totem": stall_totem,
 }
@@ -99,8 +100,6 @@ def test_all_commands_agree_with_the_cluster(design_world, place, filter_name, f
     world = design_world(f"{design}/3/generated")
     FILTERS[filter_name](world.sim, network)
     FAULTS[fault](world.sim, network)
-    if place == "second ring":  # a backup link that is found down fails status, but not verify
-        world.sim.down_share = 0
     is_well = can_write(world) and can_transfer(world)
     verify = run(world, "verify")
     said = {
@@ -253,3 +252,69 @@ def test_the_usual_status_needs_no_call_for_loss_or_writes(design_world, cut):
     world.settle()
     run(world, "status")
     assert {"corosync.time_write", "pve_probe.links"}.isdisjoint(world.called)
+
+
+@pytest.mark.parametrize(
+    ("answer", "codes"),
+    [
+        (..., ["reboot-unread"]),
+        ("ERROR: Cannot allocate memory", ["reboot-unread"]),
+        ({}, ["reboot-unread"]),
+        ("'corosync.time_write' is not available.", []),
+    ],
+    ids=["late", "an error", "empty", "an earlier release"],
+)
+def test_a_write_that_is_not_known_allows_no_reboot(design_world, answer, codes):
+    world = design_world("guide/3/generated")
+    world.nodes.returns["corosync.time_write", "pve2"] = answer
+    assert [item["code"] for item in run(world, "ready pve1")["findings"]] == codes
+
+
+def test_ready_times_the_writes_of_a_majority(design_world):
+    world = design_world("guide/3/generated")
+    world.sim.dead = {("private", "pve3", peer) for peer in ("pve1", "pve2")}
+    world.settle()
+    world.sim.write_seconds = lambda name: math.inf
+    assert "reboot-writes" in [item["code"] for item in run(world, "ready pve3")["findings"]]
+
+
+@pytest.mark.parametrize(("fault", "kind"), [("stuck Totem", "unstable"), ("nothing", "read-only")])
+def test_a_member_whose_reads_hang_times_a_write_too(design_world, fault, kind):
+    world = design_world("guide/3/generated")
+    FAULTS[fault](world.sim, "private")
+    world.sim.daemons["pve2"].hung = True
+    assert run(world, "status")["verdict"]["kind"] == run(world, "fleet")["clusters"][0]["kind"] == kind
+    assert "reboot-writes" in [item["code"] for item in run(world, "ready pve1")["findings"]]
+
+
+def test_a_fleet_without_time_to_measure_tells_limited_echoes_from_loss(design_world, monkeypatch):
+    monkeypatch.setattr(measurement, "BUDGET_S", 0)
+    world = design_world("recommended/2/generated")
+    world.sim.limit_echoes("ring0")
+    assert run(world, "fleet")["clusters"][0]["kind"] == "unverified"
+    world.sim.lose("bulk", 20)
+    assert not run(world, "fleet")["clusters"][0]["ok"]
+
+
+@pytest.mark.parametrize("is_link_down", [True, False])
+def test_loss_that_corosync_confirms_needs_no_exchange(design_world, is_link_down):
+    world = design_world("guide/3/generated")
+    world.power_off("pve3")
+    world.settle()
+    world.sim.lose("private", 30)
+    world.sim.down_share = is_link_down
+    assert run(world, "status")["verdict"]["command"] == "salt-run corosync.failover skip=pve3"
+    assert ("pve_probe.links" in world.called) != is_link_down
+
+
+def test_status_waits_once_for_an_offline_node_while_a_daemon_is_busy(design_world):
+    world = design_world("guide/3/generated")
+    world.power_off("pve3")
+    world.settle()
+    report_facts = world.nodes.report_facts
+    world.nodes.report_facts = lambda name: (
+        report_facts(name) | ({"quorum": None} if world.called.count("corosync.facts") == 1 else {})
+    )
+    run(world, "status")
+    asked = [nodes for function, nodes, _arguments in world.calls if function == "corosync.facts"]
+    assert asked == [["pve1", "pve2", "pve3"], ["pve1", "pve2"]]

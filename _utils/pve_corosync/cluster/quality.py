@@ -152,17 +152,22 @@ def has_losses(cluster: Cluster) -> bool:
 def list_bursts(cluster: Cluster, ends: Mapping[str, str]) -> list[Burst]:
     """Return the results of both ends; only those of a UDP exchange if there was one.
 
-    A filter that has stopped the exchange may limit echoes, too. Lost ones then count only if they are
-    scattered, or Corosync confirms them.
+    A filter may limit echoes. If it has stopped the exchange, or there was no time for one, lost echoes count
+    only if they are scattered, or Corosync confirms them.
     """
     rows = [cluster.node(name).bursts.get(ends[peer]) for name, peer in itertools.permutations(ends)]
     bursts = [row for row in rows if row and row["sent"]]
     if exchanged := [row for row in bursts if row.get("udp")]:
         return exchanged
     is_doubtful = any(row["lost"] for row in bursts) and not any(row.get("scattered") for row in bursts)
-    return (
-        [] if is_doubtful and is_filtered(cluster, ends) and not _has_failing_link(cluster, ends) else bursts
-    )
+    is_final = is_filtered(cluster, ends) or any(cluster.node(name).lacks_exchange for name in ends)
+    return [] if is_doubtful and is_final and not _has_failing_link(cluster, ends) else bursts
+
+
+def is_loss_evident(cluster: Cluster, ends: Mapping[str, str]) -> bool:
+    """Return whether both ends lose scattered echoes, and Corosync confirms the loss."""
+    scattered = [row for row in list_bursts(cluster, ends) if row.get("scattered")]
+    return len(scattered) == len(ends) and _has_failing_link(cluster, ends)
 
 
 def is_filtered(cluster: Cluster, ends: Mapping[str, str]) -> bool:
@@ -222,8 +227,10 @@ def _find_limit(bursts: list[Burst]) -> int | None:
     limits = [row["limit"] for row in bursts if row["limit"]]
     if not limits or (len(limits) < len(bursts) and any(row["lost"] for row in bursts)):
         return None
+    limit = max(limits)
+    tried = min(row.get("mtu", SIZES[0]) for row in bursts if row["limit"] == limit)
     mtu = min(row.get("mtu", SIZES[0]) for row in bursts)
-    return max(limits) if _get_lost_size(max(limits)) <= mtu else None
+    return limit if limit < min(_get_lost_size(limit), tried) <= mtu else None
 
 
 def _get_lost_size(limit: int) -> int:
