@@ -60,7 +60,6 @@ BACK_OFF_S = (10, 600)
 #: so often the part after the links (names, certificates, replication) is tried again.
 REST_TRIES = 5
 
-ACTS = ("failover", "go-on", "home")
 #: the answers of a check that could tell nothing of the cluster.
 BLIND = ("watch-run-under-way", "watch-silent", "watch-daemon")
 #: the answers that leave an outage to the operator; their remedy becomes the command that status names.

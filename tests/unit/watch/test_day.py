@@ -216,7 +216,7 @@ class Day:
         if decision.do == "wait" and again <= 45:
             self.at(max(0.1, again), self.look, life)
             return
-        if decision.do not in decisions.ACTS:
+        if decision.do in ("nothing", "wait"):
             self.busy = False
             return
         self.check(decision)
