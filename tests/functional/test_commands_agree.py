@@ -156,6 +156,13 @@ def test_one_node_whose_writes_hang_is_no_reason_to_fail_over(design_world):
     assert (run(world, "watch_look")["result"], world.watch_runs) == ("watch-nothing-left", [])
 
 
+def test_one_lucky_write_on_a_bad_network_is_no_yes(design_world):
+    world = design_world("guide/3/generated")
+    world.sim.lose("private", 5)
+    world.sim.write_seconds = lambda name: 0 if name == "pve2" else math.inf
+    assert [row["writable"] for row in run(world, "status")["state"]] == [False, None, False]
+
+
 def test_only_a_slow_write_is_called_stalled(design_world):
     world = design_world("guide/2/generated")
     world.sim.lose("private", 5)

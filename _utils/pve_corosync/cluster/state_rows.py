@@ -42,8 +42,13 @@ def list_node_states(cluster: Cluster) -> list[dict]:
         fellows = writes.list_fellows(cluster, node)
         if row["writable"] and node.write_hangs:
             row |= {"writable": False, "stalls": True}
-        elif row["writable"] and node.write_hangs is None:
-            is_in_doubt = any(other.write_hangs or other.name in disturbed for other in fellows)
+        elif row["writable"]:
+            signs = (
+                any(other.write_hangs for other in fellows),
+                any(other.name in disturbed for other in fellows),
+            )
+            # On a bad network, the write that stalls the others can still succeed on its own node.
+            is_in_doubt = any(signs) if node.write_hangs is None else all(signs)
             row["writable"] = None if is_in_doubt else True
         rows.append(row | ({"error": refusals[name].text} if name in refusals else {}))
     return rows
