@@ -13,6 +13,7 @@ from lab.cluster import MASTER, Lab, wait_for
 from lab.consoles import type_in_turn
 from lab.runbook import commands
 from lab.seed import MORE_PILLAR
+from tests.support.repeats import repeat_weekly
 from tests.support.routed_outage import silence_public
 
 pytestmark = pytest.mark.main_release
@@ -95,19 +96,20 @@ def test_one_run_ends_the_loss_of_the_link_and_the_migration_network(guide):
 
 
 @pytest.mark.nightly
-def test_a_network_that_fails_again_in_a_failback_without_a_node_costs_no_quorum(guide):
+@pytest.mark.parametrize("has_backup_link", repeat_weekly(False, True), ids=["last step", "second step"])
+def test_a_network_that_fails_again_in_a_failback_without_a_node_costs_no_quorum(guide, has_backup_link):
     lab, running = guide, ("pve1", "pve2")
     lose_quorum(lab, "vrack")
     assert run(lab, "corosync.failover")[0] == 0
     lab.crash("pve3")
     lab.heal()
     plan = wait_for(lambda: run(lab, "corosync.plan", "nominal", "skip=pve3")[1].get("steps"), 90, every=1)
-    before_third = plan[1]["version"]
-    assert "public" not in plan[1]["links"].values() and len(plan) > 2
+    step = plan[1 if has_backup_link else -1]
+    assert ("public" in step["links"].values()) == has_backup_link
 
     with ThreadPoolExecutor(1) as pool:
         failback = pool.submit(run, lab, "corosync.failback", "skip=pve3")
-        wait_for(lambda: all(version(lab, node) >= before_third for node in running), 90, every=0.05)
+        wait_for(lambda: all(version(lab, node) >= step["version"] for node in running), 90, every=0.05)
         lab.cut("vrack")
         code, report = failback.result()
     assert (code, report["result"]) == (1, "failed") and "address-duplicate" not in codes(report)
