@@ -17,9 +17,9 @@ from tests.support.incidents.sequence import Sequence
 from tests.support.incidents.transcript import Transcript
 
 CI_COUNT = 50
-NIGHTLY_COUNT = 550
-FIXED_SEEDS = range(NIGHTLY_COUNT)
-FIRST_NEW = int(os.environ.get("INCIDENTS_FIRST", NIGHTLY_COUNT))
+NIGHTLY_COUNT = 250
+FIXED_SEEDS = range(550)
+FIRST_NEW = int(os.environ.get("INCIDENTS_FIRST", len(FIXED_SEEDS)))
 NEW_SEEDS = range(FIRST_NEW, FIRST_NEW + int(os.environ.get("INCIDENTS", 0)))
 KNOWN_SEEDS = {seed: row.rule for row in KNOWN_FAILURES.values() for seed in row.seeds}
 
@@ -189,6 +189,15 @@ MENDED = {
 }
 
 
+def choose_marks(seed):
+    """Return the marks that assign a seed to CI, the nightly or the weekly run."""
+    if seed < CI_COUNT:
+        return []
+    if seed < NIGHTLY_COUNT or seed in NEW_SEEDS:
+        return [pytest.mark.nightly]
+    return [pytest.mark.nightly, pytest.mark.weekly]
+
+
 def fail_with_shortest(sequence, broken):
     """Fail with the shortest form of a sequence that breaks a rule."""
     sequence, broken = shrink(sequence, broken)
@@ -216,11 +225,7 @@ def test_a_known_failure_is_harmless_and_unchanged(name):
 
 @pytest.mark.slow
 @pytest.mark.parametrize(
-    "seed",
-    [
-        seed if seed < CI_COUNT else pytest.param(seed, marks=pytest.mark.nightly)
-        for seed in sorted({*FIXED_SEEDS, *NEW_SEEDS})
-    ],
+    "seed", [pytest.param(seed, marks=choose_marks(seed)) for seed in sorted({*FIXED_SEEDS, *NEW_SEEDS})]
 )
 def test_a_drawn_incident(seed):
     sequence = draw_sequence(seed)

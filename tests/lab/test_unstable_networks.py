@@ -17,6 +17,7 @@ from lab.consoles import type_in_turn
 from lab.network import address
 from lab.seed import MORE_PILLAR
 from lab.stability import StabilityMonitor
+from tests.support.repeats import repeat_weekly
 
 nightly = pytest.mark.nightly
 
@@ -100,7 +101,7 @@ def test_two_nodes_leave_a_network_that_loses_packets(lab):
     ("fault", "command", "firewall"),
     [
         ("20 % loss", "corosync.failover", "proxmox-firewall"),
-        ("40 % loss", "state.orchestrate orch.failover", None),
+        pytest.param("40 % loss", "state.orchestrate orch.failover", None, marks=pytest.mark.weekly),
         ("large packets dropped", "corosync.failover", "pve-firewall"),
         ("one bad cable", "corosync.failover", None),
     ],
@@ -157,7 +158,7 @@ def test_the_consoles_leave_a_network_that_loses_packets(three):
 
 @nightly
 @pytest.mark.main_release
-@pytest.mark.parametrize("kills_minions", [False, True], ids=["master", "master and minions"])
+@pytest.mark.parametrize("kills_minions", repeat_weekly(False, True), ids=["master", "master and minions"])
 def test_the_block_ends_if_the_run_is_killed(three, kills_minions):
     with StabilityMonitor(three) as monitor:
         begin_fault(three, "large packets dropped")

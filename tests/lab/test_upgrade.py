@@ -91,6 +91,7 @@ def asked(lab):
 
 
 @pytest.mark.nightly
+@pytest.mark.weekly
 @pytest.mark.parametrize("earlier", [OLD], indirect=True)
 def test_up_the_way_back_and_up_again(earlier):
     lab, old = earlier

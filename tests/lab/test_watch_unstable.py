@@ -18,6 +18,7 @@ from watching import acted, brought, forgotten, policy, said
 
 from lab.seed import MASTER
 from lab.stability import StabilityMonitor
+from tests.support.repeats import repeat_weekly
 
 pytestmark = pytest.mark.nightly
 
@@ -69,7 +70,7 @@ def test_with_ha_armed_a_loss_of_30_percent_fences_no_node_and_ends_stable(lab):
     assert told["failovers"] == 1 and PUBLIC["pve1"] in addresses(lab)[0], "healthy_for has passed twice"
 
 
-@pytest.mark.parametrize("fault", ["flaps", "drops large packets"])
+@pytest.mark.parametrize("fault", repeat_weekly("flaps", "drops large packets"))
 def test_a_network_that_is_mostly_up_is_left(lab, fault):
     with StabilityMonitor(lab) as monitor:
         if fault == "flaps":
