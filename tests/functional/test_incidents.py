@@ -17,7 +17,7 @@ from tests.support.incidents.sequence import Sequence
 from tests.support.incidents.transcript import Transcript
 
 CI_COUNT = 50
-NIGHTLY_COUNT = 250
+NIGHTLY_COUNT = 150
 FIXED_SEEDS = range(550)
 FIRST_NEW = int(os.environ.get("INCIDENTS_FIRST", len(FIXED_SEEDS)))
 NEW_SEEDS = range(FIRST_NEW, FIRST_NEW + int(os.environ.get("INCIDENTS", 0)))

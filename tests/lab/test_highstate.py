@@ -39,6 +39,7 @@ def answering(lab):
 
 
 @pytest.mark.nightly
+@pytest.mark.weekly
 def test_highstate_on_both_nodes_at_once_changes_the_layout_once(lab):
     """
     One node makes the change for both, once the ports are open; test=True told it before; another highstate

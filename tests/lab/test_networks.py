@@ -98,7 +98,13 @@ def test_a_second_ring_is_added_by_following_the_screen(site):
             id="migration with a link",
             marks=pytest.mark.weekly,
         ),
-        pytest.param({1: {"network": "fourth"}}, "public", ["vrack", "fourth"], id="both dedicated links"),
+        pytest.param(
+            {1: {"network": "fourth"}},
+            "public",
+            ["vrack", "fourth"],
+            id="both dedicated links",
+            marks=pytest.mark.weekly,
+        ),
     ],
 )
 def test_there_and_back_with_a_highstate_in_between(site, links, primary, down):

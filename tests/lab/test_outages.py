@@ -141,6 +141,7 @@ def test_no_failback_leads_migration_onto_a_routed_network_that_is_down(guide):
 
 
 @pytest.mark.nightly
+@pytest.mark.weekly
 def test_a_console_moves_the_names_when_the_lan_is_lost_with_the_master(recommended):
     lab = recommended
     lab.cut("public")

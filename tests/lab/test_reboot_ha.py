@@ -60,6 +60,7 @@ def is_running(lab, program):
 
 
 @pytest.mark.timeout(1800)
+@pytest.mark.weekly
 def test_a_guest_that_cannot_leave_is_refused_and_runs_again_after_a_forced_run(three):
     """With ``shutdown_policy=migrate``, under which the shutdown would hang."""
     lab = three

@@ -39,7 +39,6 @@ WAYS = {
 }
 MARKS = {
     ("master", "names", "loss"): [],
-    ("master", "names", "large"): NIGHTLY,
     ("highstate", "links", "loss"): NIGHTLY,
     ("highstate", "last", "cut"): NIGHTLY,
 }

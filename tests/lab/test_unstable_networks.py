@@ -103,7 +103,7 @@ def test_two_nodes_leave_a_network_that_loses_packets(lab):
         ("20 % loss", "corosync.failover", "proxmox-firewall"),
         pytest.param("40 % loss", "state.orchestrate orch.failover", None, marks=pytest.mark.weekly),
         ("large packets dropped", "corosync.failover", "pve-firewall"),
-        ("one bad cable", "corosync.failover", None),
+        pytest.param("one bad cable", "corosync.failover", None, marks=pytest.mark.weekly),
     ],
 )
 def test_a_failover_leaves_the_only_link(three, fault, command, firewall):
@@ -123,6 +123,7 @@ def test_a_failover_leaves_the_preferred_of_two_links(three):
 
 @nightly
 @pytest.mark.main_release
+@pytest.mark.weekly
 def test_no_failback_to_an_unstable_network(three):
     assert type_command(three, "corosync.failover") == 0
     before = files(three)

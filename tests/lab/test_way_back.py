@@ -60,6 +60,7 @@ def gone_back(lab):
 
 
 @pytest.mark.nightly
+@pytest.mark.weekly
 def test_a_return_whose_network_dies_goes_back_by_itself(degraded):
     with returning(degraded) as results:
         degraded.cut("vrack")
