@@ -103,7 +103,13 @@ def test_a_network_that_fails_again_in_a_failback_without_a_node_costs_no_quorum
     assert run(lab, "corosync.failover")[0] == 0
     lab.crash("pve3")
     lab.heal()
-    plan = wait_for(lambda: run(lab, "corosync.plan", "nominal", "skip=pve3")[1].get("steps"), 90, every=1)
+
+    def find_whole_plan():
+        """The plan keeps the substitute until the repaired link has connected."""
+        steps = run(lab, "corosync.plan", "nominal", "skip=pve3")[1].get("steps")
+        return steps and "public" not in steps[-1]["links"].values() and steps
+
+    plan = wait_for(find_whole_plan, 90, every=1)
     step = plan[1 if has_backup_link else -1]
     assert ("public" in step["links"].values()) == has_backup_link
 
