@@ -8,7 +8,7 @@ import sys
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from lab import host, runbook
+from lab import host, requirements, runbook
 from lab.patience import patient
 from lab.shell import run
 from lab.state import MASTER
@@ -33,9 +33,12 @@ def build_wheel(folder: Path) -> Path:
 
 def install(lab: Lab) -> None:
     """Type the first four steps of the page, after which the master and the nodes have the code."""
+    variables = {"PIP_NO_INDEX": "1"}
+    if not requirements.is_pinned():
+        variables["PIP_NO_DEPS"] = "1"  # the newest Salt may have older packages than it asks for
 
     def type_line(line: str) -> None:
-        lab.exec(MASTER, ["sh", "-c", line], timeout=300, check=True, env={"PIP_NO_INDEX": "1"})
+        lab.exec(MASTER, ["sh", "-c", line], timeout=300, check=True, env=variables)
 
     pip, restart, sync, *_ = runbook.commands("Ten steps", "install.md")
     type_line(pip.replace(ARCHIVE, f"{FOLDER}/*.whl"))
