@@ -12,16 +12,16 @@ WATCH = {"failover": "auto", "home": "auto", "healthy_for": 600}
 
 def stall_totem(sim, network):
     """Have writes hang while Corosync prefers a network on which every test packet gets through."""
-    write_seconds = sim.write_seconds
+    network_seconds = sim.network_seconds
 
     def hang(name):
         daemon = sim.daemons[name]
         numbers = {number for peer in sim.daemons if peer != name for number in sim.up(name, peer)}
         ranked = sorted(numbers, key=lambda number: (-daemon.priority(number), number))
         is_stuck = ranked and sim.nets[daemon.links[ranked[0]][name]] == network
-        return math.inf if is_stuck else write_seconds(name)
+        return math.inf if is_stuck else network_seconds(name)
 
-    sim.write_seconds = hang
+    sim.network_seconds = hang
 
 
 def lose_jumbo_frames(sim, network, mtu=9000):

@@ -199,7 +199,7 @@ def test_a_firewall_that_limits_echoes_is_no_loss(monkeypatch):
 def test_writes_that_hang_on_a_sound_network_are_not_writable():
     """Totem can stay stuck after the repair, with quorum and the mode bits of a writable /etc/pve."""
     with open_site() as world:
-        world.sim.write_seconds = lambda name: math.inf
+        world.sim.network_seconds = lambda name: math.inf
         report = run(world, STATUS)
     assert (report["verdict"]["kind"], report["retcode"]) == ("unstable", 1)
     assert [(row["writable"], row["stalls"]) for row in report["state"]] == [(False, True)] * 3

@@ -368,7 +368,10 @@ class SimulatedCluster(FollowupFunctions, GuardFunctions, MemberFunctions):
         return self.run_on_node(name, ping.ping_all, node, networks)
 
     def corosync_time_write(self, name):
-        return {"write_hangs": self.sim.daemons[name].hung or self.sim.write_seconds(name) > HANGING_S}
+        if not self.sim.daemons[name].hung and self.sim.write_seconds(name) <= HANGING_S:
+            return {"write_hangs": False}
+        pressure = 80.0 if name in self.sim.slow_disks else 0.0
+        return {"write_hangs": True, "is_resending": self.sim.is_resending(name), "io_pressure": pressure}
 
     def corosync_wait(self, name, deadline, version=None, quorate=False, writable=False, connected=None):
         daemon = self.sim.daemons[name]
@@ -488,7 +491,7 @@ class SimulatedCluster(FollowupFunctions, GuardFunctions, MemberFunctions):
             }
             outcome["seconds"] = {"version": 0.1, "quorate": 0.1, "total": 0.2}
             if step.get("trial"):
-                if self.sim.write_seconds(name) > TRIAL_S:
+                if self.sim.write_seconds(name) > TRIAL_S and self.sim.is_resending(name):
                     self.wait_in_step(name, TRIAL_S)
                     self.block(name, step["trial"], link_block.ABANDONED_S)
                     return outcome | {"error": "the test writes hang", "code": WRITES_STALLED}

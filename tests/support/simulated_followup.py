@@ -173,7 +173,7 @@ class FollowupFunctions:
         del ssh[name]
         facts = exit_facts("pve1") | {"node": name, "ssh": ssh, "certificates": self.pve_certs_facts(name)}
         facts |= {"resolved": {peer: [address] for peer, address in daemon.hosts.items()}}
-        facts |= {"jobs": self.jobs.get(name, {}), "write_hangs": self.sim.write_seconds(name) > 6}
+        facts |= {"jobs": self.jobs.get(name, {})} | self.corosync_time_write(name)
         if daemon.mounted:
             return facts
         lacks = ("certificates", "jobs", "migration", "ssh")

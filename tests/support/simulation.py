@@ -26,6 +26,7 @@ from pve_corosync.pillar.layout import Layout, Link, Member
 
 from tests.support.simulated_daemon import Daemon, file_facts, nodeid, version_of
 from tests.support.simulated_network import DEFAULT_MTU, STALLING_LOSS, Networks
+from tests.support.simulated_stalls import Stalls
 
 TEMPLATE = """logging {{
   debug: off
@@ -131,7 +132,7 @@ FAULTS = {
 }
 
 
-class Sim(Networks):
+class Sim(Networks, Stalls):
     """
     A cluster; `dead` holds networks, or ``(network, node, node)`` for one pair, that carry nothing.
 
@@ -200,6 +201,14 @@ class Sim(Networks):
 
     def write_seconds(self, name):
         """How long a write or a reload takes in the membership of a node; infinite if it hangs."""
+        return max(self.network_seconds(name), self.node_seconds(name))
+
+    def is_resending(self, name):
+        """Whether Totem keeps resending in the membership of a node."""
+        return self.network_seconds(name) > 0
+
+    def network_seconds(self, name):
+        """How long a write of a node takes for faults of the networks."""
         seconds = 0
         group = self.find_partition(name) if self.losses or self.size_limits else ()
         for one, two in itertools.permutations(group, 2):
@@ -444,6 +453,7 @@ class Sim(Networks):
 
     def facts(self, name, group):
         """Facts of one node."""
+        group = self.show_group(name, group)
         found = self._facts(name, group or [name])
         me = self.daemons[name]
         if self.qdevice:
@@ -455,6 +465,8 @@ class Sim(Networks):
         if not me.runs:
             unit = {"version": "3.1.7", "state": me.unit}
             found.update(runtime=None, quorum=None, links={}, corosync=unit)
+        if self.pausing:
+            self.show_pauses(name, found)
         mounted = me.mounted and not me.hung
         if not mounted:
             found["cluster_file"] = None

@@ -13,7 +13,7 @@ import threading
 import time
 from collections.abc import Callable, Iterator
 
-from pve_corosync.cluster.busy_daemon import is_unresponsive, presume_busy_daemons
+from pve_corosync.cluster.busy_daemon import presume_busy_daemons
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.render import progress
 
@@ -36,7 +36,7 @@ def gather_until_settled(gather: Callable[[], tuple[Cluster, list]]) -> tuple[Cl
         return presume_busy_daemons(cluster), findings
 
     cluster, findings = check()
-    while any(map(is_unresponsive, cluster.answered.values())):
+    while any(node.is_unresponsive for node in cluster.answered.values()):
         time.sleep(PAUSE_S)
         cluster, findings = check()
         if time.monotonic() >= deadline:

@@ -14,17 +14,12 @@ from pve_corosync.cluster.node import Node
 from pve_corosync.cluster.quality import measure_path
 
 
-def is_unresponsive(node: Node) -> bool:
-    """Return whether a node's daemon is active but did not report its configuration or its quorum."""
-    return node.state == "active" and not (node.runs and node.tells_quorum)
-
-
 def presume_busy_daemons(cluster: Cluster) -> Cluster:
     """Return the cluster with a presumed state for each unresponsive daemon that has an unstable link."""
     busy = [
         node
         for node in cluster.answered.values()
-        if is_unresponsive(node) and _has_unstable_link(cluster, node)
+        if node.is_unresponsive and _has_unstable_link(cluster, node)
     ]
     return cluster.with_nodes(*(_presume_state(cluster, node) for node in busy)) if busy else cluster
 

@@ -20,7 +20,7 @@ from typing import Any, NamedTuple
 from pve_corosync import conf
 from pve_corosync.cluster import conf_copies, ha, ha_services, layout_record, response_schemas
 from pve_corosync.texts import split_lines
-from pve_corosync.tools import bonds, corosync, datacenter, hosts, pve, system
+from pve_corosync.tools import bonds, corosync, datacenter, hosts, pause_record, pve, system
 
 #: a file that another process of that node renames is missing once, for a moment (pmxcfs, measured).
 _TWICE = """sh -c 'cat "$0" || { sleep 0.1; cat "$0"; }' """
@@ -38,7 +38,7 @@ COMMANDS = (
         "corosync-cmapctl totem. nodelist. quorum. logging. system. runtime.config.totem. runtime.votequorum."
         " runtime.members. config.",
     ),
-    ("stats", "corosync-cmapctl -m stats stats.knet."),
+    ("stats", "corosync-cmapctl -m stats stats.knet. stats.srp.mcast_retx stats.schedmiss."),
     ("quorum", "corosync-quorumtool -siH"),
     ("addresses", "ip -d -j addr"),
     ("local", f'head -c {conf.MAX_FILE + 1} "$R/etc/corosync/corosync.conf"'),
@@ -189,6 +189,7 @@ class _Builder:
             "cluster_file": shared,
             "runtime": running,
             "links": corosync.link_stats(stats, running) if stats and running else {},
+            "pauses": pause_record.parse_stats(stats, now) if stats and now else [],
             "quorum": quorum,
             "pmxcfs": pmxcfs,
             "addresses": addresses,

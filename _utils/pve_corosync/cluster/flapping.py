@@ -8,6 +8,7 @@ from __future__ import annotations
 import itertools
 from collections.abc import Mapping
 
+from pve_corosync.cluster import pauses
 from pve_corosync.cluster.cluster import Cluster, in_order
 from pve_corosync.cluster.node import Node
 
@@ -63,10 +64,15 @@ def _flaps_on_all_links(node: Node, peer: str) -> bool:
 
 
 def _confirm_flaps(cluster: Cluster, node: Node, peer: str) -> dict[int, int]:
-    """Return ``{link: failures}`` that the peer has counted too: otherwise its Corosync was restarted."""
+    """Return ``{link: failures}`` of the links that fail while Corosync runs at both ends.
+
+    A peer that has not counted the failures was restarted. Each pause of either end explains one.
+    """
     theirs = cluster.node(peer).measured.get(node.name, {})
+    explained = pauses.count_pauses([node, cluster.node(peer)])
     return {
         number: count
         for number, count in node.flaps.get(peer, {}).items()
         if (theirs.get(number, {}).get("down_count") or 0) >= MIN_FAILURES
+        and count - explained >= MIN_FAILURES
     }

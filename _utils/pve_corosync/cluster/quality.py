@@ -8,10 +8,11 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, replace
 from functools import lru_cache
 
-from pve_corosync.cluster import flapping, traffic, writes
+from pve_corosync.cluster import flapping, paths, pauses, traffic, writes
+from pve_corosync.cluster.blame import Culprit, Evidence, find_culprit
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.node import Burst, Node
-from pve_corosync.tools.packets import SIZES
+from pve_corosync.tools.packets import MTU_ROUNDS, SIZES
 
 #: the share of lost packets from which a path is unstable. Totem resends a lost token only after 0.7 s, and
 #: a write needs it to go round several times.
@@ -24,6 +25,8 @@ FLAPPING_LOSS = 0.3
 LOW_MTU = 1280
 #: bytes that knet's encrypted packets have beyond the ``mtu`` of its statistics, with the IP and UDP headers.
 KNET_OVERHEAD = 103
+#: a size limit counts if random loss is less likely than this to have taken every larger packet.
+CHANCE = 1e-5
 
 
 @dataclass(frozen=True)
@@ -34,7 +37,7 @@ class Quality:
     limit: int | None = None  #: the largest size that passes, if larger packets are in use and get lost
     flaps: int = 0  #: the recent failures of a link that keeps failing
     has_outages: bool = False  #: these were more than single lost pings
-    stalls: bool = False  #: writes hang on it, although no burst shows a fault
+    stalls: bool = False  #: writes hang on it, and it is to blame although no burst shows a fault
 
     @property
     def is_unstable(self) -> bool:
@@ -72,11 +75,46 @@ def measure_path(cluster: Cluster, ends: Mapping[str, str]) -> Quality | None:
 
 
 def _measure_packets(cluster: Cluster, ends: Mapping[str, str]) -> Quality | None:
-    bursts = list_bursts(cluster, ends) or _list_neighbouring_bursts(cluster, ends)
+    measured = rate_bursts(list_bursts(cluster, ends) or _list_neighbouring_bursts(cluster, ends))
     flaps, has_outages = flapping.count_flaps(cluster, ends)
-    if not bursts:
+    if not measured:
         return Quality(flaps=flaps, has_outages=True) if flaps else None
-    return Quality(estimate_loss(bursts), _find_limit(bursts), flaps, has_outages)
+    return replace(measured, flaps=flaps, has_outages=has_outages)
+
+
+def rate_bursts(bursts: list[Burst]) -> Quality | None:
+    """Return the loss and the size limit that the bursts on one path show; None without any."""
+    return Quality(estimate_loss(bursts), _find_limit(bursts)) if bursts else None
+
+
+def blame_down_link(cluster: Cluster, ends: Mapping[str, str]) -> Culprit:
+    """Return the cause if a link on a path is down. Only a pause of its own ends excuses it."""
+    has_paused = any(pauses.has_just_paused(cluster.node(name)) for name in ends)
+    measured = rate_bursts(list_bursts(cluster, ends))
+    is_lossy = measured.is_unstable if measured else _are_pings_lost(cluster, ends) or None
+    return find_culprit(Evidence(is_lossy, has_link_failed=True, has_paused=has_paused))
+
+
+def _are_pings_lost(cluster: Cluster, ends: Mapping[str, str]) -> bool:
+    """Return whether a path is cut. No firewall closes ssh between the addresses of the nodes' names."""
+    has_names = all(cluster.node(name).published.get(name) == address for name, address in ends.items())
+    return paths.check_path(cluster, ends) is False or (has_names and paths.is_unanswered(cluster, ends))
+
+
+def _blame_hanging_writes(cluster: Cluster, node: Node, peer: str, number: int) -> Culprit:
+    """Return the cause if all writes hang, and a link that does not disturb by its bursts carries them.
+
+    Totem's token passes every member, so the pause of any excuses it.
+    """
+    ends = {name: node.running[number].get(name, "") for name in (node.name, peer)}
+    evidence = Evidence(
+        loses_packets=False if list_bursts(cluster, ends) else None,
+        has_link_failed=not node.seen(peer, number),
+        is_resending=any(other.is_resending for other in writes.list_fellows(cluster, node)),
+        has_paused=bool(pauses.list_just_paused(cluster)),
+        do_all_writes_hang=True,
+    )
+    return find_culprit(evidence)
 
 
 @lru_cache(maxsize=4)
@@ -84,7 +122,8 @@ def list_disturbing_paths(cluster: Cluster) -> list[dict[str, str]]:
     """Return ``{node: address}`` of the unstable paths that Corosync sends on.
 
     One whose link is down counts, because knet returns to the preferred link whenever it is up for a moment.
-    If the writes of all members hang and no burst shows where, every path that carries them counts.
+    If the writes of all members hang and no burst shows where, ``cluster/blame.py`` decides on each path that
+    carries them.
     """
     measured, stalled = [], []
     for node in cluster.answered.values() if has_losses(cluster) else ():
@@ -99,7 +138,11 @@ def list_disturbing_paths(cluster: Cluster) -> list[dict[str, str]]:
             chosen = traffic.choose_links(node, [n for n in ends if links.get(n) or n in unstable])
             measured += [ends[number] for number in chosen if number in unstable]
             alive = [n for n in ends if links.get(n) or node.pings.get(ends[n][peer])] if is_stalled else []
-            stalled += [ends[number] for number in traffic.choose_links(node, alive)]
+            stalled += [
+                ends[number]
+                for number in traffic.choose_links(node, alive)
+                if _blame_hanging_writes(cluster, node, peer, number) is Culprit.NETWORK
+            ]
     return measured or stalled
 
 
@@ -176,8 +219,13 @@ def is_filtered(cluster: Cluster, ends: Mapping[str, str]) -> bool:
 
 
 def _has_failing_link(cluster: Cluster, ends: Mapping[str, str]) -> bool:
-    """Return whether a link that both ends run on a path is down, or a daemon is too busy to say."""
+    """Return whether a link that both ends run on a path is down, or a daemon is too busy to say.
+
+    Neither confirms a loss of echoes while a pause explains it.
+    """
     one, two = map(cluster.node, ends)
+    if pauses.has_just_paused(one) or pauses.has_just_paused(two):
+        return False
     is_busy = one.quorum.get("presumed") or two.quorum.get("presumed")
     return any(
         is_busy or not (one.seen(two.name, number) and two.seen(one.name, number))
@@ -222,7 +270,8 @@ def _find_limit(bursts: list[Burst]) -> int | None:
     """Return the largest size that passes, if the path silently drops one that both ends would send.
 
     TCP and knet adapt to the smaller MTU of two nodes, and to one that a router reports. A lossy path can
-    lose every packet of a size by chance, so there both ends must have found a limit.
+    lose every packet of a size by chance, so there both ends must have found a limit, and more sizes must be
+    missing than its loss explains.
     """
     limits = [row["limit"] for row in bursts if row["limit"]]
     if not limits or (len(limits) < len(bursts) and any(row["lost"] for row in bursts)):
@@ -230,6 +279,9 @@ def _find_limit(bursts: list[Burst]) -> int | None:
     limit = max(limits)
     tried = min(row.get("mtu", SIZES[0]) for row in bursts if row["limit"] == limit)
     mtu = min(row.get("mtu", SIZES[0]) for row in bursts)
+    missing = MTU_ROUNDS * len(limits) * (1 + sum(limit < size < tried for size in SIZES))
+    if (sum(row["lost"] for row in bursts) / sum(row["sent"] for row in bursts)) ** missing > CHANCE:
+        return None
     return limit if limit < min(_get_lost_size(limit), tried) <= mtu else None
 
 

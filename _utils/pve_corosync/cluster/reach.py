@@ -1,8 +1,9 @@
 """The one view of the networks: for each network and pair of nodes up, unstable, down or not known. Pure.
 
 A path that loses packets is unstable (``cluster/quality.py``), whatever its link says at the moment.
-Otherwise a link that both nodes run decides. Without one, pings and carriers do (``cluster/paths.py``). What
-nothing shows is not known: it never counts as up, and raises no alarm.
+Otherwise a link that both nodes run decides, unless a pause of Corosync explains that it is down. Without
+one, pings and carriers do (``cluster/paths.py``). What nothing shows is not known: it never counts as up, and
+raises no alarm.
 """
 
 from __future__ import annotations
@@ -13,11 +14,18 @@ from collections.abc import Collection, Mapping
 from functools import cached_property, lru_cache
 from typing import Any
 
-from pve_corosync.cluster import paths, response_schemas, substitutes, traffic
+from pve_corosync.cluster import paths, pauses, response_schemas, substitutes, traffic
 from pve_corosync.cluster.active_layout import list_regained_networks
+from pve_corosync.cluster.blame import Culprit
 from pve_corosync.cluster.cluster import Cluster, Pair, in_order
 from pve_corosync.cluster.network_usage import Usage, find_usage
-from pve_corosync.cluster.quality import Quality, combine, list_disturbing_paths, measure_path
+from pve_corosync.cluster.quality import (
+    Quality,
+    blame_down_link,
+    combine,
+    list_disturbing_paths,
+    measure_path,
+)
 from pve_corosync.cluster.topology import Topology
 
 
@@ -49,6 +57,8 @@ class NetworkView:
         self._subnets: dict[str, str] = {}
         #: ``{network: {pair: connected}}`` of the pairs that run a link on it.
         self.linked = self._read_links()
+        #: ``(network, pair)`` of the links that are excused for being down, as one end has just paused.
+        self.excused = self._find_excused_links() if pauses.list_just_paused(self.cluster) else set()
         #: ``{network: {pair: state}}`` of the pairs that have addresses on it.
         self.pairs = {
             name: {pair: self._judge_pair(usage, pair) for pair in self._list_pairs(usage)}
@@ -176,7 +186,13 @@ class NetworkView:
             is_missed = is_preferred or network in self.failed
             return is_deaf and not is_pinged and is_missed and not self.linked[network][pair]
 
-        return [name for name, pairs in self.linked.items() if any(is_unheard(name, pair) for pair in pairs)]
+        # only pings show a cut right after a pause
+        in_doubt = {name for name, pair in self.excused if self.pairs[name][pair] is NetworkState.UNKNOWN}
+        return [
+            name
+            for name, pairs in self.linked.items()
+            if name in in_doubt or any(is_unheard(name, pair) for pair in pairs)
+        ]
 
     def measure(self, network: str, pair: Pair) -> Quality | None:
         """Return the quality of a network between two nodes; None if nothing has measured it."""
@@ -192,9 +208,13 @@ class NetworkView:
         return _get_ends(self.usage[network], pair)
 
     def select_cut(self, by_link: dict[str, list[Pair]]) -> dict[str, list[Pair]]:
-        """Return :meth:`rename` of a result of ``Topology.dead``, without the links that are unstable."""
+        """Return :meth:`rename` of a result of ``Topology.dead``, without unstable and excused links."""
         cut = {
-            name: [pair for pair in pairs if pair not in self.unstable.get(name, ())]
+            name: [
+                pair
+                for pair in pairs
+                if pair not in self.unstable.get(name, ()) and (name, pair) not in self.excused
+            ]
             for name, pairs in self.rename(by_link).items()
         }
         return {name: pairs for name, pairs in cut.items() if pairs}
@@ -267,11 +287,22 @@ class NetworkView:
                         self._subnets[link_name] = name
         return linked
 
+    def _find_excused_links(self) -> set[tuple[str, Pair]]:
+        return {
+            (name, pair)
+            for name, pairs in self.linked.items()
+            for pair in pairs
+            if blame_down_link(self.cluster, self.get_ends(name, pair)) is Culprit.PAUSE
+        }
+
     def _judge_pair(self, usage: Usage, pair: Pair) -> NetworkState:
         ends = _get_ends(usage, pair)
         if (measured := measure_path(self.cluster, ends)) and measured.is_unstable:
             return NetworkState.UNSTABLE
         is_up = self.linked[usage.network].get(pair)
+        if not is_up and (usage.network, pair) in self.excused:
+            has_answered = measured or paths.check_path(self.cluster, ends)
+            return NetworkState.UP if has_answered else NetworkState.UNKNOWN
         if is_up is None:
             is_up = paths.check_path(self.cluster, ends)
         if is_up is not None:

@@ -238,7 +238,7 @@ PINGS = {text: maybe(flag)}
 EXCHANGED_WITH_PEER = {"sent lost limit route_mtu": COUNT, "out": flag}
 EXCHANGED = {"links!": {text: {"interface_mtu": COUNT, "peers": {text: EXCHANGED_WITH_PEER}}}}
 #: as ``corosync.time_write`` returns it.
-TIMED_WRITE = {"write_hangs!": flag}
+TIMED_WRITE = {"write_hangs!": flag, "is_resending": flag, "io_pressure": number}
 #: the beacon's counts of the links that keep failing.
 FLAP_PINGS = {text: {link_word: {"failures! sent! lost!": COUNT}}}
 VMID = fits("a VMID", lambda value: isinstance(value, str) and value.isdecimal())
@@ -284,7 +284,9 @@ _FACTS = {
     "flaps": {text: {LINK: COUNT}},
     "bursts": {text: {"sent! lost!": COUNT, "limit!": maybe(COUNT), "mtu": COUNT, "scattered": flag}},
     "flap_pings": FLAP_PINGS,
-    "write_hangs": flag,
+    "pauses": [{"ago! seconds!": number}],
+    "write_hangs is_resending": flag,
+    "io_pressure": number,
     "undo": {"txn!": text, "since!": number, "undo!": [ENTRY]},
     "back": {"txn! layout!": text, "due!": number},
     "guard": GUARD,
@@ -337,7 +339,8 @@ EXIT = {
         "problems!": [{"code! text!": text}],
     },
     "storages": {text: flag},
-    "write_hangs": flag,
+    "write_hangs is_resending": flag,
+    "io_pressure": number,
     "services error": text,
 }
 #: as ``corosync.fleet_facts`` returns it in brief.

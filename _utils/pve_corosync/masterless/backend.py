@@ -278,7 +278,8 @@ class LocalBackend(base.BaseBackend):
         if own not in nodes:
             return {}
         answer = self._here("corosync.time_write", {})
-        asked = [name for name in nodes if name != own and answer["return"] == {"write_hangs": True}]
+        hangs = isinstance(answer["return"], dict) and answer["return"]["write_hangs"]
+        asked = [name for name in nodes if name != own and hangs]
         return self.sight.peers.salt_all(asked, "corosync.time_write", {}, PROBE_S) | {own: answer}
 
     def _test_links(

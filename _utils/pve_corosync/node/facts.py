@@ -29,7 +29,7 @@ from pve_corosync.node import (
     subprocesses,
     systemd_timer,
 )
-from pve_corosync.tools import bonds, corosync, firewall, firewall_access, link_log, system
+from pve_corosync.tools import bonds, corosync, firewall, firewall_access, link_log, pause_record, system
 
 AUTHKEY = "/etc/corosync/authkey"
 #: exists as long as a client holds the HA watchdog open (pve-ha-manager, watchdog-mux.c).
@@ -67,6 +67,9 @@ def gather_facts(minion: str | None, timeout: float = daemon.TIMEOUT, quick: boo
     report["noout"] = ceph.read_undo_record()
     report["damaged"] = _find_damaged()
     report["flaps"] = _count_flaps(node)
+    if node.state == "active" and not node.links:  # the daemon may stand still now
+        logged = subprocesses.run(pause_record.LOG_COMMAND, timeout=0.5).out
+        report["pauses"] = pause_record.parse_log(logged, time.time())
     report["guards_moves"] = True
     if storages.has_disks_in_doubt():
         report["disks_in_doubt"] = True

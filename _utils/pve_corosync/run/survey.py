@@ -69,7 +69,7 @@ def time_writes(request: Request, backend: NodeCaller, observed: Cluster, purpos
         answer, unfit = response_schemas.checked(values.get(node.name), response_schemas.TIMED_WRITE)
         error = errors.get(node.name, unfit)
         if answer:
-            observed = observed.with_nodes(node.with_facts(write_hangs=answer["write_hangs"]))
+            observed = observed.with_nodes(node.with_facts(**answer))
         elif salt_errors.classify_error(error) != "unavailable" and not request.console:  # it asks only some
             observed = observed.with_nodes(node.with_facts(write_error=error))
     return observed

@@ -1,7 +1,7 @@
 """Daemons that answer nothing while their membership changes."""
 
 import pytest
-from pve_corosync.cluster.busy_daemon import is_unresponsive, presume_busy_daemons
+from pve_corosync.cluster.busy_daemon import presume_busy_daemons
 from pve_corosync.plan import planner
 
 from tests.support import simulation
@@ -31,4 +31,4 @@ def test_a_failover_is_planned_as_if_they_had_answered(busy):
 def test_nothing_is_presumed_if_only_a_network_without_a_link_loses_packets():
     sim = simulation.Sim({0: "vrack"}, NODES)
     sim.lose("public", 30)
-    assert all(map(is_unresponsive, observe_busy_daemons(sim).answered.values()))
+    assert all(node.is_unresponsive for node in observe_busy_daemons(sim).answered.values())
