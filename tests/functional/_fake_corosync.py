@@ -126,7 +126,11 @@ def stats_rows(state):
             yield f"stats.knet.node{nodeid}.link{link}.connected", "u8", int(up)
             yield f"stats.knet.node{nodeid}.link{link}.mtu", "u32", 1397
             yield f"stats.knet.node{nodeid}.link{link}.latency_ave", "u32", 180
-            yield f"stats.knet.node{nodeid}.link{link}.down_count", "u32", state.get("down_count", 0)
+            yield (
+                f"stats.knet.node{nodeid}.link{link}.down_count",
+                "u32",
+                state.get("down_counts", {}).get(link, 0),
+            )
             yield f"stats.knet.node{nodeid}.link{link}.tx_ping_packets", "u64", 400
             yield f"stats.knet.node{nodeid}.link{link}.rx_pong_packets", "u64", 400 if up else 380
     yield "stats.srp.mcast_retx", "u64", 0

@@ -57,7 +57,7 @@ def test_writes_during_which_the_link_failed_do_not_count(staged, read_rules, mo
 
     def write_over_other_link(count, _end):
         counts.append(count)
-        staged.daemon(down_count=min(len(counts), failures))
+        staged.daemon(down_counts={"2": min(len(counts), failures)})
         return ""
 
     monkeypatch.setattr("pve_corosync.node.trial._write_samples", write_over_other_link)
@@ -71,7 +71,19 @@ def test_a_link_that_fails_its_trial_is_blocked_unless_it_is_the_last(
     staged, read_rules, monkeypatch, dead_links
 ):
     monkeypatch.setattr("pve_corosync.node.trial._write_samples", lambda *_: "they hang")
+    monkeypatch.setattr("pve_corosync.node.trial._are_echoes_lost", lambda *_: True)
     staged.daemon(dead_links=dead_links)
     assert run_trial(staged)["code"] == "writes-stalled"
     is_blocked = any("198.51.100.10 . 5407 timeout 30s" in line for line in read_rules()[-1:])
     assert is_blocked == (not dead_links)
+
+
+@pytest.mark.parametrize("failed", [[], ["0", "2"]], ids=["a slow disk", "the peer has paused"])
+def test_a_fault_in_the_nodes_fails_no_trial(staged, read_rules, monkeypatch, failed):
+    def hang(*_):
+        staged.daemon(down_counts=dict.fromkeys(failed, 1))
+        return "they hang"
+
+    monkeypatch.setattr("pve_corosync.node.trial._write_samples", hang)
+    outcome = run_trial(staged)
+    assert outcome["ok"] and outcome["notes"] and not read_rules()

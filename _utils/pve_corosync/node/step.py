@@ -28,7 +28,7 @@ from pve_corosync.node import (
     systemd_timer,
     write_guard,
 )
-from pve_corosync.node.trial import TRIAL_S, write_over_links
+from pve_corosync.node.trial import TRIAL_S, run_trial
 from pve_corosync.node.wait import MAX_DEADLINE, wait
 from pve_corosync.tools.corosync import OutputError
 
@@ -278,17 +278,21 @@ class StepExecutor:
             self.record_time("blocked")
 
     def try_links(self, trial: dict) -> None:
-        """Test the links that have taken over the traffic with writes, and block them if these stall."""
+        """Test the links that have taken over the traffic with writes; block them if they are at fault."""
         is_ready = not self.outcome["missing"]  # otherwise the writes may take another link
         awaited = self.list_awaited_peers().items() if is_ready else ()
         paths = {int(link): peers for link, peers in awaited if int(link) in trial["links"]}
         try:
             with subprocesses.interruptible(write_guard.check_run):
-                error = write_over_links(paths)
+                error, is_network = run_trial(self.node, trial, paths)
         except write_guard.NetworkFailed as exc:
-            error = str(exc)
-        if not error:
-            if is_ready:
+            error, is_network = str(exc), True
+        if not is_network:
+            if is_ready and error:  # the fault is in the nodes, so one write will do
+                self.outcome["notes"].append(f"{error}, but nothing speaks against the network")
+                if why := etc_pve_client.why_no_write(max(RECOVERY_S, self.remaining())):
+                    self.outcome["missing"] = [f"a write to /etc/pve ({why})"]
+            if not self.outcome["missing"]:
                 self.record_time("trial")
             return
         self.outcome["code"] = WRITES_STALLED

@@ -8,9 +8,14 @@ from __future__ import annotations
 
 import time
 from collections.abc import Iterable, Mapping
+from typing import Any
 
-from pve_corosync.node import daemon, etc_pve_client
+from pve_corosync.cluster import blame
+from pve_corosync.cluster.node import Node
+from pve_corosync.cluster.quality import rate_bursts
+from pve_corosync.node import burst, daemon, etc_pve_client, timed_write
 from pve_corosync.node.wait import CHECK_TIMEOUT
+from pve_corosync.tools import corosync, pause_record
 
 #: the seconds for all writes. Each lost token costs almost a second, and a sound link loses none.
 TRIAL_S = 10.0
@@ -24,7 +29,55 @@ PAUSE_S = 0.2
 Paths = Mapping[int, Iterable[str]]
 
 
-def write_over_links(paths: Paths) -> str:
+def run_trial(name: str, trial: Mapping[str, Any], paths: Paths) -> tuple[str, bool]:
+    """Make the test writes; return why they failed or "", and whether the network is to blame.
+
+    :param name: this node. :param trial: that of the step.
+    """
+    began, before = time.monotonic(), _query_daemon()
+    with timed_write.sample_retransmits() as counts:
+        error = _write_over_links(paths)
+    if not error:
+        return "", False
+    after = _query_daemon()
+    peers = [peer for peer in after.links if any(before.links.get(peer, {}).values())]
+    steady = [_list_steady_links(before, after, peer) for peer in peers if peer in trial["sockets"]]
+    has_paused = any(pause["ago"] <= time.monotonic() - began for pause in after.pauses)
+    evidence = blame.Evidence(
+        loses_packets=_are_echoes_lost(name, trial),
+        has_link_failed=any(not links.issuperset(trial["links"]) for links in steady),
+        is_resending=blame.is_resending(counts),
+        has_paused=has_paused or not all(steady),  # a peer that pauses or dies is lost on all links
+    )
+    return error, blame.find_culprit(evidence) is blame.Culprit.NETWORK
+
+
+def _list_steady_links(before: Node, after: Node, peer: str) -> set[int]:
+    """Return the links to a peer that are connected, and have not failed between two queries."""
+    earlier = before.measured.get(peer, {})
+    return {
+        number
+        for number, row in after.measured[peer].items()
+        if row["connected"] and row["down_count"] == earlier.get(number, row)["down_count"]
+    }
+
+
+def _are_echoes_lost(name: str, trial: Mapping[str, Any]) -> bool | None:
+    """Return whether the network on trial loses echoes; None if a filter may have stopped them."""
+    addresses = {node: sockets[0][0] for node, sockets in trial["sockets"].items()}
+    rows = burst.start_bursts(name, [addresses])().values()
+    rated = [rate_bursts([row]) for row in rows if row.get("scattered") or not row["lost"]]
+    return any(quality and quality.is_unstable for quality in rated) if rated else None
+
+
+def _query_daemon() -> Node:
+    results = daemon.query("cmap", "stats", timeout=CHECK_TIMEOUT)
+    stats = daemon.parse_output(corosync.cmap, results["stats"]) or {}
+    links = daemon.parse_links(results, daemon.parse_runtime(results))
+    return Node("", {"links": links, "pauses": pause_record.parse_stats(stats, time.time())})
+
+
+def _write_over_links(paths: Paths) -> str:
     """Make the test writes; return why these paths have not carried them, "" if they have."""
     end = time.monotonic() + TRIAL_S
     count = WRITES
@@ -43,8 +96,7 @@ def write_over_links(paths: Paths) -> str:
 
 def _count_failures(paths: Paths) -> int | None:
     """Return how often the paths have gone down so far; None unless all are connected now."""
-    results = daemon.query("cmap", "stats", timeout=CHECK_TIMEOUT)
-    links = daemon.parse_links(results, daemon.parse_runtime(results))
+    links = _query_daemon().measured
     rows = [links.get(peer, {}).get(number, {}) for number, peers in paths.items() for peer in peers]
     if not all(row.get("connected") for row in rows):
         return None
