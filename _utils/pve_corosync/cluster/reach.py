@@ -288,12 +288,16 @@ class NetworkView:
         return linked
 
     def _find_excused_links(self) -> set[tuple[str, Pair]]:
-        return {
-            (name, pair)
-            for name, pairs in self.linked.items()
-            for pair in pairs
-            if blame_down_link(self.cluster, self.get_ends(name, pair)) is Culprit.PAUSE
-        }
+        excused = set()
+        for name, usage in self.usage.items():
+            for pair in self._list_pairs(usage):
+                ends = _get_ends(usage, pair)
+                # an end that stands still reports no links
+                links = (row for node in pair for row in self.cluster.node(node).running.values())
+                has_link = any(ends.items() <= row.items() for row in links)
+                if has_link and blame_down_link(self.cluster, ends) is Culprit.PAUSE:
+                    excused.add((name, pair))
+        return excused
 
     def _judge_pair(self, usage: Usage, pair: Pair) -> NetworkState:
         ends = _get_ends(usage, pair)

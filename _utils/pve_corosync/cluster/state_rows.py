@@ -80,8 +80,13 @@ def list_network_states(cluster: Cluster) -> dict[str, dict[str, str]]:
         for network, addresses in cluster.layout.networks.items():
             address = canonical(addresses.get(name, ""))
             numbers = {number for number, rows in node.running.items() if rows.get(name) == address}
+            excused = {
+                view.pairs[network][pair] for net, pair in view.excused if net == network and name in pair
+            }
             if view.is_unstable_at(network, name) and not _has_only_lost_echoes(cluster, node, addresses):
                 state = "UNSTABLE"
+            elif excused and not any(name in pair for pair in view.cut.get(network, ())):
+                state = "up" if excused == {reach.NetworkState.UP} else "?"  # a pause has taken the link down
             elif numbers:
                 state = _judge_links(cluster, node, numbers)
             elif not address:

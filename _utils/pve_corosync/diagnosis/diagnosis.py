@@ -10,7 +10,7 @@ from functools import cached_property
 from typing import Any
 
 from pve_corosync import commands, timespec
-from pve_corosync.cluster import pinned_layout
+from pve_corosync.cluster import pauses, pinned_layout
 from pve_corosync.cluster.active_layout import find_active_layouts, rebase_layouts
 from pve_corosync.cluster.cluster import Cluster, Pair
 from pve_corosync.cluster.node import Presence
@@ -193,14 +193,16 @@ class Diagnosis:
     def is_split(self) -> bool:
         """Return whether a node lacks quorum, or two have no link left: quorum is lost some seconds later.
 
-        Quorum over an unstable network is worth as little, if there is a better one.
+        Quorum over an unstable network is worth as little, if there is a better one. What a pause of
+        Corosync has split joins again by itself.
         """
         if self.networks.disturbing.keys() & self.failed_networks.keys():
             return True
-        links = [
-            numbers for pair, numbers in self.topology.connected.items() if {*pair}.isdisjoint(self.skip)
-        ]
-        return bool(self.list_inquorate()) or not all(links)
+        connected = self.topology.connected
+        apart = {pair for pair in connected if not connected[pair] and {*pair}.isdisjoint(self.skip)}
+        if pauses.list_just_paused(self.observed):
+            return not apart <= {pair for _network, pair in self.networks.excused}
+        return bool(self.list_inquorate() or apart)
 
     def describe_unreachable(self) -> str:
         """Describe why nodes reported no facts: no response, offline, no key, no code, or an error."""

@@ -24,6 +24,7 @@ from pve_corosync.diagnosis import (
     network_failure,
     network_users,
     next_outage,
+    node_faults,
     outage,
     unfinished_run,
 )
@@ -316,9 +317,12 @@ def read_only(case: Diagnosis) -> Conclusion | None:
     off = [name for name in bad if name not in hung and not case.nodes[name].mounted]
     if not bad:
         return None
-    if stalled := [name for name in bad if name not in hung and case.nodes[name].write_hangs]:
-        log = case.node_command(stalled, "cmd.run 'journalctl -n 20 -u corosync -u pve-cluster'")
-        return case.conclude(READ_ONLY, "read-only/stalls", log, nodes=stalled)
+    if fault := node_faults.find_slow_writes(case.topology.cluster):
+        if any(node.is_resending for node in case.nodes.values()):
+            log = case.node_command(fault.nodes, "cmd.run 'journalctl -n 20 -u corosync -u pve-cluster'")
+            return case.conclude(READ_ONLY, "read-only/stalls", log, nodes=fault.nodes)
+        command = case.node_command(fault.nodes, fault.call)
+        return case.conclude(READ_ONLY, "read-only/nodes", command, fault=fault.text)
     key = "read-only/hangs" if hung else "read-only/off" if off else "read-only"
     call = "service.start pve-cluster" if off and not hung else "pve_node.units pve-cluster"
     nodes = hung or off or bad
@@ -490,6 +494,7 @@ RULES = (
     outage.diagnose_split_brain,
     fresh,
     identity,
+    node_faults.diagnose_pauses,
     rejoining,
     hangs,
     outage.diagnose_lost_quorum,

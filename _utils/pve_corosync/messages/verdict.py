@@ -18,6 +18,11 @@ unstable/node |  to and from {node}
 unstable/pairs |  between {pairs}
 stopped | Corosync does not run on {nodes:and}
 hangs | Corosync hangs on {nodes:and}
+pauses | Corosync on {node} stood still {count} times within {seconds} s, for up to {longest:.0f} s
+pauses/many | Corosync on {node} stood still at least {count} times within {seconds} s, for up to {longest:.0f} s
+pauses/one | Corosync on {node} stood still for {longest:.0f} s
+slow-writes | writes to /etc/pve hang on {nodes:and}: a disk is slow, or pmxcfs is stuck{pressure}
+slow-writes/pressure |  (waiting for disks: {shares})
 other-version | {nodes:and} {nodes:runs|run} version {version} of corosync.conf, the others version {theirs}
 installed | {nodes:and} {nodes:is|are} freshly installed
 votes | {votes}, and no link is reported down
@@ -117,6 +122,8 @@ advice/none | no network is down
 
 # with quorum
 read-only/hangs | {cluster} has quorum, but /etc/pve hangs on {nodes:and}. Check its service:
+paused | {cluster} {quorum}, but {fault}. A pause takes links down and stalls writes, and no failover helps. Look for swapping, or a lack of CPU time:
+read-only/nodes | {cluster} has quorum, but {fault}. This shows which:
 read-only/stalls | {cluster} has quorum, but writes to /etc/pve hang on {nodes:and}. Corosync can stay stuck after packet loss, and then repeats "Retransmit List". Read the logs:
 read-only/off | {cluster} has quorum, but /etc/pve is not mounted on {nodes:and}. Start its service:
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import enum
 from collections.abc import Collection
 
-from pve_corosync.cluster import quality, reach, writes
+from pve_corosync.cluster import pauses, quality, reach, writes
 from pve_corosync.cluster.active_layout import list_regained_networks, runs_links_of
 from pve_corosync.cluster.backup_link import find_backup_links
 from pve_corosync.cluster.cluster import Cluster
@@ -84,9 +84,9 @@ def _needs_write(request: Request, observed: Cluster, purpose: Purpose) -> bool:
 
 
 def is_clean_cut(request: Request, observed: Cluster) -> bool:
-    """Return whether two running daemons have no link left, and nothing suggests loss."""
+    """Return whether two running daemons have no link left, and nothing suggests loss or a pause."""
     nodes = {name: node for name, node in observed.without(request.skip).answered.items() if node.runs}
-    return not quality.has_losses(observed) and any(
+    return not (quality.has_losses(observed) or pauses.list_just_paused(observed)) and any(
         peer in nodes and not any(links.values())
         for node in nodes.values()
         for peer, links in node.links.items()
