@@ -13,7 +13,7 @@ master asks the nodes before it acts. See monitoring.md in the manual.
       corosync:
         - interval: 1
         - again: 10      # optional
-        - alive: 60      # optional
+        - alive: 1m      # optional
 
 The state ``corosync.watch`` brings it to the nodes. It uses ``__salt__`` only: a beacon cannot import what
 was synced before the minion was restarted.
@@ -26,6 +26,7 @@ import itertools
 import json
 import logging
 import os
+import re
 import time
 from typing import TYPE_CHECKING, Any, NamedTuple
 
@@ -42,6 +43,9 @@ ALIVE_S = 60
 #: what Salt itself takes from the configuration of any beacon.
 SALTS = {"interval", "enabled", "disable_during_state_run", "run_once", "beacon_module", "_beacon_name"}
 OWN = {"again": AGAIN_S, "alive": ALIVE_S}
+#: the durations of ``timespec.py``, which a beacon cannot import. A test keeps the two equal.
+UNITS = {"s": 1, "m": 60, "h": 3600, "d": 86400}
+DURATION = re.compile(r"([0-9]{1,6}) ?([smhd])")
 #: a version of the local file that is not the daemon's is normal while a change is carried out.
 VERSION_GRACE_S = 30
 
@@ -203,6 +207,9 @@ def _options(config: list) -> dict:
     for row in config:
         if isinstance(row, dict):
             options |= row
+    for key in OWN.keys() & options.keys():  # not the interval: Salt reads that itself
+        if duration := DURATION.fullmatch(str(options[key])):
+            options[key] = int(duration[1]) * UNITS[duration[2]]
     return options
 
 

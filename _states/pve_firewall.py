@@ -12,6 +12,7 @@ renew(globals())
 
 from pve_corosync.adapters.salt_module import state
 from pve_corosync.api.arguments import Data, Name, Names, Seconds, one_of
+from pve_corosync.timespec import convert_duration
 
 if TYPE_CHECKING:
     from pve_corosync.adapters.salt_globals import __opts__, __pillar__, __salt__
@@ -67,7 +68,8 @@ def managed(
             - networks: {vrack: {pve1: 10.66.0.1, pve2: 10.66.0.2}}
             - management: [192.0.2.0/24]
     """
-    confirm = __pillar__.get("corosync_confirm") if confirm is None else confirm
+    if confirm is None:
+        confirm = convert_duration(__pillar__.get("corosync_confirm"))
     how = {"management": management, "ssh": ssh, "test": __opts__["test"]}
     done = __salt__["pve_firewall.apply"](networks, **how, confirm=confirm or None)
     notes = "".join(f"; {note}" for note in done["notes"])

@@ -98,7 +98,7 @@ def _asked(function: str, **given: Any) -> dict:
     """Call a function of the execution module on the node, and return what ``salt-call`` printed there."""
     pillar = reader.plain(__pillar__.get("corosync"))
     if pillar is not None:
-        given["pillar"] = pillar
+        given["pillar"] = reader.convert_durations(pillar)
     words = [f"{key}={json.dumps(value)}" for key, value in given.items() if value is not None]
     opts = __salt__.minion_opts
     door = {**(opts.get("pve_corosync") or {}), "over_ssh": True}  # a node with older code reads past it

@@ -1,4 +1,4 @@
-"""Parsing and formatting of future times that users type. Pure."""
+"""Parsing and formatting of the times and durations that users type. Pure."""
 
 from __future__ import annotations
 
@@ -7,15 +7,23 @@ import time
 from datetime import datetime, timedelta, timezone
 from typing import Any
 
-ALLOWED = "a time to come, within a year: 01:30, 2026-12-23T01:30 or 90m (m, h, d)"
+ALLOWED = "a time to come, within a year: 01:30, 2026-12-23T01:30 or 90m (s, m, h, d)"
+#: the addition to the allowed values of anything in seconds.
+OR_DURATION = "or a duration such as 30s, 10m, 2h or 1d"
 #: seconds per unit.
-UNITS = {"m": 60, "h": 3600, "d": 86400}
+UNITS = {"s": 1, "m": 60, "h": 3600, "d": 86400}
 #: a time within this many seconds of now is shown without a date.
 NO_DATE_S = 20 * 3600
 _CLOCK = re.compile(r"(?:([0-9]{4}-[0-9]{2}-[0-9]{2})[T ])?([0-9]{1,2}:[0-9]{2})")
-_DURATION = re.compile(r"([0-9]{1,6}) ?([mhd])")
+_DURATION = re.compile(r"([0-9]{1,6}) ?([smhd])")
 #: YAML reads 10:00 to 23:59 without quotes as a number, in minutes.
 _MINUTES = range(10 * 60, 24 * 60)
+
+
+def convert_duration(value: Any) -> Any:
+    """Convert a duration such as ``10m`` to seconds; return other values unchanged."""
+    duration = _DURATION.fullmatch(value.strip()) if isinstance(value, str) else None
+    return int(duration[1]) * UNITS[duration[2]] if duration else value
 
 
 def parse(value: Any, now: float | None = None) -> float:
@@ -27,8 +35,8 @@ def parse(value: Any, now: float | None = None) -> float:
     now = time.time() if now is None else now
     value = restore_clock(value)
     text = value.strip() if isinstance(value, str) else ""
-    if duration := _DURATION.fullmatch(text):
-        times = [now + int(duration[1]) * UNITS[duration[2]]]
+    if _DURATION.fullmatch(text):
+        times = [now + convert_duration(text)]
     elif clock := _CLOCK.fullmatch(text):
         today = datetime.fromtimestamp(now)
         days = [clock[1]] if clock[1] else [f"{today + timedelta(days):%Y-%m-%d}" for days in (0, 1)]

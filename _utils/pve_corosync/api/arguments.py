@@ -53,7 +53,9 @@ def up_to(maximum: int, allow_zero: bool = False) -> ArgumentType:
             raise ValueError(value)
         return number
 
-    return ArgumentType(read, f"seconds, {'0' if allow_zero else 'above 0'} to {maximum}")
+    return ArgumentType(
+        read, f"seconds, {'0' if allow_zero else 'above 0'} to {maximum}, {timespec.OR_DURATION}"
+    )
 
 
 def _parse_flag(value: Any) -> bool:
@@ -63,6 +65,7 @@ def _parse_flag(value: Any) -> bool:
 
 
 def _parse_seconds(value: Any) -> float:
+    value = timespec.convert_duration(value)
     if isinstance(value, bool) or not 0 <= float(value) < math.inf:
         raise ValueError(value)
     return float(value)
@@ -108,7 +111,7 @@ def _parse_reason(value: Any) -> str:
 
 
 Flag = Annotated[bool, ArgumentType(_parse_flag, "True, False")]
-Seconds = Annotated[float, ArgumentType(_parse_seconds, "seconds, 0 or more")]
+Seconds = Annotated[float, ArgumentType(_parse_seconds, f"seconds, 0 or more, {timespec.OR_DURATION}")]
 Number = Annotated[int, ArgumentType(_make_integer_parser(0), "a whole number, 0 or more")]
 Count = Annotated[int, ArgumentType(_make_integer_parser(1), "a number, 1 or more")]
 Name = Annotated[str, ArgumentType(parse_name, "a name, one line of text")]

@@ -5,10 +5,11 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
+from pve_corosync import timespec
 from pve_corosync.api.errors import RunError
 from pve_corosync.findings import found
 
-#: Master config ``pve_corosync`` with its defaults. All times are seconds.
+#: Master config ``pve_corosync`` with its defaults. All times are seconds, or durations.
 SETTINGS = {
     "minions": "*",  # glob over the accepted keys that can be nodes of a cluster
     "gather_timeout": 5,  # how long each check waits for an unresponsive node
@@ -50,8 +51,10 @@ def parse_settings(raw: Any) -> dict:
     known = {"known": list(SETTINGS)}
     if not isinstance(raw, Mapping):
         raise RunError(found("setting-bad", "no-mapping", words=known | {"given": repr(raw)}))
-    for key, value in raw.items():
-        details = known | {"key": key, "given": repr(value)}
+    settings = SETTINGS | dict(raw)
+    for key, given in raw.items():
+        details = known | {"key": key, "given": repr(given), "or_duration": timespec.OR_DURATION}
+        value = settings[key] = given if key == "minions" else timespec.convert_duration(given)
         if key not in SETTINGS:
             problems.append(found("setting-bad", "no-key", words=details))
         elif key == "minions" and not (isinstance(value, str) and value):
@@ -60,4 +63,4 @@ def parse_settings(raw: Any) -> dict:
             problems.append(found("setting-bad", words=details))
     if problems:
         raise RunError(problems)
-    return SETTINGS | dict(raw)
+    return settings

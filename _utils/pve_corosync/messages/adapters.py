@@ -16,7 +16,7 @@ argument-bad/rebuild | {why}
     -> to do it anyway: {salt-run:corosync.rebuild NODE}
 skip-unknown/argument | skip={given}: no such node; nodes: {allowed}
     -> correct skip=
-setting-bad | pve_corosync:{key}: {given}; allowed: seconds, above 0 to 600
+setting-bad | pve_corosync:{key}: {given}; allowed: seconds, above 0 to 600, {or_duration}
     -> correct it in the master's configuration
 setting-bad/minions | pve_corosync:minions: {given}; allowed: a glob such as 'pve*'
 setting-bad/no-key | pve_corosync:{key}: unknown key; allowed: {known}

@@ -54,7 +54,7 @@ class ClusterConfig:
     firewall: FirewallPolicy
     watch: WatchPolicy | None  #: None if the cluster is not watched
     device: QuorumDevice | Literal[False] | None  #: None leaves the device unchanged, False means no device
-    #: the pillar as it was given, to send to a node; a node of another release parses it itself.
+    #: the pillar with its durations in seconds, to send to a node; that parses it itself, in any release.
     raw_pillar: dict[str, Any] = field(compare=False, repr=False)
     warnings: list[Finding] = field(compare=False, repr=False)  #: about the pillar's values
 
@@ -110,7 +110,7 @@ def parse_pillar(pillar: Any) -> ParsedPillar:
     findings, values = reader.check(reader.plain(pillar))
     if refused := errors(findings):
         return ParsedPillar(None, refused)
-    return ParsedPillar(_build_config(values, pillar, findings), [])
+    return ParsedPillar(_build_config(values, reader.convert_durations(pillar), findings), [])
 
 
 def load_config(pillar: Any) -> ClusterConfig:

@@ -12,6 +12,9 @@ from __future__ import annotations
 import re
 from dataclasses import dataclass
 
+from pve_corosync import timespec
+from pve_corosync.texts import parse_integer
+
 #: the value of ``watch:failover`` that lets the watch choose.
 ANY_LAYOUT = "auto"
 
@@ -90,6 +93,16 @@ class Key:
         """The default of a number or a choice; None if the table describes it in prose."""
         word = re.fullmatch(r"`(\w+)`", self.default)
         return int(self.default) if self.default.isdigit() else word[1] if word else None
+
+    @property
+    def is_in_seconds(self) -> bool:
+        return self.range.endswith(" s")
+
+    def parse_number(self, value: object) -> int | None:
+        """Return a value as a number in the key's range, or else None. A key in seconds takes a duration."""
+        low, _, high, *_ = self.range.split()
+        number = parse_integer(timespec.convert_duration(value) if self.is_in_seconds else value)
+        return number if number is not None and int(low) <= number <= int(high) else None
 
 
 def _parse_table(text: str) -> dict[str, dict[str, Key]]:

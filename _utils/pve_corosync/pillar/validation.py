@@ -10,7 +10,7 @@ from collections.abc import Callable
 from typing import Any, ClassVar
 
 from pve_corosync import addresses as ip
-from pve_corosync import corosync_timers
+from pve_corosync import corosync_timers, timespec
 from pve_corosync.findings import Finding, errors, found
 from pve_corosync.messages import format_message
 from pve_corosync.pillar import link_options
@@ -166,11 +166,12 @@ class Reading:
     # ---- plain kinds ---------------------------------------------------------------------------------------
 
     def _number(self, value: Any, place: str, key: Key) -> int | str | None:
+        if (number := key.parse_number(value)) is not None:
+            return number
         low, _, high, *unit = key.range.split()
         allowed = link_options.numbers(int(low), int(high), *unit)
-        number = parse_integer(value)
-        if number is not None and int(low) <= number <= int(high):
-            return number
+        if key.is_in_seconds:
+            allowed += f", {timespec.OR_DURATION}"
         if key.default != "needed" or self.is_there(value, place, allowed, None):
             self.add(key.code, place, value, allowed, value=value)
         return key.value

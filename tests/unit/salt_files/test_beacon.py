@@ -5,6 +5,7 @@ import pathlib
 
 import pytest
 import yaml
+from pve_corosync import timespec
 from pve_corosync.cluster import flapping
 from pve_corosync.tools import link_log
 
@@ -298,6 +299,13 @@ def test_a_new_link_and_a_lost_one_are_changes(minion):
 def test_a_wrong_configuration_is_refused_with_its_reason(config, text):
     ok, said = beacon.validate(config)
     assert not ok and text in said
+
+
+@pytest.mark.parametrize("value", [*(f"1{unit}" for unit in timespec.UNITS), "90 s", "10min", "1.5h", 7])
+def test_its_own_options_take_the_durations_of_the_pillar(value):
+    seconds = timespec.convert_duration(value)
+    assert beacon._options([{"again": value}, {"alive": value}]) == {"again": seconds, "alive": seconds}
+    assert beacon.validate([{"alive": value}])[0] == isinstance(seconds, int)
 
 
 def test_every_problem_is_told_at_once():
