@@ -303,7 +303,7 @@ def guard_writes(request: Text) -> dict:
     """Arm or release the guard that takes this node off a network that fails during a change.
 
     :param request: ``guard`` as JSON in hexadecimal digits, because it may come by ssh: the guard's record
-        with the ``sockets`` of all nodes, or None to release it. It stays if it has fired or a write hangs.
+        with the ``sockets`` of all nodes, or None to release it. It stays if it has fired.
 
     Returns ``{"armed": bool}``. Raises CommandExecutionError if the guard could not be started.
     """
@@ -315,11 +315,7 @@ def guard_writes(request: Text) -> dict:
         raise SaltInvocationError(f"request: no guard with sockets for this node: {exc!r}") from None
     if guard:
         write_guard.arm(guard)
-    elif write_guard.is_needed():
-        return {"armed": True}
-    else:
-        write_guard.release()
-    return {"armed": bool(guard)}
+    return {"armed": bool(guard) or write_guard.release_unless_fired()}
 
 
 # ---- a step ----

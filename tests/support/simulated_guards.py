@@ -1,143 +1,146 @@
-"""The guards of simulated nodes. The rule is the product's; writes, counters and the block are simulated."""
+"""The guards of simulated nodes. Each is the product's program; daemon, writes and nft are simulated."""
 
-import dataclasses
+import contextlib
 import json
-import math
+import re
 
-from pve_corosync.cluster import write_guard
-from pve_corosync.cluster.node import Node
+from pve_corosync.cluster.write_guard import list_preferred_addresses
+from pve_corosync.node import burst, daemon, runs, subprocesses, write_guard
+from pve_corosync.node.systemd_timer import GUARD, ROLLBACK
+from pve_corosync.tools import pause_record
 
-from tests.support.simulation import NOW
+from tests.support.simulated_machine import on_node, replaced
 
 #: seconds after which the guards have reacted to a fault, and to each other.
 REACTION_S = 30
-#: seconds until a node that blocks its only link takes a reload.
-MEMBERSHIP_S = 8
 
 
-@dataclasses.dataclass
-class Guard:
-    record: dict
-    address: str
-    began: float
-    rule: write_guard.GuardRule = dataclasses.field(default_factory=write_guard.GuardRule)
-    hanging_s: int = 0
-    retransmits: int = 0
-    is_rolling_back: bool = False
-    with_spare: str = ""
-    reloads_at: float = math.inf
-    restored_at: float = -math.inf
-    is_stuck: bool = False
+class GuardedNode:
+    """A node as its guard sees it."""
+
+    def __init__(self, backend, name):
+        self.backend, self.sim, self.name = backend, backend.sim, name
+        self.program = None
+        self.retransmits = 0
+        self.blocked = set()  # the networks on which nft drops Corosync's packets
+        self.rollback = None  # the record of the one that the guard has started
+        self.facts = {}
+
+    @property
+    def record(self):
+        return self.program.record
+
+    @contextlib.contextmanager
+    def enter(self):
+        """Run the product's code on this node."""
+        changes = [
+            (subprocesses, "run", self._run),
+            (daemon, "query", self._query),
+            (daemon, "parse_runtime", lambda results: self.facts["runtime"]),
+            (daemon, "parse_links", lambda results, runtime: self.facts["links"]),
+            (pause_record, "parse_stats", lambda stats, now: self.facts.get("pauses")),
+            (burst, "_measure_path", lambda source, peer: self.facts["bursts"].get(peer)),
+            (runs, "holder", lambda: self.backend.get_lock(self.name)),
+            (runs, "give_back", self._give_back),
+        ]
+        with on_node(self.backend, self.name), replaced(changes):
+            yield
+
+    def check(self):
+        """Let a second pass; return whether the guard goes on."""
+        self._write()
+        with self.enter():
+            if self.program.check():
+                return True
+            self.program.end()
+        return False
+
+    def _write(self):
+        """Do what the guard's thread does."""
+        sim, program, now = self.sim, self.program, self.backend.clock
+        group = sim.find_partition(self.name)
+        # the others wait behind the first lost message
+        self.retransmits += group[:1] == [self.name] and sim.is_resending(self.name)
+        since = program.unwritten_since or now - 1
+        is_written = sim.quorate(group) and sim.write_seconds(self.name) < now - since
+        program.unwritten_since = since if program.is_writing and not is_written else None
+
+    def _query(self, *_keys, timeout):
+        self.facts = self.sim.facts(self.name, self.sim.find_partition(self.name))
+        return {"stats": subprocesses.Result(0, f"stats.srp.mcast_retx (u64) = {self.retransmits}", "", 0.0)}
+
+    def _run(self, argv, timeout=5.0, data=None, kill=True):
+        if argv[0] == "nft":
+            addresses = re.findall(r"add element .* \{ (\S+) \. ", data.decode())
+            self.blocked = {self.sim.nets[address] for address in addresses}
+        elif f"--unit={ROLLBACK.unit}" in argv:
+            self.rollback = ROLLBACK.read_record()
+            ROLLBACK.delete_record()
+        return subprocesses.Result(0, "", "", 0.0)
+
+    def _give_back(self, _txn):
+        self.backend.locks.discard(self.name)
+        self.backend.busy.pop(self.name, None)
 
 
 class GuardFunctions:
-    """The part of ``SimulatedCluster`` that runs ``self.guards``, ``{node: Guard}``."""
+    """The part of ``SimulatedCluster`` that runs ``self.guards``, ``{node: GuardedNode}``."""
 
     def corosync_guard_writes(self, name, request):
         record = json.loads(bytes.fromhex(request))["guard"]
-        has_fired = name in self.guards and self.guards[name].rule.has_failed
-        if not record and (has_fired or self.sim.is_disturbed(name)):
-            self.sleep(1)  # the call and its test write; a guard whose network was left ends meanwhile
-            return {"armed": True}
-        self.guards.pop(name, None)
-        if record:
-            record["address"] = record["sockets"][name][0][0]
-            self.guards[name] = Guard(record, record["address"], self.clock)
-        self._apply_guards()
-        return {"armed": bool(record)}
+        node = self.guards.pop(name, None) or GuardedNode(self, name)
+        with node.enter():
+            if record:
+                write_guard.arm(record | {"sockets": record["sockets"][name], "command": ["salt-call"]})
+                node.program = write_guard.Guard(GUARD.read_record())
+            is_armed = bool(record) or write_guard.release_unless_fired()
+        if is_armed:
+            self.guards[name] = node
+        self._apply_blocks()
+        if is_armed and not record:
+            self.sleep(1)  # a guard whose network was left ends before the next call
+        return {"armed": is_armed}
 
     def sleep(self, seconds):
         """Move the clock; the guards take a sample at each full second."""
         end = self.clock + seconds
-        for second in range(int(self.clock) + 1, int(end) + 1)[:REACTION_S] if self.guards else ():
+        moments = range(int(self.clock) + 1, int(end) + 1)
+        for second in [*moments[:REACTION_S], *moments[REACTION_S:][-1:]] if self.guards else ():
             self.clock = second
-            for name, guard in self.guards.items():
-                self._check_guard(name, guard)
-                self._keep_spare_link(name, guard)
-            self._apply_guards()
+            running = {name: node for name, node in self.guards.items() if not self.sim.daemons[name].off}
+            self.guards = {name: node for name, node in running.items() if node.check()}
+            self._apply_blocks()
         self.clock = end
-        self._apply_guards()
 
     def wait_in_step(self, name, seconds):
         end = self.clock + seconds
         while self.clock < end and not self.is_interrupted(name):
             self.sleep(min(1, end - self.clock))
 
-    def list_due_guards(self):
-        """The nodes whose guard starts their rollback now."""
-        return [
-            name
-            for name, guard in self.guards.items()
-            if guard.rule.has_failed
-            and not guard.is_rolling_back
-            and write_guard.is_rollback_due(
-                guard.record, guard.rule.state, self._get_lock(name), NOW + self.clock
-            )
-        ]
+    def take_started_rollbacks(self):
+        """Return ``{node: record}`` of the rollbacks that guards have started since the last call."""
+        started = {name: node.rollback for name, node in self.guards.items() if node.rollback}
+        for name in started:
+            self.guards[name].rollback = None
+        return started
 
-    def _get_lock(self, name):
-        return (
-            {"leads_to": write_guard.list_preferred_addresses(self.goals[name])}
-            if name in self.locks and self.goals[name]
-            else None
-        )
+    def get_lock(self, name):
+        """What ``runs.holder`` returns on a node."""
+        if name not in self.locks or not self.goals[name]:
+            return None
+        return {"txn": self.busy.get(name, self.txn), "leads_to": list_preferred_addresses(self.goals[name])}
 
     def is_interrupted(self, name):
         """Whether a node's guard ends the steps of the run that holds it."""
-        guard = self.guards.get(name)
-        return (
-            bool(guard)
-            and bool(self._get_lock(name))
-            and write_guard.is_interrupted(guard.record, self._get_lock(name))
-        )
+        if name not in self.guards or not self.guards[name].record.get("failed"):
+            return False
+        with self.guards[name].enter():
+            try:
+                write_guard.check_run()
+            except write_guard.NetworkFailed:
+                return True
+        return False
 
-    def _check_guard(self, name, guard):
-        sim = self.sim
-        if not sim.daemons[name].runs:
-            return
-        group = sim.find_partition(name)
-        hangs = sim.is_disturbed(name)
-        guard.hanging_s = guard.hanging_s + 1 if hangs else 0
-        guard.retransmits += hangs and name == group[0]  # the others wait behind the first lost message
-        sample = write_guard.sample_links(
-            Node(name, sim.facts(name, group)), guard.address, guard.retransmits
-        )
-        guard.rule.update(self.clock, sample, guard.hanging_s)
-        if guard.rule.has_failed:
-            guard.is_stuck = guard.is_stuck or guard.rule.is_stuck(sample, guard.hanging_s)
-            guard.record.setdefault("failed", NOW + self.clock)
-            guard.record["blocked"] = guard.address if guard.rule.state == "blocking" else None
-
-    def _keep_spare_link(self, name, guard):
-        daemon = self.sim.daemons[name]
-        if write_guard.has_spare_link(daemon.local, guard.address):
-            guard.with_spare = daemon.local
-        elif (
-            guard.rule.has_failed
-            and guard.with_spare
-            and guard.rule.may_restore(guard.record)
-            and (name not in self.locks or self.is_interrupted(name))
-        ):
-            if restored := write_guard.restore_links(guard.with_spare, daemon.local):
-                daemon.local, guard.reloads_at = restored, self.clock + MEMBERSHIP_S
-                guard.restored_at = self.clock
-        if self.clock >= guard.reloads_at and not self.sim.is_disturbed(name):
-            self.sim.change([name])
-            guard.reloads_at = math.inf
-        guard.record["restoring"] = self.clock - guard.restored_at < write_guard.RESTORE_S
-
-    def _apply_guards(self):
-        for name, guard in self.guards.items():
-            if guard.rule.state == "left" and self.is_interrupted(name):
-                self.locks.discard(name)
-                self.busy.pop(name, None)
-        self.guards = {
-            name: guard
-            for name, guard in self.guards.items()
-            if not guard.rule.is_over(self.clock - guard.began) and not self.sim.daemons[name].off
-        }
-        self.sim.shunned = frozenset(
-            (self.sim.nets[guard.address], name)
-            for name, guard in self.guards.items()
-            if guard.rule.state == "blocking" or (guard.record.get("restoring") and guard.is_stuck)
-        )
+    def _apply_blocks(self):
+        rows = self.guards.items()
+        self.sim.shunned = frozenset((network, name) for name, node in rows for network in node.blocked)

@@ -222,8 +222,8 @@ ENTRY = {"function!": UNDO, "nodes!": TEXTS, "kwargs!": one_of({}), "text!": tex
 GUARD = {
     "txn! layout! network!": text,
     "failed": number,
-    "blocked": text,
-    "restoring": flag,
+    "address blocked": text,
+    "restoring": flag,  # only the guards of 0.7.0 set it
     "back": {"layout!": text, "pillar!": plain, "is_in_pillar!": flag},
 }
 SERVERS = {

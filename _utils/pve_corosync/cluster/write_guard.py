@@ -1,7 +1,7 @@
 """The rule of the guard that each node runs while a change moves Corosync's traffic to another network. Pure.
 
-A write that hangs proves nothing by itself: pve-cluster may be restarting, or the machine may be busy. Nor
-does a peer that all links have lost. So the rule also needs Corosync's evidence against the guarded network.
+A guard only chooses between links. With one link left it has nothing to choose, and ends. A write that fails
+proves nothing by itself, so ``cluster.blame`` decides whether the guarded network is at fault.
 """
 
 from __future__ import annotations
@@ -11,30 +11,25 @@ from typing import Any, Literal
 
 from pve_corosync import conf
 from pve_corosync.addresses import canonical
-from pve_corosync.cluster import traffic
+from pve_corosync.cluster import blame, pauses, quality, traffic
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.node import Node
-from pve_corosync.conf.links import document, signatures
+from pve_corosync.findings import Finding, found
 from pve_corosync.pillar.layout import Layout
 from pve_corosync.pillar.link_options import rank_links
 
-#: seconds for which a write must hang, or the guarded network must be down.
+#: seconds for which writes must fail, or the guarded network must be down.
 FAILED_AFTER_S = 5.0
-#: seconds for which evidence counts.
-WINDOW_S = 15.0
-#: so many unanswered samples show that a new membership does not get through.
-STUCK_SAMPLES = 3
-#: token timeouts for which writes pause when a peer is lost: the token's own, and that of the consensus.
-MEMBERSHIP_TOKENS = 2.2
 #: seconds that a node leaves the rollback to the run, while another link carries the writes.
 RUN_FIRST_S = 60.0
-#: the same while none does: the time for a restored backup link to connect.
-RESTORE_S = 30.0
+#: the same while none does.
+STRANDED_S = 30.0
 #: seconds after which a guard ends although no run has released it, unless it has blocked its network.
 LIFETIME_S = 900.0
 
-#: ``stranded``: the network has failed, and no other link can take over. ``left``: Corosync prefers another.
-State = Literal["waiting", "watching", "blocking", "stranded", "left"]
+#: ``stranded``: the network has failed, and no other link can take over.
+#: ``ended``: Corosync prefers another network, or has no other.
+State = Literal["waiting", "watching", "blocking", "stranded", "ended"]
 
 
 @dataclass(frozen=True)
@@ -46,8 +41,13 @@ class GuardSample:
     spare: frozenset[str] | None  #: the peers that other networks connect; None if these have no link
     retransmits: int
     token_s: float  #: a new link connects within Totem's token timeout
-    is_stale: bool = False  #: the daemon does not answer, as while it forms a membership
-    is_resending: bool = False  #: by its log; only the sender of a lost message counts ``retransmits``
+    has_paused: bool = False  #: the daemon has just stood still
+    loses_packets: bool | None = None  #: by test packets, which are sent only while writes fail
+
+    @property
+    def peers(self) -> frozenset[str]:
+        """The peers that any link connects. The others are off or stand still, and are not counted."""
+        return self.reached.union(self.spare or ())
 
 
 def sample_links(node: Node, address: str, retransmits: int) -> GuardSample:
@@ -61,11 +61,25 @@ def sample_links(node: Node, address: str, retransmits: int) -> GuardSample:
     def find_peers(numbers: set[int]) -> frozenset[str]:
         return frozenset(peer for peer, links in node.links.items() if any(map(links.get, numbers)))
 
-    is_preferred = not guarded.isdisjoint(traffic.choose_links(node, [*node.running]))
-    spare = find_peers(others) if others else None
     return GuardSample(
-        is_preferred, find_peers(guarded), spare, retransmits, (node.runtime.get("token") or 0) / 1000
+        is_preferred=not guarded.isdisjoint(traffic.choose_links(node, [*node.running])),
+        reached=find_peers(guarded),
+        spare=find_peers(others) if others else None,
+        retransmits=retransmits,
+        token_s=(node.runtime.get("token") or 0) / 1000,
+        has_paused=pauses.has_just_paused(node),
     )
+
+
+def loses_packets(node: Node, addresses: dict[str, str]) -> bool | None:
+    """Return whether a node's echoes show a fault of a network; None if they have measured no path.
+
+    :param addresses: ``{node: address}`` of this node and of the peers that count.
+    """
+    cluster = Cluster({node.name: node})
+    paths = [{name: addresses[name] for name in (node.name, peer)} for peer in addresses if peer != node.name]
+    measured = [ends for ends in paths if quality.list_bursts(cluster, ends)]
+    return any(quality.is_disturbing(cluster, node, ends) for ends in measured) if measured else None
 
 
 class GuardRule:
@@ -74,64 +88,80 @@ class GuardRule:
     def __init__(self) -> None:
         self.state: State = "waiting"
         self.has_blocked = False
-        self.samples: dict[float, GuardSample] = {}
-        #: the peers that any link has connected, and since when the guarded network has lost some.
+        #: the peers that any link connects now, and those that any has connected so far.
         self.peers: frozenset[str] = frozenset()
+        self.known_peers: frozenset[str] = frozenset()
+        #: until when a peer that has left or returned explains what Corosync does.
+        self.regroups_until = 0.0
+        #: since when only the guarded network lacks a peer.
         self.lost_since: dict[str, float] = {}
+        #: the latest samples, as far as they were taken while writes failed.
+        self.samples: dict[float, GuardSample] = {}
 
     @property
     def has_failed(self) -> bool:
         return self.state in ("blocking", "stranded")
 
-    def update(self, now: float, sample: GuardSample, hanging_s: float) -> None:
+    def update(self, now: float, sample: GuardSample | None, unwritten_s: float) -> None:
         """Take a sample into account.
 
-        :param hanging_s: the age of the write that is under way.
+        :param sample: None if the daemon has not answered. That is no evidence: it may be standing still.
+        :param unwritten_s: for how long writes have been hanging or refused.
         """
-        self.samples = {at: row for at, row in self.samples.items() if now - at <= WINDOW_S} | {now: sample}
-        self.peers = self.peers.union(sample.reached, sample.spare or ())
-        if self.state == "waiting":  # the link that becomes the preferred one may be new
-            self.samples = {now: sample}
-            self.lost_since = dict.fromkeys(self.peers, now + sample.token_s)
-        self.lost_since = {peer: self.lost_since.get(peer, now) for peer in self._find_lost(sample)}
-        is_down = any(now - since >= FAILED_AFTER_S for since in self.lost_since.values())
-        if not sample.is_preferred:
-            self.state = "waiting" if self.state == "waiting" else "left"
-        elif self.has_failed or is_down or (hanging_s >= FAILED_AFTER_S and self._has_evidence(sample)):
-            self.state = "blocking" if sample.spare and sample.spare >= self.peers else "stranded"
+        if not sample:
+            self.lost_since = {}
+            return
+        self._track_peers(now, sample)
+        oldest = now - min(unwritten_s, FAILED_AFTER_S)
+        self.samples = {at: row for at, row in self.samples.items() if at >= oldest} | {now: sample}
+        if sample.spare is None:
+            self.state = "ended"
+        elif not sample.is_preferred:
+            self.state = "waiting" if self.state == "waiting" else "ended"
+        elif self.has_failed or self._is_network_at_fault(now, unwritten_s):
+            self.state = "blocking" if self._can_take_over(sample.spare) else "stranded"
             self.has_blocked |= self.state == "blocking"
         else:
             self.state = "watching"
 
     def is_over(self, age_s: float) -> bool:
         """Return whether the guard ends. Time ends no block: knet would return to the failed network."""
-        return self.state == "left" or (age_s >= LIFETIME_S and not self.has_blocked)
+        return self.state == "ended" or (age_s >= LIFETIME_S and not self.has_blocked)
 
-    def may_restore(self, guard: dict[str, Any]) -> bool:
-        """Return whether all peers restore a backup link too. One without a guard would be cut off."""
-        return self.peers.isdisjoint(guard.get("unguarded", ()))
+    def _track_peers(self, now: float, sample: GuardSample) -> None:
+        if self.known_peers and sample.peers != self.peers:
+            self.regroups_until = now + pauses.RECOVERY_TOKENS * sample.token_s
+        # the links of a peer that returns connect one by one, and the one that becomes preferred may be new
+        connecting = sample.peers if self.state == "waiting" else sample.peers - self.peers
+        since = self.lost_since | dict.fromkeys(connecting, now + sample.token_s)
+        self.lost_since = {peer: since.get(peer, now) for peer in sample.peers - sample.reached}
+        self.peers = sample.peers
+        self.known_peers |= sample.peers
 
-    def is_stuck(self, sample: GuardSample, unwritten_s: float) -> bool:
-        """Return whether writes fail for longer than a lost peer explains, so that no reload would pass."""
-        is_regrouping = bool(sample.reached) and sample.reached < self.peers and not sample.is_resending
-        pause_s = MEMBERSHIP_TOKENS * sample.token_s if is_regrouping else 0.0
-        return unwritten_s >= FAILED_AFTER_S + pause_s
-
-    def _find_lost(self, sample: GuardSample) -> frozenset[str]:
-        """Return the peers that only the guarded network has lost."""
-        lost = self.peers - sample.reached
-        return lost if sample.spare is None else lost & sample.spare
-
-    def _has_evidence(self, latest: GuardSample) -> bool:
-        """Return whether Totem resends or is stuck, or a link has failed, unless a peer is absent."""
-        if latest.spare is not None and not self.peers <= latest.reached | latest.spare:
+    def _is_network_at_fault(self, now: float, unwritten_s: float) -> bool:
+        latest = self.samples[now]
+        # the links to a peer that dies go down one by one, too
+        down_s = max(FAILED_AFTER_S, latest.token_s)
+        is_down = any(now - since >= down_s for since in self.lost_since.values())
+        if not self.peers or not (is_down or unwritten_s >= FAILED_AFTER_S):
             return False
-        if latest.is_resending or sum(row.is_stale for row in self.samples.values()) >= STUCK_SAMPLES:
-            return True
-        return any(
-            row.retransmits < latest.retransmits or row.reached - latest.reached
-            for row in self.samples.values()
+        samples = [row for at, row in self.samples.items() if at >= self.regroups_until]
+        # a slight loss takes a link down for a moment, too, so test packets that pass overrule that
+        has_blipped = latest.loses_packets is None and any(row.reached < latest.reached for row in samples)
+        evidence = blame.Evidence(
+            loses_packets=latest.loses_packets,
+            has_link_failed=is_down or has_blipped,
+            is_resending=blame.is_resending(row.retransmits for row in samples),
+            has_paused=latest.has_paused,
         )
+        return blame.find_culprit(evidence) is blame.Culprit.NETWORK
+
+    def _can_take_over(self, spare: frozenset[str]) -> bool:
+        """Return whether the other links connect all peers that count, and a majority of the nodes.
+
+        Behind the block, a peer that they have lost looks like one that is off.
+        """
+        return spare == self.peers and 2 * (len(spare) + 1) > len(self.known_peers) + 1
 
 
 def list_preferred_addresses(text: str) -> list[str]:
@@ -147,18 +177,6 @@ def has_spare_link(text: str, address: str) -> bool:
     return any(address not in map(canonical, link["addresses"].values()) for link in links)
 
 
-def restore_links(earlier: str, current: str) -> str | None:
-    """Return the next corosync.conf with the links of an earlier one, if some have only been removed since.
-
-    All nodes arrive at the same file without talking to each other.
-    """
-    restored, running = conf.parse(earlier), conf.parse(current)
-    if not signatures(running).items() < signatures(restored).items():
-        return None
-    links = {number: (link["addresses"], link["options"]) for number, link in restored.links().items()}
-    return document(running, links, running.version + 1).text
-
-
 def has_guard_fired(observed: Cluster) -> bool:
     """Return whether any node reports that its guarded network has failed."""
     return any(node.guard.get("failed") for node in observed.answered.values())
@@ -169,6 +187,16 @@ def has_change_failed(observed: Cluster, layout: Layout) -> bool:
     networks = {link.network for link in layout.links.values()}
     fired = (node.guard for node in observed.answered.values() if node.guard.get("failed"))
     return any(guard["layout"] == layout.name and guard["network"] in networks for guard in fired)
+
+
+def find_opposing_guard(observed: Cluster, text: str) -> dict[str, Any]:
+    """Return the record of a guard that has given up the preferred network of a corosync.conf; else {}."""
+    fired = (node.guard for node in observed.answered.values() if node.guard.get("failed"))
+    return next((guard for guard in fired if guard.get("address") in list_preferred_addresses(text)), {})
+
+
+def make_failure_finding(guard: dict[str, Any]) -> Finding:
+    return found("network-relapsed", network=guard["network"], layout=guard["layout"])
 
 
 def is_interrupted(guard: dict[str, Any], lock: dict[str, Any]) -> bool:
@@ -183,4 +211,4 @@ def is_rollback_due(guard: dict[str, Any], state: State, lock: dict[str, Any] | 
     """Return whether a node whose guarded network has failed must roll back, because no run does."""
     if not guard.get("back") or (lock and not is_interrupted(guard, lock)):
         return False
-    return now - guard["failed"] >= (RUN_FIRST_S if state == "blocking" else RESTORE_S)
+    return now - guard["failed"] >= (RUN_FIRST_S if state == "blocking" else STRANDED_S)

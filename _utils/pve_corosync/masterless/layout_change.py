@@ -164,7 +164,7 @@ def _roll_back_if_stalled(run: NodeRun) -> None:
         return
     step = run.rounds[-1].step
     is_trial_pending = any(row.trial for row in run.last_plan.steps if row.number >= step.number)
-    if not is_trial_pending or not rollback.has_hurt_writes or not rollback.target:
+    if not is_trial_pending or run.list_lost_nodes() or not rollback.has_hurt_writes or not rollback.target:
         return
     if step.trial and not all(run.observed.node(name).guard.get("failed") for name in run.request.nodes):
         _have_peers_abandon(run, step.trial)

@@ -19,12 +19,13 @@ file-older | {nodes:and} {nodes:has|have} an older corosync.conf, with which Cor
     -> once {nodes:it is|they are} back: {again}
 why-back | {lost:and} lost quorum
 why-back/writes | the new link did not carry the writes
-guards-restoring | waiting for the nodes to restore the backup link
 guards-kept | The guard on {nodes:and} was not ended, and may still undo the change: {error}. To end it, type there: salt-call --local corosync.disarm_back
 writes-unguarded | {nodes:and} ran no guard during the change: {error}
     -> check the result: {salt-run:corosync.status}
 network-relapsed | {network} failed during the change to {layout}
     -> see what to do: {salt-run:corosync.status}
+node-lost | {nodes:and} went offline during the run, which is no fault of a network; nothing was rolled back
+    -> once {nodes:it is|they are} back, see what is left to do: {salt-run:corosync.status}
 went-back | {cause}, so the run was rolled back to {target}
     -> see why: {again}
 back-failed | {cause}, and the rollback to {target} failed: {why}
@@ -207,6 +208,7 @@ round-of-step | {text} ({phase})
 write-file | write the new file, without a reload
 step-done-late | step {number} is done after all
 going-back | {cause}: rolling back to {target}
+going-back/plan | rollback to {layout}: {plan}
 to-confirm | rolling back to {target} in {seconds:g} s, unless you type: {command}
 ports-opened | open the firewall for the links on {networks:and}
 refreshing-pillar | refreshing the pillar of {nodes:and}

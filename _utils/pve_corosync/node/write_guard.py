@@ -2,14 +2,13 @@
 
 It writes to ``/etc/pve`` and samples the links once a second (``cluster.write_guard`` has the rule). If the
 guarded network fails, it blocks that network's links and notes the failure in its record, which ends a step.
-It restores a backup link that has been removed. If no run rolls back then, it starts this node's rollback.
+If no run rolls back then, it starts this node's rollback. It ends when no other network has a link.
 """
 
 from __future__ import annotations
 
 import contextlib
 import logging
-import math
 import os
 import sys
 import threading
@@ -26,9 +25,9 @@ from pve_corosync.cluster import write_guard
 from pve_corosync.cluster.node import Node
 from pve_corosync.cluster.step_outcome import WRITES_STALLED
 from pve_corosync.conf import ConfError
-from pve_corosync.node import daemon, etc_pve_client, etc_pve_lock, files, link_block, runs, subprocesses
+from pve_corosync.node import burst, daemon, etc_pve_client, etc_pve_lock, files, link_block, runs
 from pve_corosync.node.systemd_timer import GUARD, ROLLBACK
-from pve_corosync.tools import corosync, link_log
+from pve_corosync.tools import corosync, pause_record
 
 log = logging.getLogger(__name__)
 
@@ -53,9 +52,7 @@ def arm(record: dict) -> None:
     """Start the guard, in place of any other."""
     GUARD.stop()  # one that was released may still be ending
     release()
-    # a step may replace the local file before the program has started
-    copy = files.back_up(files.LOCAL_COPIES, files.read(files.path(files.LOCAL_CONF)) or b"")
-    record = record | {"address": canonical(record["sockets"][0][0]), "first_file": copy}
+    record = record | {"address": canonical(record["sockets"][0][0])}
     GUARD.arm(record, [sys.executable, "-I", "-S", os.path.abspath(__file__), files.root()], after=0.1)
 
 
@@ -65,9 +62,12 @@ def release() -> None:
     link_block.lift(link_block.OF_GUARD)
 
 
-def is_needed() -> bool:
-    """Return whether the guard must outlast its run. One that has fired ends once its network is left."""
-    return etc_pve_client.is_write_hanging() or bool((GUARD.read_record() or {}).get("failed"))
+def release_unless_fired() -> bool:
+    """End the guard, and return whether it stays. One that has fired ends once its network is left."""
+    has_fired = bool((GUARD.read_record() or {}).get("failed"))
+    if not has_fired:
+        release()
+    return has_fired
 
 
 def check_run() -> None:
@@ -90,101 +90,76 @@ class Guard:
     def __init__(self, record: dict):
         self.record = record
         self.rule = write_guard.GuardRule()
-        self.sample: write_guard.GuardSample | None = None
-        #: when the oldest write began that is not followed by a success, and the one under way.
+        self.began = time.monotonic()
+        #: when the oldest write began that is not followed by a success.
         self.unwritten_since: float | None = None
-        self.write_began: float | None = None
         self.has_ended = threading.Event()
         self.is_rolling_back = False
-        #: the last local file with a link on another network, and when it was restored.
-        self.with_spare = files.read_text(record["first_file"])
-        self.restored_at = -math.inf
-        self.is_spare_removed = self.needs_reload = False
-        #: whether even the only link may be blocked. It stays set, as the block hides what the link does.
-        self.is_stuck = False
+
+    @property
+    def is_writing(self) -> bool:
+        """Whether the verdict still depends on writes."""
+        return self.rule.state == "watching"
 
     def run(self) -> None:
         """Guard until the rule ends the guard, or the record is deleted."""
         writer = threading.Thread(target=self._keep_writing, daemon=True)
         writer.start()
-        began = time.monotonic()
         try:
-            while not self.rule.is_over(time.monotonic() - began) and GUARD.read_record():
-                self.check()
+            while self.check():
                 time.sleep(PAUSE_S)
         finally:
-            release()
+            self.end()
+        writer.join(CLEANUP_S)
+
+    def check(self) -> bool:
+        """Take one sample, and act on it; return whether the guard goes on."""
+        if not GUARD.read_record() or self._has_one_network():
+            return False
+        unwritten_s = time.monotonic() - (self.unwritten_since or time.monotonic())
+        sample = self._take_sample(
+            sends_packets=self.is_writing and unwritten_s >= write_guard.FAILED_AFTER_S
+        )
+        self.rule.update(time.monotonic(), sample, unwritten_s)
+        if self.rule.has_failed:
+            self.record.setdefault("failed", time.time())
+            for act in (self._renew_block, self._save_record, self._roll_back_if_due):
+                _attempt(act)
+        return not self.rule.is_over(time.monotonic() - self.began)
+
+    def end(self) -> None:
+        """Lift the block, and free the node of a run that the guard has stopped."""
+        release()
         with runs.locked("run", 10.0):  # the lock of a dead run would keep the names from following
             if (lock := runs.holder()) and write_guard.is_interrupted(self.record, lock):
                 runs.give_back(lock["txn"])
         self.has_ended.set()
-        writer.join(CLEANUP_S)
 
-    def check(self) -> None:
-        """Take one sample, and act on it."""
-        _attempt(self._read_local_file)
-        self.sample = self._sample_links() or (self.sample and replace(self.sample, is_stale=True))
-        if not self.sample:
-            return
-        now = time.monotonic()
-        # the peers may have loaded the file, even if this daemon has not
-        sample = replace(self.sample, spare=None) if self.is_spare_removed else self.sample
-        unwritten_s = now - (self.unwritten_since or now)
-        if unwritten_s >= write_guard.FAILED_AFTER_S and self._is_undecided():
-            latest = subprocesses.run(link_log.LATEST_COMMAND, timeout=2 * PAUSE_S).out
-            sample = replace(sample, is_resending=link_log.is_resending(latest))
-        # a refused write may be due to our restart of pve-cluster, unless that is over or Totem is stuck
-        counts_refusals = self.is_spare_removed or sample.is_resending
-        self.rule.update(now, sample, unwritten_s if counts_refusals else now - (self.write_began or now))
-        if self.rule.has_failed:
-            self.record.setdefault("failed", time.time())
-            self.is_stuck = self.is_stuck or self.rule.is_stuck(sample, unwritten_s)
-            for act in (
-                self._restore_spare_link,
-                self._renew_block,
-                self._save_record,
-                self._reload,
-                self._roll_back_if_due,
-            ):
-                _attempt(act)
+    def _has_one_network(self) -> bool:
+        """Return whether the last step has arrived. The daemon may load its file, and then not answer."""
+        with contextlib.suppress(OSError, ConfError):
+            text = files.read_text(files.path(files.LOCAL_CONF))
+            return not write_guard.has_spare_link(text, self.record["address"])
+        return False
 
-    def _is_undecided(self) -> bool:
-        """Return whether writes have yet to show if the network has failed, or if its only link is stuck."""
-        if not (failed := self.record.get("failed")):
-            return True
-        is_recent = time.time() - failed < write_guard.RESTORE_S
-        return is_recent and self.rule.state == "stranded" and not self.is_stuck
-
-    def _read_local_file(self) -> None:
-        text = files.read_text(files.path(files.LOCAL_CONF))
-        if write_guard.has_spare_link(text, self.record["address"]):
-            self.with_spare = text
-        self.is_spare_removed = self.with_spare != text
-
-    def _sample_links(self) -> write_guard.GuardSample | None:
+    def _take_sample(self, sends_packets: bool) -> write_guard.GuardSample | None:
         results = daemon.query("cmap", "stats", timeout=PAUSE_S)
         runtime = daemon.parse_runtime(results)
         if not (links := daemon.parse_links(results, runtime)):
             return None
-        retransmits = daemon.parse_output(corosync.cmap, results["stats"]).get("stats.srp.mcast_retx", 0)
-        node = Node("", {"runtime": runtime, "links": links})
-        return write_guard.sample_links(node, self.record["address"], retransmits)
+        stats = daemon.parse_output(corosync.cmap, results["stats"])
+        facts = {"runtime": runtime, "links": links, "pauses": pause_record.parse_stats(stats, time.time())}
+        node = Node("", facts)
+        sample = write_guard.sample_links(node, self.record["address"], stats.get("stats.srp.mcast_retx", 0))
+        return replace(sample, loses_packets=self._test_network(node, sample)) if sends_packets else sample
 
-    def _restore_spare_link(self) -> None:
-        path, lock = files.path(files.LOCAL_CONF), runs.holder()
-        if not self.is_spare_removed or not self.rule.may_restore(self.record):
-            return
-        if lock and not write_guard.is_interrupted(self.record, lock):
-            return
-        text = files.read_text(path)
-        if restored := write_guard.restore_links(self.with_spare, text):
-            files.back_up(files.LOCAL_COPIES, text.encode("latin-1"))
-            files.replace(path, restored.encode("latin-1"), None)
-            self.restored_at, self.needs_reload = time.monotonic(), True
-
-    def _reload(self) -> None:
-        if self.needs_reload and self.record["restoring"]:
-            self.needs_reload = not daemon.reload(timeout=2 * PAUSE_S)["accepted"]
+    def _test_network(self, node: Node, sample: write_guard.GuardSample) -> bool | None:
+        """Send echoes to the peers on the guarded network; return whether it loses packets."""
+        own = self.record["address"]
+        link = next((ends for ends in node.running.values() if own in ends.values()), {})
+        addresses = {node.name: own} | {peer: link[peer] for peer in sample.peers if peer in link}
+        bursts = burst.start_bursts(node.name, [addresses])()
+        return write_guard.loses_packets(node.with_facts(bursts=bursts, lacks_exchange=True), addresses)
 
     def _save_record(self) -> None:
         if GUARD.read_record() not in (None, self.record):
@@ -193,17 +168,17 @@ class Guard:
 
     def _renew_block(self) -> None:
         self.record.pop("blocked", None)
-        self.record["restoring"] = time.monotonic() - self.restored_at < write_guard.RESTORE_S
-        if self.rule.state == "blocking" or (self.record["restoring"] and self.is_stuck):
+        if self.rule.state == "blocking":
             link_block.block(self.record["sockets"], BLOCK_S, link_block.OF_GUARD)
-            if self.rule.state == "blocking":
-                self.record["blocked"] = self.record["address"]
+            self.record["blocked"] = self.record["address"]
         else:
             link_block.lift(link_block.OF_GUARD)
 
     def _roll_back_if_due(self) -> None:
+        if self.is_rolling_back or not self.rule.peers:  # alone, it would only outgrow the others' version
+            return
         lock, now = runs.holder(), time.time()
-        if not self.is_rolling_back and write_guard.is_rollback_due(self.record, self.rule.state, lock, now):
+        if write_guard.is_rollback_due(self.record, self.rule.state, lock, now):
             txn = (lock or self.record)["txn"]
             pending = self.record["back"] | {"txn": txn, "due": now}
             ROLLBACK.arm(pending, [*self.record["command"], txn], after=0.1)
@@ -211,13 +186,11 @@ class Guard:
 
     def _keep_writing(self) -> None:
         """Write until the verdict. Then free the lock of the cluster file, as only this node can."""
-        while self._is_undecided() and not self.has_ended.wait(PAUSE_S):
-            if self.rule.state in ("watching", "stranded"):
-                self.write_began = time.monotonic()
-                self.unwritten_since = self.unwritten_since or self.write_began
+        while not self.record.get("failed") and not self.has_ended.wait(PAUSE_S):
+            if self.is_writing:
+                self.unwritten_since = self.unwritten_since or time.monotonic()
                 if _succeeds(etc_pve_client.write_samples, 1):
                     self.unwritten_since = None
-                self.write_began = None
         cleanup = {"do": "clean_up", "lock_file": files.path(etc_pve_lock.PVECM_LOCK)}
         while self.record.get("failed") and not _succeeds(etc_pve_client.ask, cleanup):
             time.sleep(PAUSE_S)
@@ -235,7 +208,7 @@ def _attempt(act: Callable[[], None]) -> None:
     """Log an error and go on: a node without nft can still roll back."""
     try:
         act()
-    except (OSError, files.Failed, ConfError) as exc:
+    except (OSError, files.Failed) as exc:
         log.error("%s", files.why(exc))
 
 

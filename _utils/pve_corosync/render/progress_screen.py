@@ -47,8 +47,13 @@ class ProgressScreen:
         """Separate the progress from the report that follows."""
         self._write("\n")
 
-    def show_plan(self, steps: Sequence[dict], quorum_lost: bool) -> None:
-        self._show_result(progress.summarize_plan(steps, quorum_lost))
+    def show_plan(self, steps: Sequence[dict], quorum_lost: bool, rollback_layout: str = "") -> None:
+        """Show the plan of a phase, or that of its rollback to a layout."""
+        plan = progress.summarize_plan(steps, quorum_lost)
+        if rollback_layout:
+            self._show_detail(format_message("going-back/plan", layout=rollback_layout, plan=plan))
+        else:
+            self._show_result(plan)
 
     def show_choice(self, text: str) -> None:
         """Show which layout the run has chosen, and why."""

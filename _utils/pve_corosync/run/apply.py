@@ -91,7 +91,7 @@ def apply(
 
 def attempt(run: LayoutRun, rollback: Rollback, findings: list[Finding]) -> Result:
     """Plan from what was seen last, carry the plan out, and prove the layout; return the result."""
-    findings = await_steady_links(run, write_guards.await_guards(run, findings))
+    findings = await_steady_links(run, findings)
     run.observed = complete_facts(run.request, run.backend, run.observed, Purpose.CHANGE, findings)
     plan = run.record_plan(findings)
     if not plan or (not run.touched and run.refused(check_before_change(run, run.observed))):

@@ -18,7 +18,7 @@ from pve_corosync import results
 from pve_corosync.api import exit_codes
 from pve_corosync.cluster import state_rows
 from pve_corosync.cluster.backup_link import find_backup_links
-from pve_corosync.cluster.write_guard import has_guard_fired
+from pve_corosync.cluster.write_guard import has_guard_fired, make_failure_finding
 from pve_corosync.diagnosis import verdict
 from pve_corosync.diagnosis.advice import advise_failover
 from pve_corosync.diagnosis.diagnosis import Diagnosis, diagnose_request
@@ -161,7 +161,9 @@ class Phases:
 
     def _run_phase(self, function: str) -> bool:
         """Run one phase; return whether the run goes on."""
-        guard = write_guards.find_guard(self.request, self.backend.observed)  # a rollback ends it
+        guard = write_guards.find_guard(
+            self.request, self.backend.observed
+        )  # a rollback or the last step ends it
         if self.request.chooses_layout and not self.reports:
             self._choose_layout()
         if function == "verify" and guard:  # the nodes may have rolled back during a long phase
@@ -174,27 +176,27 @@ class Phases:
         if self.request.chooses_layout and has_tried_links:
             self._check_networks_again()
         report = self.reports[function]
-        if report["retcode"] and guard and function != "apply" and self._has_relapsed(report):
+        if report["retcode"] and guard and function != "apply" and self._has_relapsed(report, guard):
             self.reports[function] = self._roll_back(report, guard)
             return False
         if function == "verify" and not self._has_backup_link():
             write_guards.release_guards(self.backend, self.backend.observed)
         return not report["retcode"] or function not in ESSENTIAL_PHASES
 
-    def _has_relapsed(self, failed: Report) -> bool:
+    def _has_relapsed(self, failed: Report, guard: dict[str, Any]) -> bool:
         """Return whether a phase has failed because of the network that the run moves to."""
         if "back" in failed or has_guard_fired(self.backend.observed):
             return True
         self.backend.reuses_facts = False
         observed = complete_facts(self.request, self.backend, self.backend.gather()[0])
-        return write_guards.has_guarded_network_failed(self.request, observed)
+        return write_guards.has_guarded_network_failed(self.request, observed, guard)
 
     def _roll_back(self, failed: Report, guard: dict[str, Any]) -> Report:
         """Take links and names back to where the run began; return the new report of the failed phase."""
         target = write_guards.read_target(guard)
         if not target:
             return failed
-        cause = write_guards.make_failure_finding(guard)["text"]
+        cause = make_failure_finding(guard)["text"]
         self.screen.show_choice(
             format_message("going-back", target=rollback.describe_target(target), cause=cause)
         )

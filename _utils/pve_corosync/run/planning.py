@@ -9,6 +9,7 @@ from pve_corosync import commands
 from pve_corosync.api.errors import RunError
 from pve_corosync.cluster.active_layout import find_active_layouts
 from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.cluster.write_guard import find_opposing_guard, make_failure_finding
 from pve_corosync.findings import Finding, found, ordered
 from pve_corosync.pillar.layout import choose_reference_layout
 from pve_corosync.plan import planner
@@ -34,6 +35,8 @@ def plan_request(
     )
     # not among the planner's rules, by which a console still chooses the layout for its local step
     stalling = check_skipped_members(cluster) if plan.steps and request.strategy == "live" else ()
+    if plan.steps and (guard := find_opposing_guard(observed, plan.steps[-1].conf)):
+        findings = [make_failure_finding(guard), *findings]
     plan.findings = ordered([*grade_findings(findings, request, observed), *stalling, *plan.findings])
     return plan
 

@@ -29,6 +29,8 @@ class ProgressBackend:
         #: the start time of the current phase, and whether its end is in the journal.
         self.phase_start = 0.0
         self.has_phase_ended = False
+        #: the layout to which the current phase is rolling back.
+        self.rollback_layout = ""
         #: the cluster as last observed.
         self.observed = Cluster()
         #: the last result of :meth:`gather`, and whether the next call reuses it as nothing changed.
@@ -45,6 +47,7 @@ class ProgressBackend:
         """Start a phase's timer, and give the screen its title."""
         self.phase_start = self.backend.elapsed()
         self.has_phase_ended = False
+        self.rollback_layout = ""
         self.screen.begin_phase(title)
 
     def end_phase(self, report: Report) -> Report:
@@ -85,9 +88,11 @@ class ProgressBackend:
 
     def write_journal(self, event: str, tag: str | int = "run", **data: Any) -> None:
         self.backend.write_journal(event, tag, at=self.elapsed(), **data)
+        if event == "going back":
+            self.rollback_layout = data["layout"]
         if event == "planned":
             self.quorum_lost = not any(row["quorate"] for row in data["state"])
-            self.screen.show_plan(data["steps"], self.quorum_lost)
+            self.screen.show_plan(data["steps"], self.quorum_lost, self.rollback_layout)
         self.has_phase_ended = event == "ended"
 
     def report_progress(self, text: str) -> None:

@@ -92,17 +92,24 @@ class Rollback:
     @property
     def has_hurt_writes(self) -> bool:
         """Whether writes hung, or the network that has taken over the traffic is down or unstable now."""
-        if self.has_stalled or write_guards.has_guarded_network_failed(self.run.request, self.run.observed):
+        run = self.run
+        guard = write_guards.find_guard(run.request, run.before)
+        if self.has_stalled or write_guards.has_guarded_network_failed(run.request, run.observed, guard):
             return True
-        trials = [done.step.trial for done in self.run.rounds if done.step.trial]
+        trials = [done.step.trial for done in run.rounds if done.step.trial]
         tried = {address for trial in trials for rows in trial["sockets"].values() for address, _port in rows}
-        paths = quality.list_disturbing_paths(self.run.observed)
+        paths = quality.list_disturbing_paths(run.observed)
         return any(tried.issuperset(ends.values()) for ends in paths)
 
     @property
     def is_due(self) -> bool:
-        """Whether a run that has failed must be rolled back."""
-        return self.wanted and (self.has_hurt_writes or bool(self.find_lost_quorum()))
+        """Whether a run that has failed must be rolled back.
+
+        A node that is lost explains hanging writes and lost quorum, and could not rejoin a newer version.
+        """
+        if not self.wanted or self.run.list_lost_nodes():
+            return False
+        return self.has_hurt_writes or bool(self.find_lost_quorum())
 
     def carry_out(self, target: RollbackTarget, way: LayoutRun, attempt: Callable[[], Result]) -> None:
         """Take the cluster to the configuration that the run came from, and report it.
@@ -114,7 +121,7 @@ class Rollback:
         run = self.run
         lost = self.find_lost_quorum()
         cause = format_message("why-back/writes" if self.has_hurt_writes else "why-back", lost=lost)
-        run.backend.report_progress(format_message("going-back", target=describe_target(target), cause=cause))
+        run.backend.warn(format_message("going-back", target=describe_target(target), cause=cause))
         run.backend.write_journal("going back", layout=target.layout, lost=lost)
         way.by = run.by
         way.previous_record = run.previous_record

@@ -7,10 +7,8 @@ from typing import Any
 
 from pve_corosync import conf
 from pve_corosync.cluster import reach
-from pve_corosync.cluster.backup_link import find_backup_links
 from pve_corosync.cluster.cluster import Cluster
-from pve_corosync.cluster.step_outcome import WRITES_STALLED
-from pve_corosync.cluster.write_guard import RESTORE_S, has_guard_fired
+from pve_corosync.cluster.write_guard import has_guard_fired, make_failure_finding
 from pve_corosync.findings import Finding, found
 from pve_corosync.messages import format_message
 from pve_corosync.pillar import link_options
@@ -19,7 +17,7 @@ from pve_corosync.plan import phases
 from pve_corosync.plan.plan import Plan
 from pve_corosync.plan.request import Request
 from pve_corosync.plan.rollback_target import RollbackTarget
-from pve_corosync.run.backend import Observation, RunBackend
+from pve_corosync.run.backend import RunBackend
 from pve_corosync.run.layout_run import LayoutRun
 
 FUNCTION = "corosync.guard_writes"
@@ -31,10 +29,10 @@ def arm_guards(run: LayoutRun, plan: Plan, target: RollbackTarget | None, moves_
     :param moves_names: the node names follow the links, and so must follow a rollback, too.
     """
     tried = [(step, step.trial) for step in plan.steps if step.trial]
-    if has_guard_fired(run.observed) or not (tried or _removes_backup_unguarded(run, plan)):
+    if has_guard_fired(run.observed) or not tried:
         return
-    step = tried[-1][0] if tried else plan.steps[-1]
-    number = min(tried[-1][1]["links"] if tried else step.links)
+    step, trial = tried[-1]
+    number = min(trial["links"])
     addresses = conf.parse(step.conf).links()[number]["addresses"]
     request = run.request
     guard: dict[str, Any] = {
@@ -42,29 +40,16 @@ def arm_guards(run: LayoutRun, plan: Plan, target: RollbackTarget | None, moves_
         "layout": request.layout.name,
         "network": step.links[number],
         "sockets": {node: _list_sockets(plan, node, address) for node, address in addresses.items()},
-        "unguarded": sorted(addresses.keys() - request.nodes),
     }
-    if target and tried:
+    if target:
         guard["back"] = {
             "layout": target.layout,
             "pillar": target.config.raw_pillar | {"skip": request.skip},
             "is_in_pillar": target.is_in_pillar,
             "names": moves_names,
         }
-    nodes, timeout = request.nodes, run.settings["stage_timeout"]
-    # each guard must know all peers that have none
-    while nodes and (problems := run.ask(nodes, FUNCTION, _encode(guard), timeout)[1]):
+    if problems := run.ask(request.nodes, FUNCTION, _encode(guard), run.settings["stage_timeout"])[1]:
         run.add_findings(found("writes-unguarded", nodes=sorted(problems), error=min(problems.values())))
-        guard["unguarded"] += sorted(problems)
-        nodes = [node for node in nodes if node not in problems]
-
-
-def _removes_backup_unguarded(run: LayoutRun, plan: Plan) -> bool:
-    """Return whether a plan leaves one link, after the guards have expired while the names were moving."""
-    request = run.request
-    if plan.path != "planned" or len(plan.steps[-1].links) > 1 or WRITES_STALLED in request.force:
-        return False
-    return bool(find_backup_links(run.observed, request.layout)) and not find_guard(request, run.observed)
 
 
 def _list_sockets(plan: Plan, node: str, address: str) -> list[list]:
@@ -76,21 +61,6 @@ def _list_sockets(plan: Plan, node: str, address: str) -> list[list]:
         if link["addresses"].get(node) == address
     }
     return [[address, port] for port in sorted(ports)]
-
-
-def await_guards(run: LayoutRun, findings: list[Finding]) -> list[Finding]:
-    """Wait while guards restore a backup link, as that changes the files; return the latest findings."""
-
-    def is_settled(seen: Observation) -> bool:
-        guarded = [node for node in seen[0].answered.values() if node.guard]
-        has_moved = all(node.guard.get("blocked") and node.writable for node in guarded)
-        return has_moved or not any(node.guard.get("restoring") for node in guarded)
-
-    if not is_settled((run.observed, findings)):
-        run.backend.report_progress(format_message("guards-restoring"))
-        run.until(RESTORE_S, run.backend.gather, is_settled)
-        findings = run.refresh_facts()
-    return findings
 
 
 def release_guards(backend: RunBackend, observed: Cluster) -> None:
@@ -125,13 +95,12 @@ def check_guards(request: Request, observed: Cluster) -> list[Finding]:
     return [make_failure_finding(guard)] if guard and has_guard_fired(observed) else []
 
 
-def make_failure_finding(guard: dict[str, Any]) -> Finding:
-    return found("network-relapsed", network=guard["network"], layout=guard["layout"])
+def has_guarded_network_failed(request: Request, observed: Cluster, earlier: dict[str, Any]) -> bool:
+    """Return whether the network that the request moves to has failed; a run may see that before a guard.
 
-
-def has_guarded_network_failed(request: Request, observed: Cluster) -> bool:
-    """Return whether the network that the request moves to has failed; a run may see that before a guard."""
-    guard = find_guard(request, observed)
+    :param earlier: the record of a guard that may have ended since, as it does in the last step.
+    """
+    guard = find_guard(request, observed) or earlier
     if not guard:
         return False
     view = reach.view_networks(request.view(observed))

@@ -14,9 +14,6 @@ COMMAND = (
     *("journalctl", "-t", "corosync", f"--since=-{WINDOW_S}s"),
     *("-o", "short-unix", "--no-pager", f"--grep={_DOWN}|{_RESET}"),
 )
-#: Corosync's latest lines, and how many of them must ask for a message again to be more than one lost packet.
-LATEST_COMMAND = ("journalctl", "--unit=corosync", "--since=-15s", "--lines=50", "--output=cat", "--quiet")
-MIN_RESENDS = 10
 
 
 def parse_failures(text: str) -> dict[tuple[int, int], list[float]]:
@@ -28,8 +25,3 @@ def parse_failures(text: str) -> dict[tuple[int, int], list[float]]:
         if time > since and (match := re.search(_DOWN, line)):
             failures.setdefault((int(match[1]), int(match[2])), []).append(time)
     return failures
-
-
-def is_resending(text: str) -> bool:
-    """Return whether the output of :data:`LATEST_COMMAND` shows that Totem keeps asking for lost messages."""
-    return text.count("Retransmit List") >= MIN_RESENDS

@@ -291,11 +291,7 @@ class World:
             nodes.sleep(
                 max((row["quiet"] for row in map(self._find_due_timer, self.running) if row), default=0)
             )
-        due = {}
-        for name in nodes.list_due_guards():
-            guard = nodes.guards[name]
-            guard.is_rolling_back = True
-            due[name] = guard.record["back"] | {"txn": nodes.busy.get(name, guard.record["txn"])}
+        due = nodes.take_started_rollbacks()
         reports = []
         for name in [*self.running, *due]:
             if record := due.get(name) or self._find_due_timer(name):
