@@ -46,15 +46,19 @@ AT_ONCE = max(8, 4 * os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE") //
 NICE = -10
 FOLDER = os.path.join("pve-corosync", "watch")
 #: ``salt-run corosync.watch_look MINION`` in a fifth of its time: it loads the runner and nothing else.
+#: Nobody has watched during a run, so another look follows each.
 PROGRAM = """
 import signal, sys
 import salt.config, salt.loader
 signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
 opts = salt.config.client_config(sys.argv[1])
-runner = salt.loader.runner(opts, context={})
-report = runner["corosync.watch_look"](minion=sys.argv[2])
-print(report.get("summary", report["result"]))
-sys.exit(report["retcode"])
+retcode = 0
+while True:
+    report = salt.loader.runner(opts, context={})["corosync.watch_look"](minion=sys.argv[2])
+    print(report.get("summary", report["result"]), flush=True)
+    retcode = retcode or report["retcode"]
+    if not report.get("steps"):
+        sys.exit(retcode)
 """
 #: as ``pve_corosync.pillar.validation`` has it.
 MINION = re.compile(r"(?!-)[^\s\x00-\x1f\x7f/\\,*?\[\]'\"`$;&|<>]{1,250}")

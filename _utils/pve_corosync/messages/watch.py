@@ -73,7 +73,7 @@ watch-backup-dead/used | {cause}; this stops {users:and}
     -> {salt-run:corosync.status}
 watch-backup-dead | {cause}; the cluster does not need it
     -> repair the network; the link comes back by itself
-watch-healing | {networks:and} {networks:is|are} up again; the cluster can fail back in {seconds:.0f} s if that lasts
+watch-healing | {networks:and} {networks:is|are} up again; the cluster can fail back in {time} if that lasts ({rule})
 watch-healing/unstable | {cause}; layout {layout} stays
 watch-healing/dead | {networks:and} {networks:is|are} still down between some nodes; layout {layout} stays
 
@@ -86,6 +86,7 @@ watch/paused | paused until {time}. Resume: {salt-run:corosync.watch resume=True
 watch/off | off: the pillar has no corosync:watch
 watch/silent | SILENT: {text} -> {remedy}
 watch/last | {ago} ago: {why}{remedy}
+watch/last-waits | {ago} ago: waiting for the time of the failback
 watch/remedy |  -> {remedy}
 watch-unheard | no beacon events received from {nodes:and}{time}
     -> have {nodes:and} report to the watch: salt -L {minions} state.apply corosync.watch

@@ -29,7 +29,7 @@ from pve_corosync.pillar.config import WatchPolicy
 from pve_corosync.pillar.derived_layouts import Layouts
 from pve_corosync.pillar.layout import Layout
 from pve_corosync.pillar.link_options import rank_links
-from pve_corosync.texts import on_purpose
+from pve_corosync.texts import lasting, on_purpose
 from pve_corosync.watch import auto_layout
 from pve_corosync.watch.causes import classify_trouble, describe_cause, describe_quorum_loss
 from pve_corosync.watch.snapshot import ClusterSnapshot, WatchedLink
@@ -80,6 +80,7 @@ class Decision:
     why: Finding
     layout: str | None = None  #: to which an act leads
     again_in: float | None = None  #: with ``wait``: seconds until the next check
+    rules_out_failover: bool = False  #: it says that none would help, so its remedy must name none
 
     def to_dict(self) -> dict[str, Any]:
         """Return it as events and reports have it."""
@@ -111,10 +112,11 @@ def decide(
     known = Layouts(layouts, case.home)
     edited = known.base if known.is_edited else None  # what runs, while an edit of the pillar is pending
     kind, links = classify_trouble(seen, known[seen.layout] if seen.layout else edited, case.may_choose)
+    case = case.with_faults(kind, links)
     if seen.stalled_by_skipped and kind != "quorum":
         cause = format_message("cause/may-stall", cause=seen.stalled_by_skipped)
         cause = f"{describe_cause(seen, links)}; {cause}" if links else cause
-        return case._do_nothing("watch-nothing-left", "skipped", cause=cause)
+        return case.rule_out_failover(cause, "skipped")
     if case.planned and not case.plan_is_over and kind != "quorum" and not case.half_way():
         return case.stay()
     # if writes hang on a second network that loses no packet, the cause is in the nodes, as with slow disks
@@ -124,7 +126,7 @@ def decide(
     case = case.keep(suspect=None)
     if is_futile or (seen.hanging and kind != "quorum"):
         cause = format_message("cause/hanging", nodes=seen.hanging)
-        return case._do_nothing("watch-nothing-left", "no-layout", cause=cause)
+        return case.rule_out_failover(cause)
     decision, state = case.away(kind, links) if case.is_away else case.at_home(kind, links)
     if kind == "quorum" and decision.layout is None and decision.why["severity"] == "info":
         cause = describe_quorum_loss(seen, links)  # waiting to fail back does not make stalled writes go on
@@ -145,6 +147,7 @@ class Situation:
     home: str
     state: State
     now: float
+    faults: frozenset[str] = frozenset()  #: the networks that must be left, and ``*`` if writes are at stake
 
     @property
     def layout(self) -> str | None:
@@ -209,6 +212,15 @@ class Situation:
             return case
         # between two layouts it is as much away as before
         return case if self.layout is None or self.is_away else case.keep(away=None, healthy=None, told=None)
+
+    def with_faults(self, kind: str | None, links: list[WatchedLink]) -> Situation:
+        """Return the case with the present faults. One that has ended counts as new when it returns."""
+        faults = {link.network or link.number for link in links if kind != "backup"}
+        case = replace(self, faults=frozenset(faults | {"*"} if kind == "quorum" else faults))
+        goal = self.state.goal
+        if not goal or not goal.faults:
+            return case
+        return case.keep(goal=replace(goal, faults=sorted(case.faults.intersection(goal.faults))))
 
     def _find_fault_time(self) -> float | None:
         """Return since when some node cannot write, None if all can. Nodes report quorum for a while more."""
@@ -297,7 +309,9 @@ class Situation:
         failover = self.failover_layout
         case = self.keep(suspect=None)
         if failover is None and self.may_choose:
-            return case._do_nothing("watch-nothing-left", "no-layout", cause=cause)
+            if busy := [name for name, row in self.seen.answered.items() if row.state != "running"]:
+                return self._wait("watch-busy", BUSY_S, nodes=busy)  # no layout is chosen without their links
+            return case.rule_out_failover(cause)
         if failover is None:
             return case._do_nothing("watch-only-tells", cause=cause)
         if self.layout == failover:
@@ -331,7 +345,7 @@ class Situation:
         if self.may_choose or not unstable:
             return None
         if not any(row.has_better for row in unstable):
-            return self._do_nothing("watch-nothing-left", "no-layout", cause=cause)
+            return self.rule_out_failover(cause)
         ranked = rank_links({number: link.options for number, link in goal.links.items()})
         network = goal.links[ranked[0]].network if kind == "quorum" else goal.primary
         if network not in self.seen.avoided:
@@ -410,7 +424,8 @@ class Situation:
         if fresh := self._young_daemon(cause):
             return fresh
         left = goal.next - self.now
-        if 0 < left <= BACK_OFF_S[1]:  # it is never more, unless the clock went back
+        is_repeat = self.faults.issubset(goal.faults or ())
+        if is_repeat and 0 < left <= BACK_OFF_S[1]:  # it is never more, unless the clock went back
             return self._wait("watch-back-off", left, cause=cause, seconds=left)
         return self._act("go-on", "watch-go-on", goal.layout, cause, kind=goal.kind)
 
@@ -442,7 +457,7 @@ class Situation:
         if kind == "quorum" and (self.seen.cut_pairs or not (self.state.away and is_home_sound)):
             cause = describe_quorum_loss(self.seen, links)
             return self._do_nothing("watch-nothing-left", cause=cause, layout=layout)
-        if goal and goal.kind == "failover":
+        if goal and goal.kind == "failover" and kind != "quorum":
             return self._go_on(goal, format_message("cause/links-only", layout=layout))
         if self.plan_is_over and not self.state.away:  # the usual rule counts again
             case = self.keep(away={"since": self.planned["until"], "layout": layout})
@@ -486,29 +501,38 @@ class Situation:
         youngest = self.now - min(row.age or 0 for row in self.seen.answered.values())
         since = max(kept["since"], youngest)
         case = self.keep(healthy=kept | {"since": since}, told=told)
-        relapses = max(len(self.state.unstable) - 1, (self.seen.pin and self.seen.pin.relapses) or 0)
+        relapses = max(self.state.count_relapses(), (self.seen.pin and self.seen.pin.relapses) or 0)
         left = stability.compute_wait(self.policy.healthy_for, relapses, self.now - since)
         if left > 0:
             again_in = min(left, LATER_S) if unlinked else left  # only a link counts its failures
-            return case._wait("watch-healing", again_in, networks=names, seconds=left)
+            rule = format_message(f"auto-failback/{'relapse' if relapses else 'healthy_for'}")
+            return case._wait("watch-healing", again_in, networks=names, time=lasting(left), rule=rule)
         if self.policy.home == "ask":
             return case.keep(told=told or self.now)._do_nothing("watch-home-ready", networks=names)
         goal = self.state.goal
         cause = format_message("watch-home-ready", networks=names)
-        return case._go_on(goal, cause) if goal else case._act("home", "watch-home", self.home, cause)
+        if goal and goal.layout == self.home:
+            return case._go_on(goal, cause)
+        return case._act("home", "watch-home", self.home, cause)
 
     # -- answers
 
     def _act(self, do: str, code: str, layout: str, cause: str, kind: str = "") -> Decided:
         # a process that dies in the middle leaves this behind: the next try is not due at once
         due = self.now + BACK_OFF_S[0]
-        goal = self.state.goal or Goal(layout, do, due)
-        goal = replace(goal, layout=layout, kind=kind or do, skip=[*self.seen.skipped], next=due)
+        goal = self.state.goal
+        if not goal or goal.layout != layout:  # the failed tries of another move do not count
+            goal = Goal(layout, do, due)
+        goal = replace(goal, kind=kind or do, skip=[*self.seen.skipped], next=due, faults=sorted(self.faults))
         if self.state.suspect and self.state.suspect.is_unstable:
             goal = replace(goal, unstable=True)
         why = found(code, words={"cause": cause, "layout": layout})
         blamed = self.state.blamed or self.seen.blamed
         return Decision(do, why, layout), self.keep(goal=goal, blamed=blamed).state
+
+    def rule_out_failover(self, cause: str, case: str = "no-layout") -> Decided:
+        why = found("watch-nothing-left", case, words={"cause": cause})
+        return Decision("nothing", why, rules_out_failover=True), self.state
 
     def _wait(self, code: str, again_in: float, **words: Any) -> Decided:
         return Decision("wait", found(code, words=words), again_in=round(again_in, 2)), self.state

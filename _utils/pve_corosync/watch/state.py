@@ -41,6 +41,8 @@ class Goal:
     tries: int = 0
     links: bool | None = None  #: whether the link change succeeded
     unstable: bool | None = None  #: whether it leaves an unstable network
+    #: the faults that its last try was to end, as far as they last: only they wait for the next one.
+    faults: list[str] | None = None
 
 
 @dataclass(frozen=True)
@@ -58,6 +60,7 @@ class State:
     unstable: list[float] = field(default_factory=list)  #: the times of those that left an unstable network
     paused_until: float = 0.0
     said: dict[str, Any] | None = None  #: ``{"code", "text", "remedy", "time"}`` of the last event
+    checked: dict[str, Any] | None = None  #: the same of the last check, which may have sent no event
     times: dict[str, float] = field(default_factory=dict)  #: the timeline of the last action
     blamed: list[str] = field(default_factory=list)  #: the networks that were left only for hanging writes
 
@@ -79,6 +82,10 @@ class State:
         """Return the times of the failovers in the last 24 hours."""
         # the clock may have been set back
         return [at for at in self.failovers if abs(now - at) < DAY_S]
+
+    def count_relapses(self, leaves_unstable: bool = False) -> int:
+        """Return how often the watch has left an unstable network again, with a failover that is to come."""
+        return max(0, len(self.unstable) + leaves_unstable - 1)
 
 
 def _build_record(kind: type[T], row: dict) -> T:

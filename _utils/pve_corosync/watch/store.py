@@ -41,7 +41,7 @@ _STATE_SHAPE = {
     "goal": {
         "layout! kind!": response_schemas.text,
         "next! tries": response_schemas.number,
-        "skip": response_schemas.TEXTS,
+        "skip faults": response_schemas.TEXTS,
     },
     "away": {"since!": response_schemas.number},
     "healthy": {"since!": response_schemas.number, "pings": [[response_schemas.number]]},
@@ -49,7 +49,7 @@ _STATE_SHAPE = {
     "last": {"do!": response_schemas.text, "time!": response_schemas.number},
     "failovers unstable": [response_schemas.number],
     "blamed": response_schemas.TEXTS,
-    "said": {"code!": response_schemas.text, "time!": response_schemas.number},
+    "said checked": {"code!": response_schemas.text, "time!": response_schemas.number},
     "times": {response_schemas.text: response_schemas.maybe(response_schemas.number)},
 }
 
@@ -103,6 +103,10 @@ class WatchStore:
         for minion in minions:
             lookup.write(os.path.join(self.base, NOTES, f"{minion}.json"), row)
 
+    def read_change_mark(self) -> float:
+        """Return a value that differs after each change that a beacon reports (``corosync_heard.event``)."""
+        return files.changed(self._path(LOCK))
+
     def postpone_checks(self, minions: Iterable[str]) -> None:
         """Keep beacon events from starting a check for :data:`IDLE_S`, as it would have nothing to do."""
         now = time.time()
@@ -111,6 +115,8 @@ class WatchStore:
     def report_decision(self, state: State, decision: dict) -> State:
         """Fire a decision's event, unless it repeats within :data:`REPEAT_AFTER_S`; return the new state."""
         now = time.time()
+        event = {key: decision[key] for key in ("code", "text", "remedy")} | {"time": now}
+        state = replace(state, checked=event)
         if (
             state.said
             and (state.said["code"], state.said.get("remedy")) == (decision["code"], decision["remedy"])
@@ -118,8 +124,7 @@ class WatchStore:
         ):
             return state
         self.fire(decision["code"], decision)
-        event = {key: decision[key] for key in ("code", "text", "remedy")}
-        return replace(state, said=event | {"time": now})
+        return replace(state, said=event)
 
     def fire(self, tag: str, data: dict) -> None:
         self.master.fire(

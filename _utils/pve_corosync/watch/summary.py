@@ -66,7 +66,7 @@ def build_watch_status(
     """
     paused = max(0, round(state.paused_until - now))
     used = len(state.list_recent_failovers(now))
-    last_event = state.said
+    check = state.checked or state.said  # an earlier release kept only the event
     armed = bool(policy and policy.failover and not paused and used < policy.at_most)
     kind = "armed" if armed else "reports"
     if policy is None:
@@ -83,13 +83,10 @@ def build_watch_status(
     else:
         text = format_message("watch/armed" if armed else "watch", used=used, most=policy.at_most)
     last_check = ""
-    if last_event and kind not in ("off", "silent", "paused"):
-        remedy = (
-            format_message("watch/remedy", remedy=last_event["remedy"]) if last_event.get("remedy") else ""
-        )
-        last_check = format_message(
-            "watch/last", ago=lasting(now - last_event["time"]), why=last_event["text"], remedy=remedy
-        )
+    if check and kind not in ("off", "silent", "paused"):
+        remedy = format_message("watch/remedy", remedy=check["remedy"]) if check.get("remedy") else ""
+        ago = lasting(now - check["time"])
+        last_check = format_message("watch/last", ago=ago, why=check["text"], remedy=remedy)
     return {
         "state": kind,
         "armed": armed,
@@ -99,7 +96,7 @@ def build_watch_status(
         "paused_s": paused,
         "failovers": used,
         "last": state.last,
-        "said": last_event or None,
+        "said": state.said or None,
         "goal": state.to_dict()["goal"],
     }
 
