@@ -120,7 +120,9 @@ def build_record(
     if before and before.derived:
         for cause in {*(before.causes or {}).values()}:
             causes |= dict.fromkeys(before.list_avoided(reached.networks, cause), cause)
-    if planned and config.failback == "auto":
+    # a reason that is given in an outage only describes it
+    is_work = not faults or ASKED in (causes[name] for name in reached.avoids)
+    if planned and config.failback == "auto" and is_work:
         is_over = origin["until"] and origin["until"] <= time.time()
         origin |= {"announced": True} | ({"until": None, "offset": None} if is_over else {})
     origin |= planned or {}
