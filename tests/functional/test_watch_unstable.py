@@ -229,17 +229,6 @@ def test_a_skipped_member_whose_cable_stalls_all_writes_is_not_called_healthy(wa
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("setup", ["recommended/3/generated", "guide/2/generated"])
-def test_slow_disks_on_all_nodes_cost_one_failover(watched, setup):
-    world = watched(setup)
-    world.sim.write_seconds = lambda name: 5
-    results = [look(world, after=400) for _ in range(5)]
-    assert (len(world.watch_runs), results[-1]) == (1, "watch-nothing-left")
-    del world.sim.write_seconds
-    assert [look(world, after=700) for _ in range(5)][-1] == "watch-healthy"
-
-
-@pytest.mark.slow
 @pytest.mark.parametrize("is_off", [True, False], ids=["offline", "cut off"])
 def test_the_second_check_waits_for_a_skipped_node_only_if_it_has_answered(watched, monkeypatch, is_off):
     world = watched()

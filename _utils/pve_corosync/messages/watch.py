@@ -8,7 +8,6 @@ cause/quorum | {cause}; no quorum
 cause/quorum-of | {cause}; no quorum on {nodes:and}
 cause/stalls | {cause}; writes stall
 cause/may-stall | {cause}; Corosync sends on it
-cause/hanging | writes to /etc/pve hang on {nodes:and}
 cause/fixed-users | {cause} (no failover can move {users:and})
 cause/no-link | some nodes have no link in common
 cause/half-way | the move to {layout} was interrupted

@@ -22,6 +22,7 @@ def classify_trouble(
     :param layout: the active one.
     """
     down = [link for link in seen.links if not any(link.connected) and link.network not in seen.unstable]
+    down = [link for link in down if (link.network, link.pair) not in seen.excused]
     if seen.cut_pairs or seen.stalling:
         cut = [link for link in down if link.pair in seen.cut_pairs]
         return "quorum", cut + seen.list_unstable_paths(seen.stalling)
@@ -59,7 +60,7 @@ def describe_quorum_loss(seen: ClusterSnapshot, links: list[WatchedLink]) -> str
     """Add who has no quorum. Nodes without any link report their quorum for some seconds more."""
     cause = describe_cause(seen, links)
     if seen.stalling:
-        return format_message("cause/stalls" if seen.hanging else "cause/may-stall", cause=cause)
+        return format_message("cause/stalls" if seen.slow_writes else "cause/may-stall", cause=cause)
     lost = [name for name, row in sorted(seen.answered.items()) if not row.quorate]
     if 0 < len(lost) < len(seen.nodes):
         return format_message("cause/quorum-of", cause=cause, nodes=lost)

@@ -23,6 +23,7 @@ from typing import Any
 from pve_corosync import commands
 from pve_corosync.cluster import ha, stability
 from pve_corosync.diagnosis.network_users import list_fixed_users, list_users
+from pve_corosync.diagnosis.node_faults import NodeFault
 from pve_corosync.findings import Finding, found
 from pve_corosync.messages import format_message
 from pve_corosync.pillar.config import WatchPolicy
@@ -124,9 +125,8 @@ def decide(
     if kind in ("quorum", "primary") and not case.failed_over and not is_futile:
         return case.down(kind, links)
     case = case.keep(suspect=None)
-    if is_futile or (seen.hanging and kind != "quorum"):
-        cause = format_message("cause/hanging", nodes=seen.hanging)
-        return case.rule_out_failover(cause)
+    if (fault := seen.pauses or seen.slow_writes) and (is_futile or kind != "quorum"):
+        return case.report_node_fault(fault)
     decision, state = case.away(kind, links) if case.is_away else case.at_home(kind, links)
     if kind == "quorum" and decision.layout is None and decision.why["severity"] == "info":
         cause = describe_quorum_loss(seen, links)  # waiting to fail back does not make stalled writes go on
@@ -260,6 +260,8 @@ class Situation:
         bad = [f"{name} ({state})" for name, state in states.items() if state != "busy"]
         if held or self.seen.locked:
             return case._do_nothing("watch-run-under-way", "" if held else "master", nodes=held)
+        if bad and not silent and self.seen.pauses:
+            return case.report_node_fault(self.seen.pauses)
         if silent or bad:
             code, nodes = ("watch-silent", silent) if silent else ("watch-daemon", bad)
             if self._loses_quorum():
@@ -533,6 +535,13 @@ class Situation:
     def rule_out_failover(self, cause: str, case: str = "no-layout") -> Decided:
         why = found("watch-nothing-left", case, words={"cause": cause})
         return Decision("nothing", why, rules_out_failover=True), self.state
+
+    def report_node_fault(self, fault: NodeFault) -> Decided:
+        """Name a fault in the nodes. Check again until pauses have ended, soon if one could hide a cut."""
+        why = found("watch-nothing-left", "no-layout", remedy=fault.command, words={"cause": fault.text})
+        again_in = DISAGREE_S if self.seen.excused else LATER_S if self.seen.pauses else None
+        do = "wait" if again_in else "nothing"
+        return Decision(do, why, again_in=again_in, rules_out_failover=True), self.state
 
     def _wait(self, code: str, again_in: float, **words: Any) -> Decided:
         return Decision("wait", found(code, words=words), again_in=round(again_in, 2)), self.state

@@ -18,6 +18,7 @@ from pve_corosync.cluster.node import Node
 from pve_corosync.cluster.responses import extract_error
 from pve_corosync.cluster.run_locks import is_stranded
 from pve_corosync.diagnosis.failover_search import search_failover
+from pve_corosync.diagnosis.node_faults import NodeFault, find_pauses, find_slow_writes
 from pve_corosync.pillar.layout import Layout
 from pve_corosync.rules.networks import describe_instability
 
@@ -124,7 +125,10 @@ class ClusterSnapshot:
     avoided: tuple[str, ...] = ()  #: the networks that are down, or worse than another
     stalled_by_skipped: str = ""  #: the unstable paths on which Corosync sends to skipped members, in words
     tolerated: frozenset[str] = frozenset()  #: the unstable networks that are only a warning
-    hanging: tuple[str, ...] = ()  #: the nodes whose timed write has not ended
+    slow_writes: NodeFault | None = None  #: the nodes whose timed write has not ended
+    pauses: NodeFault | None = None  #: the nodes whose Corosync stands still at times
+    #: ``(network, pair)`` of the links that are excused for being down, as one end has just paused.
+    excused: frozenset[tuple[str, tuple[str, str]]] = frozenset()
     blamed: list[str] = field(default_factory=list)  #: the networks against which only hanging writes speak
 
     @property
@@ -190,8 +194,8 @@ class ClusterSnapshot:
 
     @functools.cached_property
     def cut_pairs(self) -> set[tuple[str, str]]:
-        """The pairs of nodes that have no link left."""
-        up = {link.pair for link in self.links if all(link.connected)}
+        """The pairs of nodes that have no link left, unless a pause explains that."""
+        up = {link.pair for link in self.links if all(link.connected)} | {pair for _, pair in self.excused}
         return set(itertools.combinations(sorted(self.nodes), 2)) - up
 
 
@@ -311,7 +315,9 @@ def build_snapshot(
             for name, pairs in view.unstable.items()
         },
         tolerated=frozenset(view.tolerated),
-        hanging=tuple(name for name, node in cluster.answered.items() if node.write_hangs),
+        slow_writes=find_slow_writes(view.cluster),
+        pauses=find_pauses(view.cluster),
+        excused=frozenset(view.excused),
         blamed=[name for name in view.disturbing if view.quality(name).stalls],
         avoided=tuple(view.down),
         stalled_by_skipped="; ".join(
