@@ -150,5 +150,6 @@ class ChasedLab(Lab):
         for load in self.locate(MASTER, f"{CACHE}/jobs").glob("*/*/.load.p"):
             returns = [path.stat().st_mtime for path in load.parent.glob("*/return.p")]
             if returns and (published := (load.parent / "jid").stat().st_mtime) >= since:
-                jobs.append((published, max(returns), msgpack.unpackb(load.read_bytes(), raw=True)[b"fun"]))
-        return sorted((published, returned, name.decode()) for published, returned, name in jobs)
+                call = msgpack.unpackb(load.read_bytes(), raw=True, strict_map_key=False)
+                jobs.append((published, max(returns), call.get(b"fun", b"").decode()))
+        return sorted(jobs)
