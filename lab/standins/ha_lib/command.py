@@ -74,6 +74,8 @@ def show_status():
     for name, state in sorted(resources().items()):
         row = known.get(name, {"node": home(name) or "---", "state": "queued"})
         shown = "ignore" if status.get("disarm", {}).get("mode") == "ignore" else row["state"]
+        if (shown, state) == ("stopped", "disabled") or state == "ignored":
+            shown = state
         print(f"service {name} ({row['node']}, {shown})")
 
 
@@ -104,6 +106,9 @@ def change(command, words):
             state = (
                 words[words.index("--state") + 1] if "--state" in words else services.get(words[0], "started")
             )
+            has_failed = manager().get("service_status", {}).get(words[0], {}).get("state") == "error"
+            if command == "set" and has_failed and state != "disabled":
+                raise Failure(f"service '{words[0]}' in error state, must be disabled and fixed first")
             services[words[0]] = state
         keep_resources(services)
 

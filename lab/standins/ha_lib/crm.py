@@ -23,7 +23,6 @@ from ha_lib.common import (
     resources,
     waiting_commands,
 )
-from ha_lib.guests import find_lock, read_config
 
 
 def take_mastership():
@@ -86,6 +85,23 @@ def take_result(name, row):
         row["node"] = target
 
 
+def follow_request(name, row, request):
+    """Take a service towards its requested state. Only the LRM of its node can end a stop."""
+    result = read(f"nodes/{row['node']}/lrm_status", {}).get("results", {}).get(row.get("uid"))
+    if row["state"] == "request_stop" and result:
+        row["state"] = "error" if result["exit_code"] else "stopped"
+        record(f"crm has {name} in the state {row['state']}")
+    elif (row["state"], request) == ("error", "disabled"):
+        row["state"] = "stopped"
+    elif row["state"] == "started" and request in ("stopped", "disabled"):
+        row.pop("running", None)
+        row.update(state="request_stop", uid=uuid.uuid4().hex)
+    if row["state"] == "stopped":
+        row["node"] = home(name) or row["node"]  # in no other state does it notice a moved file
+        if request in ("started", "enabled"):
+            row["state"] = "started"
+
+
 def take_start(name, row):
     """Note whether the LRM has started a guest. HA tries once more; relocating it is left out here."""
     runs = read(f"nodes/{row['node']}/lrm_status", {}).get("running", {}).get(name)
@@ -126,7 +142,8 @@ def next_state(name, row, status, modes):
 
 def manage(status):
     """Do what a master does in one round, by Manager.pm and NodeStatus.pm."""
-    known, config = status.setdefault("service_status", {}), resources()
+    known = status.setdefault("service_status", {})
+    config = {name: state for name, state in resources().items() if state != "ignored"}
     modes = {path.name: read(f"nodes/{path.name}/lrm_status", {}).get("mode") for path in found_in("nodes/*")}
     alive = read(".members", {}).get("nodelist", {})
     status["node_status"] = states = {
@@ -144,12 +161,7 @@ def manage(status):
             del known[name]
         for name, state in config.items():
             wanted = "started" if state in ("started", "enabled") else "stopped"
-            row = known.setdefault(name, {"state": wanted, "node": home(name)})
-            is_stopping = (row["state"], wanted) == ("started", "stopped")
-            if is_stopping and find_lock(read_config(name.partition(":")[2])):
-                row["state"] = "error"  # its stop has failed, and it still runs
-            elif row["state"] in ("started", "stopped") or (row["state"], state) == ("error", "disabled"):
-                row["state"] = wanted
+            follow_request(name, known.setdefault(name, {"state": wanted, "node": home(name)}), state)
     moving = [name for name, row in known.items() if row["state"] in MOVES.values()]
     if disarm and not moving:
         if disarm["mode"] == "freeze":

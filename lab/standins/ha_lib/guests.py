@@ -39,6 +39,12 @@ def can_start(service):
     return all(Path(path).exists() for path in re.findall(r"(?m)^dev\d+: (?:path=)?([^,\n]+)", config))
 
 
+def has_disks(service):
+    """Return whether this node has the local volumes of a guest."""
+    volumes = [disk["volid"] for disk in list_local_disks(read_config(service.partition(":")[2]))]
+    return all(Path("/var/lib/lab-volumes", volume.replace(":", "/")).exists() for volume in volumes)
+
+
 def list_local_disks(config):
     """Return the volumes as the API does. Storages are local if their name begins with ``local``."""
     current, snapshots = split_snapshots(config)

@@ -10,6 +10,8 @@ from ha_lib.common import (
     Stop,
     Watchdog,
     active_services,
+    has_option,
+    home,
     manager,
     manager_alive,
     paced,
@@ -17,26 +19,32 @@ from ha_lib.common import (
     record,
     resources,
 )
-from ha_lib.guests import can_start, get_pid_file
+from ha_lib.guests import can_start, find_lock, get_pid_file, has_disks, read_config
 from ha_lib.migration import Migration
 
+#: the exit code for a service whose file is on another node (Tools.pm).
+WRONG_NODE = 3
+#: seconds that a start waits for a missing disk. The real one waits for 300 (ZFSPoolPlugin.pm).
+DISK_WAIT = 15
 
-def run_guests(status):
-    """Start what is to run here, as an LRM does; a guest that has left does not run here any more.
 
-    Returns ``{service: whether it runs}`` of those that should.
-    """
-    running = {}
-    for name, row in status.get("service_status", {}).items():
-        pid = get_pid_file(name)
-        if row["node"] != NODE or row["state"] == "stopped":
-            pid.unlink(missing_ok=True)
-        elif row["state"] == "started":
-            running[name] = pid.exists() or can_start(name)
-            if running[name]:
-                pid.parent.mkdir(exist_ok=True)
-                pid.touch()
-    return running
+def start_guest(name):
+    """Return whether a guest runs, after starting it if it can."""
+    pid = get_pid_file(name)
+    if not pid.exists() and home(name) in (NODE, None) and can_start(name):
+        pid.parent.mkdir(exist_ok=True)
+        pid.touch()
+    return pid.exists()
+
+
+def stop_guest(name):
+    """Stop a guest, and return the exit code."""
+    if home(name) not in (NODE, None):
+        return WRONG_NODE
+    if get_pid_file(name).exists() and find_lock(read_config(name.partition(":")[2])):
+        return 1
+    get_pid_file(name).unlink(missing_ok=True)
+    return 0
 
 
 class Lrm:
@@ -48,13 +56,15 @@ class Lrm:
         self.migrations = {}  # by the uid of the manager's request
         self.results = {}
         self.running = {}
+        self.waiting = {}  # until when the start of a service waits for its disks
 
     def migrate(self, status):
         """Start the migrations that the manager asks for, and report those that have ended."""
         rows = status.get("service_status", {}).items()
         moving = [(name, row) for name, row in rows if row["state"] in MOVES.values()]
         asked = {row["uid"]: (name, row) for name, row in moving if row["node"] == NODE}
-        self.results = {uid: result for uid, result in self.results.items() if uid in asked}
+        current = {row.get("uid") for _, row in rows if row["state"] in ("request_stop", *MOVES.values())}
+        self.results = {uid: result for uid, result in self.results.items() if uid in current}
         for uid in asked.keys() - self.results.keys() - self.migrations.keys():
             name, row = asked[uid]
             self.migrations[uid] = Migration(name, row["target"])
@@ -63,6 +73,26 @@ class Lrm:
         for uid, migration in list(self.migrations.items()):
             if migration.has_ended():
                 self.results[uid] = {"exit_code": self.migrations.pop(uid).finish()}
+
+    def run_guests(self, status):
+        """Start and stop what is to run here or not; a guest that has left does not run here any more."""
+        self.running = {}
+        for name, row in status.get("service_status", {}).items():
+            if time.monotonic() < self.waiting.get(name, 0):
+                continue  # one worker for each service
+            has_waited = self.waiting.pop(name, None)
+            if row["node"] != NODE or row["state"] == "stopped":
+                get_pid_file(name).unlink(missing_ok=True)
+            elif row["state"] == "request_stop" and row["uid"] not in self.results:
+                self.results[row["uid"]] = {"exit_code": stop_guest(name)}
+            elif row["state"] != "started":
+                continue
+            elif not has_option("needs-disks") or has_disks(name):
+                self.running[name] = start_guest(name)
+            elif has_waited:
+                self.running[name] = False
+            else:
+                self.waiting[name] = time.monotonic() + DISK_WAIT
 
     def mode(self, status):
         if status.get("node_request", {}).get(NODE, {}).get("maintenance"):
@@ -117,7 +147,7 @@ def lrm():
         own.watchdog.feed(quorate())
         if quorate():
             own.migrate(status)
-            own.running = run_guests(status)
+            own.run_guests(status)
         kept.write({"mode": mode, "state": own.state, "results": own.results, "running": own.running})
         # with services it waits for the CRM to freeze them, which needs quorum and a living master
         frozen = quorate() and (manager_alive() or not resources()) and not active_services(status, NODE)
