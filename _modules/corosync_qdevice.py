@@ -28,13 +28,12 @@ from pve_corosync.api.public_function import internal
 from pve_corosync.node import files, subprocesses
 from pve_corosync.node.systemd_timer import QDEVICE_UNIT
 from pve_corosync.tools import qdevice
+from pve_corosync.tools.qdevice import FOLDER, STORE
 from salt.exceptions import CommandExecutionError, SaltInvocationError
 
 __virtualname__ = "corosync"
 
 TOOL = "corosync-qdevice-net-certutil"
-FOLDER = "/etc/corosync/qdevice/net"
-STORE = f"{FOLDER}/nssdb"
 #: the tool's names for the certificates in the store.
 CA_CERTIFICATE = "QNet CA"
 NODE_CERTIFICATE = "Cluster Cert"

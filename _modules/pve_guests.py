@@ -9,7 +9,8 @@ The guests of this Proxmox VE node: whether each is running, starts at boot, and
 import functools
 import json
 import time
-from typing import TYPE_CHECKING
+from collections.abc import Callable
+from typing import TYPE_CHECKING, Annotated
 
 from pve_corosync.node.upgrade import renew
 
@@ -17,10 +18,14 @@ renew(globals())
 
 from pve_corosync.adapters import salt_module as shell
 from pve_corosync.adapters.salt_module import public
+from pve_corosync.api.arguments import Data, Name, Names, one_of
 from pve_corosync.api.public_function import internal
+from pve_corosync.cluster import guest_inventory, ha, ha_services
 from pve_corosync.node import files, storages
-from pve_corosync.tools import guests, storage
+from pve_corosync.tools import guests as guest_files
+from pve_corosync.tools import pve, storage
 from pve_corosync.tools.corosync import OutputError
+from salt.exceptions import CommandExecutionError
 
 if TYPE_CHECKING:
     from pve_corosync.adapters.salt_globals import __salt__
@@ -33,9 +38,13 @@ __func_alias__ = {"list_": "list"}
 LIST_TIMEOUT = 15.0
 #: type in ``/etc/pve/.vmlist`` -> configuration folder, list command, parser of its output.
 TYPES = {
-    "qemu": ("qemu-server", ["qm", "list"], guests.parse_qm_list),
-    "lxc": ("lxc", ["pct", "list"], guests.parse_pct_list),
+    "qemu": ("qemu-server", ["qm", "list"], guest_files.parse_qm_list),
+    "lxc": ("lxc", ["pct", "list"], guest_files.parse_pct_list),
 }
+#: ``ha-manager set`` and ``qm unlock`` each wait up to 10 s for a lock.
+CHANGE_TIMEOUT = 40.0
+
+HaState = Annotated[str, one_of("started", "stopped", "disabled", "ignored")]
 
 
 def __virtual__() -> str | tuple[bool, str]:
@@ -56,36 +65,40 @@ def list_() -> dict:
 
         salt 'pve*' pve_guests.list
     """
-    configs = _read_configs()
+    configs = _read_own_configs()
     result = {}
     for folder, command, parse in TYPES.values():
-        if texts := {vmid: text for (place, vmid), text in configs.items() if place == folder}:
+        if texts := {vmid: text for (_node, place, vmid), text in configs.items() if place == folder}:
             listed = parse(shell.run(command, LIST_TIMEOUT))
             for vmid in filter(listed.__contains__, texts):
-                settings = {"onboot": guests.starts_at_boot(texts[vmid]), "ids": guests.list_ids(texts[vmid])}
-                result[vmid] = listed[vmid] | settings
+                onboot = guest_files.starts_at_boot(texts[vmid])
+                result[vmid] = listed[vmid] | {"onboot": onboot, "ids": guest_files.list_ids(texts[vmid])}
     return result
 
 
 @internal
 @public
-def missing_disks() -> dict:
+def missing_disks(guests: Names | None = None) -> dict:
     """Return the guests of this node that lack local disks. While there are any, the node's facts say so.
+
+    :param guests: Check only these VMIDs, and leave the facts as they are.
 
     Returns ``{"100": {"folder", "disks": [all local volumes], "missing": [volume], "unreadable":
     [storage]}}``. The volumes of an unreadable storage, such as a disabled one, are among the missing ones.
     """
     config = _read_storage_cfg()
     enabled = storage.parse_storages(config, files.host())
-    local = storage.list_local_storages(config)
+    local = storage.parse_local_pools(config)
     list_volumes = functools.cache(lambda name: storages.list_volumes(name) if name in enabled else None)
     result = {}
-    for (folder, vmid), text in _read_configs().items():
-        disks = {disk: name for disk in guests.list_disks(text) if (name := disk.partition(":")[0]) in local}
+    for (_node, folder, vmid), text in _read_own_configs(guests).items():
+        needed = guest_files.list_disks(text)
+        disks = {disk: name for disk in needed if (name := guest_inventory.get_storage(disk)) in local}
         if missing := [disk for disk, name in disks.items() if disk not in (list_volumes(name) or ())]:
             unreadable = sorted({name for name in disks.values() if list_volumes(name) is None})
             result[vmid] = {"folder": folder, "disks": [*disks], "missing": missing, "unreadable": unreadable}
-    storages.set_disks_in_doubt(bool(result))
+    if guests is None:
+        storages.set_disks_in_doubt(bool(result))
     return result
 
 
@@ -96,25 +109,104 @@ def replicas() -> dict:
     config = _read_storage_cfg()
     if all(row.type != "zfspool" for row in storage.parse_storages(config, files.host()).values()):
         return {}
-    snapshots = shell.run(["zfs", "list", "-H", "-t", "snapshot", "-o", "name"], LIST_TIMEOUT)
-    times = storage.parse_sync_times(snapshots, config)
+    times = storages.read_sync_times(storage.parse_local_pools(config))
     return {volume: max(0, int(time.time()) - synced) for volume, synced in times.items()}
+
+
+@internal
+@public
+def describe(node: pve.NodeName | None = None, guest: Name | None = None) -> guest_inventory.Inventory:
+    """Return guests of the whole cluster with their disks, jobs and HA services. It works without quorum.
+
+    :param node: Select what this node's join concerns: its own guests, and those of HA.
+    :param guest: Select this VMID.
+
+    Returns a ``cluster.guest_inventory.Inventory``.
+    """
+    texts = {name: text or "" for name, text in __salt__["pmxcfs.files"](*guest_inventory.FILES).items()}
+    services = ha.resources(texts[ha_services.RESOURCES]) if node else {}
+    vmids = {guest, *(name.partition(":")[2] for name in services)}
+    configs = _read_configs(lambda vmid, owner: owner == node or vmid in vmids)
+    try:
+        return guest_inventory.build_inventory(configs, texts)
+    except (ValueError, AttributeError) as exc:
+        raise OutputError(f"/etc/pve/{ha_services.MANAGER}", repr(exc), "not understood") from None
+
+
+@internal
+@public
+def volumes(pools: Data) -> dict:
+    """Return ``{storage: {volume: {"synced", "is_written"}}}``, with None for a pool that this node lacks.
+
+    :param pools: As in the result of ``pve_guests.describe``. This node need not be in a cluster.
+    """
+    return storages.find_volumes(pools)
+
+
+@internal
+@public
+def request_state(guest: Name, state: HaState) -> bool:
+    """Ask HA for a state of a guest, and return True. HA carries that out in its next rounds.
+
+    :param guest: The VMID.
+    :param state: ``started``, ``stopped``, ``disabled`` or ``ignored``.
+    """
+    service = _describe_guest(guest)["ha"]
+    if not service:
+        raise CommandExecutionError(f"guest {guest} is no resource of HA: see ha-manager config")
+    shell.run(["ha-manager", "set", service["name"], "--state", state], CHANGE_TIMEOUT)
+    return True
+
+
+@internal
+@public
+def take(guest: Name, source: pve.NodeName) -> bool:
+    """Move a guest's configuration to this node, remove a leftover lock, and return True.
+
+    :param guest: The VMID. ``corosync.recover`` has checked its disks, and HA has let go of it.
+    :param source: The node that has the guest.
+    """
+    row = _describe_guest(guest)
+    if row["node"] != source:
+        raise CommandExecutionError(f"guest {guest} has moved from {source} to {row['node']} meanwhile")
+    if row["ha"] and row["ha"]["state"] not in ("", "stopped"):
+        raise CommandExecutionError(f"HA has guest {guest} in the state {row['ha']['state']} again")
+    old, new = (f"nodes/{node}/{row['folder']}/{guest}.conf" for node in (source, files.host()))
+    (config,) = __salt__["pmxcfs.files"](old).values()
+    shell.run(["mv", "-T", *(files.path(f"/etc/pve/{name}") for name in (old, new))], CHANGE_TIMEOUT)
+    if guest_files.has_leftover_lock(config or ""):
+        shell.run([guest_files.PROGRAMS[row["folder"]], "unlock", guest], CHANGE_TIMEOUT)
+    return True
+
+
+def _describe_guest(vmid: str) -> guest_inventory.Guest:
+    guest = describe(guest=vmid)["guests"].get(vmid)
+    if not guest:
+        raise CommandExecutionError(f"the cluster has no guest {vmid}: see /etc/pve/.vmlist")
+    return guest
 
 
 def _read_storage_cfg() -> str:
     return __salt__["pmxcfs.files"]("storage.cfg")["storage.cfg"] or ""
 
 
-def _read_configs() -> dict[tuple[str, str], str]:
-    """Return ``{(folder, VMID): configuration}`` of this node's guests."""
+def _read_own_configs(vmids: list[str] | None = None) -> dict[tuple[str, str, str], str]:
     node = files.host()
+    return _read_configs(lambda vmid, owner: owner == node and (vmids is None or vmid in vmids))
+
+
+def _read_configs(is_selected: Callable[[str, str], bool]) -> dict[tuple[str, str, str], str]:
+    """Return ``{(node, folder, VMID): configuration}`` of the guests that are selected by VMID and node."""
     read = __salt__["pmxcfs.files"]
     try:
         all_guests = json.loads(read(".vmlist")[".vmlist"] or "{}").get("ids") or {}
-        local_guests = {vmid: row["type"] for vmid, row in all_guests.items() if row["node"] == node}
+        keys = [
+            (row["node"], TYPES[row["type"]][0], vmid)
+            for vmid, row in all_guests.items()
+            if is_selected(vmid, row["node"]) and row["type"] in TYPES
+        ]
     except (ValueError, KeyError, TypeError, AttributeError) as exc:
         raise OutputError("/etc/pve/.vmlist", repr(exc), "not understood") from None
-    keys = [(TYPES[kind][0], vmid) for vmid, kind in local_guests.items() if kind in TYPES]
-    paths = {(folder, vmid): f"nodes/{node}/{folder}/{vmid}.conf" for folder, vmid in keys}
+    paths = {(node, folder, vmid): f"nodes/{node}/{folder}/{vmid}.conf" for node, folder, vmid in keys}
     texts = read(*paths.values()) if paths else {}
     return {key: texts[path] or "" for key, path in paths.items()}

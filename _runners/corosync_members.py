@@ -1,5 +1,5 @@
 """
-Cluster membership: rebuilding, removing and rebooting nodes, and the quorum device.
+Cluster membership: rebuilding, removing and rebooting nodes, recovering guests, and the quorum device.
 
 Part of the runner ``corosync``.
 
@@ -19,8 +19,8 @@ from pve_corosync.api.public_function import inserted_argument
 from pve_corosync.members import qdevice
 from pve_corosync.members import reboot as reboot_run
 from pve_corosync.members import rebuild as rebuild_run
+from pve_corosync.members import recover as recover_run
 from pve_corosync.members import remove as remove_run
-from pve_corosync.plan.request import build_request
 from pve_corosync.report import Report
 
 if TYPE_CHECKING:
@@ -42,9 +42,13 @@ def rebuild(
     cluster: Name | None = None,
     progress: Flag = True,
     brief: Flag = False,
+    force: SomeNames | None = None,
 ) -> Report:
     """
     Join a reinstalled node to its cluster again, over the active links.
+
+    The run is refused if the join would delete a guest's only copy or stop a container, or if the node
+    lacks an address that the join needs. The preview lists the node's guests and their replicas.
 
     The run sets the node names on the new node and makes its SSH key known to the others. It then runs
     ``pvecm add`` with the node's previous ID and votes. If Proxmox VE refuses to overwrite the old entry,
@@ -69,6 +73,10 @@ def rebuild(
     brief
         Return the text and the main keys instead of the full report. Orchestrations use this.
 
+    force
+        Error codes to override: ``rebuild-address``, ``rebuild-failback``, ``rebuild-job-removal``,
+        ``rebuild-unchecked``.
+
     Exit code: 0 if the node has joined and all checks pass, 1 if not, 2 for a wrong argument.
 
     CLI Example:
@@ -78,10 +86,62 @@ def rebuild(
         salt-run corosync.rebuild pve2
         salt-run state.orchestrate orch.rebuild pillar='{"node": "pve2"}'
     """
-    managed = managed_cluster.ManagedCluster(salt_master.of(globals()), cluster)
-    request = build_request(managed.config)
+    managed, request = managed_cluster.load_with_request(
+        salt_master.of(globals()), force=force, cluster=cluster
+    )
     with managed.lock(progress, gives_way=bool(__context__.get(master.ASKED))):
         return rebuild_run.rebuild(request, managed, node, test=test)
+
+
+@public
+def recover(
+    guest: Name = None,  # type: ignore[assignment]
+    test: Flag = False,
+    force: SomeNames | None = None,
+    cluster: Name | None = None,
+    progress: Flag = True,
+    brief: Flag = False,
+) -> Report:
+    """
+    Move a guest whose disks are gone from its node to the node with its newest replica.
+
+    The run checks that the disks are gone and that the replica is there. For a guest of HA, it waits until
+    HA has let go of it, moves it, requests the earlier state again, and waits until the guest runs. Any
+    other guest stays stopped. Writes after the last replication are lost. Nothing is deleted.
+
+    It works before and after the guest's reinstalled node has joined. Run it again to resume.
+
+    guest
+        The VMID, such as 200.
+
+    test
+        Show what would be done, and change nothing.
+
+    force
+        Error codes to override: ``recover-partial``, ``recover-storage``, ``recover-unasked``.
+
+    cluster
+        The name of the cluster. Required only if the master manages several.
+
+    progress
+        Print each step to standard error while it runs.
+
+    brief
+        Return the text and the main keys instead of the full report.
+
+    Exit code: 0 if the guest is on a node with its disks, 1 if not, 2 for a wrong argument.
+
+    CLI Example:
+
+    .. code-block:: bash
+
+        salt-run corosync.recover 200 test=True
+    """
+    managed, request = managed_cluster.load_with_request(
+        salt_master.of(globals()), force=force, cluster=cluster
+    )
+    with managed.lock(progress, gives_way=True):
+        return recover_run.recover(request, managed, guest, test=test)
 
 
 @public

@@ -26,7 +26,7 @@ PLANNED = ("until", "why")
 #: the runner functions that act on one cluster and accept its name.
 CLUSTER_FUNCTIONS = (
     "apply confirm device failback failover move_primary plan probe ready reboot rebuild reload_services"
-    " remove replicate restart status update_certs verify watch watch_look"
+    " recover remove replicate restart status update_certs verify watch watch_look"
 ).split()
 #: text that needs no quoting, either for a shell or for Salt, which parses arguments as YAML.
 _PLAIN = re.compile(r"[A-Za-z][A-Za-z0-9_.+-]*(?:,[A-Za-z][A-Za-z0-9_.-]*)*|[1-9][0-9]{0,17}")

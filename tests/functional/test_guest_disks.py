@@ -6,13 +6,14 @@ import time
 import pytest
 from _pve_world import World
 from pve_corosync.diagnosis import verdict
+from pve_corosync.messages import MESSAGES
 from pve_corosync.node import files
 from pve_corosync.run.checks import verify_layout
 from pve_corosync.run.guest_disks import add_missing_disks
 from pve_corosync.verification.guest_disks import check_guest_disks
+from salt.exceptions import CommandExecutionError
 
 from tests.support.joining_cluster import Joining, rebuild
-from tests.support.simulation import minion
 
 STORAGES = "zfspool: tank\n\tpool rpool/data\n\nlvmthin: thin\n\tvgname pve\n\nnfs: nas\n\tserver 192.0.2.9\n"
 FIRST, SECOND = DISKS = ["tank:vm-200-disk-0", "tank:vm-200-disk-1"]
@@ -82,6 +83,54 @@ def test_the_age_of_a_replica_is_that_of_its_newest_snapshot(node):
     assert {disk: age // 3600 for disk, age in node.salt["pve_guests.replicas"]().items()} == {FIRST: 2}
 
 
+def test_a_question_about_some_guests_raises_no_doubt_about_the_others(node):
+    assert node.salt["pve_guests.missing_disks"](guests=["200", "201"]) == {"200": LOST}
+    assert not list(node.root.rglob("disks-in-doubt"))
+
+
+def test_a_node_finds_its_volumes_without_the_clusters_storages(node):
+    node.file("etc/pve/storage.cfg", f"{STORAGES}\nzfspool: gone\n\tpool gone\n\ndir: local\n\tpath /vz\n")
+    node.file(
+        f"etc/pve/nodes/{files.host()}/lxc/202.conf", "rootfs: thin:a\nmp0: gone:b\nmp1: local:202/c.raw\n"
+    )
+    pools = node.salt["pve_guests.describe"](node=files.host())["pools"]
+    node.file("etc/pve/storage.cfg", "")
+    node.file("vz/images/202/c.raw", "")
+    datasets = r"rpool/data\t0\nrpool/data/vm-200-disk-0\t512\nrpool/data/deeper/vm-200-disk-1\t0\n"
+    snapshot = "rpool/data/vm-200-disk-0@__replicate_200-0_1700000000__"
+    node.tool("zfs", f"[ $3 = -t ] && echo {snapshot} || printf '{datasets}'")
+    node.tool("lvs", "echo '  a'")
+    plain = {"synced": None, "is_written": False}
+    assert node.salt["pve_guests.volumes"](pools) == {
+        "tank": {FIRST: {"synced": 1700000000, "is_written": True}},
+        "gone": None,
+        "thin": {"thin:a": plain},
+        "local": {"local:202/c.raw": plain},
+    }
+    node.tool("zfs", "echo 'pool I/O is currently suspended' >&2; exit 1")
+    with pytest.raises(CommandExecutionError):
+        node.salt["pve_guests.volumes"](pools)
+
+
+def test_a_guest_is_taken_only_from_its_node_and_after_ha_has_let_go(node):
+    old, new = (f"etc/pve/nodes/{name}/qemu-server/300.conf" for name in ("other", files.host()))
+    node.file(old, "lock: backup\n")
+    node.file("etc/pve/.vmlist", json.dumps({"ids": {"300": {"node": "other", "type": "qemu"}}}))
+    node.file("etc/pve/ha/resources.cfg", "vm: 300\n\tstate disabled\n")
+    node.tool("qm", "true")
+
+    def take(source, state):
+        node.file("etc/pve/ha/manager_status", json.dumps({"service_status": {"vm:300": {"state": state}}}))
+        return node.salt["pve_guests.take"](300, source)
+
+    for source, state in (("other", "request_stop"), ("other", "freeze"), ("third", "stopped")):
+        with pytest.raises(CommandExecutionError):
+            take(source, state)
+    assert take("other", "stopped")
+    assert [(node.root / name).exists() for name in (old, new)] == [False, True]
+    assert len(node.calls("qm unlock 300")) == 1
+
+
 class Diskless(Joining):
     """Three nodes. The reinstalled pve2 owns guest 200; a text among the answers is an error."""
 
@@ -110,15 +159,16 @@ def rebuild_with_warning(backend):
         ({}, {FIRST: 60}, "pve5", 60, False),
         ({"tank:vm-100-disk-0": 5}, {}, None, None, False),
         ("zfs hangs", {}, None, None, False),
+        ("zfs hangs", {FIRST: 86400, SECOND: 86400}, "pve5", 86400, False),
     ],
 )
 def test_a_rebuild_succeeds_and_names_the_best_replica(on_pve1, on_pve5, holder, age_s, has_command):
     item = rebuild_with_warning(Diskless({"200": LOST}, pve1=on_pve1, pve5=on_pve5))
     assert item["data"] == {"guest": "200", "node": "pve2", "disks": DISKS, "replica": holder, "age_s": age_s}
     assert ("command" in item) == has_command
+    assert "pve1" in item["text"] or on_pve1 != "zfs hangs"
     if has_command:
-        paths = [f"/etc/pve/nodes/{name}/qemu-server/200.conf" for name in ("pve2", holder)]
-        assert item["command"].split() == ["salt", minion(holder), "file.rename", *paths]
+        assert item["command"] == "salt-run corosync.recover 200"
 
 
 def test_a_pool_that_may_have_survived_comes_before_the_replica():
@@ -132,13 +182,29 @@ def test_a_bad_answer_leaves_the_disks_unknown(answer):
     assert rebuild_with_warning(Diskless(answer))["code"] == "guest-disks-unknown"
 
 
-def test_a_guest_of_ha_is_disabled_before_it_is_moved():
-    backend = Diskless({"200": LOST}, pve1=dict.fromkeys(DISKS, 60))
+@pytest.mark.parametrize(
+    "sign",
+    [
+        {"ha": {"status": {"services": {"vm:200": {"node": "pve5", "state": "error"}}}}},
+        {"jobs": {"200-0": {"fail_count": 1}}},
+    ],
+)
+def test_a_guest_that_fails_is_checked_on_any_node(sign):
+    """HA has recovered it onto pve5, which has no replica and was never reinstalled."""
+    backend = Joining("quorum")
     rebuild(backend)
-    cluster = add_missing_disks(backend, backend.gather_unlocked()[0])
-    cluster = cluster.with_nodes(cluster.node("pve2").with_facts(ha={"armed": True, "resources": ["vm:200"]}))
+    backend.returns["pve_guests.missing_disks", "pve5"] = {"200": LOST}
+    backend.returns |= {("pve_guests.replicas", name): {} for name in backend.numbers}
+    backend.returns["pve_guests.replicas", "pve1"] = dict.fromkeys(DISKS, 60)
+    cluster = backend.gather()[0]
+    cluster = add_missing_disks(backend, cluster.with_nodes(cluster.node("pve5").with_facts(exit=sign)))
     (item,) = check_guest_disks(backend.request.view(cluster))
-    assert "ha-manager set vm:200 --state disabled" in item["command"].partition("&&")[0]
+    assert (item["data"]["node"], item["data"]["replica"]) == ("pve5", "pve1") and item["command"]
+
+
+def test_every_form_of_the_advice_on_a_replica_warns_against_deleting_the_job():
+    forms = [key for key in MESSAGES if key.startswith("guest-disks-missing") and not key.endswith("/none")]
+    assert forms and all("{keep}" in MESSAGES[key][0] for key in forms)
 
 
 def test_verify_fails_but_no_run_does():
@@ -168,7 +234,7 @@ def test_nodes_without_doubts_are_not_asked():
 def test_no_move_is_advised_that_would_overwrite_a_surviving_disk(replicated, unreadable):
     guest = LOST | {"missing": [FIRST], "unreadable": unreadable}
     item = rebuild_with_warning(Diskless({"200": guest}, pve1=dict.fromkeys(replicated, 60)))
-    assert item["data"]["disks"] == [FIRST] and "file.rename" not in str(item)
+    assert item["data"]["disks"] == [FIRST] and "corosync.recover" not in str(item)
     assert unreadable or SECOND in str(item)
 
 

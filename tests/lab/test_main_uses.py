@@ -137,7 +137,7 @@ def rebuild(lab, node):
 
 def find_recovery(screen):
     """Return the one command on a screen that moves a guest, as it would be copied."""
-    (command,) = re.findall(r"-> (salt \S+ file\.rename(?:.*\\\n)*.*)", screen)
+    (command,) = re.findall(r"-> (salt-run corosync\.recover \d+)", screen)
     return command
 
 
@@ -145,7 +145,7 @@ def assert_status_names(lab, command):
     status = lab.salt_run("corosync.status")
     print(status.stdout)
     assert status.returncode == 1
-    assert find_recovery(status.stdout).replace("\\", "").split() == command.replace("\\", "").split()
+    assert find_recovery(status.stdout) == command
 
 
 def assert_cluster(lab, *links):

@@ -76,8 +76,11 @@ class MemberFunctions:
     def network_connect(self, name, host, port, timeout):
         return {"result": (host, port) in self.open, "comment": ""}
 
-    def pve_guests_missing_disks(self, name):
+    def pve_guests_missing_disks(self, name, guests=None):
         return {}
+
+    def pve_guests_describe(self, name, node=None, guest=None):
+        return {"guests": {}, "pools": {}, "is_disarmed": False}
 
     def pvecm_old_keys(self, name, names, keys, host_keys):
         row = {"type": "ssh-rsa", "fingerprint": "SHA256:old", "name": f"root@{names[0]}"}

@@ -26,6 +26,7 @@ RUN_NAMES = {
     "device": "the change of the QDevice",
     "reboot": "the reboot of {node}",
     "rebuild": "the rebuild of {node}",
+    "recover": "the recovery of guest {node}",
     "remove": "the removal of {node}",
 }
 

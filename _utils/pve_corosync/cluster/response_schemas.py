@@ -293,7 +293,7 @@ _FACTS = {
     "stable": PERIOD,
     "servers": SERVERS,
     "damaged": [{"path! backup!": text, "in_place!": flag}],
-    "disks_in_doubt guards_moves manages_firewall": flag,
+    "disks_in_doubt lacks_qdevice guards_moves manages_firewall": flag,
     "open_subnet disks_error": text,
     "missing_disks": MISSING_DISKS,
     "replicas": REPLICAS,
@@ -332,7 +332,7 @@ EXIT = {
     "ssh": {text: maybe({"ok!": flag, "error": text, "connection": {"to": text}})},
     "ha": {
         "facts!": {"configured!": maybe(flag), "lrm! crm! state!": text},
-        "status!": maybe({"fencing": text}),
+        "status!": maybe({"fencing": text, "services": {text: {"node! state!": text}}}),
     },
     "migration": {
         "networks!": {text: {"addresses!": TEXTS}},

@@ -7,7 +7,7 @@ from typing import Any
 
 from pve_corosync.cluster import compat
 from pve_corosync.cluster.cluster import Cluster
-from pve_corosync.cluster.node import ErrorCode, Node, NodeError
+from pve_corosync.cluster.node import Node, NodeError
 from pve_corosync.cluster.response_schemas import FACTS, checked
 from pve_corosync.cluster.sync_state import check_code
 from pve_corosync.findings import Finding, found
@@ -31,9 +31,8 @@ def decode_error(answer: dict[str, Any]) -> NodeError | None:
     if answer.get("code") == "slow":
         return NodeError(text, "slow")
     kind = salt_errors.classify_error(text)
-    if kind in ("unavailable", "not-found"):
-        code: ErrorCode = "no-code" if kind == "unavailable" else ""
-        return NodeError(format_message("answer/no-code", error=text), code)
+    if kind == "unavailable":
+        return NodeError(format_message("answer/no-code", error=text), "no-code")
     if compat.is_upgrade_error(text):
         return NodeError(compat.UPGRADE_ERROR, "upgrade")
     if kind == "import-failed":  # its process has files of two releases

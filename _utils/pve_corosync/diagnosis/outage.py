@@ -212,14 +212,16 @@ def _advise_without_failover(diagnosis: Diagnosis, failover: Failover) -> tuple[
 def _list_vote_sources(diagnosis: Diagnosis) -> Iterator[tuple[str, Command]]:
     """Yield the advice on everything that would bring missing votes, the quickest first."""
     mute = None if diagnosis.quorate else diagnosis.get_finding("qdevice-mute")
-    if mute and (idle := mute["data"]["not_running"]):
+    stopped = mute["data"]["not_running"] if mute else []
+    # setting it up on a node takes all nodes, with quorum
+    if idle := [name for name in stopped if not diagnosis.observed.node(name).lacks_qdevice]:
         start = diagnosis.node_command(idle, "service.start corosync-qdevice")
         yield format_message("blocked/qdevice", nodes=idle), start
     if diagnosis.unreachable:
         yield _advise_on_unreachable(diagnosis)
     if diagnosis.networks.failed:
         yield _advise_repair(diagnosis), Command()
-    if mute and not mute["data"]["not_running"]:
+    if mute and not stopped:
         yield format_message("blocked/arbiter", remedy=mute["remedy"]), Command()
     skipped = [name for name in diagnosis.skip if name not in diagnosis.topology.unseen_members]
     if skipped and not diagnosis.quorate:

@@ -375,6 +375,10 @@ def qdevice(case: Diagnosis) -> Conclusion | None:
     if not poor or case.unreachable or not case.get_finding("qdevice"):
         return None
     idle = [name for name in poor if case.nodes[name].quorum.get("qdevice_votes", 0) is None]
+    unset = [name for name in idle if case.nodes[name].lacks_qdevice]
+    if unset and (mute := case.get_finding("qdevice-mute")):
+        text = case.format_message("arbiter/unset", votes=case.describe_votes(), nodes=unset)
+        return Conclusion("qdevice", text, pick_command([mute]))
     if idle:
         text = case.format_message("arbiter/idle", votes=case.describe_votes(), nodes=idle)
         return Conclusion("qdevice", text, case.node_command(idle, "service.start corosync-qdevice"))

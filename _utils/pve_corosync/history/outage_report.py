@@ -176,7 +176,7 @@ def _on_members(first: Line) -> str:
     """Return what is done to members, by the first line of a phase; "" if it is for a layout."""
     if first.get("phase") == journal.DEVICE_PHASE:
         return journal.DEVICE_PHASE
-    works = {"rebuild": "rebuild of", "remove": "removal of", "reboot": "reboot of"}
+    works = {"rebuild": "rebuild of", "remove": "removal of", "reboot": "reboot of", "recover": "recovery of"}
     return next((f"{work} {first[key]}" for key, work in works.items() if key in first), "")
 
 

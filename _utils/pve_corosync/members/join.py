@@ -22,7 +22,7 @@ from pve_corosync.members.nodelist_entry import (
     links_without,
     plan_removal,
 )
-from pve_corosync.messages import format_sync
+from pve_corosync.messages import format_message, format_sync
 from pve_corosync.pillar.layout import Layout
 from pve_corosync.plan.plan import Step
 from pve_corosync.plan.writer import choose_writer
@@ -128,7 +128,9 @@ def _check_device(layout: Layout, node: str, cluster: Cluster, others: dict[str,
     if current and not is_listed(cluster, node):
         return [found("add-qdevice", nodes=current)]
     if current and not (layout.device and layout.device.minion):
-        return [found("rebuild-qdevice", nodes=current)]
+        host = others[current[0]].conf.device.get("net.host", "ADDRESS")
+        setup = format_message("device-by-hand", nodes=[node], host=host)
+        return [found("rebuild-qdevice", nodes=current, words={"setup": setup})]
     return []
 
 

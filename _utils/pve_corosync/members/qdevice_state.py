@@ -92,9 +92,15 @@ def check_device(view: Topology, layout: Layout, wanted: QuorumDevice) -> list[F
     if not NAME.fullmatch(name):
         findings.append(found("device-refused", "name", words={"cluster": name}))
     if not wanted.minion:
-        findings.append(found("device-refused", "minion"))
+        lacking = [node for node, votes in get_device_votes(view.cluster).items() if not votes]
+        setup = format_message("device-by-hand", nodes=lacking or [*view.members], host=wanted.host)
+        variant = "minion-repair" if view.cluster.view.qdevice else "minion"
+        findings.append(found("device-refused", variant, words={"host": wanted.host, "setup": setup}))
     if shared := find_shared_network(view, layout, wanted.host):
-        findings.append(found("device-network", network=shared, words={"host": wanted.host}))
+        is_in_use = addresses.canonical(view.cluster.view.device.get("net.host", "")) == wanted.host
+        variant, severity = ("existing", "warning") if is_in_use else ("", "error")
+        words = {"host": wanted.host}
+        findings.append(found("device-network", variant, severity=severity, network=shared, words=words))
     return findings
 
 

@@ -2,13 +2,15 @@
 
 from __future__ import annotations
 
+from pathlib import PurePosixPath
 from typing import Any
 
 from pve_corosync import commands
 from pve_corosync.cluster.active_layout import find_active_layouts
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.findings import Finding, errors, found
-from pve_corosync.members import qdevice
+from pve_corosync.members import join_harm, qdevice
+from pve_corosync.members.guest_survey import read_inventory, survey_guests
 from pve_corosync.members.join import (
     Join,
     check_guests_unchanged,
@@ -17,7 +19,7 @@ from pve_corosync.members.join import (
     is_half_joined,
     plan_join,
 )
-from pve_corosync.members.nodelist_entry import find_device_users
+from pve_corosync.members.nodelist_entry import check_quorum_without, find_device_users
 from pve_corosync.members.old_keys import find_old_keys
 from pve_corosync.members.procedure import WAIT, Procedure, Stopped, procedure
 from pve_corosync.messages import format_message
@@ -30,6 +32,7 @@ from pve_corosync.run.planning import select_active_layout
 from pve_corosync.run.request_commands import format_command
 from pve_corosync.verification import checklist, repairs
 from pve_corosync.verification.acceptance import check_layout
+from pve_corosync.verification.guest_disks import describe_loss
 
 #: seconds: pvecm add takes 10 to 12, waits for quorum itself, and generates a 4096-bit RSA key.
 JOIN_WAIT = 320
@@ -54,6 +57,7 @@ def rebuild(run: Procedure, node: str, test: bool = False) -> Result:
         joining.version and joining.quorate and joining.writable
     ):  # an earlier rebuild was interrupted after the join
         run.request = select_active_layout(request, cluster)
+        run.add_findings(*join_harm.check_addresses(request.layout, joining))
         if test:
             return run.ends("test", format_message("join/already", node=node))
         _set_names(run, node, [node])
@@ -71,11 +75,22 @@ def rebuild(run: Procedure, node: str, test: bool = False) -> Result:
     run.report.update(describe_request(request) | {"links": join.links})
     links = [f"{number}: {address}" for number, address in join.links.items()]
     params = {"node": node, "member": join.member, "host": join.host, "links": links}
+    guests = run.query_node(join.member, "pvecm.guests")
+    owned = sorted(PurePosixPath(path).stem for path in guests if path.startswith(f"{node}/"))
+    needed = [*join.links.values(), phases.wanted_primary(request.layout)[node]]
+    harm, advice = _check_guests(run, join, cluster, owned)
+    is_refused = run.refused([*join_harm.check_addresses(request.layout, joining, needed), *harm])
+    if is_refused or test:  # after a join, the checklist has the advice
+        run.add_findings(*advice)
+    if is_refused:
+        return "refused"
     if test:
         entry = format_message(f"old-entry/{join.old_entry}" if join.old_entry else "old-entry")
-        return run.ends("test", format_message("join/test", entry=entry, **params))
+        summary = format_message("join/test", entry=entry, **params)
+        return run.ends(
+            "test", format_message("join/owns", summary=summary, guests=owned) if owned else summary
+        )
 
-    guests = run.query_node(join.member, "pvecm.guests")
     _set_names(run, node, [node] if join.old_entry else [node, *others])  # no peer knows a new node yet
     resumed = joinable["reasons"] and _resume(run, join)
     if not resumed:
@@ -100,6 +115,35 @@ def _ask_joinable(run: Procedure, node: str, cluster: Cluster) -> tuple[Any, lis
     return responses.get(node) or failures.get(node), [
         x for x in others if x in responses and not responses[x]["reasons"]
     ]
+
+
+def _check_guests(
+    run: Procedure, join: Join, cluster: Cluster, owned: list[str]
+) -> tuple[list[Finding], list[Finding]]:
+    """Return what the join would do to guests, and the advice on those that can be recovered before it.
+
+    :param owned: the node's guests. Without any, no data is at risk, and a failed check is only a warning.
+    """
+    node = join.node
+
+    def describe_failure(name: str, error: object, severity: str) -> Finding:
+        words = {"error": error, "minion": run.request.minions[name]}
+        return found("rebuild-unchecked", severity=severity, node=name, words=words)
+
+    try:
+        inventory = read_inventory(run, join.member, node=node)
+    except Stopped as exc:
+        return [describe_failure(join.member, exc, "error" if owned else "warning")], []
+    survey = survey_guests(run, inventory, [*cluster.answered])
+    online = [name for name in join.others if cluster.node(name).runs]
+    harm = [*join_harm.check_marked_jobs(survey, node), *join_harm.check_failback(survey, node, online)]
+    if node in survey.errors:
+        harm.append(describe_failure(node, f"{node}: {survey.errors[node]}", "warning"))
+    losses = [] if node in survey.errors else join_harm.list_losses(survey, node)
+    advice = [*map(describe_loss, losses), *join_harm.check_ha_starts(survey, losses)]
+    if errors(harm) or any(loss.holder for loss in losses):
+        advice += check_quorum_without(node, cluster)
+    return harm, advice
 
 
 def _set_names(run: Procedure, node: str, names: list[str]) -> None:
@@ -233,7 +277,12 @@ def _verify(run: Procedure, node: str, result: Result) -> Result:
     run.report.update(describe_request(run.request) | {"checklist": items})
     if checklist.passed(items):
         guests = sorted(cluster.node(node).missing_disks)
-        summary = format_message("join/diskless" if guests else "join/true", node=node, guests=guests)
+        absent = [
+            item["data"]["value"]
+            for item in join_harm.check_addresses(run.request.layout, cluster.node(node))
+        ]
+        key = "join/diskless" if guests else "join/no-address" if absent else "join/true"
+        summary = format_message(key, node=node, guests=guests, addresses=absent)
         return run.ends("failed" if errors(accepted) else result, summary)
     manual_repairs = repairs.find_manual_repairs(run.request.view(cluster), items)
     if manual_repairs and not errors(accepted):

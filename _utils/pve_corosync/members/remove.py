@@ -63,6 +63,8 @@ def remove(run: Procedure, node: str, test: bool = False) -> Result:
     no_quorum = any(item["code"] == "remove-no-quorum" for item in findings)
     if not errors(findings, force):
         member = choose_writer(others, cluster)
+    # a reinstalled node runs no guest, and keeps its own for a recovery
+    if member and not (no_quorum and _is_reinstalled(node, cluster)):
         if no_quorum:
             findings += _only_cut_off(run, node, member)
         jobs = run.query_node(member, "pvesr.list")
@@ -104,7 +106,7 @@ def _name_what_is_left(
     if late := still_with_it(others, node, cluster):
         raise Stopped(format_message("take-out/open", node=node, nodes=late))
     run.add_findings(*find_old_keys(run, node, member, joined=False))
-    if node in run.request.layout.nodes:
+    if node in run.request.layout.nodes and not _is_reinstalled(node, cluster):
         run.add_findings(found("remove-in-pillar", node=node))
     key = "take-out/no-member" if result == "already" else "take-out/done"
     return run.ends(result, format_message(key, node=node, others=others))
@@ -155,6 +157,10 @@ def check_removal(layout: Layout, node: str, cluster: Cluster) -> list[Finding]:
     return findings
 
 
+def _is_reinstalled(node: str, cluster: Cluster) -> bool:
+    return node in cluster.answered and cluster.node(node).fresh
+
+
 def _alive(node: str, cluster: Cluster, others: dict[str, Node]) -> list[Finding]:
     """The node itself must be off: delnode would stop its corosync, and what it has would stay there."""
     own = cluster.node(node)
@@ -164,7 +170,7 @@ def _alive(node: str, cluster: Cluster, others: dict[str, Node]) -> list[Finding
     if own.runs or members:
         words = {"members": members, "minion": minion}
         return [found("remove-alive", "member" if members else "", node=node, words=words)]
-    if not own.facts:
+    if own.fresh:  # or silent
         return []
     return [found("remove-answers", node=node, words={"minion": minion})]
 

@@ -15,29 +15,19 @@ rebuild-nodeid | corosync:nodes:{joining}:nodeid is {value}, which {node} has
     -> correct the ids of {joining} and {node} in the pillar
 rebuild-link | link {link} ({addresses}) is on no network on which the pillar gives {node} an address
     -> add it to corosync:nodes:*:addresses, for {node} too
+rebuild-address | {node} lacks its address {value} on {network}, which the join needs
+    -> add it to /etc/network/interfaces on {node}, then: ifreload -a
+rebuild-address/other | {node} lacks its address {value} on {network}
+rebuild-no-quorum | {nodes:and} {nodes:has|have} no quorum without {node}, and guests, jobs and HA cannot be changed until then
+    -> to get quorum before the join, remove the old entry of {node}: {remove}
 rebuild-qdevice | the cluster has a quorum device, but the rebuilt node has neither its package nor its certificates
-    -> set corosync:device in the pillar; after the rebuild: {salt-run:corosync.device}
+    -> after the rebuild, {setup}
 rebuild-qdevice/open | {nodes} does not use the quorum device yet: {error}
     -> {salt-run:corosync.device}
 rebuild-guests | changed while {node} joined: {paths}
     -> compare with the backup in /var/lib/pve-cluster/backup on the nodes
 rebuild-replication | the replicas on {node} are gone with its old disk; the next run of {jobs} sends them again: {seen}
     -> wait for their schedule; or at once: pvesr run --id JOB on the source; then {salt-run:corosync.verify}
-guest-disks-missing | the disks of guest {guest} are gone from {node}. Its replica on {replica} is {age} old, and deleting the guest or its job would destroy it. Move the guest there, then start it:
-guest-disks-missing/partial | guest {guest} has lost {disks:and} on {node}. Its replica on {replica} is {age} old, and lacks {lacking:and}
-    -> restore it from a backup; or move it, and detach {lacking:that disk|those disks} before you start it: {move}
-guest-disks-missing/surviving | guest {guest} has lost {disks:and} on {node}, but still has {surviving:and}. Its replica on {replica} is {age} old: if you move the guest there, replication can overwrite the newer data on {node}
-    -> restore only what is lost: from {replica} if it is there (zfs send), or else from a backup
-guest-disks-missing/none | guest {guest} has lost {disks:and} on {node}, and no node has a replica
-    -> restore it from a backup, or remove it
-guest-disks-missing/unasked | guest {guest} has lost {disks:and} on {node}; it is not known whether {unasked:or} has a replica
-    -> keep the guest and its replication job. On {unasked:and}: zfs list -t snapshot
-guest-disks-missing/storage | guest {guest} has disks on {storages:and}, which {node} cannot read
-    -> on {node}, enable the storage if it is disabled. Import it if it has survived (zpool import), or else create it; then: {salt-run:corosync.status}
-guest-disks-missing/storage-replica | guest {guest} has disks on {storages:and}, which {node} cannot read. Its replica on {replica} is {age} old
-    -> on {node}, enable the storage if it is disabled, and import the pool if it has survived (zpool import). If it is gone, move the guest: {move}
-guest-disks-unknown | it is not known whether the guests of {node} have their disks: {why}
-    -> on {node}: pvesm status
 rebuild-old-key/unknown | cannot tell whether old keys of {node} are still valid: {error}
 rebuild-old-key/authorized_keys | an old ssh key of {node} still grants root login on every node: {type} {fingerprint} ({name}) in /etc/pve/priv/{file}
     -> unless another machine uses it: salt {minion} pvecm.drop_key {fingerprint}
@@ -78,6 +68,8 @@ join/again | only key and file had arrived: removing them, and joining again
 join/done | joined in version {version} after {seconds} s
 join/true | {node} is a member, all checks passed
 join/diskless | {node} is a member; now recover {guests:guest|guests} {guests:and}
+join/no-address | {node} is a member, but lacks {addresses:the address|the addresses} {addresses:and}
+join/owns | {summary}. It owns {guests:guest|guests} {guests:and}
 checks/diskless | the cluster works, but guests lack their disks
 join/not-true | {node} is a member, but some checks failed
 admit | authorize the ssh key of {node} on {member}

@@ -16,15 +16,19 @@ device-refused/start | Corosync would not start again: {why}
 device-refused/name | the cluster name {cluster} cannot be the name of a certificate, which a quorum device needs
     -> set corosync:device to false
 device-refused/minion | corosync:device:minion is missing: the arbiter's machine has to sign certificates
-    -> add the id of its Salt minion to the pillar
+    -> add the id of its Salt minion to the pillar. If it has none, use Proxmox VE's own command: pvecm qdevice setup {host}
+device-refused/minion-repair | corosync:device:minion is missing: the arbiter's machine has to sign certificates
+    -> add the id of its Salt minion to the pillar. If it has none, {setup}
 device-network | the arbiter {host} is on {network}, the network of the links: both would fail at the same time
     -> give corosync:device:host an address on another network
+device-network/existing | the arbiter {host} is on {network}, the network of the links: it helps if a node fails, but not if {network} does
 device-arbiter | {nodes:and} {nodes:does|do} not reach the arbiter {host} on TCP port {port}
     -> salt {minion} service.start {service}; if it runs, open the port for the nodes
 device-arbiter/namesake | the arbiter {host} serves another cluster that is called {cluster}, too
     -> use another arbiter: it knows a cluster by its name only
 
 # phrases
+device-by-hand | on {nodes:and}: apt install corosync-qdevice; then on {nodes[0]}: pvecm qdevice remove && pvecm qdevice setup {host}
 device-away | {nodes:and} {nodes:does|do} not answer
 device-read-only | {nodes:and} {nodes:has|have} no quorum, or cannot write to /etc/pve
 votes-of | {total} of {expected}

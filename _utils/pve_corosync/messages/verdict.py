@@ -144,6 +144,7 @@ dead-link/repair | Repair {networks:and}; {links:the link comes|the links come} 
 besides | Besides, {what}.
 arbiter | {cluster} has quorum ({votes}), but the arbiter{host} gives no vote. Check it:
 arbiter/idle | {cluster} has quorum ({votes}), but corosync-qdevice does not run on {nodes:and}. Start it:
+arbiter/unset | {cluster} has quorum ({votes}), but the QDevice is not set up on {nodes:and}.
 ha | {cluster} has quorum, but HA is DISARMED: no service is restarted if a node fails. Arm it:
 ha/reset | HA is armed: without quorum, {nodes:and} {nodes:resets|reset} {nodes:itself|themselves} in about {seconds:.0f} s.
 ha/reset/stalls | HA is armed: {nodes:and} {nodes:resets|reset} {nodes:itself|themselves} if no write gets through for {seconds} s.
@@ -216,6 +217,7 @@ ended/apply | to {layout}
 ended/device | of the quorum device
 ended/reboot | to reboot {node}
 ended/rebuild | to let {node} join
+ended/recover | to recover guest {node}
 ended/remove | to remove {node}
 ended/restart | to restart Corosync
 

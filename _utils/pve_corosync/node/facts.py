@@ -29,7 +29,16 @@ from pve_corosync.node import (
     subprocesses,
     systemd_timer,
 )
-from pve_corosync.tools import bonds, corosync, firewall, firewall_access, link_log, pause_record, system
+from pve_corosync.tools import (
+    bonds,
+    corosync,
+    firewall,
+    firewall_access,
+    link_log,
+    pause_record,
+    qdevice,
+    system,
+)
 
 AUTHKEY = "/etc/corosync/authkey"
 #: exists as long as a client holds the HA watchdog open (pve-ha-manager, watchdog-mux.c).
@@ -73,6 +82,8 @@ def gather_facts(minion: str | None, timeout: float = daemon.TIMEOUT, quick: boo
     report["guards_moves"] = True
     if storages.has_disks_in_doubt():
         report["disks_in_doubt"] = True
+    if node.conf.qdevice and not os.path.isdir(files.path(qdevice.STORE)):
+        report["lacks_qdevice"] = True
     report["manages_firewall"] = _has_firewall_rules(rows[CLUSTER_FW]) if node.mounted else None
     report["open_subnet"] = _find_open_subnet(node, rows[CLUSTER_FW])
     with contextlib.suppress(OSError):

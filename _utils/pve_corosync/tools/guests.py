@@ -14,6 +14,9 @@ from pve_corosync.tools.storage import drop_base
 
 #: folder below ``/etc/pve/nodes/NODE`` -> the kind as HA names it, ``vm:100``.
 KINDS = {"qemu-server": "vm", "lxc": "ct"}
+PROGRAMS = {"qemu-server": "qm", "lxc": "pct"}
+#: the locks that a guest's failed node may have left, as HA's recovery removes them (Manager.pm).
+LEFTOVER_LOCKS = "backup mounted migrate clone rollback snapshot snapshot-delete suspending suspended".split()
 #: VMID NAME STATUS MEM(MB) BOOTDISK(GB) PID; a guest without a name is "VM 100".
 _QM = re.compile(r"\s*(\d+) (.+?) +(\S+) +\d+(?:\.\d+)? +[\d.]+ \d+\s*\Z")
 #: VMID Status Lock Name; the lock is usually empty, and names contain no spaces.
@@ -56,6 +59,12 @@ def starts_at_boot(text: str) -> bool:
     :param text: its config file; sections from the first ``[`` on are snapshots (PVE/AbstractConfig.pm).
     """
     return re.search(r"^onboot:\s*1\s*$", _drop_snapshots(text), re.MULTILINE) is not None
+
+
+def has_leftover_lock(text: str) -> bool:
+    """Return whether a guest's config file has one of :data:`LEFTOVER_LOCKS`."""
+    lock = re.search(r"^lock:\s*(\S+)", _drop_snapshots(text), re.MULTILINE)
+    return lock is not None and lock[1] in LEFTOVER_LOCKS
 
 
 def list_ids(text: str) -> list[str]:

@@ -4,6 +4,10 @@ from __future__ import annotations
 
 import re
 
+FOLDER = "/etc/corosync/qdevice/net"
+#: a node's certificates. It exists once the package is installed and the device was set up there.
+STORE = f"{FOLDER}/nssdb"
+
 
 def parse_status(text: str) -> dict[str, str]:
     """Return ``{"arbiter", "tie_breaker"}`` from ``corosync-qdevice-tool -s``; a missing value is ""."""

@@ -7,20 +7,17 @@ from __future__ import annotations
 
 from typing import Literal
 
-SaltError = Literal["unavailable", "not-found", "import-failed", "bad-arguments"]
+SaltError = Literal["unavailable", "import-failed", "bad-arguments"]
 
 
 def classify_error(text: str) -> SaltError | None:
     """Return the kind of an error, or None for any other text.
 
-    ``unavailable``: the minion lacks the function. ``not-found``: something else is missing, perhaps a file
-    of this project. ``import-failed``: the function's module could not import this package.
-    ``bad-arguments``: a TypeError, to which Salt appends the function's docstring.
+    ``unavailable``: the minion lacks the function. ``import-failed``: the function's module could not import
+    this package. ``bad-arguments``: a TypeError, to which Salt appends the function's docstring.
     """
     if "is not available" in text:
         return "unavailable"
-    if "not found" in "".join(text.splitlines()[:1]):
-        return "not-found"
     if "returned False" in text and "pve_corosync" in text:
         return "import-failed"
     return "bad-arguments" if text.startswith("Passed invalid arguments") else None

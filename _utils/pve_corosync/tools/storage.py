@@ -11,6 +11,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
+from typing import TypedDict
 
 from pve_corosync import addresses as ip
 from pve_corosync.texts import split_lines
@@ -53,6 +54,21 @@ class Storage:
         return self.type in CEPH_TYPES and not self.servers
 
 
+class Pool(TypedDict):
+    """Where a storage that is not shared keeps its volumes on each node."""
+
+    type: str
+    place: str  #: a ZFS dataset, ``GROUP`` or ``GROUP/THINPOOL`` of LVM, or a path
+    nodes: list[str] | None  #: those that may use it; None for all
+
+
+class Volume(TypedDict):
+    """A volume on one node."""
+
+    synced: int | None  #: the time of its last replication
+    is_written: bool  #: since its last snapshot
+
+
 def parse_storages(text: str, node: str) -> dict[str, Storage]:
     """Return the storages that are enabled on a node, by name."""
     sections = _split_sections(text)
@@ -73,9 +89,16 @@ def parse_storages(text: str, node: str) -> dict[str, Storage]:
     return storages
 
 
-def list_local_storages(text: str) -> list[str]:
-    """Return the names of the storages that are not shared, whether or not they are enabled."""
-    return [name for name, properties in _split_sections(text).items() if not is_shared(properties)]
+def parse_local_pools(text: str) -> dict[str, Pool]:
+    """Return the storages that are not shared, whether or not they are enabled."""
+    pools = {}
+    for name, row in _split_sections(text).items():
+        if not is_shared(row):
+            place = "/".join(row[key] for key in ("pool", "vgname", "thinpool", "path") if key in row)
+            nodes = _split_list(row.get("nodes", "")) or None
+            is_enabled = row.get("disable", "0") == "0"
+            pools[name] = Pool(type=row["type"], place=place, nodes=nodes if is_enabled else [])
+    return pools
 
 
 def is_shared(properties: Mapping[str, str]) -> bool:
@@ -118,17 +141,29 @@ def parse_volumes(text: str) -> set[str]:
     return set(map(drop_base, re.findall(r"(?m)^\S+:\S+", text)))
 
 
-def parse_sync_times(snapshots: str, config: str) -> dict[str, int]:
+def parse_sync_times(snapshots: str, pools: Mapping[str, Pool]) -> dict[str, int]:
     """Return ``{volume: time of its last replication}``, which is in the name of a ZFS snapshot.
 
-    :param snapshots: the output of ``zfs list``. :param config: the content of ``storage.cfg``.
+    :param snapshots: the output of ``zfs list``.
     """
-    pools = {name: row.get("pool") for name, row in _split_sections(config).items()}
     times: dict[str, int] = {}
-    for pool, dataset, stamp in re.findall(r"(?m)^(\S+)/(\S+)@__replicate_\d+-\d+_(\d+)__$", snapshots):
-        for volume in (f"{name}:{dataset}" for name in pools if pools[name] == pool):
+    for place, dataset, stamp in re.findall(r"(?m)^(\S+)/(\S+)@__replicate_\d+-\d+_(\d+)__$", snapshots):
+        for volume in (f"{name}:{dataset}" for name, pool in pools.items() if pool["place"] == place):
             times[volume] = max(int(stamp), times.get(volume, 0))
     return times
+
+
+def parse_datasets(text: str, parent: str) -> dict[str, bool] | None:
+    """Return ``{name: whether it was written since its last snapshot}`` of a ZFS dataset's children.
+
+    :param text: the output of ``zfs list -H -p -o name,written``.
+    :returns: None if the dataset does not exist.
+    """
+    written = dict(re.findall(r"(?m)^(.+)\t(\S+)$", text))
+    if parent not in written:
+        return None
+    children = {path: size for path, size in written.items() if path.rpartition("/")[0] == parent}
+    return {path.rpartition("/")[2]: size not in ("0", "-") for path, size in children.items()}
 
 
 def parse_ceph_networks(text: str) -> list[str]:

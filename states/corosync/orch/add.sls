@@ -2,10 +2,10 @@
 
     The node must be in the pillar and freshly installed, with its name, its addresses and a Salt minion.
     See nodes.md in the manual. The steps are those of corosync.rebuild.
-    Optional in the pillar: cluster. test=True shows what would be done, and changes nothing. #}
+    Optional in the pillar: cluster, force. test=True shows what would be done, and changes nothing. #}
 {%- set node = salt['pillar.get']('node', '') %}
 {%- set given = {'node': node} %}
-{%- if pillar.get('cluster') %}{% do given.update({'cluster': pillar['cluster']}) %}{% endif %}
+{%- for key in ('cluster', 'force') if pillar.get(key) %}{% do given.update({key: pillar[key]}) %}{% endfor %}
 let the node join:
 {%- if node and node is string %}
   corosync_run.phase:

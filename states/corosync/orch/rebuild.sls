@@ -1,10 +1,10 @@
 {#- Join a reinstalled node to its cluster again:  salt-run state.orchestrate orch.rebuild pillar='{"node": "pve2"}'
 
     The node must be freshly installed, with its name, its addresses and a Salt minion. See nodes.md in the manual.
-    Optional in the pillar: cluster. test=True shows what would be done, and changes nothing. #}
+    Optional in the pillar: cluster, force. test=True shows what would be done, and changes nothing. #}
 {%- set node = salt['pillar.get']('node', '') %}
 {%- set given = {'node': node} %}
-{%- if pillar.get('cluster') %}{% do given.update({'cluster': pillar['cluster']}) %}{% endif %}
+{%- for key in ('cluster', 'force') if pillar.get(key) %}{% do given.update({key: pillar[key]}) %}{% endfor %}
 bring the node back:
 {%- if node and node is string %}
   corosync_run.phase:

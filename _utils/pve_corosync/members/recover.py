@@ -1,0 +1,226 @@
+"""Recovering a guest from its replica: its configuration moves to the replica's node (pvesr(1)).
+
+Proxmox VE then reverses the replication job (``job_status`` in PVE/ReplicationState.pm). HA accepts the new
+place only of a service that it has stopped, or that it has not managed meanwhile. If the file moves sooner,
+the service ends in the state ``error`` (pve-ha-manager, ``Manager.pm`` and ``LRM.pm``).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+from pve_corosync import commands
+from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.cluster.guest_inventory import Guest, Inventory, Service
+from pve_corosync.findings import Finding, found
+from pve_corosync.members.guest_survey import read_inventory, survey_guests
+from pve_corosync.members.nodelist_entry import check_quorum_without
+from pve_corosync.members.procedure import Procedure, Stopped, procedure
+from pve_corosync.messages import format_message
+from pve_corosync.results import Result
+from pve_corosync.rules.nodes import busy
+from pve_corosync.tools.guests import PROGRAMS
+from pve_corosync.verification.guest_disks import DiskLoss
+
+#: seconds for HA to stop a guest. A start waits up to 300 s for a missing disk (ZFSPoolPlugin.pm), HA tries
+#: twice, and it carries out nothing else for that guest meanwhile.
+STOP_S = 660
+#: seconds for HA to start it, in some rounds of 10 s.
+START_S = 180
+POLL_S = 1.5
+#: the journal's event with the state that HA gets back, also from a later run.
+EARLIER_STATE = "HA state noted"
+#: the requested states in which HA leaves a guest alone.
+PAUSED = ("disabled", "ignored")
+
+
+@procedure()
+def recover(run: Procedure, vmid: str, test: bool = False) -> Result:
+    """Move a guest that has lost its disks to its newest replica. The same command resumes."""
+    del run.report["node"]  # the subject is a guest
+    cluster = run.take_over_dead_runs(test, applies_pillar=False)
+    writers = [name for name, node in cluster.answered.items() if node.quorate and node.writable]
+    if run.refused([*busy(cluster), *([] if writers else _explain_no_quorum(cluster))]):
+        return "refused"
+    inventory = read_inventory(run, writers[0], guest=vmid)
+    guest = inventory["guests"].get(vmid)
+    if not guest:
+        run.refused([found("recover-refused", "unknown", guest=vmid)])
+        return "refused"
+    survey = survey_guests(run, inventory, [*cluster.answered])
+    loss = survey.find_loss(vmid)
+    if loss and run.refused(_check_recovery(loss, inventory, cluster, survey.errors)):
+        return "refused"
+    node = run.report["node"] = loss.holder if loss and loss.holder else guest["node"]
+    service = _HaService(run, vmid, node if loss else writers[0], guest["ha"])
+    words = (loss.words if loss else {}) | {"guest": vmid, "holder": node, "state": service.earlier}
+    if not loss and not service.is_paused:
+        return run.ends("test" if test else "already", format_message("recover/already", **words))
+    if test:
+        key = (
+            "recover/test-resume" if not loss else "recover/test-ha" if service.is_managed else "recover/test"
+        )
+        return run.ends("test", format_message(key, **words))
+    if loss:
+        _move(run, loss, node, service, is_member=loss.node in writers)
+    return _finish(run, cluster, guest, service, words)
+
+
+def _explain_no_quorum(cluster: Cluster) -> list[Finding]:
+    fresh = [name for name, node in cluster.answered.items() if node.fresh]
+    hints = check_quorum_without(fresh[0], cluster) if fresh else []
+    return [found("recover-refused", "quorum"), *hints]
+
+
+def _check_recovery(
+    loss: DiskLoss, inventory: Inventory, cluster: Cluster, errors: dict[str, str]
+) -> list[Finding]:
+    """Return the obstacles to a move. Only those about which the operator may know better can be forced."""
+    service = inventory["guests"][loss.guest]["ha"]
+    holder = cluster.node(loss.holder or "")
+    if loss.node in errors:
+        reason = "silent"
+    elif not loss.holder:
+        reason = "unasked" if loss.unasked else "none"
+    elif loss.surviving:
+        reason = "surviving"
+    elif not (holder.quorate and holder.writable):
+        reason = "holder"
+    elif service and service["requested"] != "ignored" and inventory["is_disarmed"]:
+        reason = "disarmed"
+    else:
+        doubts = {
+            "recover-unasked": loss.unasked,
+            "recover-storage": loss.unreadable,
+            "recover-partial": loss.lacking,
+        }
+        return [found(code, guest=loss.guest, words=loss.words) for code, doubt in doubts.items() if doubt]
+    words = loss.words | {"error": errors.get(loss.node), "minion": holder.minion}
+    return [found("recover-refused", reason, guest=loss.guest, words=words)]
+
+
+def _move(run: Procedure, loss: DiskLoss, holder: str, service: _HaService, is_member: bool) -> None:
+    """Move the guest's configuration, once nothing on its old node works on it any more.
+
+    :param is_member: the old node has joined, so its HA agent and its tasks may be at work.
+    """
+    if service.is_managed:
+        service.pause(is_member)
+    if is_member:
+        _wait_for_tasks(run, loss.node, loss.guest)
+    text = format_message("recover/move", **loss.words)
+    run.run_on_node(holder, text, "pve_guests.take", {"guest": loss.guest, "source": loss.node})
+
+
+def _wait_for_tasks(run: Procedure, node: str, vmid: str) -> None:
+    """Wait for a start that waits for its disk: replication would bring it, and the guest would run twice."""
+
+    def list_tasks() -> str:
+        tasks, errors = run.ask([node], "pve_node.tasks")
+        return errors.get(node) or ", ".join(upid for upid in tasks[node] if f":{vmid}:" in upid)
+
+    if list_tasks():
+        _wait(run, node, format_message("recover/wait-tasks", guest=vmid, node=node), STOP_S, list_tasks)
+
+
+def _finish(run: Procedure, cluster: Cluster, guest: Guest, service: _HaService, words: dict) -> Result:
+    """Give HA its state back, or name the commands that start the guest."""
+    program = PROGRAMS[guest["folder"]]
+    start = f"{program} start {words['guest']}"
+    if words.get("lacking"):
+        if service.is_managed:
+            service.request("disabled")
+        key = "recover/partial"
+    elif service.is_managed:
+        service.resume()
+        key = "recover/done-ha"
+    else:
+        key = "recover/done"
+    if key != "recover/done-ha":
+        command = commands.salt([cluster.get_minion(words["holder"])], f"cmd.run '{start}'")
+        run.report["next"] = [format_message("recover/start", command=command)]
+    return run.ends("done", format_message(key, **words))
+
+
+def _wait(run: Procedure, node: str, text: str, seconds: float, find_pending: Callable[[], str]) -> None:
+    """Say what the run waits for, and wait until ``find_pending`` returns ""."""
+
+    def poll() -> str:
+        run.backend.sleep(POLL_S)
+        return find_pending()
+
+    run.backend.report_progress(format_message("recover/waiting", text=text, seconds=seconds))
+    if pending := run.wait_for(node, text, seconds, poll):
+        raise Stopped(format_message("recover/late", text=text, seconds=seconds, pending=pending))
+
+
+class _HaService:
+    """The HA service of the guest, if it has one.
+
+    :param member: the node that sends the requests. :param service: as the run has found it.
+    """
+
+    def __init__(self, run: Procedure, vmid: str, member: str, service: Service | None):
+        self.run = run
+        self.vmid = vmid
+        self.member = member
+        self.name = service["name"] if service else ""
+        requested = service["requested"] if service else "ignored"
+        journal = run.backend.read_unfinished_attempts(run.does, vmid)
+        noted = [line["state"] for line in journal if line["event"] == EARLIER_STATE]
+        #: an earlier run has paused it.
+        self.is_paused = bool(service and noted and requested in PAUSED)
+        self.earlier = noted[-1] if self.is_paused else requested
+        self.is_managed = self.earlier != "ignored"
+
+    def pause(self, is_member: bool) -> None:
+        """Have HA let go of the guest.
+
+        Only the agent of the guest's node can confirm a stop. Before that node has joined, HA must ignore the
+        service instead, which it accepts in any state but ``error``.
+        """
+        self.run.backend.write_journal(EARLIER_STATE, tag=self.run.does, state=self.earlier)
+        if is_member:
+            self.request("disabled")
+            self._wait("recover/wait-stop", STOP_S, "stopped")
+        else:
+            self._clear_error()
+            self.request("ignored")
+            self._wait("recover/wait-release", START_S, "")
+
+    def resume(self) -> None:
+        """Request the earlier state, and wait until the guest runs if it is meant to."""
+        self._clear_error()
+        self.request(self.earlier)
+        if (
+            self.earlier == "started"
+            and self._wait("recover/wait-start", START_S, "started", "error") == "error"
+        ):
+            raise Stopped(format_message("recover/no-start", service=self.name, node=self.member))
+
+    def request(self, state: str) -> None:
+        text = format_message("recover/request", service=self.name, state=state)
+        self.run.run_on_node(
+            self.member, text, "pve_guests.request_state", {"guest": self.vmid, "state": state}
+        )
+
+    def _clear_error(self) -> None:
+        if self._read_state() == "error":
+            self.request("disabled")
+            self._wait("recover/wait-stop", START_S, "stopped", "freeze")
+
+    def _read_state(self) -> str:
+        guest = read_inventory(self.run, self.member, guest=self.vmid)["guests"].get(self.vmid)
+        return guest["ha"]["state"] if guest and guest["ha"] else ""
+
+    def _wait(self, key: str, seconds: float, *states: str) -> str:
+        """Wait until HA's manager has the service in one of some states, and return that state."""
+        state = ""
+
+        def describe_pending() -> str:
+            nonlocal state
+            state = self._read_state()
+            return "" if state in states else format_message("recover/state", state=state or "queued")
+
+        _wait(self.run, self.member, format_message(key, service=self.name), seconds, describe_pending)
+        return state

@@ -1,0 +1,144 @@
+"""The recovery of a guest from its replica, before and after its node's join."""
+
+import pytest
+
+from tests.support.guest_cluster import GuestCluster, disk
+from tests.support.joining_cluster import Cut
+
+
+def lose_guest(is_joined=True, replicas=None, **options):
+    """Return a cluster in which guest 200 has lost its disks with pve2."""
+    cluster = GuestCluster()
+    cluster.add_guest("200", "pve2", {"pve1": 60, "pve5": 600} if replicas is None else replicas, **options)
+    if is_joined:
+        assert cluster.type("rebuild")["result"] == "rebuilt"
+        cluster.wait(30)
+    cluster.effects = 0
+    return cluster
+
+
+def list_errors(report):
+    return [item["code"] for item in report["findings"] if item["severity"] == "error"]
+
+
+def assert_running(cluster):
+    assert cluster.running == {("200", "pve1")} and cluster.resources["vm:200"]["state"] == "started"
+    assert cluster.status["vm:200"] == {"node": "pve1", "state": "started"} | {"running": 1}
+
+
+@pytest.mark.parametrize("is_joined", [False, True])
+@pytest.mark.parametrize("state", ["freeze", "started", "error"])
+def test_a_guest_of_ha_ends_running_on_its_newest_replica(is_joined, state):
+    cluster = lose_guest(is_joined, ha=state)
+    assert (cluster.type("recover", "200", test=True)["result"], cluster.effects) == ("test", 0)
+    report = cluster.type("recover", "200")
+    assert (report["result"], report["node"]) == ("done", "pve1")
+    assert_running(cluster)
+    assert any("vm:200" in line and " s " in line for line in cluster.progress), "it says what it waits for"
+    cluster.effects = 0
+    assert (cluster.type("recover", "200")["result"], cluster.effects) == ("already", 0)
+
+
+def test_the_simulated_manager_punishes_a_file_that_moves_too_early():
+    cluster = lose_guest(ha="started")
+    cluster.pve_guests_request_state("pve1", "200", "disabled")
+    cluster.pve_guests_take("pve1", "200", "pve2")
+    cluster.wait(cluster.blocked["200"] - cluster.clock)
+    assert cluster.status["vm:200"]["state"] == "error"
+
+
+@pytest.mark.parametrize("is_joined", [False, True])
+@pytest.mark.parametrize("cut", range(3))
+def test_the_same_command_resumes_and_gives_ha_its_first_state_back(is_joined, cut):
+    cluster = lose_guest(is_joined, ha="started")
+    cluster.cut = cut
+    with pytest.raises(Cut):
+        cluster.type("recover", "200")
+    cluster.cut = None
+    assert cluster.type("recover", "200")["result"] == "done"
+    assert_running(cluster)
+
+
+@pytest.mark.parametrize("requested", ["stopped", "disabled", "ignored"])
+def test_a_guest_that_was_not_meant_to_run_stays_stopped(requested):
+    cluster = lose_guest(ha="stopped", state=requested)
+    assert cluster.type("recover", "200")["result"] == "done"
+    cluster.wait(60)
+    assert cluster.configs["200"][0] == "pve1" and not cluster.running
+    assert cluster.resources["vm:200"]["state"] == requested
+
+
+def test_any_other_guest_moves_when_its_start_has_ended_and_gets_its_command():
+    cluster = lose_guest(folder="lxc")
+    end = cluster.blocked["200"] = cluster.clock + 200
+    report = cluster.type("recover", "200")
+    assert cluster.configs["200"][0] == "pve1" and cluster.clock >= end
+    assert "pct start 200" in report["next"][0]
+
+
+def test_nothing_moves_while_ha_does_not_let_go():
+    cluster = lose_guest(ha="started")
+    cluster.blocked["200"] = 1e9
+    report = cluster.type("recover", "200")
+    assert list_errors(report) == ["recover-failed"] and cluster.configs["200"][0] == "pve2"
+
+
+def silence_zfs(cluster):
+    cluster.returns["pve_guests.volumes", "pve5"] = "zfs hangs"
+
+
+def silence_minion(cluster):
+    cluster.sim.silent.add("pve5")
+
+
+def export_replica(cluster):
+    cluster.pools["pve5"] = None
+
+
+def export_original(cluster):
+    cluster.pools["pve2"] = None
+
+
+def drop_second_disk(cluster):
+    for name in ("pve1", "pve5"):
+        del cluster.pools[name][disk(200, 1)]
+
+
+@pytest.mark.parametrize(
+    ("fault", "code"),
+    [
+        (silence_zfs, "recover-unasked"),
+        (silence_minion, "recover-unasked"),
+        (export_replica, "recover-unasked"),
+        (export_original, "recover-storage"),
+        (drop_second_disk, "recover-partial"),
+    ],
+)
+def test_in_doubt_nothing_moves_unforced(fault, code):
+    cluster = lose_guest(disks=2, ha="error")
+    fault(cluster)
+    assert (list_errors(cluster.type("recover", "200")), cluster.effects) == ([code], 0)
+    assert cluster.type("recover", "200", force=[code])["result"] == "done"
+    assert cluster.configs["200"][0] == "pve1"
+    assert cluster.resources["vm:200"]["state"] == ("disabled" if code == "recover-partial" else "started")
+
+
+@pytest.mark.parametrize("why", ["no replica", "surviving disk", "silent node", "disarmed", "no such guest"])
+def test_what_no_force_overrides(why):
+    cluster = lose_guest(replicas={} if why == "no replica" else None, disks=2, ha="error")
+    if why == "surviving disk":
+        cluster.pools["pve2"][disk(200)] = {"synced": None, "is_written": True}
+    elif why == "silent node":
+        cluster.sim.silent.add("pve2")
+    elif why == "disarmed":
+        cluster.texts["ha/manager_status"] = '{"disarm": {"mode": "freeze"}}'
+    force = ["recover-refused", "recover-unasked", "recover-storage", "recover-partial"]
+    report = cluster.type("recover", "999" if why == "no such guest" else "200", force=force)
+    assert (report["result"], list_errors(report), cluster.effects) == ("refused", ["recover-refused"], 0)
+
+
+def test_the_node_on_which_the_guest_ran_last_wins_over_a_replica_of_the_same_snapshot():
+    """HA has recovered the guest onto a node without a replica, and its first node is back."""
+    cluster = lose_guest(replicas={"pve1": 60, "pve5": 60}, ha="error")
+    cluster.pools["pve5"][disk(200)]["is_written"] = True
+    assert cluster.type("recover", "200")["node"] == "pve5"
