@@ -33,6 +33,7 @@ from pve_corosync.highstate.enforced_layout_run import HighstateRun
 from pve_corosync.masterless import node_request, node_run
 from pve_corosync.masterless.apply import apply_on_node
 from pve_corosync.node import data_network, link_block, ping, runs
+from pve_corosync.node.step import LAST_LINK_S, leaves_one_link
 from pve_corosync.node.trial import TRIAL_S
 from pve_corosync.pillar.config import load_config
 from pve_corosync.plan.plan import Step
@@ -496,7 +497,8 @@ class SimulatedCluster(FollowupFunctions, GuardFunctions, MemberFunctions):
                     self.block(name, step["trial"], link_block.ABANDONED_S)
                     return outcome | {"error": "the test writes hang", "code": WRITES_STALLED}
                 outcome["seconds"]["trial"] = 0.2
-            if step["wait"]["writable"] and not self.send_through_totem(name, step):
+            waiting = step | {"deadline_s": self.find_patience(name, step)}
+            if step["wait"]["writable"] and not self.send_through_totem(name, waiting):
                 outcome["seen"]["writable"] = False
                 return outcome | {"error": "not seen", "code": compat.TIMED_OUT, "missing": ["writable"]}
             if step["wait"]["writable"]:
@@ -522,6 +524,12 @@ class SimulatedCluster(FollowupFunctions, GuardFunctions, MemberFunctions):
     def lift_blocks(self):
         if self.blocked_until:
             self.sim.muted, self.blocked_until = frozenset(), 0
+
+    def find_patience(self, name, step):
+        """The seconds for which a node waits for the effects of a step that it has loaded."""
+        is_sound = not self.sim.missing(Step.read(step)) and not self.sim.is_resending(name)
+        is_last = step["act"] == "cluster" and leaves_one_link(step)
+        return LAST_LINK_S if is_last and not is_sound else step["deadline_s"]
 
     def send_through_totem(self, name, step):
         """Wait for a reload or a write of a node; return whether it got through in the step's time."""

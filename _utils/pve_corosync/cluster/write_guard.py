@@ -11,7 +11,7 @@ from typing import Any, Literal
 
 from pve_corosync import conf
 from pve_corosync.addresses import canonical
-from pve_corosync.cluster import blame, pauses, quality, traffic
+from pve_corosync.cluster import blame, pauses, traffic
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.node import Node
 from pve_corosync.findings import Finding, found
@@ -69,17 +69,6 @@ def sample_links(node: Node, address: str, retransmits: int) -> GuardSample:
         token_s=(node.runtime.get("token") or 0) / 1000,
         has_paused=pauses.has_just_paused(node),
     )
-
-
-def loses_packets(node: Node, addresses: dict[str, str]) -> bool | None:
-    """Return whether a node's echoes show a fault of a network; None if they have measured no path.
-
-    :param addresses: ``{node: address}`` of this node and of the peers that count.
-    """
-    cluster = Cluster({node.name: node})
-    paths = [{name: addresses[name] for name in (node.name, peer)} for peer in addresses if peer != node.name]
-    measured = [ends for ends in paths if quality.list_bursts(cluster, ends)]
-    return any(quality.is_disturbing(cluster, node, ends) for ends in measured) if measured else None
 
 
 class GuardRule:

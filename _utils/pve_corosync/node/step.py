@@ -28,7 +28,7 @@ from pve_corosync.node import (
     systemd_timer,
     write_guard,
 )
-from pve_corosync.node.trial import TRIAL_S, run_trial
+from pve_corosync.node.trial import TRIAL_S, is_link_sound, run_trial
 from pve_corosync.node.wait import MAX_DEADLINE, wait
 from pve_corosync.tools.corosync import OutputError
 
@@ -37,6 +37,8 @@ log = logging.getLogger(__name__)
 #: pmxcfs writes the local files and reloads the partition 1 s later. After this many seconds, that reload
 #: counts as missed on this node.
 RELOAD_OVERDUE = 2.5
+#: seconds for the effects of a step that leaves one link, unless that link proves sound.
+LAST_LINK_S = 5.0
 #: seconds between two looks for that reload while it is due.
 POLL_S = 0.03
 #: grace period after the step's deadline for a write or restart in progress. After that it keeps running, and
@@ -84,6 +86,11 @@ def _require_stage(txn: str, data: bytes) -> set[str]:
             run["checked"].append(digest)
         runs.renew(run)
         return set(run["checked"])
+
+
+def leaves_one_link(step: dict) -> bool:
+    """Return whether a step removes all links but one, which has been connected since an earlier step."""
+    return bool(step.get("remove")) and not step.get("add") and len(conf.parse(step["conf"]).links()) == 1
 
 
 class StepExecutor:
@@ -184,8 +191,12 @@ class StepExecutor:
                 self.outcome["notes"].append(text)
                 overdue = math.inf
             time.sleep(POLL_S if overdue and overdue < math.inf else 0.1)
-        # a link on trial does not connect any more once a peer has blocked it
-        self.wait(max(TRIAL_S, self.remaining() / 3) if self.step.get("trial") else MAX_DEADLINE)
+        if self.step.get("trial"):  # that link does not connect any more once a peer has blocked it
+            self.wait(max(TRIAL_S, self.remaining() / 3))
+        elif leaves_one_link(self.step):
+            self.wait_on_last_link()
+        else:
+            self.wait()
         if not self.outcome["missing"] and files.read(self.path) != self.data:
             text = "does not hold the bytes of the cluster file: see journalctl -u pve-cluster"
             self.fail(f"{self.path} {text}")
@@ -421,6 +432,16 @@ class StepExecutor:
         self.outcome["without_quorum_s"] += waited["without_quorum_s"]
         for part, seconds in waited["seconds"].items():
             self.outcome["seconds"].setdefault(part, round(offset + seconds, 3))
+
+    def wait_on_last_link(self) -> None:
+        """Give up early unless the link is sound: no guard is left, and the run must end an outage."""
+        self.wait(LAST_LINK_S)
+        if not self.outcome["missing"]:
+            return
+        (link,) = conf.parse(self.step["conf"]).links().values()
+        nodes = {self.node}.union(*self.list_awaited_peers().values())
+        if is_link_sound(self.node, {name: link["addresses"][name] for name in nodes}):
+            self.wait()
 
     def list_awaited_peers(self) -> dict[int, list[str]]:
         """Return ``{link: peers}`` of the connections that the step waits for on this node."""

@@ -10,9 +10,9 @@ import time
 from collections.abc import Iterable, Mapping
 from typing import Any
 
-from pve_corosync.cluster import blame
+from pve_corosync.cluster import blame, quality
+from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.node import Node
-from pve_corosync.cluster.quality import rate_bursts
 from pve_corosync.node import burst, daemon, etc_pve_client, timed_write
 from pve_corosync.node.wait import CHECK_TIMEOUT
 from pve_corosync.tools import corosync, pause_record
@@ -43,8 +43,9 @@ def run_trial(name: str, trial: Mapping[str, Any], paths: Paths) -> tuple[str, b
     peers = [peer for peer in after.links if any(before.links.get(peer, {}).values())]
     steady = [_list_steady_links(before, after, peer) for peer in peers if peer in trial["sockets"]]
     has_paused = any(pause["ago"] <= time.monotonic() - began for pause in after.pauses)
+    addresses = {node: sockets[0][0] for node, sockets in trial["sockets"].items()}
     evidence = blame.Evidence(
-        loses_packets=_are_echoes_lost(name, trial),
+        loses_packets=are_echoes_lost(after, addresses.pop(name), addresses),
         has_link_failed=any(not links.issuperset(trial["links"]) for links in steady),
         is_resending=blame.is_resending(counts),
         has_paused=has_paused or not all(steady),  # a peer that pauses or dies is lost on all links
@@ -62,12 +63,28 @@ def _list_steady_links(before: Node, after: Node, peer: str) -> set[int]:
     }
 
 
-def _are_echoes_lost(name: str, trial: Mapping[str, Any]) -> bool | None:
-    """Return whether the network on trial loses echoes; None if a filter may have stopped them."""
-    addresses = {node: sockets[0][0] for node, sockets in trial["sockets"].items()}
-    rows = burst.start_bursts(name, [addresses])().values()
-    rated = [rate_bursts([row]) for row in rows if row.get("scattered") or not row["lost"]]
-    return any(quality and quality.is_unstable for quality in rated) if rated else None
+def are_echoes_lost(node: Node, own: str, peers: Mapping[str, str]) -> bool | None:
+    """Return whether a network loses echoes that Corosync would need; None if a filter may have stopped them.
+
+    :param node: this node, with its links. :param own: its address there. :param peers: ``{node: address}``.
+    """
+    bursts = burst.start_bursts(node.name, [{node.name: own, **peers}])()
+    node = node.with_facts(bursts=bursts, lacks_exchange=True)
+    cluster = Cluster({node.name: node})
+    paths = [{node.name: own, peer: address} for peer, address in peers.items()]
+    measured = [ends for ends in paths if quality.list_bursts(cluster, ends)]
+    return any(quality.is_disturbing(cluster, node, ends) for ends in measured) if measured else None
+
+
+def is_link_sound(name: str, addresses: Mapping[str, str]) -> bool:
+    """Return whether the only link connects all peers, and is known to carry their echoes.
+
+    :param name: this node. :param addresses: ``{node: address}`` of the link's ends that count.
+    """
+    node = _query_daemon()
+    peers = {peer: address for peer, address in addresses.items() if peer != name}
+    is_connected = all(any(node.links.get(peer, {}).values()) for peer in peers)
+    return is_connected and are_echoes_lost(node, addresses[name], peers) is False
 
 
 def _query_daemon() -> Node:

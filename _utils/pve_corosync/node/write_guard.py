@@ -25,7 +25,7 @@ from pve_corosync.cluster import write_guard
 from pve_corosync.cluster.node import Node
 from pve_corosync.cluster.step_outcome import WRITES_STALLED
 from pve_corosync.conf import ConfError
-from pve_corosync.node import burst, daemon, etc_pve_client, etc_pve_lock, files, link_block, runs
+from pve_corosync.node import daemon, etc_pve_client, etc_pve_lock, files, link_block, runs, trial
 from pve_corosync.node.systemd_timer import GUARD, ROLLBACK
 from pve_corosync.tools import corosync, pause_record
 
@@ -114,12 +114,14 @@ class Guard:
 
     def check(self) -> bool:
         """Take one sample, and act on it; return whether the guard goes on."""
-        if not GUARD.read_record() or self._has_one_network():
+        if not GUARD.read_record():
             return False
         unwritten_s = time.monotonic() - (self.unwritten_since or time.monotonic())
         sample = self._take_sample(
             sends_packets=self.is_writing and unwritten_s >= write_guard.FAILED_AFTER_S
         )
+        if not sample and self._has_one_network():
+            return False
         self.rule.update(time.monotonic(), sample, unwritten_s)
         if self.rule.has_failed:
             self.record.setdefault("failed", time.time())
@@ -136,7 +138,7 @@ class Guard:
         self.has_ended.set()
 
     def _has_one_network(self) -> bool:
-        """Return whether the last step has arrived. The daemon may load its file, and then not answer."""
+        """Return whether the last step's file has arrived, which a daemon that does not answer may run."""
         with contextlib.suppress(OSError, ConfError):
             text = files.read_text(files.path(files.LOCAL_CONF))
             return not write_guard.has_spare_link(text, self.record["address"])
@@ -149,17 +151,13 @@ class Guard:
             return None
         stats = daemon.parse_output(corosync.cmap, results["stats"])
         facts = {"runtime": runtime, "links": links, "pauses": pause_record.parse_stats(stats, time.time())}
-        node = Node("", facts)
-        sample = write_guard.sample_links(node, self.record["address"], stats.get("stats.srp.mcast_retx", 0))
-        return replace(sample, loses_packets=self._test_network(node, sample)) if sends_packets else sample
-
-    def _test_network(self, node: Node, sample: write_guard.GuardSample) -> bool | None:
-        """Send echoes to the peers on the guarded network; return whether it loses packets."""
-        own = self.record["address"]
-        link = next((ends for ends in node.running.values() if own in ends.values()), {})
-        addresses = {node.name: own} | {peer: link[peer] for peer in sample.peers if peer in link}
-        bursts = burst.start_bursts(node.name, [addresses])()
-        return write_guard.loses_packets(node.with_facts(bursts=bursts, lacks_exchange=True), addresses)
+        node, address = Node("", facts), self.record["address"]
+        sample = write_guard.sample_links(node, address, stats.get("stats.srp.mcast_retx", 0))
+        if not sends_packets:
+            return sample
+        link = next((ends for ends in node.running.values() if address in ends.values()), {})
+        peers = {peer: link[peer] for peer in sample.peers & link.keys()}
+        return replace(sample, loses_packets=trial.are_echoes_lost(node, address, peers))
 
     def _save_record(self) -> None:
         if GUARD.read_record() not in (None, self.record):
