@@ -2,6 +2,7 @@
 
 corosync.conf marks it with priority 0, which Corosync treats as the default of 1. So every master and node
 recognizes it without a record, also after an interrupted run. ``plan.backup_choice`` chooses it.
+A pillar may give a link that priority, too; the layout record then tells the two apart.
 """
 
 from __future__ import annotations
@@ -11,10 +12,9 @@ from dataclasses import replace
 from pve_corosync.cluster.base_layout import read_link_options
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.effective_layout import name_network
+from pve_corosync.cluster.layout_record import BACKUP_MARK
+from pve_corosync.cluster.node import Node
 from pve_corosync.pillar.layout import Layout, Link
-from pve_corosync.pillar.link_options import to_conf
-
-MARK = to_conf({"priority": 0})
 
 
 def find_backup_links(cluster: Cluster, layout: Layout) -> dict[int, Link]:
@@ -23,10 +23,23 @@ def find_backup_links(cluster: Cluster, layout: Layout) -> dict[int, Link]:
     for node in cluster.nodes.values():
         for number in node.running.keys() - layout.links.keys():
             options = read_link_options(cluster.view, number)
-            if MARK.items() <= options.items():
+            is_marked = BACKUP_MARK.items() <= options.items()
+            if is_marked and not _is_from_pillar(cluster, layout, node, number):
                 addresses = node.running[number]
                 links[number] = Link(name_network(layout, addresses), addresses, options, optional=True)
     return links
+
+
+def _is_from_pillar(cluster: Cluster, layout: Layout, node: Node, number: int) -> bool:
+    """Return whether a marked link belongs to the recorded layout, and not to a change to this one."""
+    record = cluster.find_newest_note(layout.cluster_name)
+    if not record:
+        return False
+    is_unchanged = node.version == record.version
+    if record.layout != layout.name:
+        return is_unchanged
+    # releases before 0.7.0 record no ``finishing``, and keep no backup link
+    return number in (record.lowest or ()) or (is_unchanged and record.finishing is None)
 
 
 def add_backup_links(cluster: Cluster, layout: Layout) -> Layout:

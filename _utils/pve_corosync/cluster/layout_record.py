@@ -18,6 +18,7 @@ from pve_corosync import addresses as ip
 from pve_corosync.cluster import response_schemas
 from pve_corosync.pillar import derived_layouts
 from pve_corosync.pillar.layout import Layout
+from pve_corosync.pillar.link_options import to_conf
 
 FILE_NAME = "reached.json"
 FORMAT = 1
@@ -49,7 +50,10 @@ FORM = {
     "announced finishing": response_schemas.flag,
     "relapses": response_schemas.COUNT,
     "console": response_schemas.text,
+    "lowest": [response_schemas.LINK],
 }
+#: the options by which ``cluster.backup_link`` recognizes such a link.
+BACKUP_MARK = to_conf({"priority": 0})
 #: the cause of leaving a network that worked. Any other cause is a value of ``reach.NetworkState``.
 ASKED = "asked"
 #: the values of ``by`` for runs that nobody has typed.
@@ -111,6 +115,8 @@ class LayoutRecord:
     finishing: bool | None = None
     #: the automatic failbacks in a row that did not last. On the pillar's layout, None unless one led there.
     relapses: int | None = None
+    #: the links to which the pillar gives the priority that marks a backup link. None before 0.8.0.
+    lowest: list[int] | None = None
 
     def list_left(self, networks: Networks) -> list[str]:
         """Return the present names of the networks that the layout left."""
@@ -154,7 +160,7 @@ class LayoutRecord:
 
 
 def describe_networks(layout: Layout) -> dict[str, Any]:
-    """Return the fields of a layout's record that identify its networks by address."""
+    """Return the fields of a layout's record that identify its networks by address, and its links."""
     addresses = {name: sorted(rows.values()) for name, rows in layout.networks.items()}
     abandoned = set(layout.abandoned_addresses)
     return {
@@ -162,6 +168,9 @@ def describe_networks(layout: Layout) -> dict[str, Any]:
         "via": {layout.via: addresses[layout.via]} if layout.via else {},
         "derived": bool(layout.avoids),
         "base": layout.base and _describe_base(layout.base),
+        "lowest": sorted(
+            n for n, link in layout.links.items() if BACKUP_MARK.items() <= link.options.items()
+        ),
     }
 
 

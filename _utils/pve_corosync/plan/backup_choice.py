@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import enum
 
-from pve_corosync.cluster.backup_link import MARK, find_backup_links
+from pve_corosync.cluster.backup_link import find_backup_links
 from pve_corosync.cluster.base_layout import read_link_options
+from pve_corosync.cluster.layout_record import BACKUP_MARK
 from pve_corosync.cluster.topology import Addresses, Topology, address_sets, links_in
 from pve_corosync.commands import FAILOVER
 from pve_corosync.pillar.layout import Link
@@ -38,7 +39,8 @@ def choose_backup_link(view: Topology, carrier: Addresses | None) -> dict[int, L
     network = view.network_of(carrier)
     for number in working:
         if running[number].addresses == carrier and number not in view.goal:
-            return {number: Link(network, carrier.of, read_link_options(view.cluster.view, number) | MARK)}
+            options = read_link_options(view.cluster.view, number) | BACKUP_MARK
+            return {number: Link(network, carrier.of, options)}
     # a new number has a new port, which can be opened and tested only on a network of the pillar
     if network not in view.layout.networks:
         return {}
@@ -46,4 +48,4 @@ def choose_backup_link(view: Topology, carrier: Addresses | None) -> dict[int, L
     if any(view.goal.get(number) == running[number] for number in working if number != preferred):
         return {}  # a link of the layout serves the purpose
     free = free_numbers(links_in([view.goal, *view.current.values()]), view.elsewhere)
-    return {free[0]: Link(network, carrier.of, MARK)} if free else {}
+    return {free[0]: Link(network, carrier.of, BACKUP_MARK)} if free else {}
