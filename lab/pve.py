@@ -118,7 +118,7 @@ def seed(disk, root):
     disk.copy(STANDINS / "ifquery", "/usr/sbin/ifquery", 0o755)
     if not needs_storage(root):
         disk.copy(STANDINS / "zfs", "/usr/sbin/zfs", 0o755)
-    for daemon in ("pve-firewall", "pveproxy"):
+    for daemon in ("pve-firewall", "pveproxy", "idle-daemon"):
         disk.copy(STANDINS / daemon, f"/usr/lib/pve-standins/{daemon}", 0o755)
     if not (root and find(root, "usr/sbin/pve-firewall")):
         disk.link("/usr/sbin/pve-firewall", "/usr/lib/pve-standins/pve-firewall")

@@ -6,12 +6,13 @@ import ipaddress
 import json
 import os
 import re
-import signal
 import socket
 import subprocess
 import sys
 import time
 from pathlib import Path
+
+from daemon_lib import Daemon
 
 from . import ruleset
 
@@ -34,9 +35,8 @@ def main(arguments: list[str]) -> int:
 
 
 def run_daemon() -> None:
-    """Follow the files, and keep the local network that was found first until a SIGHUP."""
-    signals = [signal.SIGHUP, signal.SIGTERM]
-    signal.pthread_sigmask(signal.SIG_BLOCK, signals)
+    """Follow the files, and keep the local network that was found first until a reload."""
+    daemon = Daemon()
     local_network = None
     while True:
         try:
@@ -48,12 +48,9 @@ def run_daemon() -> None:
             load(table)
         except (OSError, KeyError, ValueError, subprocess.CalledProcessError) as error:
             print(f"status update error: {error}", file=sys.stderr, flush=True)
-        received = signal.sigtimedwait(signals, UPDATE_SECONDS)
-        if received and received.si_signo == signal.SIGTERM:
+        if not daemon.sleep(UPDATE_SECONDS):
             load("")
             return
-        if received:
-            local_network = None
 
 
 def print_status() -> None:
