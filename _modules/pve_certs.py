@@ -12,6 +12,7 @@ Everything is read from the files themselves: ``pvecm updatecerts`` prints nothi
 import contextlib
 import datetime
 import logging
+import time
 from typing import TYPE_CHECKING
 
 from pve_corosync.node.upgrade import renew
@@ -21,6 +22,7 @@ renew(globals())
 import salt.utils.path
 from pve_corosync.adapters.salt_module import public
 from pve_corosync.api.arguments import Flag, Line
+from pve_corosync.api.public_function import internal
 from salt.exceptions import CommandExecutionError
 
 try:
@@ -35,9 +37,10 @@ except ImportError:
 from pve_corosync import addresses
 from pve_corosync.cluster import certificates
 from pve_corosync.node import certificate as node_certificate
+from pve_corosync.node import cluster_file, etc_pve_client, etc_pve_lock, pveproxy
 from pve_corosync.node import files as node_files
-from pve_corosync.node import pveproxy
-from pve_corosync.tools import ssh
+from pve_corosync.node import services as node_services
+from pve_corosync.tools import hosts, ssh
 
 if TYPE_CHECKING:
     from pve_corosync.adapters.salt_globals import __pillar__, __salt__
@@ -49,6 +52,10 @@ __virtualname__ = "pve_certs"
 HOST_KEY = "/etc/ssh/ssh_host_rsa_key.pub"
 AUTHORITY = "pve-root-ca.pem"
 PEM_BEGIN = "-----BEGIN CERTIFICATE-----"
+#: seconds without the cluster's lock after which no other node is taken to be on its way to a renewal.
+PEERS_IDLE_S = 5.0
+#: the longest wait for other nodes, in seconds.
+PEERS_TIMEOUT_S = 45.0
 
 
 def __virtual__() -> str | tuple[bool, str]:
@@ -73,7 +80,7 @@ def facts(address: Line | None = None) -> dict:
     "host_key": {"type", "fingerprint"} | None, "known_hosts": {node: {"present", "ok", "fingerprints",
     "why"}}, "faults": [text], "to_update": [text], "problems": [text], "host_key_problems": [text],
     "served": {"fingerprint", "file", "expected"} | None, "not_served": text, "restorable": [address],
-    "reloads_services": True}``.
+    "reloads_services": True, "defers_reload": True}``.
 
     ``damaged`` is the reason why the file is not a certificate. ``faults`` lists the problems of the
     certificate, ``host_key_problems`` the others, ``problems`` all of them, and ``to_update`` those that
@@ -128,12 +135,13 @@ def facts(address: Line | None = None) -> dict:
         "not_served": pveproxy.describe_mismatch(served),
         "restorable": certificate_backups.list_restorable_addresses(files[pem]) if certificate else [],
         "reloads_services": True,  # tells the master that update() takes the argument services
+        "defers_reload": True,  # and the argument reload
     }
     return certificates.accept_kept(answer, keep=False)
 
 
 @public
-def update(force: Flag | None = None, services: Flag = False) -> dict:
+def update(force: Flag | None = None, services: Flag = False, reload: Flag = True) -> dict:
     """
     Update this node's host key file, renew its certificate if necessary, and verify both.
 
@@ -152,6 +160,9 @@ def update(force: Flag | None = None, services: Flag = False) -> dict:
     services
         Reload all services that cache addresses, not only pveproxy. ``services`` in the result is None
         unless that succeeded.
+
+    reload
+        False leaves every reload to ``corosync.reload_services`` or the state ``pve_node.trusted``.
 
     Returns ``{"changed", "forced", "before": fingerprint|None, "after": fingerprint, "backup": path|None,
     "restored": bool, "facts": …, "services": …}``. Raises CommandExecutionError if there is still a problem
@@ -176,14 +187,16 @@ def update(force: Flag | None = None, services: Flag = False) -> dict:
         backup = node_certificate.update(force).backup
     elif certificates.needs_host_key(before, before["node"]):
         node_certificate.update(force=False)
-    reloaded = __salt__["pve_node.reload_services"]() if services else None
-    if not reloaded or reloaded["services"]["pveproxy"]["why"]:
+    reloaded = __salt__["pve_node.reload_services"]() if reload and services else None
+    if reload and (not reloaded or reloaded["services"]["pveproxy"]["why"]):
         pveproxy.load_certificate()
     after = certificates.accept_kept(facts(), keep)
     if after["to_update"]:
         raise CommandExecutionError("after pvecm updatecerts: " + "; ".join(after["to_update"]))
     old = certificate["fingerprint"] if certificate else None
     new = after["certificate"]["fingerprint"]
+    if old != new and not reload:
+        node_services.mark_due()
     log.info("updatecerts done%s: certificate %s", " with --force" if force else "", new)
     return {
         "changed": old != new,
@@ -195,6 +208,47 @@ def update(force: Flag | None = None, services: Flag = False) -> dict:
         "facts": after,
         "services": reloaded if reloaded and not reloaded["failed"] else None,
     }
+
+
+@internal
+@public
+def wait_for_peers() -> list[str]:
+    """Wait while other nodes are about to renew their certificates, and return those that have not.
+
+    pveproxy pins a peer's fingerprint, and does not read it again within a minute of its own reload
+    (PVE/CertCache.pm). So all renewals must come before the reloads. Without a master nobody orders them:
+    a node shows that it is at work by the cluster's lock, under which it moves its name and renews.
+    """
+    start = busy = time.monotonic()
+    while outdated := _list_outdated_peers():
+        now = time.monotonic()
+        if etc_pve_client.read([etc_pve_lock.HOLDER], cluster_file.READ_TIMEOUT)[etc_pve_lock.HOLDER]:
+            busy = now
+        if now - busy >= PEERS_IDLE_S or now - start >= PEERS_TIMEOUT_S:
+            break
+        time.sleep(0.5)
+    return outdated
+
+
+def _list_outdated_peers() -> list[str]:
+    """Return the online peers whose certificate lacks the address that their name has in ``/etc/hosts``."""
+    members = __salt__["pmxcfs.members"]()
+    peers = [
+        name for name, row in members["nodelist"].items() if row["online"] and name != members["nodename"]
+    ]
+    named = hosts.names(node_files.read_text(node_files.path("/etc/hosts")), peers)
+    paths = {peer: f"nodes/{peer}/pve-ssl.pem" for peer in peers if named[peer]}
+    files = __salt__["pmxcfs.files"](AUTHORITY, *paths.values())
+    outdated = []
+    for peer, path in paths.items():
+        address = named[peer][0]
+        certificate = _certificate(path, files[path], peer, address)[0]
+        is_foreign = bool(certificate) and _is_foreign(files[path], files[AUTHORITY])
+        if certificates.needs_renewal(
+            {"certificate": certificate, "foreign": is_foreign}, address, keep=False
+        ):
+            outdated.append(peer)
+    return outdated
 
 
 def _restore_earlier(before: dict) -> str | None:

@@ -22,6 +22,8 @@ if TYPE_CHECKING:
 __virtualname__ = "pve_node"
 
 KEPT_BECAUSE = {"foreign": "the cluster's CA did not issue it", "pillar": "the pillar says so"}
+#: the keys of a state, as Salt compiles it, that do not make it conditional.
+PLAIN_KEYS = {"state", "fun", "name", "order", "require", "require_in", "failhard", "layout"}
 
 
 def __virtual__() -> str | tuple[bool, str]:
@@ -37,7 +39,8 @@ def primary(
     """
     Ensure that the node names, replication and migration use a layout's primary network.
 
-    The state updates ``/etc/hosts``, and restarts pve-cluster if this node's address has changed.
+    The state updates ``/etc/hosts``, and restarts pve-cluster if this node's address has changed. If
+    ``pve_node.trusted`` follows in the same run, that state reloads the services for both.
 
     name
         The ID of the state. It has no effect.
@@ -57,7 +60,8 @@ def primary(
           pve_node.primary:
             - require: [corosync: links]
     """
-    held = __salt__["pve_node.hold_primary"](layout, test=__opts__["test"], wait=wait, force=force)
+    options = {"test": __opts__["test"], "wait": wait, "force": force, "reload": not _is_trusted_next()}
+    held = __salt__["pve_node.hold_primary"](layout, **options)
     comment = ""
     if held["changes"]:
         parts = {
@@ -109,6 +113,17 @@ def trusted(name: Name, layout: Name | None = None) -> dict:
     note = f"the certificate is kept, as {KEPT_BECAUSE[kept['reason']]}: {'; '.join(kept['faults'])}"
     ret = _ended(held, comment if held["changes"] else "the host key is in order", [note])
     return ret | {"warnings": [note]} if kept["reason"] == "foreign" else ret
+
+
+def _is_trusted_next() -> bool:
+    """Return whether the state ``trusted`` is still to come in this run, without a condition."""
+    if any(tag.endswith("_|-trusted") for tag in globals().get("__running__") or ()):
+        return False
+    return any(
+        (chunk.get("state"), chunk.get("fun")) == (__virtualname__, "trusted")
+        and all(key in PLAIN_KEYS or key.startswith("__") for key in chunk)
+        for chunk in globals().get("__lowstate__", ())
+    )
 
 
 def _ended(held: dict, comment: str, notes: Iterable[str] = ()) -> dict:

@@ -126,14 +126,16 @@ class Pair:
         self.context = {}
         return salt.loader.minion_mods(self.opts(), context=self.context)[function](*args, **kwargs)
 
-    def state(self, function, name, test=False, **kwargs):
+    def state(self, function, name, test=False, lowstate=(), **kwargs):
         """
-        Call a state function on pve1.
+        Call a state function on pve1; ``lowstate`` has the states of the same run.
         """
         opts = self.opts(test)
         functions = salt.loader.minion_mods(opts)
         utils = salt.loader.utils(opts)
-        return salt.loader.states(opts, functions, utils, {})[function](name, **kwargs)
+        states = salt.loader.states(opts, functions, utils, {})
+        states.inject_globals = {"__lowstate__": lowstate}
+        return states[function](name, **kwargs)
 
     def quorum(self, yes, dead=()):
         """

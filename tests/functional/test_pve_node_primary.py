@@ -146,6 +146,32 @@ def test_a_certificate_that_was_not_loaded_is_loaded_by_the_next_run(pair, refre
     assert pair.state("pve_node.trusted", "keys")["changes"] == {}
 
 
+def run_both_states(pair):
+    """Apply the two states as one highstate does, and return their results."""
+    lowstate = [{"state": "pve_node", "fun": "primary"}, {"state": "pve_node", "fun": "trusted"}]
+    return [pair.state(f"pve_node.{chunk['fun']}", "id", lowstate=lowstate) for chunk in lowstate]
+
+
+def test_both_states_together_reload_each_service_once(pair, refreshed):
+    assert [ret["result"] for ret in run_both_states(pair)] == [True, True]
+    assert sorted(refreshed()) == ["pve-cluster", "pve-firewall", "pvedaemon", "pveproxy", "pvestatd"]
+    assert [ret["changes"] for ret in run_both_states(pair)] == [{}, {}]
+
+
+@pytest.mark.nightly
+def test_a_renewal_that_fails_does_not_cost_the_names_their_reload(pair, refreshed):
+    pair.one.tool("pvecm", "exit 1")
+    assert [ret["result"] for ret in run_both_states(pair)] == [True, False]
+    assert refreshed().count("pve-firewall") == 1
+
+
+@pytest.mark.nightly
+def test_the_reload_is_not_left_to_a_state_that_may_not_run(pair, refreshed):
+    lowstate = [{"state": "pve_node", "fun": "trusted", "onlyif": "false"}]
+    assert pair.state("pve_node.primary", "names", lowstate=lowstate)["result"] is True
+    assert "pve-firewall" in refreshed()
+
+
 @pytest.fixture
 def missed(pair):
     """pve1 was off while a failover, which changed no link, took migration off its network."""

@@ -105,6 +105,33 @@ def test_a_reload_without_effect_is_an_error(node, proxy, monkeypatch):
         move(node, HOME)
 
 
+def test_a_renewal_waits_for_the_workers_that_have_the_old_certificate(node, proxy, monkeypatch):
+    monkeypatch.setattr(pveproxy, "RELOAD_TIMEOUT_S", 0.3)
+    node.file("proc/77/task/77/children", "78 ")
+    node.file("proc/78/cmdline", "pveproxy worker")
+    with pytest.raises(CommandExecutionError, match="workers"):
+        move(node, HOME)
+
+
+def test_the_reload_waits_for_a_peer_that_is_at_work_on_its_certificate(node, proxy):
+    node.file("etc/hosts", "203.0.113.20 pve2\n")
+    peer = node.file("etc/pve/nodes/pve2/pve-ssl.pem", certificate("pve2", "10.66.0.2"))
+    node.file("etc/pve/priv/pve-corosync.json", '{"node": "pve2"}')
+    node.pem.write_text(certificate("pve1", HOME, key=node.key))
+    node.hook("on-start", f'cp "{peer}" "$WORLD/seen.pem"; touch "$WORLD/reloaded"')
+    renewed = certificate("pve2", "203.0.113.20")
+    threading.Timer(1.5, peer.write_text, [renewed]).start()
+    assert node.salt["pve_node.reload_services"]()["failed"] == []
+    assert (node.bin.parent / "seen.pem").read_text() == renewed
+
+
+@pytest.mark.nightly
+def test_a_peer_that_does_nothing_is_not_waited_for(node):
+    node.file("etc/hosts", "203.0.113.20 pve2\n")
+    node.file("etc/pve/nodes/pve2/pve-ssl.pem", certificate("pve2", "10.66.0.2"))
+    assert node.salt["pve_certs.wait_for_peers"]() == ["pve2"]
+
+
 def test_the_administrators_own_certificate_is_the_one_to_serve(node, proxy):
     key = make_key()
     node.file("etc/pve/nodes/pve1/pveproxy-ssl.pem", certificate("pve.example", key=key) + certificate("ca"))

@@ -120,7 +120,7 @@ class FollowupFunctions:
             self.run_on_node(name, firewall_access.release_expired_entries, self.get_pillar())
         return {"due": "yes" if due else "", "done": {"tasks": {"gone": []}, "services": {}} if due else None}
 
-    def pve_certs_update(self, name, force=None, services=False):
+    def pve_certs_update(self, name, force=None, services=False, reload=True):
         if self.is_cluster_locked:
             return "the lock of the cluster is held"
         address = self.sim.daemons[name].published
@@ -129,6 +129,8 @@ class FollowupFunctions:
         restored = before != address and address in earlier
         earlier.add(before)
         changed = bool(force) or before != address
+        if changed and not reload:
+            self.due.add(name)
         can_reload = services and ("corosync.refresh_services", name) not in self.returns
         reloaded = self.corosync_refresh_services(name, always=True)["done"] if can_reload else None
         outcome = {"changed": changed, "restored": restored, "before": before, "after": address}
@@ -150,6 +152,7 @@ class FollowupFunctions:
             "host_key_problems": [],
             "kept": None,
             "reloads_services": True,
+            "defers_reload": True,
             "restorable": sorted(self.certified_earlier.get(name, ())),
         }
         found = certificates.accept_kept(found, keep=False)

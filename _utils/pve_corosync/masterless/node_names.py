@@ -2,12 +2,14 @@
 
 Each node runs the master's phases (``run.followup_phases``) for itself; the cluster's lock lets only one
 restart pve-cluster at a time. The node that has moved the links asks the others to do so, over ssh: their
-own commands may have ended long ago. Replication is left to the scheduler of Proxmox VE.
+own commands may have ended long ago. It reloads its services last, when all certificates are renewed.
+Replication is left to the scheduler of Proxmox VE.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable
+from functools import partial
 
 from pve_corosync.findings import Finding, errors, found
 from pve_corosync.masterless.node_checklist import report_checklist
@@ -35,14 +37,20 @@ def move_names(run: NodeRun, links_result: Result, asks_peers: bool) -> Result:
     :param asks_peers: have the other nodes run their phases, too.
     """
     links_summary = run.report.get("summary", "")
+    functions: list[Callable[..., Report]] = [_move_primary]
+    if _can_check_certificate(run):
+        functions.append(partial(followup_phases.update_certs, services=False))
     try:
-        changed, failed = _run_own_phases(run)
+        changed, failed = _run_own_phases(run, functions)
     except LockHeld as exc:
         changed, failed = False, exc.findings
     pending: dict[str, str] = {}
     if asks_peers and not failed:
         peers_changed, failed, pending = _run_peer_phases(run)
         changed = changed or peers_changed
+    if changed or not failed:  # after a failure too, or pveproxy would keep a certificate that was replaced
+        reloaded, reload_errors = _run_own_phases(run, [followup_phases.reload_services])
+        changed, failed = changed or reloaded, failed + reload_errors
     if changed or failed:
         run.refresh_facts()
         run.report["findings"] = [item for item in run.report["findings"] if item["code"] not in MOVED_CODES]
@@ -78,12 +86,8 @@ def preview_names(run: NodeRun, links_result: Result) -> Result:
     return run.ends("test", report["summary"])
 
 
-def _run_own_phases(run: NodeRun) -> tuple[bool, list[Finding]]:
-    """Run this node's phases; return whether they changed something, and the errors of one that failed."""
-    functions: list[Callable[..., Report]] = [_move_primary]
-    if _can_check_certificate(run):
-        functions.append(followup_phases.update_certs)
-    functions.append(followup_phases.reload_services)
+def _run_own_phases(run: NodeRun, functions: list[Callable[..., Report]]) -> tuple[bool, list[Finding]]:
+    """Run phases on this node; return whether they changed something, and the errors of one that failed."""
     changed = False
     for function in functions:
         report = function(run.request, run.backend)

@@ -97,6 +97,7 @@ on-node | {node}: {text}
 host-key | {node} has an outdated host key of {peer}
 host-key/none | {node} has no ssh_known_hosts of {peer}
 services-due | pve-firewall was not reloaded since pve-cluster last started: it still uses the old addresses
+services-due/marked | the services were not reloaded since this node's address or certificate changed
 services-due/access | cluster.fw still has this node's entries from the last failover
 job-way | PVE's ssh to {target} goes to {address} ({source}), not to {wanted}
 job-way/arrived | {target} received the ssh connection at {arrived}, not at {wanted}

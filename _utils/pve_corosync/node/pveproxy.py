@@ -9,13 +9,13 @@ import socket
 import ssl
 from typing import TypedDict
 
-from pve_corosync.node import certificate, cluster_file, etc_pve_client, files, subprocesses
+from pve_corosync.node import certificate, cluster_file, etc_pve_client, files, service_reload
 from pve_corosync.node.wait import poll_until
 from pve_corosync.tools import system
 
 PORT = 8006
 HANDSHAKE_TIMEOUT_S = 3.0
-#: a reload returns at once, and the old workers answer until the new ones have started.
+#: the old workers answer, with the old certificate, until 5 s after the daemon is back (PVE/Daemon.pm).
 RELOAD_TIMEOUT_S = 30.0
 DEFAULTS = "/etc/default/pveproxy"
 
@@ -59,20 +59,28 @@ def load_certificate() -> bool:
     served = read_served()
     if not served or served["fingerprint"] == served["expected"]:
         return False
-    subprocesses.output(["systemctl", "reload-or-restart", "pveproxy.service"], 60.0)
-    if served["fingerprint"]:
-        wait_for_certificate(served)
+    reload_proxy()
     return True
 
 
-def wait_for_certificate(before: ServedCertificate) -> None:
-    """Wait until the port serves its file.
+def reload_proxy() -> service_reload.Outcome:
+    """Reload pveproxy, and wait until every worker serves its file.
 
-    :param before: what :func:`read_served` returned before the reload.
-    :raises files.Failed: it does not, or not in time.
+    :raises files.Failed: the reload failed or had no effect.
     """
+    served = read_served()
+    if not served or not describe_mismatch(served):
+        return service_reload.reload_service("pveproxy")
+    old_workers = service_reload.list_workers("pveproxy")
+    outcome = service_reload.reload_service("pveproxy")
+    _wait_for_certificate(served, old_workers)
+    return outcome
 
+
+def _wait_for_certificate(before: ServedCertificate, old_workers: set[str]) -> None:
     def find_obstacle() -> str:
+        if any(os.path.exists(files.path(f"/proc/{pid}")) for pid in old_workers):
+            return "workers of pveproxy still have the old certificate"
         if (address := _find_listener()) and (fingerprint := _fetch_fingerprint(address)):
             return describe_mismatch(before | {"fingerprint": fingerprint})
         return f"pveproxy does not answer on port {PORT}"

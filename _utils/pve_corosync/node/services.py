@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import contextvars
+import os
 from collections.abc import Iterable
 from typing import Any
 
@@ -13,6 +15,7 @@ from pve_corosync.node import (
     files,
     firewall_access,
     pveproxy,
+    service_reload,
     stored_records,
     subprocesses,
 )
@@ -25,6 +28,10 @@ FIREWALL = "pve-firewall"
 STAMP = f"{files.STATE_DIR}/services-looked.json"
 #: these read .members on each request; they are reloaded to close their open connections.
 RELOADED = ("pvestatd", "pvedaemon", "pveproxy")
+#: exists while a reload is owed: a name has moved or a certificate is new.
+DUE = f"{files.STATE_DIR}/services-due"
+#: pvestatd acts on a signal only between its rounds of 10 s, and a storage that hangs prolongs them.
+PVESTATD_PATIENCE_S = 10.0
 
 
 def read_units(names: Iterable[str]) -> dict[str, dict]:
@@ -44,12 +51,9 @@ def reload(pillar: Any = None) -> dict:
     units_before = read_units(("pve-cluster", *names))
     unwritable_reason = cluster_file.find_write_obstacle()
     tasks_before = list_tasks()
-    served = pveproxy.read_served()
     report = _reload_services({name: units_before[name] for name in names}, unwritable_reason)
     if not unwritable_reason and (report[FIREWALL]["done"] == "left alone" or not report[FIREWALL]["why"]):
         firewall_access.release_expired_entries(pillar)
-    if served and pveproxy.describe_mismatch(served) and not report["pveproxy"]["why"]:
-        pveproxy.wait_for_certificate(served)
     units_after = read_units(names)
     for name, entry in report.items():
         entry["active"] = units_after[name]["active"]
@@ -63,6 +67,8 @@ def reload(pillar: Any = None) -> dict:
         files.write_json(
             files.path(STAMP), {"boot": files.boot_id(), "pve_cluster": units_before["pve-cluster"]["since"]}
         )
+    if not failed and not unwritable_reason:
+        files.remove(files.path(DUE))
     tasks_after = list_tasks()
     return {
         "services": report,
@@ -75,10 +81,23 @@ def reload(pillar: Any = None) -> dict:
     }
 
 
+def mark_due() -> None:
+    """Note that the services need a reload, so that a run which is cut off leaves it to the next."""
+    files.ensure_folder(files.path(files.STATE_DIR))
+    files.replace(files.path(DUE), b"the services need a reload\n")
+
+
+def is_marked_due() -> bool:
+    """Return whether no reload has succeeded since :func:`mark_due`."""
+    return os.path.exists(files.path(DUE))
+
+
 def find_leftover(pillar: Any = None) -> str:
     """Return what a reload would put right though no address has changed, or "" if there is nothing."""
     if mismatch := pveproxy.describe_mismatch(pveproxy.read_served()):
         return mismatch
+    if is_marked_due():
+        return format_message("services-due/marked")
     return format_message("services-due/access") if firewall_access.list_expired_nodes(pillar) else ""
 
 
@@ -98,14 +117,29 @@ def _reload_services(units: dict[str, dict], unwritable_reason: str) -> dict[str
 
     Return ``{name: {"done", "why"}}``; no ``why`` on success.
     """
+    from concurrent.futures import ThreadPoolExecutor  # few jobs need it
+
     reasons = {name: _find_reload_obstacle(name, unit, unwritable_reason) for name, unit in units.items()}
     report = {name: {"done": "left alone", "why": reason} for name, reason in reasons.items()}
     safe = [name for name in units if not reasons[name]]
-    commands = {name: ["systemctl", "reload-or-restart", system.full_name(name)] for name in safe}
-    for name, result in subprocesses.run_all(commands, timeout=60.0).items():
-        done = "reloaded" if units[name]["can_reload"] else "restarted"
-        report[name] = {"done": done, "why": "" if result.rc == 0 else result.complaint}
-    return report
+    with ThreadPoolExecutor(len(units)) as pool:
+        # files.path reads Salt's options from the context of the job's thread
+        started = {name: pool.submit(contextvars.copy_context().run, _reload_service, name) for name in safe}
+    return report | {name: future.result() for name, future in started.items()}
+
+
+def _reload_service(name: str) -> dict:
+    """Reload one service, and return its entry of the report."""
+    patience = PVESTATD_PATIENCE_S if name == "pvestatd" else service_reload.TIMEOUT_S
+    try:
+        done = (
+            pveproxy.reload_proxy() if name == "pveproxy" else service_reload.reload_service(name, patience)
+        )
+    except files.Failed as exc:
+        # nothing depends on the reload of pvestatd, so a storage that hangs must not fail a failover
+        is_harmless = name == "pvestatd" and isinstance(exc, service_reload.Postponed)
+        return {"done": "left alone" if is_harmless else "reloaded", "why": str(exc)}
+    return {"done": done, "why": ""}
 
 
 def _find_reload_obstacle(name: str, unit: dict, unwritable_reason: str) -> str:

@@ -301,10 +301,12 @@ def reload_services(run: Phase, always: bool = False, reloaded: Collection[str] 
 
 
 @phase
-def update_certs(run: Phase, force: bool | None = None) -> Result:
+def update_certs(run: Phase, force: bool | None = None, services: bool = True) -> Result:
     """Renew the certificates and host key files that need it, and read them back everywhere.
 
     :param force: True renews every certificate, False none.
+    :param services: reload them afterwards. That comes after all renewals: for a minute, a proxy that was
+        reloaded before a peer's renewal refuses the new certificate (PVE/CertCache.pm).
     """
     settings = run.settings
 
@@ -337,7 +339,10 @@ def update_certs(run: Phase, force: bool | None = None) -> Result:
     }
     if reloaded:
         run.note_act(run.add_row(format_message("reload-services"), [*reloaded], {}, run.backend.elapsed()))
-    bad |= _refresh_services(run, sorted({*renewed, *restored} - reloaded.keys()), always=True)[1]
+    if services:
+        good, failed = _refresh_services(run, sorted({*renewed, *restored} - reloaded.keys()), always=True)
+        reloaded |= {node: row["done"] for node, row in good.items()}
+        bad |= failed
     if bad or wrong:
         return run.ends("failed", format_message("certificates/failed"))
     if renewed or restored:
@@ -374,16 +379,20 @@ def _plan_updates(request: Request, answers: dict[str, dict], force: bool | None
 def _update_nodes(run: Phase, updates: dict[str, bool], answers: dict[str, dict]) -> dict[str, dict]:
     """Have nodes write their host key files, and perhaps new certificates; return the successful outcomes.
 
-    Nodes with an earlier release go one at a time: they may sign without the lock of the cluster.
+    Nodes with an earlier release reload at once, so they go last. The oldest go one at a time: they may sign
+    without the lock of the cluster.
     """
     settings = run.settings
     outcomes: dict[str, dict] = {}
     together = [node for node, renews in updates.items() if renews and answers[node].get("reloads_services")]
-    for start in range(0, len(together), RENEWALS_AT_ONCE):
-        nodes = together[start : start + RENEWALS_AT_ONCE]
-        wait = len(nodes) * settings["certs_timeout"] + settings["services_timeout"]
-        call = {"force": True, "services": True}
-        outcomes |= run.do(format_message("certificates/renew"), nodes, "pve_certs.update", call, wait)[0]
+    deferring = [node for node in together if answers[node].get("defers_reload")]
+    reloading = [node for node in together if node not in deferring]
+    for group, option in ((deferring, {"reload": False}), (reloading, {"services": True})):
+        for start in range(0, len(group), RENEWALS_AT_ONCE):
+            nodes = group[start : start + RENEWALS_AT_ONCE]
+            wait = len(nodes) * settings["certs_timeout"] + settings["services_timeout"]
+            call = {"force": True} | option
+            outcomes |= run.do(format_message("certificates/renew"), nodes, "pve_certs.update", call, wait)[0]
     for node, renews in updates.items():
         if node not in together:
             text = format_message("certificates/renew" if renews else "certificates/host-key")

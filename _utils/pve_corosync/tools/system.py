@@ -26,6 +26,9 @@ OF_A_MEMBER = ("corosync", "pve-cluster", "networking")
 
 #: PVE names the process of a running task ``task UPID:<node>:<pid>:…`` (PVE/RESTEnvironment.pm fork_worker).
 TASK_PREFIX = "task UPID:"
+#: what a daemon of PVE logs when it gets SIGHUP, and just before it executes itself anew (PVE/Daemon.pm).
+SIGNALLED = "received signal HUP"
+EXECUTING = "server shutdown (restart)"
 
 
 def dead_links(running: dict, links: dict) -> list[dict]:
@@ -171,6 +174,17 @@ def task(cmdline: bytes) -> str | None:
     """Return the UPID of a running PVE task from the process's command line, None for any other process."""
     text = cmdline.split(b"\0", 1)[0].decode("latin-1").strip()
     return text[len("task ") :].split()[0] if text.startswith(TASK_PREFIX) else None
+
+
+def is_catching_hangup(status: str) -> bool | None:
+    """Return whether a process catches SIGHUP, signal 1, from ``/proc/PID/status``; None if empty."""
+    masks = [line.split()[1] for line in split_lines(status) if line.startswith("SigCgt:")]
+    return bool(int(masks[0], 16) & 1) if masks else None
+
+
+def has_pending_reload(log: str) -> bool:
+    """Return whether a daemon of PVE has got SIGHUP and has not acted on it yet, from its log."""
+    return [line for line in split_lines(log) if line in (SIGNALLED, EXECUTING)][-1:] == [SIGNALLED]
 
 
 def _number(text: str | None) -> int:

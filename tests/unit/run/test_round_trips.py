@@ -45,32 +45,42 @@ def change_answer(backend, function, node, change):
     setattr(backend, function, answer)
 
 
-def test_certificates_and_services_take_two_calls(backend):
+def test_all_nodes_renew_before_any_reloads(backend):
     assert make_run(backend).run_all()["retcode"] == 0
-    assert list_calls(backend) == [("pve_certs.facts", THREE), ("pve_certs.update", THREE)]
+    functions = ("pve_certs.facts", "pve_certs.update", "corosync.refresh_services")
+    assert list_calls(backend) == [(function, THREE) for function in functions]
     assert backend.certified == backend.published() and backend.reloads == THREE
 
 
 def test_a_large_cluster_renews_in_groups(backend, monkeypatch):
     monkeypatch.setattr(followup_phases, "RENEWALS_AT_ONCE", 2)
     assert make_run(backend).run_all()["retcode"] == 0
-    assert list_calls(backend)[1:] == [("pve_certs.update", THREE[:2]), ("pve_certs.update", THREE[2:])]
+    assert list_calls(backend)[1:] == [
+        ("pve_certs.update", THREE[:2]),
+        ("pve_certs.update", THREE[2:]),
+        ("corosync.refresh_services", THREE),
+    ]
 
 
-def test_a_node_of_an_earlier_release_renews_alone_and_without_the_new_argument(backend):
-    change_answer(backend, "pve_certs_facts", "pve2", lambda facts: facts | {"reloads_services": None})
+def test_nodes_of_earlier_releases_renew_last_and_without_the_newer_arguments(backend):
+    def answer(name):
+        lacks = {"pve1": ["defers_reload"], "pve2": ["defers_reload", "reloads_services"]}
+        return original(name) | dict.fromkeys(lacks.get(name, ()))
+
+    original, backend.pve_certs_facts = backend.pve_certs_facts, answer
     assert make_run(backend).run_all()["retcode"] == 0
     assert [call[1:] for call in backend.calls if call[0] == "pve_certs.update"] == [
-        (["pve1", "pve3"], {"force": True, "services": True}),
+        (["pve3"], {"force": True, "reload": False}),
+        (["pve1"], {"force": True, "services": True}),
         (["pve2"], {"force": True}),
     ]
-    assert not backend.due
+    assert not backend.due and sorted(backend.reloads) == THREE
 
 
 def test_a_node_that_keeps_its_certificate_still_reloads_its_services(backend):
     backend.foreign = {"pve2"}
     assert make_run(backend).run_all()["retcode"] == 0
-    assert list_calls(backend)[2:] == [("corosync.refresh_services", ["pve2"])] and not backend.due
+    assert list_calls(backend)[3:] == [("corosync.refresh_services", ["pve2"])] and not backend.due
 
 
 def test_a_reload_that_failed_with_the_renewal_is_repeated_and_reported(backend):
@@ -87,7 +97,7 @@ def test_a_host_key_that_another_node_had_yet_to_write_is_read_again(backend):
 
     change_answer(backend, "pve_certs_update", "pve1", lose_key)
     assert make_run(backend).run_all()["retcode"] == 0
-    assert list_calls(backend)[2:] == [("pve_certs.facts", THREE)]
+    assert list_calls(backend)[2] == ("pve_certs.facts", THREE)
 
 
 def test_with_ha_armed_replication_starts_from_fresh_facts(backend):
@@ -100,7 +110,7 @@ def test_with_ha_armed_replication_starts_from_fresh_facts(backend):
 
     backend.gather = gather_armed
     assert make_run(backend).run_all()["retcode"] == 0
-    assert list_calls(backend)[2] == ("gather", THREE)
+    assert list_calls(backend)[3] == ("gather", THREE)
 
 
 def test_an_orchestration_hands_nothing_over_as_other_states_may_run_in_between(backend):

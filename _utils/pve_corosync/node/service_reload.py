@@ -1,0 +1,138 @@
+"""Reload one daemon of Proxmox VE, and wait until it is back.
+
+``systemctl reload`` only sends SIGHUP. The daemon ends its current work, executes itself anew under the same
+pid, loads its Perl modules for seconds, and only then catches that signal again (PVE/Daemon.pm). A signal in
+between ends it, and systemd takes that for a clean exit. So the daemon is back when its process has a new
+image and catches SIGHUP.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import fcntl
+import io
+from collections.abc import Iterator
+from typing import Literal
+
+from pve_corosync.node import files, subprocesses
+from pve_corosync.node.wait import poll_until
+from pve_corosync.tools import system
+
+#: seconds for each part of a reload. On a busy node, loading the modules took up to 15 s.
+TIMEOUT_S = 60.0
+#: a start of pveproxy runs ``pvecm updatecerts``, which gives up after 80 s.
+START_TIMEOUT_S = 100.0
+POLL_S = 0.1
+
+Outcome = Literal["reloaded", "restarted"]
+
+
+class Postponed(files.Failed):
+    """The daemon has the signal and still runs. It reloads when its current work ends."""
+
+
+def reload_service(name: str, patience: float = TIMEOUT_S) -> Outcome:
+    """Reload a running service after any earlier reload has ended, and start it if a reload has ended it.
+
+    :param patience: seconds for the daemon to end its current work.
+    :raises files.Failed: systemd refused, or the daemon is not back in time.
+    """
+    try:
+        with _lock(name):
+            unit = _wait_until_ready(name)
+            if unit["active"]:
+                _replace_image(name, unit["pid"], patience)
+                if _wait_until_ready(name)["active"]:
+                    return "reloaded" if unit["can_reload"] else "restarted"
+            subprocesses.output(["systemctl", "start", system.full_name(name)], START_TIMEOUT_S)
+            return "restarted"
+    except OSError as exc:
+        raise files.Failed(files.why(exc)) from exc
+
+
+def list_workers(name: str) -> set[str]:
+    """Return the pids of the children of a service's daemon."""
+    pid = _read_unit(name)["pid"]
+    return set(_read_process_file(pid, f"task/{pid}/children").split())
+
+
+@contextlib.contextmanager
+def _lock(name: str) -> Iterator[None]:
+    """Keep other jobs of this node, such as a highstate beside a run, from reloading the service too."""
+    files.ensure_folder(files.path(files.RUN_DIR))
+    with open(files.path(f"{files.RUN_DIR}/reload-{name}.lock"), "ab") as file:
+        fcntl.flock(file, fcntl.LOCK_EX)
+        yield
+
+
+def _wait_until_ready(name: str) -> dict:
+    """Wait until a service has ended or can take a signal, and return its unit."""
+    pid = 0
+
+    def find_obstacle() -> str:
+        nonlocal pid
+        if not _is_loading(pid):  # systemd is asked only then: that costs a process
+            unit = _read_unit(name)
+            pid = unit["pid"]
+            if unit["state"] not in ("reloading", "activating") and not _is_loading(pid):
+                return ""
+        return "a reload or start is still under way"
+
+    poll_until(find_obstacle, TIMEOUT_S, POLL_S)
+    return _read_unit(name)  # the process may have ended since the last reading
+
+
+def _replace_image(name: str, pid: int, patience: float) -> None:
+    """Have a daemon execute itself anew, and wait until it has done so or has ended."""
+    command = ["systemctl", "reload-or-restart", system.full_name(name)]
+    try:
+        # the open file belongs to the present image, and is empty once that is gone (fs/proc/task_mmu.c)
+        image = io.FileIO(files.path(f"/proc/{pid}/maps"))
+    except (FileNotFoundError, ProcessLookupError):
+        _run(command)
+        return
+    with image:
+        # a signal that the daemon has not acted on yet is as good as ours, and ours might come too late
+        if not _has_unhandled_signal(pid) and _is_current(image):
+            _run(command)
+        text = "it has the signal, and reloads when its current work ends"
+        try:
+            poll_until(lambda: text if _is_current(image) else "", patience, POLL_S)
+        except files.Failed as exc:
+            raise Postponed(str(exc)) from exc
+
+
+def _run(command: list[str]) -> None:
+    result = subprocesses.run(command, TIMEOUT_S)
+    if result.rc != 0:
+        raise files.Failed(result.complaint)
+
+
+def _is_current(image: io.FileIO) -> bool:
+    try:
+        image.seek(0)
+        return bool(image.read(1))
+    except ProcessLookupError:
+        return False
+
+
+def _is_loading(pid: int) -> bool:
+    """Return whether a process exists and does not catch SIGHUP."""
+    return system.is_catching_hangup(_read_process_file(pid, "status")) is False
+
+
+def _has_unhandled_signal(pid: int) -> bool:
+    """Return whether a daemon has logged a signal, and works on. Only its log shows that."""
+    command = ["journalctl", f"_PID={pid}", "--boot", "--since=-10min", "--output=cat", "--no-pager"]
+    return system.has_pending_reload(subprocesses.run(command).out)
+
+
+def _read_process_file(pid: int, name: str) -> str:
+    try:
+        return files.read_text(files.path(f"/proc/{pid}/{name}"))
+    except ProcessLookupError:
+        return ""
+
+
+def _read_unit(name: str) -> dict:
+    return system.show(subprocesses.output(system.command([name]), 10.0))[name]
