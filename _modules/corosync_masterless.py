@@ -7,7 +7,7 @@ nodes over PVE's own SSH, with read-only commands. A node without quorum does it
 change, and only on request. In a failover the node names follow the links.
 
 The layout comes from the pillar key ``corosync``. Without a master, that is read from this node's
-``/srv/pillar``. If it is missing or does not compile, the node uses the last good pillar that it has stored.
+``/srv/pillar``. If it is missing or broken, the node uses the last good pillar that it has stored.
 
 .. code-block:: bash
 
@@ -45,7 +45,7 @@ from pve_corosync.masterless.node_request import NodeRequest
 from pve_corosync.masterless.node_run import NameScope, NodeRun
 from pve_corosync.masterless.status import build_status, observe_cluster
 from pve_corosync.node.runs import Txns
-from pve_corosync.pillar import reader
+from pve_corosync.pillar import last_good, reader
 from pve_corosync.report import Report
 from salt.exceptions import CommandExecutionError, SaltInvocationError
 
@@ -288,13 +288,15 @@ def _run(
             __salt__,
             (CommandExecutionError, SaltInvocationError),
             jid=time.strftime("%Y%m%dT%H%M%S", time.gmtime()) + f"-{request.node_name}",
-            pillar=effective_pillar,
+            pillar=request.config.raw_pillar,
             **backend_options,
         )
         report = apply_on_node(build_run(request, local))
+        if any(item in report["findings"] for item in last_good.list_validation_errors(warnings)):
+            report["retcode"] = exit_codes.USAGE  # as without a last good pillar
     except (RunError, reader.LayoutError) as exc:
         report = {
-            "findings": minion.explain_refusal(exc.findings),
+            "findings": minion.explain_refusal([*last_good.list_validation_errors(warnings), *exc.findings]),
             "result": "refused",
             "summary": "refused, nothing was changed",
             "retcode": getattr(exc, "retcode", exit_codes.USAGE),

@@ -1,8 +1,12 @@
 {#- Run the beacon of the watch if the pillar has `corosync:watch`. `{}` only reports, and `false` removes the beacon.
-    An invalid value keeps the beacon, so that the master reports the error. See watch.md in the manual.
+    A mistyped key or value keeps the beacon, so that the watch reports the error and still fails over. See watch.md.
     The beacon starts at once, and again after a restart of the minion. It is saved in the minion's configuration,
     because a beacon in the pillar needs two refreshes on Salt 3006. -#}
-{%- set watch = salt['pillar.get']('corosync:watch', false) %}
+{%- set watch = salt['pillar.get']('corosync:watch', 'missing') %}
+{%- if watch == 'missing' %}
+{%-   set last = salt['corosync.fleet_facts'](brief=true) if 'corosync.fleet_facts' in salt else {} %}
+{%-   set watch = last['pillar'].get('watch') if 'invalid' in last else false %}
+{%- endif %}
 watch of corosync:
 {%- if watch is not none and watch is not false %}
   beacon.present:

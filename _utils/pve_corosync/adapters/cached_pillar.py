@@ -9,7 +9,7 @@ from pve_corosync.adapters import salt_module
 from pve_corosync.cluster import conf_copies
 from pve_corosync.cluster.node import Node
 from pve_corosync.node import daemon, facts, last_pillar
-from pve_corosync.pillar import reader
+from pve_corosync.pillar import last_good, reader
 from pve_corosync.pillar.config import load_config
 from pve_corosync.pillar.digest import compute_digest
 
@@ -19,15 +19,19 @@ log = logging.getLogger(__name__)
 def describe_pillar(own_pillar: dict) -> dict:
     """Return ``{"node", "cluster", "pillar", "since", "is_good"}``.
 
-    The last good pillar replaces one that did not compile; without such a copy ``is_good`` is False.
+    The last good pillar replaces one that did not compile; without such a copy ``is_good`` is False. It
+    also replaces an invalid one, which is then in the further key ``invalid``.
 
     :param own_pillar: ``__pillar__``.
     """
     text = facts.read_local_conf()
     cached = last_pillar.load()
     pillar = salt_module.pillar(own_pillar)
+    rejected = {}
     if own_pillar.get("_errors") and cached:
         pillar = cached["pillar"]
+    elif last_good.check_invalid(pillar, cached.get("pillar")):
+        pillar, rejected = cached["pillar"], {"invalid": pillar}
     is_cached = pillar is not None and compute_digest(pillar) == cached.get("digest")
     return {
         "node": daemon.find_own_name(text or None),
@@ -35,7 +39,7 @@ def describe_pillar(own_pillar: dict) -> dict:
         "pillar": pillar,
         "since": cached["since"] if is_cached else None,
         "is_good": is_cached or not own_pillar.get("_errors"),
-    }
+    } | rejected
 
 
 def save_pillar(opts: Mapping, own_pillar: dict, node: Node) -> None:

@@ -146,7 +146,8 @@ class _Lookup:
         self.last: dict[str, dict] = {}
         self.asked: set[str] = set()
         self.used: dict[str, float | None] = {}
-        self.misplaced: dict[str, list[Finding]] = {}
+        #: ``{minion: warnings on misplaced keys, and on an invalid pillar that was replaced}``
+        self.warnings: dict[str, list[Finding]] = {}
         self.findings: list[Finding] = []
 
     def keep(self) -> None:
@@ -183,7 +184,7 @@ class _Lookup:
         name = wanted or next(iter(claims))
         source = self._undisputed(name, claims[name], bool(proven))
         own = self._pillar(source)[1]
-        self.findings += self._check_render_errors(source, own) + self.misplaced[source]
+        self.findings += self._check_render_errors(source, own) + self.warnings[source]
         return name, own
 
     def _check_render_errors(self, source: str, own: dict) -> list[Finding]:
@@ -240,11 +241,15 @@ class _Lookup:
         if minion not in self.pillars:
             pillar = reader.plain(self.master.pillar(minion)) or {}
             own = pillar.get("corosync")
-            self.misplaced[minion] = find_misplaced_keys(pillar)
+            self.warnings[minion] = find_misplaced_keys(pillar)
             errors = pillar.get("_errors")
             if errors:
                 own = self._last_good(minion, own)
                 self.broken[minion] = str(errors[0])
+            elif own is not None and parse_pillar(own).errors and (row := self._find_last(minion)):
+                invalid = last_good.check_invalid(own, row["pillar"], row["since"])
+                self.warnings[minion] += invalid
+                own = row["pillar"] if invalid else own
             name = None
             if own is not None:
                 name = str(own.get("cluster_name")) if isinstance(own, dict) else "?"
@@ -254,23 +259,28 @@ class _Lookup:
         return self.pillars[minion]
 
     def _last_good(self, minion: str, compiled: Any) -> Any:
-        """Return the last good pillar for a minion, if that counts more than what could be compiled.
+        """Return the last good pillar for a minion, if that counts more than what could be compiled."""
+        is_no_node = not parse_pillar(compiled).errors and minion not in reader.map_minions(compiled).values()
+        row = None if is_no_node else self._find_last(minion)
+        if not row or not last_good.should_replace(row["pillar"], compiled):
+            return compiled
+        self.used[minion] = row["since"]
+        return row["pillar"]
+
+    def _find_last(self, minion: str) -> dict | None:
+        """Return the newest answer of ``Master.last_pillars`` with a valid pillar that has a minion.
 
         All nodes of its cluster are asked at once, by the index; one may have missed the last change.
         """
-        is_no_node = not parse_pillar(compiled).errors and minion not in reader.map_minions(compiled).values()
-        if is_no_node or self.master.without_grains([minion]):  # it has just failed to report them
-            return compiled
+        if self.master.without_grains([minion]):  # it has just failed to report them
+            return None
         if minion not in self.asked:
             alike = [other for other in self.keys if self.known.get(other) == self.known.get(minion)]
             self.asked |= set(alike)
             self.last |= self.master.last_pillars(alike)
         rows = [row for row in self.last.values() if minion in reader.map_minions(row["pillar"]).values()]
-        row = max(rows, key=lambda row: row["since"] or 0, default=None)
-        if not row or not last_good.should_replace(row["pillar"], compiled):
-            return compiled
-        self.used[minion] = row["since"]
-        return row["pillar"]
+        valid = [row for row in rows if parse_pillar(row["pillar"]).config]
+        return max(valid, key=lambda row: row["since"] or 0, default=None)
 
     def by_nodes(self) -> Claims:
         """Return the clusters of minions without a good pillar, by what their nodes run or by the index."""

@@ -20,10 +20,11 @@ from pve_corosync.cluster.run_locks import drop_dead_locks
 from pve_corosync.findings import Finding, errors, found
 from pve_corosync.messages import format_message
 from pve_corosync.node import files, hardware
-from pve_corosync.pillar import reader
+from pve_corosync.pillar import last_good, reader
 from pve_corosync.pillar.config import ClusterConfig, ParsedPillar, parse_pillar
-from pve_corosync.plan.broken_pillar import has_render_error
+from pve_corosync.plan.broken_pillar import has_pillar_error
 from pve_corosync.plan.request import Request, build_request
+from pve_corosync.run.pillar_refresh import can_wait
 
 
 class ManagedCluster(MasterRunBackend):
@@ -46,6 +47,8 @@ class ManagedCluster(MasterRunBackend):
         self.skip = list(skip or ())
         known = lookup.cluster(master, self.settings["minions"], cluster, for_state)
         name, self.pillar, self.findings = known
+        #: of the current pillar, if it is invalid and :attr:`pillar` is the last good one
+        self.pillar_errors = last_good.list_validation_errors(self.findings)
         self.minions = reader.map_minions(self.pillar)
         self.reported: dict[str, Collection[str]] = {}  #: ``{node: keys of its facts}``
         self.is_admitted = False  #: whether the nodes' answers have passed their checks once
@@ -74,6 +77,11 @@ class ManagedCluster(MasterRunBackend):
     def config(self) -> ClusterConfig:
         """The cluster's configuration; raises ``reader.LayoutError`` if its pillar has errors."""
         return self.parsed_pillar.require_config()
+
+    def require_valid_pillar(self) -> None:
+        """Raise ``reader.LayoutError`` if the last good pillar stands in for an invalid one."""
+        if self.pillar_errors:
+            raise reader.LayoutError(self.pillar_errors)
 
     def gather(self, quick: bool = True) -> tuple[Cluster, list[Finding]]:
         """Return what all nodes report, and the findings on how they answered and on the cluster's pillars;
@@ -117,7 +125,7 @@ class ManagedCluster(MasterRunBackend):
         nodes = cluster.answered
         self.is_admitted |= bool(nodes) and not errors(findings)
         self.reported = {name: node.facts.keys() for name, node in nodes.items()}
-        if not has_render_error(self.findings):  # a refresh would take the nodes' good copy from their memory
+        if not has_pillar_error(self.findings):  # a refresh would take the nodes' good copy from their memory
             findings += sync_state.check_pillar(self.minions, nodes, self.pillar, self.skip)
         return cluster, findings + self.findings
 
@@ -198,7 +206,8 @@ def load_with_request(
 ) -> tuple[ManagedCluster, Request]:
     """Return the cluster and the validated request.
 
-    No node has been called yet, unless the pillar alone does not explain the name of a derived layout.
+    No node has been called yet, unless the pillar alone does not explain the name of a derived layout, or is
+    invalid: only in an outage does the last good one stand in for it.
     """
     managed = ManagedCluster(master, cluster, skip)
     try:
@@ -207,6 +216,10 @@ def load_with_request(
             config = rebase_config(config, managed.gather_unlocked()[0])
         built = build_request(config, layout, strategy, managed.skip, force or (), until, why)
     except reader.LayoutError as exc:
-        raise reader.LayoutError([*errors(managed.findings), *exc.findings]) from exc
+        raise reader.LayoutError([*managed.pillar_errors, *errors(managed.findings), *exc.findings]) from exc
     managed.skip = built.skip
+    if managed.pillar_errors:
+        observed = managed.gather()[0]
+        if can_wait(built.with_effective_layout(observed), managed, observed):
+            managed.require_valid_pillar()
     return managed, built

@@ -97,7 +97,8 @@ def read_request_time(opts: dict, minion: str) -> float | None:
 def of_node(opts: dict, grains: dict, own: dict, compiled: Any) -> tuple[Any, list[Finding]]:
     """Return the pillar ``corosync`` for a call on a node, and findings if it is the last good one.
 
-    That is so if the master's does not compile, or if there is neither a master nor a pillar on this node.
+    That is so if the current one does not compile or is invalid, or if there is neither a master nor a pillar
+    on this node.
 
     :param opts, grains: of the minion, ``__opts__`` and ``__grains__``. :param own: ``__pillar__``.
     :param compiled: its key ``corosync``, as plain types.
@@ -111,7 +112,8 @@ def of_node(opts: dict, grains: dict, own: dict, compiled: Any) -> tuple[Any, li
         return kept["pillar"], [row | {"severity": "warning", "text": row["text"] + used} for row in failed]
     if compiled is None and not own.get("_errors") and opts["file_client"] == "local":
         return kept["pillar"], [last_good.make_fallback_finding(kept["since"])]
-    return compiled, []
+    invalid = last_good.check_invalid(compiled, kept["pillar"], kept["since"])
+    return kept["pillar"] if invalid else compiled, invalid
 
 
 def broken(opts: dict, grains: dict, own: dict, findings: list[Finding]) -> list[Finding]:

@@ -19,6 +19,7 @@ from pve_corosync.diagnosis.recommendations import list_recommendations
 from pve_corosync.findings import Finding, alarms, errors, ordered
 from pve_corosync.pillar.config import ParsedPillar
 from pve_corosync.pillar.derived_layouts import Layouts
+from pve_corosync.pillar.last_good import restore_validation_errors
 from pve_corosync.pillar.layout import Layout, choose_reference_layout
 from pve_corosync.report import PastRun, Report, Verdict
 from pve_corosync.rules import all_rules
@@ -110,6 +111,8 @@ def conclude_status(
     diagnosed: Verdict, findings: list[Finding], state: list[dict], skip: Collection[str] = ()
 ) -> Report:
     """Return the last keys of a status: verdict, findings, result and exit code."""
+    if diagnosed["kind"] not in verdict.DIRE and "failover" not in diagnosed:
+        findings = restore_validation_errors(findings)
     is_unhealthy = bool(alarms(findings)) or state_rows.has_unhealthy_node(state, skip) or not diagnosed["ok"]
     return {
         "verdict": diagnosed,

@@ -330,8 +330,9 @@ def read_only(case: Diagnosis) -> Conclusion | None:
 
 
 def broken_pillar(case: Diagnosis) -> Conclusion | None:
-    """The pillar does not compile, so what is left of it or an old copy is no ground for advice."""
-    if not (item := case.get_finding("pillar-render")) or item["data"].get("unrelated"):
+    """The pillar is invalid or does not compile, so its rest or an old copy is no ground for advice."""
+    item = case.get_finding("pillar-invalid") or case.get_finding("pillar-render")
+    if not item or item["data"].get("unrelated"):
         return None
     if case.active_layout and state_rows.list_down_networks(case.topology.cluster):
         return None  # the failover is the news; the finding stays on the screen

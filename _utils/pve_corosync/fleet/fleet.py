@@ -15,7 +15,7 @@ from pve_corosync.cluster.responses import decode_cluster, decode_error, shorten
 from pve_corosync.diagnosis import status
 from pve_corosync.findings import advice, reason
 from pve_corosync.messages import format_message, pluralize
-from pve_corosync.pillar import reader
+from pve_corosync.pillar import last_good, reader
 from pve_corosync.pillar.config import ClusterConfig, parse_pillar
 from pve_corosync.pillar.digest import compute_digest
 from pve_corosync.render.fleet_screens import label_kind
@@ -36,7 +36,7 @@ def sort(owners: dict, answers: dict) -> tuple[dict, list]:
     :param owners: ``{minion: cluster}``, as the master's pillars say.
     :param answers: ``{minion: return event}`` of ``corosync.fleet_facts``.
     :returns: ``({cluster: {"minions", "answers", "pillar" or None, "unlike": [minions with another pillar]}},
-        [minions])``.
+        [minions])``. A cluster has ``"invalid"`` if ``"pillar"`` stands in for that one.
     """
     clusters: dict = {}
     moved = []
@@ -55,6 +55,8 @@ def sort(owners: dict, answers: dict) -> tuple[dict, list]:
             moved.append(minion)
         elif isinstance(pillar, dict):
             row["pillar"] = row["pillar"] or pillar
+            if "invalid" in answer:
+                row["invalid"] = answer["invalid"]
             if compute_digest(row["pillar"]) != compute_digest(pillar):
                 row["unlike"] += [minion]
     return clusters, moved
@@ -80,6 +82,7 @@ def judge(
     nodes = reader.map_minions(group["pillar"])
     answers = {node: group["answers"][minion] for node, minion in nodes.items() if minion in group["answers"]}
     cluster, findings = decode_cluster(nodes, answers, accepted)
+    findings += last_good.check_invalid(group.get("invalid"), group["pillar"])
     with commands.for_cluster(name):
         pillar = parse_pillar(group["pillar"])
         is_cut_short = False

@@ -14,7 +14,7 @@ from pve_corosync.highstate.enforced_layout import check_record, select_enforced
 from pve_corosync.masterless.minion import LocalMinion
 from pve_corosync.messages import format_message
 from pve_corosync.node import files, stored_records
-from pve_corosync.pillar import reader
+from pve_corosync.pillar import last_good, reader
 
 log = logging.getLogger(__name__)
 
@@ -34,7 +34,10 @@ def check_noop(minion: LocalMinion, layout: str | None, hold: bool, home: bool) 
         "away": None,
     }
     try:
-        request = minion.build_request(minion.load_pillar()[0], facts["node"], layout)
+        pillar, warnings = minion.load_pillar()
+        if problems := last_good.list_validation_errors(warnings):
+            raise reader.LayoutError(problems)
+        request = minion.build_request(pillar, facts["node"], layout)
         if hold:
             local_view = Cluster({request.node_name: Node(request.node_name, facts)})
             if unreadable := check_record(request, local_view, home):

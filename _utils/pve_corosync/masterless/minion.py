@@ -24,12 +24,10 @@ class LocalMinion:
     def load_pillar(self, override: Any = None) -> tuple[Any, list[Finding]]:
         """Return the pillar ``corosync``, with warnings if it is the last good one instead of the current.
 
-        :param override: the caller's data, which always wins.
+        :param override: the caller's data, which wins unless it is invalid.
         """
-        pillar = shell.pillar(self.pillar, override)
-        if override is not None:
-            return pillar, []
-        return salt_pillar.of_node(self.opts, self.grains, self.pillar, pillar)
+        own = self.pillar if override is None else {}
+        return salt_pillar.of_node(self.opts, self.grains, own, shell.pillar(own, override))
 
     def build_request(
         self, pillar: dict | None, host: str, layout: str | None = None, **options: Any

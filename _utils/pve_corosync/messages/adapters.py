@@ -40,6 +40,8 @@ encoding/utf-16 | the file is in UTF-16; save it as UTF-8
 encoding/latin-1 | the file is in Latin-1 or another encoding that Salt cannot read; save it as UTF-8
 pillar-misplaced | `{key}` is at the top level of the pillar, where it has no effect on the cluster
     -> indent it below `corosync:`
+pillar-invalid | the pillar is invalid: {error}{used}
+    -> correct it
 pillar-render | the pillar of {minions} does not compile: {error}{used}
     -> correct it; salt-run pillar.show_pillar {minions[0]}
 pillar-render/unrelated | the pillar of {minions} does not compile, but its key `corosync` is unchanged: {error}

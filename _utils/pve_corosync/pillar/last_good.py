@@ -1,4 +1,4 @@
-"""The last good pillar `corosync`, a fallback if the current one is broken or unavailable. Pure."""
+"""The last good pillar `corosync`, a fallback if the current one is broken, invalid or missing. Pure."""
 
 from __future__ import annotations
 
@@ -11,6 +11,9 @@ from pve_corosync.messages import format_message
 from pve_corosync.pillar.config import parse_pillar
 from pve_corosync.pillar.digest import compute_digest
 from pve_corosync.texts import lasting
+
+#: the code of the warning that the last good pillar stands in for an invalid one.
+INVALID = "pillar-invalid"
 
 
 def should_replace(last: Any, compiled: Any) -> bool:
@@ -26,6 +29,34 @@ def should_replace(last: Any, compiled: Any) -> bool:
     return any(set(map(str, before)) - set(map(str, now)) for before, now in parts)
 
 
+def check_invalid(current: Any, last: Any, since: float | None = None) -> list[Finding]:
+    """Return a warning if the current pillar is invalid and the last good one can stand in for it.
+
+    :param since: as for :func:`describe_fallback`.
+    """
+    problems = [] if current is None else parse_pillar(current).errors
+    if not problems or not (config := parse_pillar(last).config):
+        return []
+    name = current.get("cluster_name") if isinstance(current, dict) else None
+    if isinstance(name, str) and name.strip() not in ("", config.cluster_name):
+        return []  # the node is being moved to another cluster
+    error = problems[0]["text"]
+    if problems[1:]:
+        error = format_message("more", text=error, count=len(problems) - 1)
+    words = {"error": error, "used": describe_fallback(since)}
+    return [found(INVALID, words=words, remedy=problems[0]["remedy"], errors=problems)]
+
+
+def list_validation_errors(findings: Iterable[Finding]) -> list[Finding]:
+    """Return the errors of an invalid pillar, if the findings have the warning of :func:`check_invalid`."""
+    return [error for item in findings if item["code"] == INVALID for error in item["data"]["errors"]]
+
+
+def restore_validation_errors(findings: list[Finding]) -> list[Finding]:
+    """Return the findings with these errors in place of that warning, for all that is not an outage."""
+    return [*list_validation_errors(findings), *(item for item in findings if item["code"] != INVALID)]
+
+
 def is_intact(compiled: Any, copies: Iterable[dict]) -> bool:
     """Return whether a compile error has left the key untouched: it is valid, and equals all good copies.
 
@@ -38,7 +69,7 @@ def is_intact(compiled: Any, copies: Iterable[dict]) -> bool:
 
 
 def describe_fallback(since: float | None) -> str:
-    """Return the text to append to a compile error when the last good pillar is used.
+    """Return the text to append to an error when the last good pillar is used.
 
     :param since: when that pillar was received, in seconds since the epoch; None if unknown.
     """

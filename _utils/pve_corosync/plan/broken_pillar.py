@@ -1,21 +1,22 @@
 """A pillar that is in doubt changes nothing, unless a failover needs it. Pure.
 
-It is in doubt if it does not compile: what is left of it, or a node's old copy, may lack the latest edit, and
-a run would undo that edit. It is also in doubt if the nodes get another one than the master compiles, by
-which their next highstate would undo the run.
+It is in doubt if it does not compile or is invalid: what is left of it, or a node's old copy, may lack the
+latest edit, and a run would undo that edit. It is also in doubt if the nodes get another one than the master
+compiles, by which their next highstate would undo the run.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
 
-from pve_corosync.cluster import reach
+from pve_corosync.cluster import reach, writes
 from pve_corosync.cluster.active_layout import find_active_layouts
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.pinned_layout import find_newest_record
 from pve_corosync.findings import Finding, found
 from pve_corosync.messages import format_message
 from pve_corosync.pillar.digest import list_differences
+from pve_corosync.pillar.last_good import INVALID, restore_validation_errors
 from pve_corosync.plan.request import Request
 
 CODE = "pillar-render"
@@ -23,19 +24,20 @@ CODE = "pillar-render"
 NAMED_KEYS = 4
 
 
-def has_render_error(findings: Iterable[Finding]) -> bool:
-    """Return whether any file of the pillar does not compile."""
-    return any(item["code"] == CODE for item in findings)
+def has_pillar_error(findings: Iterable[Finding]) -> bool:
+    """Return whether the pillar is invalid, or any file of it does not compile."""
+    return any(item["code"] in (CODE, INVALID) for item in findings)
 
 
 def is_pillar_broken(findings: Iterable[Finding]) -> bool:
-    """Return whether a file does not compile that may have held a part of the key ``corosync``."""
+    """Return whether the key ``corosync`` is invalid, or a file does not compile that may hold a part."""
     return bool(list_pillar_errors(findings))
 
 
 def list_pillar_errors(findings: Iterable[Finding]) -> list[Finding]:
     """Return the findings on a broken pillar, as errors."""
-    return [item | {"severity": "error"} for item in findings if _is_blocking(item)]
+    blocking = restore_validation_errors([item for item in findings if _is_blocking(item)])
+    return [item | {"severity": "error"} for item in blocking]
 
 
 def grade_findings(findings: Iterable[Finding], request: Request, observed: Cluster) -> list[Finding]:
@@ -103,12 +105,14 @@ def _has_failover_begun(request: Request, observed: Cluster) -> bool:
 
 
 def _is_outage(cluster: Cluster) -> bool:
-    """Return whether a node lacks quorum, or names, migration or replication use a network that is down."""
+    """Return whether a node lacks quorum, writes stall, or a network is down that a failover can replace."""
     view = reach.view_networks(cluster)
-    if not cluster.with_quorum or not view.topology.joined:
+    if not cluster.with_quorum or not view.topology.joined or view.disturbing:
+        return True
+    if any(writes.is_membership_stalled(cluster, node) for node in cluster.members.values()):
         return True
     return any(view.usage[name].has_movable_users for name in view.down)
 
 
 def _is_blocking(item: Finding) -> bool:
-    return item["code"] == CODE and not item["data"].get("unrelated")
+    return item["code"] in (CODE, INVALID) and not item["data"].get("unrelated")

@@ -1,7 +1,7 @@
 """Bringing the nodes' pillar up to date from the master, and comparing the two.
 
 A node goes by its own copy in highstate, in the beacon, without a master, and when the master's pillar does
-not compile.
+not compile or is invalid.
 """
 
 from __future__ import annotations
@@ -41,7 +41,7 @@ def preview_refresh(
     request: Request, backend: MasterBackend, observed: Cluster, findings: list[Finding]
 ) -> list[Finding]:
     """Return the findings for a preview of :func:`check_before_change`, which refreshes nothing."""
-    if (conflict := predict_conflict(request, backend, findings)) and _can_wait(request, backend, observed):
+    if (conflict := predict_conflict(request, backend, findings)) and can_wait(request, backend, observed):
         return [*conflict, *(item for item in findings if item["code"] != CODE)]
     return [found(CODE, "preview", **item["data"]) if item["code"] == CODE else item for item in findings]
 
@@ -53,11 +53,12 @@ def predict_conflict(request: Request, backend: MasterBackend, findings: list[Fi
 
 def check_before_change(run: Run, observed: Cluster) -> list[Finding]:
     """Return :func:`find_conflict` for a change of the layout, unless that cannot wait."""
-    is_due = _list_differing(run.report["findings"]) and _can_wait(run.request, run.backend, observed)
+    is_due = _list_differing(run.report["findings"]) and can_wait(run.request, run.backend, observed)
     return find_conflict(run) if is_due else []
 
 
-def _can_wait(request: Request, backend: RunBackend, observed: Cluster) -> bool:
+def can_wait(request: Request, backend: RunBackend, observed: Cluster) -> bool:
+    """Return whether a run can wait for the pillar to be corrected, by all that the nodes can measure."""
     return not (
         is_urgent(request, observed) or is_urgent(request, complete_facts(request, backend, observed))
     )

@@ -232,6 +232,7 @@ TAB = {"_errors": ["Rendering SLS 'corosync' failed: found character '\\t', line
 def test_where_the_pillar_does_not_compile_the_last_good_one_of_the_nodes_is_used(prod, known, wanted):
     if known:
         prod.find()
+    prod.asked.clear()
     prod.give(TAB, "pve1", "pve2")
     prod.remember(whole("pve1", "pve2"), "pve1", "pve2")
     name, own, (item,) = lookup.cluster(prod, "*", wanted)
@@ -254,7 +255,10 @@ def test_the_newest_one_counts(prod):
 
 def test_only_the_nodes_of_the_cluster_are_asked_for_it(fleet):
     fleet.give(TAB, *fleet.pillars)
-    fleet.remember(pillar("c007", "c007n1", "c007n2"), "c007n1", "c007n2", cluster="c007")
+    good = whole("c007n1", "c007n2")
+    good["corosync"]["cluster_name"] = "c007"
+    fleet.remember(good, "c007n1", "c007n2", cluster="c007")
+    fleet.asked.clear()
     assert fleet.find("c007")[0] == "c007"
     assert fleet.asked == [["c007n1", "c007n2"]]
 

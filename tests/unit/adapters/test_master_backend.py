@@ -38,7 +38,7 @@ def site(path, jid="20261125"):
 
 def master_of(path, jid="20261125", **more):
     pillar = {"corosync": {"cluster_name": "prod", "nodes": {"pve1": {}}}} | more
-    return Master(
+    master = Master(
         {"cachedir": str(path)},
         client=None,
         bus=None,
@@ -47,12 +47,13 @@ def master_of(path, jid="20261125", **more):
         fire=lambda data, tag: None,
         jid=jid,
     )
+    master.last_pillars = lambda minions: {}
+    return master
 
 
 def test_a_part_of_the_pillar_that_failed_is_told_first_where_the_key_is_wrong(tmp_path):
     """What is missing in the key is likely to be there: a run names it, and so does the status."""
     master = master_of(tmp_path, _errors=["Rendering SLS 'nodes' failed"])
-    master.last_pillars = lambda minions: {}
     with pytest.raises(reader.LayoutError) as error:
         managed_cluster.load_with_request(master)
     codes = [item["code"] for item in error.value.findings]
