@@ -156,6 +156,11 @@ BUSY_SINCE = 1763900000.25
 HUNG = {"state": "hung", "mounted": False, "writable": False, "members": None}
 
 
+@breaks("warning corosync-paused", data={"node": "pve2", "seconds": [6.1, 3.0]})
+def corosync_paused(goal, world):
+    world["nodes"]["pve2"]["pauses"] = [{"ago": 50.0, "seconds": 6.1}, {"ago": 90.0, "seconds": 3.0}]
+
+
 @breaks("error pve-hung", data={"node": "pve2", "quorate": True})
 def pve_hung(goal, world):
     world["nodes"]["pve2"] |= {"pmxcfs": dict(HUNG), "cluster_file": None}
