@@ -56,7 +56,9 @@ def test_a_start_that_fails_quotes_corosync(staged):
     fails = '[ "$1" != restart ] || { echo "Job failed" >&2; exit 1; }; echo ActiveState=failed'
     staged.tool("systemctl", fails)
     ends = "[MAIN  ] Corosync Cluster Engine exiting with status 8 at main.c:1445."
-    staged.tool("journalctl", f"echo '[TOTEM ] error: no such address'; echo '{ends}'")
+    log = f"yes '[KNET  ] rx' | head -300; echo '[TOTEM ] error: no such address'; echo '{ends}'"
+    # journalctl 252 prints the first lines after --since, not the last
+    staged.tool("journalctl", f'case "$*" in *" -n "*|*--lines*) n=200;; esac; ({log}) | head -"${{n:-999}}"')
     entry = step(1, "restart", BOTH, 6, [0, 2])
     staged.salt["corosync.step"]("run1", entry | {"phase": "files"}, "pve1")
     told = staged.salt["corosync.step"]("run1", entry | {"phase": "restart"}, "pve1")

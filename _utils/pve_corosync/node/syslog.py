@@ -6,12 +6,15 @@ from pve_corosync.node import subprocesses
 from pve_corosync.texts import split_lines
 from pve_corosync.tools import corosync
 
+#: so many of the last lines count. With ``--since``, journalctl 252 takes ``--lines`` for the first ones.
+LAST_LINES = 200
+
 
 def read_errors(since: float) -> list[str]:
     """Return the last error lines logged after ``since``, in seconds since the epoch."""
-    argv = ["journalctl", "-t", "corosync", f"--since=@{int(since)}", "-o", "cat", "--no-pager", "-n", "200"]
+    argv = ["journalctl", "-t", "corosync", f"--since=@{int(since)}", "-o", "cat", "--no-pager"]
     result = subprocesses.run(argv, timeout=5.0)
-    return corosync.list_log_errors(split_lines(result.out))
+    return corosync.list_log_errors(split_lines(result.out)[-LAST_LINES:])
 
 
 def describe_start_failure(since: float) -> str:

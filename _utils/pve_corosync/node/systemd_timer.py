@@ -57,7 +57,7 @@ class SystemdTimer:
             files.write_json(files.path(self.record), record)
         except OSError as exc:
             raise NotArmed(files.why(exc)) from exc
-        options = ["--quiet", "--collect", f"--unit={self.unit}", f"--on-active={after:g}"]
+        options = ["--quiet", "--collect", f"--unit={self.unit}", _format_deadline(after)]
         options += ["--timer-property=AccuracySec=1s", "--property=Type=oneshot"]  # default accuracy: 1 min
         result = subprocesses.run(["systemd-run", *options, *command], timeout=TIMEOUT)
         if result.rc != 0:
@@ -86,6 +86,18 @@ class SystemdTimer:
         """Delete the record without stopping the unit; for use by the process that the timer started."""
         for path in filter(None, (self.record, self.old_record)):
             files.remove(files.path(path))
+
+
+def _format_deadline(after: float) -> str:
+    """Return the option of systemd-run for a timer that elapses in so many seconds, whatever happens then.
+
+    ``--on-active`` counts anew at each ``systemctl daemon-reload`` (``timer_coldplug`` in systemd's timer.c),
+    and ``--on-calendar`` moves if the clock is set. ``--on-startup`` is a point on the monotonic clock.
+    """
+    due = time.monotonic() + after
+    query = ["systemctl", "show", "--property=UserspaceTimestampMonotonic", "--value"]
+    started = subprocesses.run(query, timeout=TIMEOUT).out.strip()
+    return f"--on-startup={due - int(started) / 1e6:.3f}" if started.isdigit() else f"--on-active={after:g}"
 
 
 #: restores the previous firewall table: ``pve_firewall.undo_change``.
