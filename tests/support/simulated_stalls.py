@@ -1,7 +1,8 @@
 """Faults in the nodes of ``simulation.py`` that look like those of a network: slow disks and pauses.
 
 A Corosync that keeps pausing stands still, runs again with its links still down, and is a member for some
-seconds. Only the facts follow that cycle. For the judges it stays a member, and all writes stall.
+seconds. Only the facts follow that cycle. For the judges it stays a member. The writes of the others stall
+while it joins them again.
 """
 
 import dataclasses
@@ -9,7 +10,7 @@ import math
 from collections.abc import Callable
 
 #: the seconds into a cycle at which the daemon runs again, at which its links are back, and the next begins.
-PAUSE_S, RECONNECTED_S, CYCLE_S = 6, 9, 14
+PAUSE_S, RECONNECTED_S, CYCLE_S = 6, 9, 12
 #: measured on 3.1.9: 7 to 22 s.
 PAUSED_WRITE_S = 7
 #: the seconds for which a node reports pauses and link failures, and the pauses that Corosync keeps.
@@ -69,7 +70,8 @@ class Stalls:
 
     def node_seconds(self, name):
         """How long a write of a node takes for faults in the nodes."""
-        is_paused = any(name in self.find_partition(node) for node in self.list_pausing())
+        running = {*self.list_pausing()} - {*self.list_pausing(PAUSE_S)}
+        is_paused = name in self.list_pausing() or any(name in self.find_partition(node) for node in running)
         return max(self.slow_disks.get(name, 0), PAUSED_WRITE_S * is_paused)
 
     def show_group(self, name, group):

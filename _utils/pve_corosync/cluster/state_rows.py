@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection
 
 from pve_corosync.addresses import canonical
-from pve_corosync.cluster import absent_members, quality, reach, substitutes, writes
+from pve_corosync.cluster import absent_members, pauses, quality, reach, substitutes, writes
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.node import Node
 
@@ -21,6 +21,7 @@ def list_node_states(cluster: Cluster) -> list[dict]:
     """Return one row a node that says what the cluster is in now; None is what could not be read."""
     refusals = cluster.refusals
     disturbed = set[str]().union(*quality.list_disturbing_paths(cluster))
+    has_paused = bool(pauses.list_just_paused(cluster))
     rows = []
     for name in sorted([*cluster.answered, *cluster.without_facts]):
         node = cluster.node(name)
@@ -48,7 +49,7 @@ def list_node_states(cluster: Cluster) -> list[dict]:
                 any(other.name in disturbed for other in fellows),
             )
             # On a bad network, the write that stalls the others can still succeed on its own node.
-            is_in_doubt = any(signs) if node.write_hangs is None else all(signs)
+            is_in_doubt = (has_paused or any(signs)) if node.write_hangs is None else all(signs)
             row["writable"] = None if is_in_doubt else True
         rows.append(row | ({"error": refusals[name].text} if name in refusals else {}))
     return rows
