@@ -83,6 +83,37 @@ def test_neither_a_question_nor_the_note_of_an_earlier_failover_shortens_the_wai
         assert_returns_after(world, 600, "failback_after", before)
 
 
+def test_the_wait_begins_at_the_planned_end():
+    with failed_over() as (world, before):
+        world.pillar["failback_after"] = 600
+        set_down(world)
+        assert_stays(world, "failback_after")  # the nodes note that the network is stable
+        world.type(f"{FAILOVER} until=2h")
+        world.nodes.sleep(7200)
+        assert_returns_after(world, 600, "failback_after", before)
+
+
+def test_the_uptime_that_a_beacon_reports_does_not_shorten_failback_after():
+    """A link stays up while its network drops large packets."""
+    with failed_over() as (world, before):
+        world.pillar["failback_after"] = 600
+        set_down(world)
+        world.nodes.sleep(3600)
+        report_facts = world.nodes.report_facts
+        uptimes = {name: {0: 3600, 1: 3600} for name in world.running}
+        world.nodes.report_facts = lambda name: report_facts(name) | {"alive_for": uptimes}
+        assert_returns_after(world, 600, "failback_after", before)
+
+
+def test_a_network_that_nothing_can_test_is_not_stable():
+    with failed_over(*OUTAGES[1]) as (world, _before):
+        set_down(world)
+        report_facts = world.nodes.report_facts
+        world.nodes.report_facts = lambda name: report_facts(name) | {"bursts": {}}
+        world.nodes.corosync_ping = lambda name, networks: {}
+        assert_stays(world, "unknown")
+
+
 @pytest.mark.parametrize(("design", "network"), [("rented/2", "public"), ("recommended/2", "bulk")])
 def test_the_time_of_the_watch_counts_on_a_network_without_a_link(design, network):
     with open_site(design) as world:
@@ -182,6 +213,29 @@ def test_announced_work_stays_until_a_command(earlier):
         assert describe(world) == before
 
 
+@pytest.mark.parametrize(("design", "network"), OUTAGES)
+@pytest.mark.parametrize("is_added_later", [False, True])
+def test_a_reason_that_is_given_in_an_outage_holds_nothing(design, network, is_added_later):
+    with open_site(design) as world:
+        world.pillar["failback"] = "auto"
+        set_down(world, network)
+        for arguments in [""] * is_added_later + ["why=outage"]:
+            assert world.type(f"{FAILOVER} {arguments}")[0]["retcode"] == 0
+        assert ask(world) == "down"
+        set_down(world)
+        assert ask(world) == ""
+
+
+def test_announced_work_stays_although_its_network_goes_down():
+    with open_site() as world:
+        world.pillar["failback"] = "auto"
+        world.type(f"{FAILOVER} why=switch")
+        set_down(world, "private")
+        world.type(f"{FAILOVER} why='switch, second day'")
+        set_down(world)
+        assert_stays(world, "announced")
+
+
 def test_a_key_that_is_added_later_ends_a_failover_with_a_reason():
     with failed_over(arguments="why=outage") as (world, before):
         set_down(world)
@@ -213,13 +267,12 @@ def test_the_failover_and_status_say_when_highstate_fails_back():
 def test_status_calls_a_network_unproven_that_the_watch_has_just_left():
     with open_site() as world:
         world.pillar["watch"] = WATCH
-        network = [world.pillar["layouts"]["nominal"]["primary"]]
         set_down(world, "private")
         world.run("corosync.watch_look")
         set_down(world)
-        assert has_note(world.ask_status(), "unproven", networks=network)
+        assert world.messages[world.ask_status()["text"]][0] == "away/unproven"
         world.nodes.sleep(600)
-        assert not has_note(world.ask_status(), "unproven", networks=network)
+        assert world.messages[world.ask_status()["text"]][0] == "away"
 
 
 def test_a_typed_failback_says_why_it_waits_for_a_link_that_kept_failing():

@@ -15,12 +15,15 @@ from pve_corosync.run.status import examine_cluster
 MAX_PAST_RUNS = 20
 
 
-def query_status(managed: managed_cluster.ManagedCluster) -> tuple[Report, Cluster]:
+def query_status(
+    managed: managed_cluster.ManagedCluster, watched_since: float | None
+) -> tuple[Report, Cluster]:
     """Query the nodes; return the report of ``corosync.status``, and the cluster that it describes."""
     observed, findings = managed.gather_unlocked()
     context: dict[str, Any] = {
         "skip": managed.skip,
         "past": cluster_store.read_past_runs(managed.folder, MAX_PAST_RUNS),
+        "watched_since": watched_since,
     }
     findings += managed.master.served()
     findings += report_damaged(stored_records.find_damaged(managed.folder))

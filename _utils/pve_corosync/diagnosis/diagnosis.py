@@ -91,6 +91,7 @@ class Diagnosis:
         edit: PillarEdit | None = None,
         may_derive: bool = True,
         config: ClusterConfig | None = None,
+        watched_since: float | None = None,
     ) -> None:
         self.observed = observed
         self.layouts = rebase_layouts(Layouts(layouts, wanted), observed)
@@ -103,6 +104,7 @@ class Diagnosis:
         self.on_node = on_node
         self.edit = edit
         self.config = config  #: without it, the verdict does not say what highstate will do
+        self.watched_since = watched_since  #: see ``failback_wait.judge_failback``
         self.may_derive = may_derive  #: whether a failover may go to a derived layout
         #: until when and why the cluster is on another layout, if that is planned.
         self.planned_text = ""

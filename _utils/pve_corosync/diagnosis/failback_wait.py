@@ -34,24 +34,32 @@ class FailbackWait:
             key = self.reason or "due"
         else:
             key = "counting" if self.remaining_s < self.required_s else "after" if self.required_s else "soon"
-        return format_message(
-            f"auto-failback/{key}",
-            networks=self.networks,
-            time=lasting(self.remaining_s),
-            rule=format_message(f"auto-failback/{self.rule}"),
-        )
+        return format_message(f"auto-failback/{key}", networks=self.networks, **self.describe_time())
+
+    def describe_time(self) -> dict[str, str]:
+        """Return the ``time`` that is left and the ``rule`` that sets it, as words of a message."""
+        return {"time": lasting(self.remaining_s), "rule": format_message(f"auto-failback/{self.rule}")}
 
 
-def judge_failback(config: ClusterConfig, pin: LayoutRecord, view: NetworkView, now: float) -> FailbackWait:
+def judge_failback(
+    config: ClusterConfig,
+    pin: LayoutRecord,
+    view: NetworkView,
+    now: float,
+    watched_since: float | None = None,
+) -> FailbackWait:
     """Return what the end of a pinned failover waits for.
 
     :param view: seen from the pillar's layout.
+    :param watched_since: from when the master's watch counts. Highstate has its own notes, and ignores it.
     """
+    watched_since = watched_since if config.watch and config.failback != "auto" else None
     layout = view.cluster.layout
     links = [link.network for link in layout.links.values() if not link.optional]
     needed = [*dict.fromkeys([*view.left, *links, layout.primary])]
     times = {"failback_after": config.failback_after or 0}
-    if config.watch and pin.by == WATCH:  # or the two would take turns on a network that keeps failing
+    # or highstate and the watch would take turns on a network that keeps failing
+    if config.watch and (pin.by == WATCH or watched_since):
         times["healthy_for"] = config.watch.healthy_for
     rule = "relapse" if pin.relapses else max(times, key=times.__getitem__)
     required_s = compute_wait(max(times.values()), pin.relapses or 0)
@@ -63,7 +71,8 @@ def judge_failback(config: ClusterConfig, pin: LayoutRecord, view: NetworkView, 
             fault: StablePeriod = {"since": now, "marks": None, "pings": []}
             return FailbackWait(state.value, faulty, rule, required_s, required_s, fault)
     period = _find_period(config, pin, view, needed, now)
-    remaining_s = compute_wait(max(times.values()), pin.relapses or 0, now - period["since"])
+    stable_s = max(0, now - max(period["since"], watched_since or 0))
+    remaining_s = compute_wait(max(times.values()), pin.relapses or 0, stable_s)
     return FailbackWait(rule if remaining_s else "", left, rule, required_s, remaining_s, period)
 
 

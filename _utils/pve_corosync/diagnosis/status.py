@@ -36,12 +36,14 @@ def build_status(
     *,
     skip: Collection[str] = (),
     past: Collection[PastRun] = (),
+    watched_since: float | None = None,
 ) -> Report:
     """Return the status of a cluster, as ``corosync.status`` reports it.
 
     :param findings: those on the answers.
     :param skip: nodes that do not count, beside those that the pillar skips.
     :param past: runs, newest first, of ``journal.summarize_run``.
+    :param watched_since: from when the watch counts its wait for the failback.
     """
     config = pillar.config and rebase_config(pillar.config, observed)
     pillar_errors = pillar.errors
@@ -70,7 +72,7 @@ def build_status(
         planned = pinned_layout.get_planned_failover(config, observed)
         report["planned"] = planned if planned and time.time() < planned["until"] else None
         options: dict[str, Any] = {"skip": skip, "past": past, "fast": config.fast_ping, "planned": planned}
-        options["edit"] = find_pillar_edit(config, observed, skip)
+        options |= {"edit": find_pillar_edit(config, observed, skip), "watched_since": watched_since}
         diagnosed = verdict.verdict(observed, layouts, wanted, findings=findings, config=config, **options)
         if run := verdict.at_work(observed, past):
             findings = [all_rules.patient(item, run["txn"]) for item in findings]

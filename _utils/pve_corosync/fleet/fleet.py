@@ -88,7 +88,8 @@ def judge(
         is_cut_short = False
         if measure and pillar.config:
             cluster, is_cut_short = measure(pillar.config, cluster)
-        report = status.build_status(name, pillar, cluster, findings, past=past)
+        since = kept["state"].find_stable_since() if kept else None
+        report = status.build_status(name, pillar, cluster, findings, past=past, watched_since=since)
         if is_cut_short:
             report["verdict"] = _mark_unmeasured(name, report["verdict"])
         if kept:

@@ -10,12 +10,11 @@ auto-failback/after | Highstate fails back once it has seen {networks:and} stabl
 auto-failback/counting | Highstate fails back if {networks:and} {networks:stays|stay} stable for {time} more ({rule}).
 auto-failback/failback_after | failback_after
 auto-failback/healthy_for | watch:healthy_for
-auto-failback/relapse | longer, because the last automatic failback did not hold
+auto-failback/relapse | longer, because the network has failed again after a failback
 auto-failback/down | {networks:and} {networks:is|are} still down.
 auto-failback/unstable | {faults:;}.
 auto-failback/unknown | {networks:and} could not be tested between all nodes.
 auto-failback/run | Another run is under way.
-auto-failback/unproven | {networks:and} {networks:is|are} not proven yet. A failback is safer after {time} more without a fault.
 auto-failback/advice | To keep it from returning to a network that fails again, set failback_after: 600 in the pillar.
 auto-failback/done | Failed back to {layout}, because the pillar has failback: auto and the networks are stable.
 auto-failback/test | Would fail back to {layout}, because the pillar has failback: auto and the networks are stable.

@@ -175,6 +175,7 @@ edit/move | moves link {link} from {old} to {new}
 changed/what | Not as in the pillar: {what}
 open | {cluster} has quorum, but its checklist fails: {why}. Run the same command again to finish:
 away | {cluster} has quorum{place}, and {networks:and} {networks:is|are} up between all nodes{time}. Fail back to {layout}:
+away/unproven | {cluster} has quorum{place}, and {networks:and} {networks:is|are} up again, but not proven yet. Fail back to {layout} after {time} more without a fault ({rule}):
 away/some | {cluster} has quorum{place}, and {networks:and} {networks:is|are} up between {between:and}{time}. Fail back to {layout}:
 away/unseen | {cluster} has quorum{place}. Nothing shows whether {networks:and} {networks:is|are} repaired. Test it: {probe}; if it passes, fail back to {layout}:
 hosts-rewritten | {cluster} has quorum, but /etc/hosts of {nodes:and} was rewritten since the failover. Point the names to {network} again:

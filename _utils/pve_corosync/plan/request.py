@@ -51,6 +51,8 @@ class Request:
     #: the command is no failover: if its layout is derived and active, it takes over the pillar's edits.
     applies_edits: bool = False
     backup: BackupPolicy = BackupPolicy.REMOVE_LAST
+    #: the relapses that the watch has counted; with them in the record, all wait equally long to fail back.
+    relapses: int = 0
 
     @property
     def options(self) -> dict[str, Any]:

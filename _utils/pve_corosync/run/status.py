@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Collection
+from typing import Any
 
 from pve_corosync.cluster import reach
 from pve_corosync.cluster.active_layout import find_active_layouts, rebase_config
@@ -11,7 +12,7 @@ from pve_corosync.diagnosis.status import build_status
 from pve_corosync.findings import Finding
 from pve_corosync.pillar.config import ParsedPillar
 from pve_corosync.plan.request import build_request
-from pve_corosync.report import PastRun, Report
+from pve_corosync.report import Report
 from pve_corosync.run import checks
 from pve_corosync.run.backend import MasterBackend
 from pve_corosync.run.guest_disks import add_missing_disks
@@ -30,21 +31,21 @@ def examine_cluster(
     findings: Collection[Finding] = (),
     *,
     skip: Collection[str] = (),
-    past: Collection[PastRun] = (),
+    **history: Any,
 ) -> tuple[Report, Cluster]:
     """Return the report of ``corosync.status``, and the cluster with all that was asked for it.
 
     The other parameters are those of ``diagnosis.status.build_status``.
     """
     if not pillar.config:
-        return build_status(name, pillar, observed, findings, skip=skip, past=past), observed
+        return build_status(name, pillar, observed, findings, skip=skip, **history), observed
     config = rebase_config(pillar.config, observed)
     active = find_active_layouts(observed, config.layouts)
     request = build_request(config, next(iter(active), None), skip=list(skip))
     request = request.with_effective_layout(observed)
     observed = complete_facts(request, backend, observed)
     observed = add_missing_disks(backend, observed)
-    report = build_status(name, pillar, observed, findings, skip=skip, past=past)
+    report = build_status(name, pillar, observed, findings, skip=skip, **history)
     # over a network that is down, the ssh of the exit facts would only time out
     if report["retcode"] or reach.view_networks(observed.toward(request.layout, request.skip)).failed:
         purpose = Purpose.VERDICT if backend.elapsed() < LATE_S else Purpose.CHOICE
@@ -52,5 +53,5 @@ def examine_cluster(
     else:
         examined = checks.add_exit_facts(request, backend, observed)  # they include a timed write
     if examined is not observed:
-        report = build_status(name, pillar, examined, findings, skip=skip, past=past)
+        report = build_status(name, pillar, examined, findings, skip=skip, **history)
     return report, examined

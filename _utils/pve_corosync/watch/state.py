@@ -87,6 +87,12 @@ class State:
         """Return how often the watch has left an unstable network again, with a failover that is to come."""
         return max(0, len(self.unstable) + leaves_unstable - 1)
 
+    def find_stable_since(self) -> float | None:
+        """Return from when the wait for the failback counts at the earliest; None if the watch has none."""
+        if not self.away:
+            return None
+        return self.healthy["since"] if self.healthy else (self.checked or {}).get("time")
+
 
 def _build_record(kind: type[T], row: dict) -> T:
     """Build a dataclass from a dict, ignoring unknown keys."""

@@ -36,9 +36,18 @@ def add_watch_status(
     report |= {"watch": build_watch_status(policy, stored["state"], now, beacon_finding)}
     if config and report["watch"]["state"] == "armed" and _is_blocked(report, config, cluster):
         report["watch"] |= {"state": "blocked", "armed": False, "text": format_message("watch/blocked")}
+    state = stored["state"]
+    if report["watch"]["last_check"] and report["verdict"]["kind"] == "away" and _is_counting(state):
+        ago = lasting(now - state.checked["time"])  # the verdict has the time that is left
+        report["watch"]["last_check"] = format_message("watch/last-waits", ago=ago)
     if beacon_finding and report["verdict"]["ok"]:
         report["findings"] = ordered([*report["findings"], beacon_finding])
     return report
+
+
+def _is_counting(state: State) -> bool:
+    """Return whether the last check found the networks repaired, but not for long enough."""
+    return bool(state.healthy and state.checked and state.checked["code"] == "watch-healing")
 
 
 def _is_blocked(report: Report, config: ClusterConfig, cluster: Cluster) -> bool:

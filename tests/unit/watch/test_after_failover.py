@@ -128,6 +128,18 @@ def test_a_move_that_ended_half_way_is_gone_on_with_and_backs_off():
     assert made.code(seen(layout="degraded", dead=["vrack"])) == "watch-healing"
 
 
+def test_a_fault_that_returns_after_a_failed_move_does_not_wait_for_the_pause():
+    made = failing_over()
+    made.after(ok=False)
+    made.state["goal"]["next"] += 300
+    made.look(seen(**CUT))
+    assert made.code(seen(**CUT), 5) == "watch-back-off"
+    between = {"layout": None, "links": {0: "vrack", 2: "public"}}
+    assert made.code(seen(**between), 1) == "watch-back-off"
+    made.look(seen(**CUT))
+    assert made.code(seen(**CUT), 5) == "watch-go-on"
+
+
 def test_what_follows_the_links_is_tried_some_times_only():
     made = failing_over()
     for _ in range(decisions.REST_TRIES):
