@@ -112,7 +112,7 @@ class FollowupFunctions:
         missing = [f".members has another address of {p}" for p in addresses if published[p] != addresses[p]]
         return {"ok": not missing, "seen": published, "missing": missing, "seconds": 0.1}
 
-    def corosync_refresh_services(self, name, always):
+    def corosync_refresh_services(self, name, always=False):
         due = always or self.pve_node_services_due(name)
         self.due.discard(name)
         if due:
