@@ -179,7 +179,7 @@ def take(guest: Name, source: pve.NodeName) -> bool:
     return True
 
 
-def _describe_guest(vmid: str) -> guest_inventory.Guest:
+def _describe_guest(vmid: str) -> guest_inventory.GuestRecord:
     guest = describe(guest=vmid)["guests"].get(vmid)
     if not guest:
         raise CommandExecutionError(f"the cluster has no guest {vmid}: see /etc/pve/.vmlist")

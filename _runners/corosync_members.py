@@ -118,7 +118,8 @@ def recover(
         Show what would be done, and change nothing.
 
     force
-        Error codes to override: ``recover-partial``, ``recover-storage``, ``recover-unasked``.
+        Error codes to override: ``recover-failback``, ``recover-partial``, ``recover-storage``,
+        ``recover-unasked``.
 
     cluster
         The name of the cluster. Required only if the master manages several.
@@ -171,7 +172,7 @@ def remove(
 
     force
         Error codes to override: ``remove-guests``, ``remove-replication``, ``remove-qdevice``,
-        ``remove-no-quorum``. Use the last one only if the node is gone for good.
+        ``remove-no-quorum``. Use the last one only if the node is gone for good, or was reinstalled.
 
     cluster
         The name of the cluster. Required only if the master manages several.

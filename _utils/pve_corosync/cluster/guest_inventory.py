@@ -22,14 +22,14 @@ FILES = (STORAGE, REPLICATION, *ha_services.FILES)
 UNLISTED = -1
 
 
-class Job(TypedDict):
+class JobRecord(TypedDict):
     """A replication job."""
 
     nodes: list[str]  #: its target, and its last source
     deletes_replica: bool  #: it was deleted, and the scheduler on the guest's node has yet to carry that out
 
 
-class Service(TypedDict):
+class ServiceRecord(TypedDict):
     """A guest's HA service."""
 
     name: str  #: as ``vm:100``
@@ -41,20 +41,20 @@ class Service(TypedDict):
     failback: bool
 
 
-class Guest(TypedDict):
+class GuestRecord(TypedDict):
     """A VM or a container."""
 
     node: str
     folder: str  #: of its configuration, a key of ``tools.guests.KINDS``
     disks: list[str]  #: the volumes on storages that are not shared
-    jobs: dict[str, Job]
-    ha: Service | None
+    jobs: dict[str, JobRecord]
+    ha: ServiceRecord | None
 
 
 class Inventory(TypedDict):
     """The answer of ``pve_guests.describe``."""
 
-    guests: dict[str, Guest]
+    guests: dict[str, GuestRecord]
     pools: dict[str, storage.Pool]  #: of the storages that these guests use
     is_disarmed: bool  #: HA carries out no request
 
@@ -89,7 +89,7 @@ def build_inventory(configs: Mapping[tuple[str, str, str], str], texts: Mapping[
     manager = json.loads(texts[ha_services.MANAGER] or "{}")
     services = _parse_services(texts, manager.get("service_status") or {})
     rows = {
-        vmid: Guest(
+        vmid: GuestRecord(
             node=node,
             folder=folder,
             disks=[disk for disk in guests.list_disks(config) if get_storage(disk) in pools],
@@ -108,15 +108,22 @@ def get_storage(volume: str) -> str:
     return volume.partition(":")[0]
 
 
-def is_preferred(service: Service, node: str, others: list[str]) -> bool:
+def is_preferred(service: ServiceRecord, node: str, others: list[str]) -> bool:
     """Return whether HA moves a service to a node as soon as that is online, beside these others."""
     best = max((service["priorities"].get(name, UNLISTED) for name in others), default=UNLISTED)
     return service["failback"] and service["priorities"].get(node, UNLISTED) > best
 
 
-def _parse_jobs(config: str) -> dict[str, Job]:
+def format_stay(service: ServiceRecord) -> str:
+    """Return the command that turns HA's failback off for a service."""
+    if service["group"]:
+        return f"ha-manager groupset {service['group']} --nofailback 1"
+    return f"ha-manager set {service['name']} --failback 0"
+
+
+def _parse_jobs(config: str) -> dict[str, JobRecord]:
     return {
-        name.partition(":")[2]: Job(
+        name.partition(":")[2]: JobRecord(
             nodes=[options[key] for key in ("target", "source") if key in options],
             deletes_replica=options.get("remove_job") == "full",
         )
@@ -124,7 +131,7 @@ def _parse_jobs(config: str) -> dict[str, Job]:
     }
 
 
-def _parse_services(texts: Mapping[str, str], status: Mapping[str, Any]) -> dict[str, Service]:
+def _parse_services(texts: Mapping[str, str], status: Mapping[str, Any]) -> dict[str, ServiceRecord]:
     groups = ha.sections(texts[ha_services.GROUPS])
     affinities = _parse_affinities(texts[ha_services.RULES])
     services = {}
@@ -133,7 +140,7 @@ def _parse_services(texts: Mapping[str, str], status: Mapping[str, Any]) -> dict
         state = row.get("state", "")
         requested = options.get("state", "started")
         group = groups.get(f"group:{options.get('group')}")
-        services[name] = Service(
+        services[name] = ServiceRecord(
             name=name,
             requested="started" if requested == "enabled" else requested,
             state="starting" if state == "started" and not row.get("running") else state,

@@ -11,7 +11,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator
 
 from pve_corosync import addresses as ip
-from pve_corosync.cluster.guest_inventory import is_preferred
+from pve_corosync.cluster.guest_inventory import format_stay, is_preferred
 from pve_corosync.cluster.node import Node
 from pve_corosync.findings import Finding, found
 from pve_corosync.members.guest_survey import GuestSurvey
@@ -78,12 +78,13 @@ def check_failback(survey: GuestSurvey, node: str, online: list[str]) -> Iterato
             variant = "maintenance"
         else:
             continue
-        stay = f"ha-manager set {service['name']} --failback 0"
-        if service["group"]:
-            stay = f"ha-manager groupset {service['group']} --nofailback 1"
         pools = [f"{survey.inventory['pools'][name]['place']} (storage {name})" for name in storages]
         data = {"guest": vmid, "node": node, "storages": storages}
         severity = "warning" if variant else "error"
         yield found(
-            "rebuild-failback", variant, severity=severity, words={"pools": pools, "stay": stay}, **data
+            "rebuild-failback",
+            variant,
+            severity=severity,
+            words={"pools": pools, "stay": format_stay(service)},
+            **data,
         )

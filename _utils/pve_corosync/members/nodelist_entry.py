@@ -28,12 +28,15 @@ def find_read_only(others: dict[str, Node]) -> list[str]:
 
 
 def check_quorum_without(node: str, cluster: Cluster) -> list[Finding]:
-    """Return a warning if the others lack quorum without a reinstalled node, and its removal would help."""
+    """Return a warning if the others lack quorum without a reinstalled node, and how they get it."""
     others = get_running_peers(cluster, node)
     if cluster.with_quorum or not is_listed(cluster, node) or find_device_users(others):
         return []
-    words = {"remove": commands.command("remove", node, force=["remove-no-quorum"])}
-    return [found("rebuild-no-quorum", node=node, nodes=sorted(others), words=words)]
+    absent = sorted({name for peer in others.values() for name in peer.nodelist} - {node, *others})
+    words = {"remove": commands.command("remove", node, force=["remove-no-quorum"]), "absent": absent}
+    return [
+        found("rebuild-no-quorum", "absent" if absent else "", node=node, nodes=sorted(others), words=words)
+    ]
 
 
 def collect_digests(others: dict[str, Node], kind: str) -> set[str | None]:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from pathlib import PurePosixPath
 from typing import Any
 
 from pve_corosync import commands
@@ -76,7 +75,9 @@ def rebuild(run: Procedure, node: str, test: bool = False) -> Result:
     links = [f"{number}: {address}" for number, address in join.links.items()]
     params = {"node": node, "member": join.member, "host": join.host, "links": links}
     guests = run.query_node(join.member, "pvecm.guests")
-    owned = sorted(PurePosixPath(path).stem for path in guests if path.startswith(f"{node}/"))
+    owned = sorted(
+        path.split("/")[-1].removesuffix(".conf") for path in guests if path.startswith(f"{node}/")
+    )
     needed = [*join.links.values(), phases.wanted_primary(request.layout)[node]]
     harm, advice = _check_guests(run, join, cluster, owned)
     is_refused = run.refused([*join_harm.check_addresses(request.layout, joining, needed), *harm])
@@ -239,7 +240,7 @@ def _put_in_service(run: Procedure, node: str, result: Result, new_keys: bool = 
     run.run_on_node(node, text, "pve_node.restart_pve_cluster", {"address": address})
     text = format_message("certificates/node", node=node)
     wait = settings["certs_timeout"] + 5
-    new_keys = run.run_on_node(node, text, "pve_certs.update", {}, wait)["changed"] or new_keys
+    new_keys = run.run_on_node(node, text, "pve_certs.update", {"reload": False}, wait)["changed"] or new_keys
     for name in request.nodes:
         kwargs = {"always": name == node and new_keys}
         text = format_message("reload-services/node", node=name)

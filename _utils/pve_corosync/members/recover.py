@@ -10,10 +10,11 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from pve_corosync import commands
+from pve_corosync.cluster import ha_services
 from pve_corosync.cluster.cluster import Cluster
-from pve_corosync.cluster.guest_inventory import Guest, Inventory, Service
+from pve_corosync.cluster.guest_inventory import GuestRecord, ServiceRecord, format_stay, is_preferred
 from pve_corosync.findings import Finding, found
-from pve_corosync.members.guest_survey import read_inventory, survey_guests
+from pve_corosync.members.guest_survey import GuestSurvey, read_inventory, survey_guests
 from pve_corosync.members.nodelist_entry import check_quorum_without
 from pve_corosync.members.procedure import Procedure, Stopped, procedure
 from pve_corosync.messages import format_message
@@ -28,8 +29,6 @@ STOP_S = 660
 #: seconds for HA to start it, in some rounds of 10 s.
 START_S = 180
 POLL_S = 1.5
-#: the journal's event with the state that HA gets back, also from a later run.
-EARLIER_STATE = "HA state noted"
 #: the requested states in which HA leaves a guest alone.
 PAUSED = ("disabled", "ignored")
 
@@ -49,7 +48,9 @@ def recover(run: Procedure, vmid: str, test: bool = False) -> Result:
         return "refused"
     survey = survey_guests(run, inventory, [*cluster.answered])
     loss = survey.find_loss(vmid)
-    if loss and run.refused(_check_recovery(loss, inventory, cluster, survey.errors)):
+    if loss and run.refused(
+        [*_check_recovery(loss, survey, cluster), *_check_failback(loss, survey, writers)]
+    ):
         return "refused"
     node = run.report["node"] = loss.holder if loss and loss.holder else guest["node"]
     service = _HaService(run, vmid, node if loss else writers[0], guest["ha"])
@@ -72,13 +73,11 @@ def _explain_no_quorum(cluster: Cluster) -> list[Finding]:
     return [found("recover-refused", "quorum"), *hints]
 
 
-def _check_recovery(
-    loss: DiskLoss, inventory: Inventory, cluster: Cluster, errors: dict[str, str]
-) -> list[Finding]:
+def _check_recovery(loss: DiskLoss, survey: GuestSurvey, cluster: Cluster) -> list[Finding]:
     """Return the obstacles to a move. Only those about which the operator may know better can be forced."""
-    service = inventory["guests"][loss.guest]["ha"]
+    service = survey.inventory["guests"][loss.guest]["ha"]
     holder = cluster.node(loss.holder or "")
-    if loss.node in errors:
+    if loss.node not in survey.volumes:
         reason = "silent"
     elif not loss.holder:
         reason = "unasked" if loss.unasked else "none"
@@ -86,7 +85,7 @@ def _check_recovery(
         reason = "surviving"
     elif not (holder.quorate and holder.writable):
         reason = "holder"
-    elif service and service["requested"] != "ignored" and inventory["is_disarmed"]:
+    elif service and service["requested"] != "ignored" and survey.inventory["is_disarmed"]:
         reason = "disarmed"
     else:
         doubts = {
@@ -95,8 +94,24 @@ def _check_recovery(
             "recover-partial": loss.lacking,
         }
         return [found(code, guest=loss.guest, words=loss.words) for code, doubt in doubts.items() if doubt]
-    words = loss.words | {"error": errors.get(loss.node), "minion": holder.minion}
+    words = loss.words | {
+        "error": survey.errors.get(loss.node, "it is not in the pillar"),
+        "minion": holder.minion,
+    }
     return [found("recover-refused", reason, guest=loss.guest, words=words)]
+
+
+def _check_failback(loss: DiskLoss, survey: GuestSurvey, online: list[str]) -> list[Finding]:
+    """Return a finding if HA prefers the guest's old node: it moves a service before it starts it."""
+    service = survey.inventory["guests"][loss.guest]["ha"]
+    if not (service and service["requested"] == "started" and loss.holder and loss.node in online):
+        return []
+    if not is_preferred(service, loss.node, [name for name in online if name != loss.node]):
+        return []
+    storages = survey.list_lacking_pools(loss.guest, loss.node)
+    variant, severity = ("", "error") if storages else ("slow", "warning")
+    words = loss.words | {"storages": storages, "stay": format_stay(service)}
+    return [found("recover-failback", variant, severity=severity, guest=loss.guest, words=words)]
 
 
 def _move(run: Procedure, loss: DiskLoss, holder: str, service: _HaService, is_member: bool) -> None:
@@ -123,7 +138,7 @@ def _wait_for_tasks(run: Procedure, node: str, vmid: str) -> None:
         _wait(run, node, format_message("recover/wait-tasks", guest=vmid, node=node), STOP_S, list_tasks)
 
 
-def _finish(run: Procedure, cluster: Cluster, guest: Guest, service: _HaService, words: dict) -> Result:
+def _finish(run: Procedure, cluster: Cluster, guest: GuestRecord, service: _HaService, words: dict) -> Result:
     """Give HA its state back, or name the commands that start the guest."""
     program = PROGRAMS[guest["folder"]]
     start = f"{program} start {words['guest']}"
@@ -132,13 +147,13 @@ def _finish(run: Procedure, cluster: Cluster, guest: Guest, service: _HaService,
             service.request("disabled")
         key = "recover/partial"
     elif service.is_managed:
-        service.resume()
-        key = "recover/done-ha"
+        if service.resume():
+            return run.ends("done", format_message("recover/done-ha", **words))
+        return run.ends("waiting", format_message("recover/moving", **words))
     else:
         key = "recover/done"
-    if key != "recover/done-ha":
-        command = commands.salt([cluster.get_minion(words["holder"])], f"cmd.run '{start}'")
-        run.report["next"] = [format_message("recover/start", command=command)]
+    command = commands.salt([cluster.get_minion(words["holder"])], f"cmd.run '{start}'")
+    run.report["next"] = [format_message("recover/start", command=command)]
     return run.ends("done", format_message(key, **words))
 
 
@@ -160,14 +175,14 @@ class _HaService:
     :param member: the node that sends the requests. :param service: as the run has found it.
     """
 
-    def __init__(self, run: Procedure, vmid: str, member: str, service: Service | None):
+    def __init__(self, run: Procedure, vmid: str, member: str, service: ServiceRecord | None):
         self.run = run
         self.vmid = vmid
         self.member = member
         self.name = service["name"] if service else ""
         requested = service["requested"] if service else "ignored"
         journal = run.backend.read_unfinished_attempts(run.does, vmid)
-        noted = [line["state"] for line in journal if line["event"] == EARLIER_STATE]
+        noted = [line["ha_state"] for line in journal if "ha_state" in line]
         #: an earlier run has paused it.
         self.is_paused = bool(service and noted and requested in PAUSED)
         self.earlier = noted[-1] if self.is_paused else requested
@@ -179,7 +194,7 @@ class _HaService:
         Only the agent of the guest's node can confirm a stop. Before that node has joined, HA must ignore the
         service instead, which it accepts in any state but ``error``.
         """
-        self.run.backend.write_journal(EARLIER_STATE, tag=self.run.does, state=self.earlier)
+        self.run.backend.write_journal("HA state noted", tag=self.run.does, ha_state=self.earlier)
         if is_member:
             self.request("disabled")
             self._wait("recover/wait-stop", STOP_S, "stopped")
@@ -188,15 +203,21 @@ class _HaService:
             self.request("ignored")
             self._wait("recover/wait-release", START_S, "")
 
-    def resume(self) -> None:
-        """Request the earlier state, and wait until the guest runs if it is meant to."""
+    def resume(self) -> bool:
+        """Request the earlier state, and wait for it. Return False if HA is still moving the guest then."""
         self._clear_error()
         self.request(self.earlier)
-        if (
-            self.earlier == "started"
-            and self._wait("recover/wait-start", START_S, "started", "error") == "error"
-        ):
+        if self.earlier != "started":
+            return True
+        try:
+            state = self._wait("recover/wait-start", START_S, "started", "error")
+        except Stopped:
+            if self._read_state() in ha_services.MOVING:
+                return False
+            raise
+        if state == "error":
             raise Stopped(format_message("recover/no-start", service=self.name, node=self.member))
+        return True
 
     def request(self, state: str) -> None:
         text = format_message("recover/request", service=self.name, state=state)

@@ -20,6 +20,8 @@ rebuild-address | {node} lacks its address {value} on {network}, which the join 
 rebuild-address/other | {node} lacks its address {value} on {network}
 rebuild-no-quorum | {nodes:and} {nodes:has|have} no quorum without {node}, and guests, jobs and HA cannot be changed until then
     -> to get quorum before the join, remove the old entry of {node}: {remove}
+rebuild-no-quorum/absent |
+    -> first start or rebuild {absent:and}
 rebuild-qdevice | the cluster has a quorum device, but the rebuilt node has neither its package nor its certificates
     -> after the rebuild, {setup}
 rebuild-qdevice/open | {nodes} does not use the quorum device yet: {error}
@@ -48,7 +50,7 @@ remove-alive | {node} runs Corosync: power it off before you remove it
 remove-alive/member | {node} is still a member: power it off before you remove it
 remove-answers | {node} answers: it must never start Corosync with its old files again
     -> power it off, or disable it there: salt {minion} service.disable corosync
-remove-guests | /etc/pve/nodes still has guests of {node}: {paths}
+remove-guests | /etc/pve/nodes still has guests of {node}: {paths}. Do not delete their replication jobs
     -> if another node has a copy of their disks, there: mv /etc/pve/nodes/{paths[0]} /etc/pve/nodes/$(hostname)/{guest}; to keep them: {add:force=remove-guests}
 remove-replication | replication jobs go to {node}: {jobs}
     -> {commands:;}; to keep them (they will fail): {add:force=remove-replication}

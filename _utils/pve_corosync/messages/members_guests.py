@@ -22,7 +22,7 @@ guest-disks-unknown | it is not known whether the guests of {node} have their di
 
 # before a join
 rebuild-job-removal | replication job {job} is marked for removal, and {node} lacks the disks of guest {guest}. After the join, Proxmox VE would delete the replica, which may be the only copy
-    -> on a node with quorum, drop the job and keep the replica: pvesr delete {job} --force
+    -> only this form of the deletion keeps the replica; on a node with quorum: pvesr delete {job} --force
 rebuild-failback | HA would stop container {guest} to move it to {node}, which cannot use {pools:and}. It would stay stopped
     -> import or create {pools:that pool|those pools} on {node}; or turn HA's failback off, on a node with quorum: {stay}
 rebuild-failback/vm | HA will keep trying to migrate VM {guest} to {node}, which cannot use {pools:and}
@@ -58,6 +58,10 @@ recover-storage | {node} cannot read {unreadable:and}, so the disks of guest {gu
     -> on {node}, import the pool if it has survived (zpool import), or else create it
 recover-partial | the replica of guest {guest} on {holder} lacks {lacking:and}
     -> restore the guest from a backup
+recover-failback | HA would move guest {guest} back to {node} before it starts it, and {node} cannot use {storages:and}. The guest would stay stopped
+    -> turn HA's failback off: {stay}
+recover-failback/slow | HA moves guest {guest} back to {node} before it starts it, which copies all its disks
+    -> to start it on {holder} without that delay, turn HA's failback off first: {stay}
 recover/already | guest {guest} has its disks on {holder}: nothing to do
 recover/test | guest {guest} would move from {node} to its replica on {holder}, which is {age} old
 recover/test-ha | HA would let go of guest {guest}, which would move from {node} to its replica on {holder}, {age} old. Its HA state is {state}
@@ -74,6 +78,7 @@ recover/late | waited {seconds} s for {text}: {pending}
 recover/no-start | HA could not start {service}; on {node}: journalctl -u pve-ha-lrm
 recover/done | guest {guest} is on {holder} with its replica, and stopped
 recover/done-ha | guest {guest} was recovered on {holder}, and its HA state is {state} again
+recover/moving | guest {guest} was recovered on {holder}. HA is still moving it, and starts it afterwards: see ha-manager status
 recover/partial | guest {guest} is on {holder}, and stopped. Remove {lacking:and} from it first: a disk that is only detached keeps its replication failing
 recover/start | start it: {command}
 """  # noqa: E501

@@ -83,6 +83,25 @@ def test_nothing_moves_while_ha_does_not_let_go():
     assert list_errors(report) == ["recover-failed"] and cluster.configs["200"][0] == "pve2"
 
 
+@pytest.mark.parametrize(("pool", "severity"), [({}, "warning"), (None, "error")])
+def test_a_guest_that_ha_would_move_back_before_its_start_is_named(pool, severity):
+    cluster = lose_guest(ha="error")
+    cluster.pools["pve2"] = pool
+    cluster.texts["ha/rules.cfg"] = "node-affinity: home\n\tresources vm:200\n\tnodes pve2\n"
+    (item,) = [
+        item for item in cluster.type("recover", "200", test=True)["findings"] if "failback" in item["code"]
+    ]
+    assert item["severity"] == severity and "ha-manager set vm:200 --failback 0" in item["remedy"]
+
+
+@pytest.mark.parametrize(("state", "result"), [("migrate", "waiting"), ("error", "failed")])
+def test_a_guest_that_does_not_run_in_the_end_is_no_success(state, result):
+    cluster = lose_guest(ha="error")
+    cluster.run_agent = lambda vmid, row, home: row["state"] == "started" and row.update(state=state)
+    report = cluster.type("recover", "200")
+    assert (report["result"], report["retcode"]) == (result, 1)
+
+
 def silence_zfs(cluster):
     cluster.returns["pve_guests.volumes", "pve5"] = "zfs hangs"
 
