@@ -204,7 +204,10 @@ def _keep_down_links(cluster: Cluster, layout: Layout) -> Layout:
         is_unanimous = all(node.running.get(number) == addresses for node in running)
         is_needed = _is_down(cluster, running, number) or _was_kept(layout, running[0], number)
         if is_unanimous and set(addresses) == set(layout.nodes) and is_needed:
-            options = cluster.view.interfaces.get(number, {})
+            # the planner adapts an adapted layout, and must arrive where the checklist does
+            known = layout.links.get(number)
+            is_adapted = known and known.kept and known.addresses == addresses
+            options = known.options if known and is_adapted else cluster.view.interfaces.get(number, {})
             links[number] = Link(name_network(layout, addresses), addresses, options, kept=True)
     if not links:
         return layout
