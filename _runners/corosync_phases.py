@@ -20,6 +20,7 @@ from pve_corosync.adapters.salt_master import public
 from pve_corosync.api.arguments import Flag, Name, SomeNames, up_to
 from pve_corosync.report import Report
 from pve_corosync.run import followup_phases, rehearsal
+from pve_corosync.run.outage_monitor import run_single_phase
 
 __virtualname__ = "corosync"
 
@@ -285,4 +286,4 @@ def _run(work: Callable[..., Report], progress: bool, *wanted: Any, **how: Any) 
     managed, request = managed_cluster.load_with_request(salt_master.of(globals()), *wanted)
     is_rehearsal = work in (rehearsal.probe, rehearsal.probe_failovers)
     with managed.lock(progress, gives_way=is_rehearsal):  # a failover waits for its end
-        return work(request, managed, **how)
+        return work(request, managed) if is_rehearsal else run_single_phase(work, request, managed, **how)

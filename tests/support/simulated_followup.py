@@ -11,12 +11,13 @@ from pve_corosync.tools.firewall_access import find_open_subnet
 
 from tests.support.checklist_facts import exit_facts
 from tests.support.simulated_machine import on_node
+from tests.support.simulated_waits import WaitFunctions
 
 NOT_MOUNTED = "/etc/pve is not mounted"
 _find_open_subnet = functools.cache(find_open_subnet)
 
 
-class FollowupFunctions:
+class FollowupFunctions(WaitFunctions):
     """A part of ``SimulatedCluster``, which has the attributes."""
 
     @functools.cached_property

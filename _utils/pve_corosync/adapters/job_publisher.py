@@ -65,6 +65,8 @@ class JobPublisher:
     new_jid: Callable[[], str | None] = lambda: None  #: the id of a new job
     #: tells whether an operator waits for the lock of work that gives way
     gives_way: Callable[[], bool] = lambda: False
+    #: is called with the awaited minions while a call waits; it may publish, and end the wait by an exception
+    on_wait: Callable[[Collection[str]], None] = lambda awaited: None
     #: ``([minion]) -> {those whose machines are up and reachable}``, by an address of their own
     reached: Callable[[list[str]], set[str]] = lambda minions: set()
     stuck: set[str] = field(default_factory=set)  #: minions that were given up though their machines are up
@@ -118,6 +120,8 @@ class JobPublisher:
             pending = set(ids)
             events: dict[str, dict] = {}
             while missing := pending - set(optional):
+                if not deadline.draining:
+                    self.on_wait(missing)
                 connecting = self.connecting()
                 if connecting and time.monotonic() >= call.repeat_at:
                     call.publish(missing)

@@ -7,19 +7,23 @@ Lock and journals are in the cluster's folder (``adapters.cluster_store``), whic
 from __future__ import annotations
 
 import contextlib
+import itertools
 import json
 import os
 import time
-from collections.abc import Iterator
+from collections.abc import Callable, Collection, Iterator
 from typing import Any
 
 from pve_corosync.adapters import base, cluster_store, lookup
 from pve_corosync.adapters.master import Master
-from pve_corosync.history.journal import RESUME_WINDOW_S, read_result
+from pve_corosync.history.journal import OUTAGE, RESUME_WINDOW_S, read_result
 from pve_corosync.node import files
 from pve_corosync.results import is_preview, is_success
 from pve_corosync.run.apply import AGAIN, BACK, LAST, NEXT
 from pve_corosync.run.run import journal_command
+
+#: seconds for which a job that a run has abandoned may go on: a renewal waits for its lock, and for quorum.
+ABANDONED_S = 600
 
 
 class MasterRunBackend(base.BaseBackend):
@@ -57,6 +61,14 @@ class MasterRunBackend(base.BaseBackend):
     def is_preempted(self) -> bool:
         return self.master.gives_way()
 
+    @contextlib.contextmanager
+    def while_waiting(self, check: Callable[[Collection[str]], None]) -> Iterator[None]:
+        previous, self.master.on_wait = self.master.on_wait, check
+        try:
+            yield
+        finally:
+            self.master.on_wait = previous
+
     def dead_runs(self) -> frozenset[str]:
         """Return :attr:`finished_runs` for a caller without the lock; none while another run holds it."""
         if not cluster_store.is_idle(self.folder):
@@ -69,10 +81,11 @@ class MasterRunBackend(base.BaseBackend):
 
         They are finished only if the caller holds the lock, or nobody does.
         """
+        suffixes = ["".join(row) for row in itertools.product(("", *NEXT), ("", LAST), ("", AGAIN, BACK))]
         names = set()
         for path in self._earlier_journals():
             jid = os.path.basename(path).removesuffix(".jsonl")
-            names |= {f"{jid}{part}{attempt}" for part in ("", NEXT, LAST) for attempt in ("", AGAIN, BACK)}
+            names |= {f"{jid}{suffix}" for suffix in suffixes}
         return frozenset(names)
 
     # -- its journal and its progress
@@ -91,6 +104,15 @@ class MasterRunBackend(base.BaseBackend):
             if planned:
                 return [] if is_success(read_result(rows)) else planned[0]
         return []
+
+    def has_abandoned_jobs(self) -> bool:
+        since = time.time() - ABANDONED_S
+        for rows in map(cluster_store.read_journal, cluster_store.list_journals(self.folder)):
+            if rows and rows[-1]["time"] < since:
+                break
+            if any(row["event"] == OUTAGE for row in rows):
+                return True
+        return False
 
     def list_active_runs(self) -> list[str]:
         """Return the run that holds the lock of this cluster, if it is another one."""

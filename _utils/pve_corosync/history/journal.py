@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import itertools
 import time
 from collections.abc import Iterable
 from typing import Any
@@ -26,6 +27,8 @@ LINK_TESTS = {("probe", "done"): True, ("probe", "failed"): False, (LINKS_PHASE,
 ACTIVE = "the layout is active"
 #: the event by which a node's run corrects the layout of its first line, once it has the facts.
 SELECTED = "selected"
+#: the event by which a run stops waiting for the nodes, because a network has failed.
+OUTAGE = "outage"
 #: seconds within which a run can continue the previous one: the watch retries after 10 minutes at most.
 MAX_RETRY_GAP_S = 660
 #: seconds after which the same command starts anew instead of resuming.
@@ -161,13 +164,21 @@ def split_phases(lines: list[dict]) -> list[list[dict]]:
 
 def _list_phases(lines: list[dict]) -> list[dict]:
     rows = [_summarize_phase(part) for part in split_phases(lines)]
-    if len(rows) > 1 and lines[0].get("layout") != rows[1]["layout"] and _are_links(rows[:2]):
-        rows[0]["result"] = results.combine_attempts(rows[0]["result"], rows[1]["result"] or BROKEN_OFF)
-    return [row for row in rows if row["result"] != WITHDRAWN] or rows[-1:]
+    rows = [row for row in rows if row["result"] != WITHDRAWN] or rows[-1:]
+    changes = [row for row in rows if row["phase"] == LINKS_PHASE and not row["rollback"]]
+    for first, second in reversed([*itertools.pairwise(changes)]):
+        if first["layout"] != second["layout"]:
+            _supersede(rows[rows.index(first) : rows.index(second)], second["result"] or BROKEN_OFF)
+    return rows
 
 
-def _are_links(rows: list[dict]) -> bool:
-    return all(row["phase"] == LINKS_PHASE and row["result"] != WITHDRAWN for row in rows)
+def _supersede(rows: list[dict], result: Result) -> None:
+    """Let the result of a link change to another layout stand for the phases of the layout before it."""
+    links, *later = rows
+    links["result"] = results.combine_attempts(links["result"], result)
+    for row in later:
+        if results.is_failure(row["result"]) and results.is_success(result):
+            row["result"] = "done"
 
 
 def _summarize_phase(lines: list[dict]) -> dict:

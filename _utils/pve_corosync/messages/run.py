@@ -26,6 +26,8 @@ network-relapsed | {network} failed during the change to {layout}
     -> see what to do: {salt-run:corosync.status}
 node-lost | {nodes:and} went offline during the run, which is no fault of a network; nothing was rolled back
     -> once {nodes:it is|they are} back, see what is left to do: {salt-run:corosync.status}
+run-outage | a network failed during the run: {faults:;}
+    -> see what to do: {salt-run:corosync.status}
 went-back | {cause}, so the run was rolled back to {target}
     -> see why: {again}
 back-failed | {cause}, and the rollback to {target} failed: {why}
@@ -73,6 +75,8 @@ stopped-after | stopped after {count} {count:step|steps}
 gives-way | an operator's command goes first
 gives-way/before | an operator's command goes first; not started: {text}
 no-answer | unexpected answer: {value!r}
+abandoned | not waited for, because of the outage
+abandoned-jobs | waiting for {nodes:and} to finish the work from before the outage
 not-waited-for | not waited for, as {writer} did not write the cluster file
 act | {text}: {nodes}
 act/under-way | {text} on {nodes}

@@ -8,6 +8,7 @@ without a lock too. So the tool always runs under the lock of the cluster.
 
 from __future__ import annotations
 
+import contextlib
 import logging
 import ssl
 import time
@@ -24,6 +25,8 @@ UPDATE_TIMEOUT_S = 95.0
 #: seconds to wait for other nodes: each needs about 2 s, and a stale lock ends after 120 s.
 LOCK_WAIT_S = 300.0
 RESTORE_TIMEOUT_S = 30.0
+#: seconds to wait for a failover if the tool has failed in an outage; the lock is this node's for that long.
+OUTAGE_WAIT_S = 90.0
 
 
 @dataclass(frozen=True)
@@ -81,6 +84,8 @@ def update(force: bool) -> CertificateUpdate:
             after = etc_pve_client.read(names, cluster_file.READ_TIMEOUT)
             _check_files(after)
         except files.Failed as exc:
+            with contextlib.suppress(files.Failed):  # the restore and the release of the lock are writes
+                cluster_file.wait_writable(OUTAGE_WAIT_S)
             if not old or not is_loadable(old):
                 raise
             raise files.Failed(f"{exc}; {_restore_certificate(old, backup)}") from exc

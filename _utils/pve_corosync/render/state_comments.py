@@ -20,6 +20,7 @@ BRIEF_KEYS = ("cluster", "layout", "jid", "result", "retcode", "phases", "open")
 READ_ONLY_FUNCTIONS = ("replicate", "verify", "probe")
 #: comments in a test run, for phases that cannot be planned yet or are not checked.
 NOT_PLANNED_YET = "would follow; it is planned when the phases before it are done"
+STOPPED = "not carried out, because the run has stopped"
 NOT_CHECKED = "a test run does not ask for it"
 
 
@@ -134,7 +135,7 @@ def build_phase_result(report: BriefReport | None, phase: str) -> dict[str, Any]
         return build_function_result(report, phase)
     if not (row := rows.get(phase)):
         result = None if report["result"] == "test" else not report["retcode"]
-        later = report.get("later", {}).get(phase, NOT_PLANNED_YET)
+        later = report.get("later", {}).get(phase, NOT_PLANNED_YET if result is None else STOPPED)
         return {"comment": NOT_CHECKED if result else wrap_comment(later), "result": result}
     detailed_phase = next((name for name, row in rows.items() if row["retcode"]), [*rows][-1])
     if phase == detailed_phase and report["result"] == "test":

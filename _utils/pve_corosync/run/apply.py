@@ -35,10 +35,10 @@ from pve_corosync.run.steady_links import await_steady_links
 from pve_corosync.run.survey import Purpose, complete_facts
 from pve_corosync.verification import step_effects
 
-#: what the names of a run's second attempt, of its rollback and of its change to a second layout end in.
+#: what the names of a run's second attempt, of its rollback and of its changes to further layouts end in.
 AGAIN = "-again"
 BACK = "-back"
-NEXT = "-next"
+NEXT = ("-next", "-next2", "-next3")
 #: the same for the removal of its backup link.
 LAST = "-last"
 

@@ -113,6 +113,15 @@ class MasterBackend(RunBackend, Protocol):
     def read_unfinished_attempts(self, operation: str, node: str) -> list[dict]:
         """Return the recent journal lines of this operation on a node since it last succeeded."""
 
+    def while_waiting(self, check: Callable[[Collection[str]], None]) -> AbstractContextManager:
+        """Call ``check(awaited minions)`` about once a second while a call to the nodes waits in this block.
+
+        It may call nodes itself, and end the wait with an exception.
+        """
+
+    def has_abandoned_jobs(self) -> bool:
+        """Return whether an outage has just ended the wait of a run, whose jobs may still be at work."""
+
     def is_preempted(self) -> bool:
         """Return whether an operator's command is waiting for this run to end."""
 

@@ -4,6 +4,9 @@
 ``orch.failover`` and ``orch.nominal`` run one phase per state. The operator sees a line for each phase, and
 the moment when quorum returns. If the command names no layout, the run chooses one (:mod:`.layout_choice`).
 A backup link stays until the last phase, which begins by removing it.
+
+An outage ends a phase after the links (:mod:`.outage_monitor`). A guarded change is then rolled back, a run
+that has chosen its layout chooses again, and any other run stops and names the failover.
 """
 
 from __future__ import annotations
@@ -11,14 +14,14 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 from functools import partial
-from itertools import chain
+from itertools import chain, pairwise
 from typing import Any, cast
 
 from pve_corosync import results
 from pve_corosync.api import exit_codes
 from pve_corosync.cluster import state_rows
 from pve_corosync.cluster.backup_link import find_backup_links
-from pve_corosync.cluster.write_guard import has_guard_fired, make_failure_finding
+from pve_corosync.cluster.write_guard import make_failure_finding
 from pve_corosync.diagnosis import verdict
 from pve_corosync.diagnosis.advice import advise_failover
 from pve_corosync.diagnosis.diagnosis import Diagnosis, diagnose_request
@@ -37,7 +40,9 @@ from pve_corosync.run.backend import MasterBackend, Observation
 from pve_corosync.run.forecast import forecast_phases
 from pve_corosync.run.layout_choice import LayoutChoice, choose_next_layout, choose_tested_layout
 from pve_corosync.run.layout_run import select_lasting_warnings
+from pve_corosync.run.outage_monitor import OutageMonitor, find_outage, observe_networks
 from pve_corosync.run.progress_backend import ProgressBackend
+from pve_corosync.run.run import Outage
 from pve_corosync.run.survey import complete_facts
 
 #: report keys taken from the failed phase, or else from the last phase.
@@ -140,6 +145,12 @@ class Phases:
         self.reports: dict[str, Report] = {}
         #: why the run has chosen its layout, if that is not the usual one.
         self.choice = ""
+        #: the name of the latest link change on the nodes, and those that are left for further ones.
+        self.txn = backend.jid
+        self.spare_txns = [f"{backend.jid}{suffix}" for suffix in NEXT]
+        #: the outage that has ended the latest phase, and whether a network's failure has ended the run.
+        self.outage: Outage | None = None
+        self.has_stopped = False
 
     def run_all(self) -> Report:
         """Run the phases in order, and return the report."""
@@ -157,13 +168,13 @@ class Phases:
         if not has_last_phase:
             self.request = replace(self.request, backup=BackupPolicy.REMOVE_LAST)
         function = next(function for function, name in phases.PHASES.items() if name == title)
-        return self.report(phases.after(function)[1:] if self._run_phase(function) else ())
+        goes_on = not self.has_stopped and self._run_phase(function)
+        return self.report(phases.after(function)[1:] if goes_on else ())
 
     def _run_phase(self, function: str) -> bool:
         """Run one phase; return whether the run goes on."""
-        guard = write_guards.find_guard(
-            self.request, self.backend.observed
-        )  # a rollback or the last step ends it
+        # a rollback or the last step ends it
+        guard = write_guards.find_guard(self.request, self.backend.observed)
         if self.request.chooses_layout and not self.reports:
             self._choose_layout()
         if function == "verify" and guard:  # the nodes may have rolled back during a long phase
@@ -176,20 +187,55 @@ class Phases:
         if self.request.chooses_layout and has_tried_links:
             self._check_networks_again()
         report = self.reports[function]
-        if report["retcode"] and guard and function != "apply" and self._has_relapsed(report, guard):
-            self.reports[function] = self._roll_back(report, guard)
-            return False
+        if report["retcode"] and function != "apply":
+            self._examine_failure()
+            if guard and self._has_relapsed(report, guard):
+                self.reports[function] = self._roll_back(report, guard)
+                self.has_stopped = True
+                return False
+            if self.outage:
+                return self._end_outage(function, self.outage)
         if function == "verify" and not self._has_backup_link():
             write_guards.release_guards(self.backend, self.backend.observed)
         return not report["retcode"] or function not in ESSENTIAL_PHASES
 
+    def _examine_failure(self) -> None:
+        """Find out whether an outage has made a phase fail: the nodes may refuse before any wait is long."""
+        if self.outage:
+            observation = self.outage.observation
+        else:
+            observation = observe_networks(self.request, self.backend.backend)
+            self.outage = find_outage(self.request, observation)
+        self.backend.reuse(observation)
+        self.backend.reuses_facts = bool(self.outage)  # each second counts
+
     def _has_relapsed(self, failed: Report, guard: dict[str, Any]) -> bool:
         """Return whether a phase has failed because of the network that the run moves to."""
-        if "back" in failed or has_guard_fired(self.backend.observed):
-            return True
-        self.backend.reuses_facts = False
-        observed = complete_facts(self.request, self.backend, self.backend.gather()[0])
-        return write_guards.has_guarded_network_failed(self.request, observed, guard)
+        observed = self.backend.observed
+        return "back" in failed or write_guards.has_guarded_network_failed(self.request, observed, guard)
+
+    def _end_outage(self, function: str, outage: Outage) -> bool:
+        """Fail over again if the run may choose, and repeat the phases so far; return whether it goes on."""
+        failed = self.reports[function]
+        if outage.finding not in failed["findings"]:
+            failed["findings"] = ordered([outage.finding, *failed["findings"]])
+        earlier = {name: report for name, report in self.reports.items() if name != "apply"}
+        if not self.request.chooses_layout or not self._change_layout(outage.observation, has_failed=True):
+            self.has_stopped = True
+            return False
+        self.reports = {"apply": self.reports["apply"]}
+        if self.reports["apply"]["retcode"]:
+            self.reports |= earlier
+            self.has_stopped = True
+            return False
+        for previous, name in pairwise(["apply", *earlier]):
+            self._hand_over(previous)
+            if not self._run_phase(name):
+                self.has_stopped = True
+                return False
+            if self.reports[name]["result"] == "already" and not earlier[name]["retcode"]:
+                self.reports[name] = earlier[name]  # what it has changed stays
+        return True
 
     def _roll_back(self, failed: Report, guard: dict[str, Any]) -> Report:
         """Take links and names back to where the run began; return the new report of the failed phase."""
@@ -202,7 +248,6 @@ class Phases:
         )
         request = self.request
         self.request = rollback.build_rollback_request(request, target)
-        self.backend.reuses_facts = False
         reports = [
             self._call(
                 "apply", names_layout=True, jid=f"{self.backend.jid}{BACK}", back=False, is_rollback=True
@@ -226,10 +271,24 @@ class Phases:
         if names_layout:
             title = progress.format_first_title(title, request.layout.name, request.skip, request.force)
         self.backend.begin_phase(title)
-        report = self.backend.end_phase(self.functions[function](request, self.backend, **options))
+        report = self.backend.end_phase(self._call_function(function, **options))
         if function == "apply" and report["result"] == "already":
             # the later phases change what its findings describe; a link change with steps does this itself
             return report | {"before": report["findings"], "findings": []}
+        return report
+
+    def _call_function(self, function: str, **options: Any) -> Report:
+        """Call the function of a phase. An outage ends any but a link change, whose steps have deadlines."""
+        call = partial(self.functions[function], self.request, self.backend, **options)
+        self.outage = None
+        if function in ("apply", phases.BACKUP_LINK):
+            return call()
+        monitor = OutageMonitor(self.request, self.backend.backend)
+        with monitor.watching():
+            if monitor.await_abandoned_jobs():
+                self.backend.reuses_facts = False
+            report = call()
+        self.outage = monitor.outage
         return report
 
     def _has_backup_link(self) -> bool:
@@ -240,7 +299,7 @@ class Phases:
     def _remove_backup_and_verify(self) -> Report:
         """Remove the backup link if fresh facts allow it, and run the exit checklist."""
         self.request = replace(self.request, backup=BackupPolicy.REMOVE_LAST)
-        removal = self._call(phases.BACKUP_LINK, names_layout=False, jid=f"{self.backend.jid}{LAST}")
+        removal = self._call(phases.BACKUP_LINK, names_layout=False, jid=f"{self.txn}{LAST}")
         if removal["retcode"]:
             return removal
         if removal["result"] == "reached":
@@ -278,16 +337,22 @@ class Phases:
         observed, findings = self.backend.last_observation or self.backend.gather()
         request = self.request.with_effective_layout(observed)
         observed = complete_facts(request, self.backend, observed)
-        first = self.reports["apply"]
-        if not (choice := choose_next_layout(request, observed, has_failed=bool(first["retcode"]))):
-            return
-        self._take(choice, (observed, findings))
-        second = self._call("apply", names_layout=True, jid=f"{self.backend.jid}{NEXT}")
-        result = results.combine_attempts(first["result"], second["result"])
-        self.reports["apply"] = second | {
-            "result": result,
-            "done": [*first["done"], *second["done"]],
-        }
+        self._change_layout((observed, findings), has_failed=bool(self.reports["apply"]["retcode"]))
+
+    def _change_layout(self, observation: Observation, has_failed: bool) -> bool:
+        """Take the links to another layout if the run's own is of no use; return whether there is one."""
+        observed = observation[0]
+        choice = choose_next_layout(self.request.with_effective_layout(observed), observed, has_failed)
+        if not choice or not self.spare_txns:
+            return False
+        self._take(choice, observation)
+        self.txn = self.spare_txns.pop(0)
+        report = self._call("apply", names_layout=True, jid=self.txn)
+        if first := self.reports.get("apply"):  # an orchestration may leave that phase out
+            report["result"] = results.combine_attempts(first["result"], report["result"])
+            report["done"] = [*first["done"], *report["done"]]
+        self.reports["apply"] = report
+        return True
 
     def _take(self, choice: LayoutChoice, observation: Observation) -> None:
         """Make a layout the run's; the next phase starts from the facts that it was chosen by."""
@@ -341,7 +406,7 @@ class Phases:
             diagnosis = diagnose_request(request, observed, findings)
             if not failed or _needs_other_command(diagnosis, request):
                 report["verdict"] = verdict.judge(diagnosis)
-            elif "back" in report:
+            elif "back" in report or self.outage:
                 verdict.attach_fault(report, request, observed)
         if not remaining and not failed:
             current = all_rules.check(request.view(observed))

@@ -195,7 +195,7 @@ def test_the_runs_with_a_journal_here_are_over(tmp_path):
         for name in ("20261123.jsonl", "notes.txt"):
             with open(os.path.join(ours.folder, name), "w", encoding="utf-8"):
                 pass
-        parts = ("20261123", "20261123-next", "20261123-last")
+        parts = [f"20261123{n}{last}" for n in ("", "-next", "-next2", "-next3") for last in ("", "-last")]
         assert backend.finished_runs == {part + end for part in parts for end in ("", "-again", "-back")}
 
 
