@@ -19,6 +19,7 @@ from pve_corosync.adapters import base, terminal
 from pve_corosync.adapters.node_journal import NodeJournal
 from pve_corosync.api.settings import parse_settings
 from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.cluster.last_link import LAST_LINK_S, has_last_link_failed
 from pve_corosync.cluster.node import Node
 from pve_corosync.cluster.responses import decode_cluster
 from pve_corosync.cluster.run_locks import drop_dead_locks
@@ -328,15 +329,18 @@ class LocalBackend(base.BaseBackend):
         outcomes, or why one did not answer."""
         peers = self.sight.peers
         by_node: dict[str, StepResult] = {}
-        end = time.monotonic() + float(step.deadline_s)
+        began, here = time.monotonic(), self.request.node_name
         while True:
-            answers = peers.facts(self.functions["corosync.facts"](), names)
+            own_facts = self.functions["corosync.facts"]()
+            answers = peers.facts(own_facts, names)
             by_node |= {
                 name: step_effects.derive_outcome(name, step, facts) for name, facts in answers.items()
             }
             by_node |= {name: StepError(peers.why[name]) for name in names if name not in by_node}
             names = [name for name in names if not is_success(by_node[name])]
-            if not names or not is_success(own) or time.monotonic() >= end:
+            seen = Cluster({here: Node(here, own_facts)})
+            limit = LAST_LINK_S if has_last_link_failed(vars(step), seen, [here, *names]) else step.deadline_s
+            if not names or not is_success(own) or time.monotonic() >= began + limit:
                 return by_node
             time.sleep(PAUSE_S)
 

@@ -15,6 +15,7 @@ from collections.abc import Iterator
 
 from pve_corosync import conf
 from pve_corosync.cluster.compat import TIMED_OUT
+from pve_corosync.cluster.last_link import LAST_LINK_S, leaves_one_link
 from pve_corosync.cluster.step_outcome import WRITES_STALLED, StepOutcome, make_outcome
 from pve_corosync.node import (
     cluster_file,
@@ -26,9 +27,10 @@ from pve_corosync.node import (
     subprocesses,
     syslog,
     systemd_timer,
+    timed_write,
     write_guard,
 )
-from pve_corosync.node.trial import TRIAL_S, is_link_sound, run_trial
+from pve_corosync.node.trial import TRIAL_S, has_link_failed, run_trial
 from pve_corosync.node.wait import MAX_DEADLINE, wait
 from pve_corosync.tools.corosync import OutputError
 
@@ -37,8 +39,6 @@ log = logging.getLogger(__name__)
 #: pmxcfs writes the local files and reloads the partition 1 s later. After this many seconds, that reload
 #: counts as missed on this node.
 RELOAD_OVERDUE = 2.5
-#: seconds for the effects of a step that leaves one link, unless that link proves sound.
-LAST_LINK_S = 5.0
 #: seconds between two looks for that reload while it is due.
 POLL_S = 0.03
 #: grace period after the step's deadline for a write or restart in progress. After that it keeps running, and
@@ -86,11 +86,6 @@ def _require_stage(txn: str, data: bytes) -> set[str]:
             run["checked"].append(digest)
         runs.renew(run)
         return set(run["checked"])
-
-
-def leaves_one_link(step: dict) -> bool:
-    """Return whether a step removes all links but one, which has been connected since an earlier step."""
-    return bool(step.get("remove")) and not step.get("add") and len(conf.parse(step["conf"]).links()) == 1
 
 
 class StepExecutor:
@@ -434,13 +429,14 @@ class StepExecutor:
             self.outcome["seconds"].setdefault(part, round(offset + seconds, 3))
 
     def wait_on_last_link(self) -> None:
-        """Give up early unless the link is sound: no guard is left, and the run must end an outage."""
-        self.wait(LAST_LINK_S)
+        """Wait for a step that leaves one link, and give up early if that has failed."""
+        with timed_write.sample_retransmits() as counts:
+            self.wait(LAST_LINK_S)
         if not self.outcome["missing"]:
             return
         (link,) = conf.parse(self.step["conf"]).links().values()
         nodes = {self.node}.union(*self.list_awaited_peers().values())
-        if is_link_sound(self.node, {name: link["addresses"][name] for name in nodes}):
+        if not has_link_failed(self.node, {name: link["addresses"][name] for name in nodes}, counts):
             self.wait()
 
     def list_awaited_peers(self) -> dict[int, list[str]]:

@@ -10,7 +10,7 @@ import time
 from collections.abc import Iterable, Mapping
 from typing import Any
 
-from pve_corosync.cluster import blame, quality
+from pve_corosync.cluster import blame, pauses, quality
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.node import Node
 from pve_corosync.node import burst, daemon, etc_pve_client, timed_write
@@ -76,15 +76,21 @@ def are_echoes_lost(node: Node, own: str, peers: Mapping[str, str]) -> bool | No
     return any(quality.is_disturbing(cluster, node, ends) for ends in measured) if measured else None
 
 
-def is_link_sound(name: str, addresses: Mapping[str, str]) -> bool:
-    """Return whether the only link connects all peers, and is known to carry their echoes.
+def has_link_failed(name: str, addresses: Mapping[str, str], retransmits: Iterable[int]) -> bool:
+    """Return whether the only link is to blame for a wait that has failed.
 
     :param name: this node. :param addresses: ``{node: address}`` of the link's ends that count.
+    :param retransmits: Totem's counts during that wait.
     """
     node = _query_daemon()
     peers = {peer: address for peer, address in addresses.items() if peer != name}
-    is_connected = all(any(node.links.get(peer, {}).values()) for peer in peers)
-    return is_connected and are_echoes_lost(node, addresses[name], peers) is False
+    evidence = blame.Evidence(
+        loses_packets=are_echoes_lost(node, addresses[name], peers),
+        has_link_failed=any(not any(links.values()) for peer, links in node.links.items() if peer in peers),
+        is_resending=blame.is_resending(retransmits),
+        has_paused=pauses.has_just_paused(node),
+    )
+    return blame.find_culprit(evidence) is blame.Culprit.NETWORK
 
 
 def _query_daemon() -> Node:
