@@ -25,6 +25,7 @@ import json
 
 from pve_corosync.api.settings import parse_settings
 from pve_corosync.cluster import compat
+from pve_corosync.cluster.last_link import LAST_LINK_S, leaves_one_link
 from pve_corosync.cluster.node import Node
 from pve_corosync.cluster.step_outcome import WRITES_STALLED, make_outcome
 from pve_corosync.cluster.writes import HANGING_S
@@ -33,7 +34,6 @@ from pve_corosync.highstate.enforced_layout_run import HighstateRun
 from pve_corosync.masterless import node_request, node_run
 from pve_corosync.masterless.apply import apply_on_node
 from pve_corosync.node import data_network, link_block, ping, runs
-from pve_corosync.node.step import LAST_LINK_S, leaves_one_link
 from pve_corosync.node.trial import TRIAL_S
 from pve_corosync.pillar.config import load_config
 from pve_corosync.plan.plan import Step
@@ -128,6 +128,7 @@ class SimulatedCluster(FollowupFunctions, GuardFunctions, MemberFunctions):
         self.txn, self.kept = None, {}  # the outcomes of a run's steps
         self.locks, self.goals = set(), {}  # node -> the last file of the run that holds it
         self.guards = {}
+        self.rolling_back = None  # the node whose own rollback is under way
         self.blocks, self.blocked_until = [], 0  # (node, links) of each block so far; the last one's end
         self.is_cluster_locked = False  # by a run on a node
         self.ready = {}  # the rollback that a node keeps ready
@@ -252,6 +253,8 @@ class SimulatedCluster(FollowupFunctions, GuardFunctions, MemberFunctions):
             facts["open_subnet"] = self.find_open_subnet(name)
         if name in self.guards:
             facts["guard"] = dict(self.guards[name].record)
+        if name == self.rolling_back:
+            facts["rolls_back"] = True
         if name in self.busy:
             facts["busy"] = {"txn": self.busy[name], "by": "x", "since": 0.0}
         return facts
@@ -528,8 +531,7 @@ class SimulatedCluster(FollowupFunctions, GuardFunctions, MemberFunctions):
     def find_patience(self, name, step):
         """The seconds for which a node waits for the effects of a step that it has loaded."""
         is_sound = not self.sim.missing(Step.read(step)) and not self.sim.is_resending(name)
-        is_last = step["act"] == "cluster" and leaves_one_link(step)
-        return LAST_LINK_S if is_last and not is_sound else step["deadline_s"]
+        return LAST_LINK_S if leaves_one_link(step) and not is_sound else step["deadline_s"]
 
     def send_through_totem(self, name, step):
         """Wait for a reload or a write of a node; return whether it got through in the step's time."""

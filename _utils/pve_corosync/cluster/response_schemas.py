@@ -293,7 +293,7 @@ _FACTS = {
     "stable": PERIOD,
     "servers": SERVERS,
     "damaged": [{"path! backup!": text, "in_place!": flag}],
-    "disks_in_doubt lacks_qdevice guards_moves manages_firewall": flag,
+    "rolls_back disks_in_doubt lacks_qdevice guards_moves manages_firewall": flag,
     "open_subnet disks_error": text,
     "missing_disks": MISSING_DISKS,
     "replicas": REPLICAS,

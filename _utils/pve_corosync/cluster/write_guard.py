@@ -6,6 +6,7 @@ proves nothing by itself, so ``cluster.blame`` decides whether the guarded netwo
 
 from __future__ import annotations
 
+import math
 from dataclasses import dataclass
 from typing import Any, Literal
 
@@ -24,6 +25,8 @@ FAILED_AFTER_S = 5.0
 RUN_FIRST_S = 60.0
 #: the same while none does.
 STRANDED_S = 30.0
+#: seconds that a node's rollback may take to start Salt.
+START_S = 15.0
 #: seconds after which a guard ends although no run has released it, unless it has blocked its network.
 LIFETIME_S = 900.0
 
@@ -201,3 +204,10 @@ def is_rollback_due(guard: dict[str, Any], state: State, lock: dict[str, Any] | 
     if not guard.get("back") or (lock and not is_interrupted(guard, lock)):
         return False
     return now - guard["failed"] >= (RUN_FIRST_S if state == "blocking" else STRANDED_S)
+
+
+def count_down_to_rollback(guard: dict[str, Any], now: float) -> int:
+    """Return the seconds within which a guard that blocks starts its rollback; 0 if none is to come."""
+    if not (guard.get("blocked") and guard.get("back")):
+        return 0
+    return max(0, math.ceil(guard["failed"] + RUN_FIRST_S + START_S - now))

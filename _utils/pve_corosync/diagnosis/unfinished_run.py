@@ -11,12 +11,14 @@ from dataclasses import replace
 from pve_corosync import commands
 from pve_corosync.cluster.active_layout import find_record, list_replaced_networks
 from pve_corosync.cluster.backup_link import find_backup_links
+from pve_corosync.cluster.write_guard import count_down_to_rollback
 from pve_corosync.diagnosis import failover_choice
 from pve_corosync.diagnosis.diagnosis import Command, Conclusion, Diagnosis
 from pve_corosync.findings import errors
 from pve_corosync.history import journal
 from pve_corosync.messages import format_message
 from pve_corosync.report import PastRun
+from pve_corosync.results import UNDER_WAY
 
 
 def diagnose_unfinished_run(diagnosis: Diagnosis) -> Conclusion | None:
@@ -54,6 +56,29 @@ def diagnose_backup_link(diagnosis: Diagnosis) -> Conclusion | None:
         return None
     command = diagnosis.layout_command(layout.name)
     return diagnosis.conclude("last-run", "run/backup", command, layout=layout.name, networks=networks)
+
+
+def diagnose_rollback(diagnosis: Diagnosis) -> Conclusion | None:
+    """Diagnose nodes that roll back by themselves, or are about to while their guards keep writes going."""
+    nodes = diagnosis.nodes
+    if not diagnosis.quorate or any(node.write_hangs for node in nodes.values()):
+        return None
+    status = diagnosis.on_node.command("corosync.status") if diagnosis.on_node else commands.command("status")
+    if working := sorted(name for name, node in nodes.items() if node.rolls_back):
+        return diagnosis.conclude("busy", "rollback", Command(status), nodes=working)
+    is_run_alive = any(run["result"] == UNDER_WAY for run in [*diagnosis.past_runs][:1])
+    if is_run_alive or diagnosis.unreachable or diagnosis.list_inquorate():
+        return None
+    for node in nodes.values():
+        if seconds := count_down_to_rollback(node.guard, node.time or diagnosis.now):
+            guard = node.guard
+            about = {
+                "network": guard["network"],
+                "layout": guard["layout"],
+                "target": guard["back"]["layout"],
+            }
+            return diagnosis.conclude("busy", "rollback/due", Command(status), seconds=seconds, **about)
+    return None
 
 
 def describe_unfinished_run(diagnosis: Diagnosis) -> list[str]:

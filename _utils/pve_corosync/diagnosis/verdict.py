@@ -108,7 +108,7 @@ def judge(case: Diagnosis) -> Verdict:
 def _list_side_notes(case: Diagnosis, conclusion: Conclusion) -> list[str]:
     """Return the notes on what else is the matter."""
     kind, cluster = conclusion.kind, case.topology.cluster
-    notes = unfinished_run.describe_fired_guards(case)
+    notes = [] if kind == "busy" else unfinished_run.describe_fired_guards(case)
     if kind not in ("fresh", "busy") and (installed := case.list_nodes(Presence.FRESH)):
         join = Command(commands.command("rebuild", installed[0]))
         notes += join.format_note("fresh/later", node=installed[0])
@@ -166,7 +166,7 @@ def attach(
 def attach_fault(report: Report, request: Request, observed: Cluster, **more: Any) -> None:
     """Give a failed run the verdict of status, if that finds a fault which a repeat would only meet again."""
     judged = of_request(request, observed, **more)
-    if judged["kind"] in (*DIRE, network_failure.KIND):
+    if judged["kind"] in (*DIRE, network_failure.KIND, "busy"):
         report["verdict"] = judged
 
 
@@ -497,6 +497,7 @@ RULES = (
     upgrade,
     unreachable,
     other_code,
+    unfinished_run.diagnose_rollback,
     busy,
     outage.diagnose_mixed_clusters,
     outage.diagnose_split_brain,

@@ -41,7 +41,7 @@ def roll_back_when_due(
     if action == "done":
         systemd_timer.ROLLBACK.delete_record()
         return None
-    with runs.locked(runs.GOING_BACK, 0):
+    with runs.locked(runs.GOING_BACK, POLL_S):  # the facts test this lock, which takes it for a moment
         systemd_timer.ROLLBACK.delete_record()  # from here on, the rollback cannot be cancelled
         return _roll_back(functions, record, retry_on)
 

@@ -155,6 +155,8 @@ run | {cluster} has quorum, but {ended}. Go on:
 run/past | Note: {ended}: {show}
 run/again | To go on with it:
 run/backup | {cluster} has quorum, but the change to {layout} is not finished: a backup link on {networks:and} is left. Go on:
+rollback | {cluster} {quorum}, and the nodes are rolling back a change by themselves, now {nodes:and}. Wait for that to finish:
+rollback/due | {cluster} {quorum}. {network} failed during the change to {layout}, so Corosync stays off it, and the nodes are rolling back to {target} by themselves. That begins within {seconds} s:
 run/guard-blocks | Note: {network} failed during a change, so the guard on {nodes:and} blocks its link, even after a repair. Only if {network} is repaired, lift the block on each node:
 run/guard-fired | Note: {network} failed during a change, so the guard on {nodes:and} has stopped that change. Only if {network} is repaired, end it on each node:
 run/home | Or fail back to {layout}:

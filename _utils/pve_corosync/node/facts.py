@@ -80,6 +80,8 @@ def gather_facts(minion: str | None, timeout: float = daemon.TIMEOUT, quick: boo
         logged = subprocesses.run(pause_record.LOG_COMMAND, timeout=0.5).out
         report["pauses"] = pause_record.parse_log(logged, time.time())
     report["guards_moves"] = True
+    if runs.is_locked(runs.GOING_BACK):
+        report["rolls_back"] = True
     if storages.has_disks_in_doubt():
         report["disks_in_doubt"] = True
     if node.conf.qdevice and not os.path.isdir(files.path(qdevice.STORE)):

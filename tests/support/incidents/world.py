@@ -301,7 +301,8 @@ class World:
                     "corosync.apply": functools.partial(self._get_minion(name).call, "corosync.apply")
                 }
                 # real nodes work at the same time; here, one that would wait goes on after the others
-                with replaced([(rollback_timer, "ATTEMPTS", 1), (rollback_timer, "QUORUM_TIMEOUT_S", 0)]):
+                hurried = [(rollback_timer, "ATTEMPTS", 1), (rollback_timer, "QUORUM_TIMEOUT_S", 0)]
+                with replaced([*hurried, (nodes, "rolling_back", name)]):
                     reports.append(rollback_timer._roll_back(functions, record, CommandExecutionError))
                 if not reports[-1]["retcode"]:
                     due.pop(name, None)
