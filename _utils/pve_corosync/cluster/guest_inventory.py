@@ -159,7 +159,7 @@ def _parse_affinities(config: str) -> dict[str, str]:
         for name, options in ha.sections(config).items()
         if options.get("disable", "0") == "0"
     ]
-    nodes = {}
+    nodes: dict[str, str] = {}
     for kind, services, options in rules:
         if kind == "node-affinity":
             nodes |= dict.fromkeys(services, options.get("nodes", ""))

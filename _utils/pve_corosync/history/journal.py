@@ -19,8 +19,8 @@ WITHDRAWN = "withdrawn"
 LAST_PHASE = phases.PHASES["verify"]
 LINKS_PHASE = phases.PHASES["apply"]
 DEVICE_PHASE = "quorum device"
-#: single-phase operations on members; the journal's first line has the node names.
-MEMBER_OPERATIONS = ("rebuild", "remove", "reboot")
+#: single-phase operations on members; the journal's first line has the node names, or the VMID.
+MEMBER_OPERATIONS = ("rebuild", "remove", "reboot", "recover")
 #: ``{(phase, result): passed}`` of the phases that test whether a layout's links connect.
 LINK_TESTS = {("probe", "done"): True, ("probe", "failed"): False, (LINKS_PHASE, "reached"): True}
 #: the event that marks a test of the active layout, which proves nothing about a later change to it.

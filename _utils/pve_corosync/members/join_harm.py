@@ -9,6 +9,7 @@ before each attempt (pve-ha-manager, ``Manager.pm`` and ``Resources/PVECT.pm``).
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator
+from typing import Any
 
 from pve_corosync import addresses as ip
 from pve_corosync.cluster.guest_inventory import format_stay, is_preferred
@@ -29,7 +30,7 @@ def check_addresses(layout: Layout, node: Node, needed: Collection[str] = ()) ->
         address = addresses.get(node.name)
         if address and node.own and ip.canonical(address) not in node.own:
             variant, severity = ("", "error") if address in needed else ("other", "warning")
-            data = {"node": node.name, "network": network, "value": address}
+            data: dict[str, Any] = {"node": node.name, "network": network, "value": address}
             findings.append(found("rebuild-address", variant, severity=severity, **data))
     return findings
 
@@ -79,7 +80,7 @@ def check_failback(survey: GuestSurvey, node: str, online: list[str]) -> Iterato
         else:
             continue
         pools = [f"{survey.inventory['pools'][name]['place']} (storage {name})" for name in storages]
-        data = {"guest": vmid, "node": node, "storages": storages}
+        data: dict[str, Any] = {"guest": vmid, "node": node, "storages": storages}
         severity = "warning" if variant else "error"
         yield found(
             "rebuild-failback",

@@ -92,6 +92,11 @@ def describe_loss(loss: DiskLoss) -> Finding:
         variant = "newer"
     else:
         variant = "partial" if loss.lacking else ""
-    data = {"guest": loss.guest, "node": loss.node, "disks": loss.missing, "replica": loss.holder}
+    data: dict[str, Any] = {
+        "guest": loss.guest,
+        "node": loss.node,
+        "disks": loss.missing,
+        "replica": loss.holder,
+    }
     command = "" if variant else loss.words["recover"]
     return found("guest-disks-missing", variant, command=command, words=loss.words, **data, age_s=loss.age_s)
