@@ -20,6 +20,7 @@ from pve_corosync.adapters.salt_master import public
 from pve_corosync.api.arguments import Flag, Name, SomeNames, up_to
 from pve_corosync.report import Report
 from pve_corosync.run import followup_phases, rehearsal
+from pve_corosync.run.link_change import remove_backup_link
 from pve_corosync.run.outage_monitor import run_single_phase
 
 __virtualname__ = "corosync"
@@ -100,7 +101,8 @@ def move_primary(
     This is one phase of ``corosync.failover``. It rewrites ``/etc/hosts`` on all nodes, and restarts
     pve-cluster on each node whose address changed, one at a time. It continues when ``/etc/pve`` is back
     with quorum and every node sees the new address. Then it reloads the services that cache addresses. If
-    the names are already correct, nothing is restarted.
+    the names are already correct, nothing is restarted. Last, it removes a backup link that has waited for
+    the names.
 
     layout
         The name of a layout. Default: ``corosync:layout`` in the pillar.
@@ -286,4 +288,8 @@ def _run(work: Callable[..., Report], progress: bool, *wanted: Any, **how: Any) 
     managed, request = managed_cluster.load_with_request(salt_master.of(globals()), *wanted)
     is_rehearsal = work in (rehearsal.probe, rehearsal.probe_failovers)
     with managed.lock(progress, gives_way=is_rehearsal):  # a failover waits for its end
-        return work(request, managed) if is_rehearsal else run_single_phase(work, request, managed, **how)
+        if is_rehearsal:
+            return work(request, managed)
+        report = run_single_phase(work, request, managed, **how)
+        has_moved_names = work is followup_phases.move_primary and report["result"] in ("done", "already")
+        return remove_backup_link(request, managed, report) if has_moved_names else report

@@ -1,23 +1,29 @@
-"""``corosync.apply`` as an operator sees it: the links of a layout, on the short screen of a failover."""
+"""Link changes of single commands: ``corosync.apply``, and the last step after ``corosync.move_primary``."""
 
 from __future__ import annotations
 
-from typing import Any
+from typing import Any, cast
 
 from pve_corosync.cluster import state_rows
+from pve_corosync.cluster.backup_link import find_backup_links
 from pve_corosync.diagnosis import verdict
 from pve_corosync.findings import ordered
+from pve_corosync.messages import format_message
 from pve_corosync.plan import phases
 from pve_corosync.plan.request import Request
 from pve_corosync.render import progress
 from pve_corosync.render.progress_screen import ProgressScreen
 from pve_corosync.report import Report
 from pve_corosync.rules import all_rules
-from pve_corosync.run.apply import apply
+from pve_corosync.run import write_guards
+from pve_corosync.run.apply import LAST, apply
 from pve_corosync.run.backend import MasterBackend
 from pve_corosync.run.layout_run import select_lasting_warnings
 from pve_corosync.run.progress_backend import ProgressBackend
 from pve_corosync.run.survey import complete_facts
+
+#: the keys of a report that say why a run has failed, and what to do.
+FAILURE_KEYS = ("retcode", "findings", "verdict", "back", "next")
 
 
 def change_links(
@@ -46,3 +52,22 @@ def change_links(
         "matrix": state_rows.build_link_matrix(observed),
         "networks": state_rows.list_network_states(observed.toward(request.layout)),
     }
+
+
+def remove_backup_link(request: Request, backend: MasterBackend, names: Report) -> Report:
+    """Remove a backup link that has waited for the names; return the report of their move, with that step.
+
+    :param names: the report of a successful ``move_primary``.
+    """
+    seen = backend.gather()
+    observed = seen[0]
+    if not find_backup_links(observed, request.layout) or phases.movers(request.view(observed)):
+        return names
+    removal = apply(request, backend, f"{backend.jid}{LAST}", seen=seen, phase=phases.BACKUP_LINK)
+    names = names | {"done": [*names["done"], *removal["done"]]}
+    if not removal["retcode"]:
+        write_guards.release_guards(backend, observed)
+        summary = f"{names['summary']}; {format_message('backup-link/removed')}"
+        return names | {"result": "done", "summary": summary}
+    failure = cast(Report, {key: value for key, value in removal.items() if key in FAILURE_KEYS})
+    return names | failure | {"result": "failed", "summary": format_message("backup-link/failed")}
