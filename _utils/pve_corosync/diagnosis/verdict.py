@@ -50,7 +50,9 @@ from pve_corosync.verification.acceptance import check_layout
 #: kinds with which the operator need not act.
 WELL = ("away", "healthy", "no-failover", "unverified")
 #: where nothing but the failover matters.
-DIRE = "unreachable no-code no-facts other-code fresh stopped halves no-quorum cut-off unstable".split()
+DIRE = (
+    "unreachable no-code no-facts other-code fresh stopped halves no-quorum cut-off unstable paused".split()
+)
 #: quorum, and no writable /etc/pve.
 READ_ONLY = "read-only"
 

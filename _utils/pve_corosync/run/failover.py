@@ -21,6 +21,7 @@ from pve_corosync import results
 from pve_corosync.api import exit_codes
 from pve_corosync.cluster import state_rows
 from pve_corosync.cluster.backup_link import find_backup_links
+from pve_corosync.cluster.quality import list_disturbing_paths
 from pve_corosync.cluster.write_guard import make_failure_finding
 from pve_corosync.diagnosis import verdict
 from pve_corosync.diagnosis.advice import advise_failover
@@ -43,7 +44,7 @@ from pve_corosync.run.layout_run import select_lasting_warnings
 from pve_corosync.run.outage_monitor import OutageMonitor, find_outage, observe_networks
 from pve_corosync.run.progress_backend import ProgressBackend
 from pve_corosync.run.run import Outage
-from pve_corosync.run.survey import complete_facts
+from pve_corosync.run.survey import Purpose, complete_facts, time_writes
 
 #: report keys taken from the failed phase, or else from the last phase.
 INHERITED_KEYS = ("cluster", "layout", "skip", "force", "summary", "verdict", "checklist", "done", "back")
@@ -403,6 +404,8 @@ class Phases:
         if not remaining:
             request = self.request.with_effective_layout(observed)
             observed = complete_facts(request, backend, observed)
+            if failed and not list_disturbing_paths(observed):  # the cause may be in the nodes
+                observed = time_writes(request, backend, observed, Purpose.VERDICT)
             diagnosis = diagnose_request(request, observed, findings)
             if not failed or _needs_other_command(diagnosis, request):
                 report["verdict"] = verdict.judge(diagnosis)
