@@ -1,11 +1,14 @@
 """A cluster that an earlier release left failed over stays so, and fails back whole."""
 
+import functools
 import json
 import pathlib
 import shutil
 from unittest import mock
 
 import pytest
+from pve_corosync.masterless import rollback_timer
+from pve_corosync.node import runs
 from pve_corosync.tools import datacenter
 
 from tests.support import simulation
@@ -32,15 +35,15 @@ def read_pillar(release):
     return pillar
 
 
-@pytest.fixture(params=["de1d39f4", "e3d8b12a"])
+@pytest.fixture(params=["de1d39f4", "e3d8b12a", "e0095b53"])
 def release(request):
     return request.param
 
 
 @pytest.fixture
-def node(release):
+def node(request, release):
     """The folder with the files of pve1."""
-    return STORED / f"{release}-node"
+    return STORED / f"{release}-{getattr(request, 'param', 'node')}"
 
 
 @pytest.fixture
@@ -91,10 +94,12 @@ def hosts_file(node, monkeypatch):
     return file
 
 
-def test_status_highstate_and_a_repeat_keep_the_failover(world):
+def test_status_highstate_and_a_repeat_keep_the_failover(world, release):
     file = world.sim.daemons["pve1"].text
     report = world.run("corosync.status")
-    assert (report["in_force"], report["planned"]["why"]) == ([LAYOUT], "ticket 4711")
+    assert report["in_force"] == [LAYOUT]
+    if release != "e0095b53":  # its work has no end
+        assert report["planned"]["why"] == "ticket 4711"
     assert all(row["result"] for name in world.running for row in world.highstate(name).values())
     assert world.run("corosync.failover")["layout"] == LAYOUT
     assert (world.sim.daemons["pve1"].text, world.sim.daemons["pve1"].published) == (file, "198.51.101.10")
@@ -116,7 +121,7 @@ def test_the_failback_restores_every_file(world, node, hosts_file, line):
     assert world.run("corosync.status")["in_force"] == ["nominal"]
 
 
-@pytest.mark.parametrize("release", ["e3d8b12a"])
+@pytest.mark.parametrize("release", ["e3d8b12a", "e0095b53"])
 def test_a_repeat_derives_the_layout_from_the_recorded_base(world):
     file = world.sim.daemons["pve1"].text
     world.pillar["layouts"]["nominal"]["links"]["0"]["pong_count"] = 3
@@ -129,9 +134,74 @@ def list_networks(world):
     return set(rules.find_routes(world.sim, world.running).values())
 
 
+def run_highstate(world):
+    """Apply it on all nodes, and return the networks that are in use then."""
+    assert all(row["result"] for name in world.running for row in world.highstate(name).values())
+    return list_networks(world)
+
+
+@pytest.mark.parametrize("release", ["e0095b53"])
+def test_no_highstate_ends_the_announced_work_of_0_7_0(world):
+    for _day in range(2):
+        assert run_highstate(world) == {"public"}
+        world.nodes.sleep(86400)
+
+
+@pytest.mark.parametrize("release", ["e0095b53"])
+@pytest.mark.parametrize(("seconds", "network"), [(500, "public"), (600, "vrack")])
+def test_the_wait_that_0_7_0_has_begun_counts(world, seconds, network):
+    folder = STORED / "e0095b53-node-waiting/var/lib/pve-corosync"
+    stable = (folder / "stable.json").read_bytes()
+    for name, daemon in world.sim.daemons.items():
+        world.nodes.reached[name] = json.loads((folder / "reached.json").read_text())
+        daemon.disk[runs.STABLE] = stable
+    world.nodes.sleep(json.loads(stable)["since"] + seconds - world.now)
+    assert run_highstate(world) == {network}
+
+
+@pytest.mark.parametrize(("release", "node"), [("e0095b53", "node-midway")], indirect=["node"])
+@pytest.mark.parametrize("line", ["salt-run corosync.failback", "salt-call state.apply"])
+def test_the_return_that_0_7_0_has_begun_is_finished(world, line):
+    assert all(report["result"] == "reached" for report in world.type(line, ["pve1", "pve2"]))
+    assert list_networks(world) == {"vrack"}
+    assert [[*daemon.links] for daemon in world.sim.daemons.values()] == [[0], [0]]
+
+
+@pytest.mark.parametrize(("release", "node"), [("e0095b53", "node-midway")], indirect=["node"])
+def test_the_return_that_0_7_0_has_begun_is_rolled_back_by_the_record_of_its_guard(world, node):
+    guard = json.loads((node / "run/pve-corosync/guard.json").read_text())
+    world.sim.dead = {guard["network"]}
+    for name in world.running:
+        functions = {"corosync.apply": functools.partial(world._get_minion(name).call, "corosync.apply")}
+        assert not rollback_timer._roll_back(functions, guard["back"] | {"txn": guard["txn"]}, OSError)[
+            "retcode"
+        ]
+    assert (world.run("corosync.status")["in_force"], list_networks(world)) == ([LAYOUT], {"public"})
+
+
 @pytest.mark.slow
-def test_the_consoles_failover_of_0_6_0_stays_until_the_return():
-    record = json.loads((STORED / "e3d8b12a-console/reached.json").read_text())
+@pytest.mark.parametrize(
+    ("folder", "design", "network"), [("relapse", "guide", "private"), ("unfinished", "recommended", "lan")]
+)
+def test_highstate_waits_ten_minutes_for_a_record_of_0_7_0(folder, design, network):
+    record = json.loads((STORED / f"e0095b53-{folder}/reached.json").read_text())
+    with build_world(Sequence.parse(f"{design}/3/generated")) as world:
+        world.pillar["failback"] = "auto"
+        before = list_networks(world)
+        world.run("corosync.failover", record["layout"])
+        for name, own in world.nodes.reached.items():
+            world.nodes.reached[name] = record | {"version": own["version"]}
+        world.nodes.sleep(max(0, record["time"] - world.now))
+        for _check in range(2):
+            assert network not in run_highstate(world)
+            world.nodes.sleep(400)
+        assert run_highstate(world) == before
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("release", ["e3d8b12a", "e0095b53"])
+def test_the_failover_of_the_consoles_stays_until_the_return(release):
+    record = json.loads((STORED / f"{release}-console/reached.json").read_text())
     with build_world(Sequence.parse("guide/2/generated")) as world:
         world.run("corosync.failover")
         for name, own in world.nodes.reached.items():
@@ -142,8 +212,9 @@ def test_the_consoles_failover_of_0_6_0_stays_until_the_return():
 
 
 @pytest.mark.slow
-def test_the_watch_fails_back_from_the_state_of_0_6_0():
-    stored = STORED / "e3d8b12a-watch/watch.json"
+@pytest.mark.parametrize("release", ["e3d8b12a", "e0095b53"])
+def test_the_watch_fails_back_from_its_stored_state(release):
+    stored = STORED / f"{release}-watch/watch.json"
     with build_world(Sequence.parse("guide/3/generated")) as world:
         world.pillar["watch"] = {"failover": "degraded", "home": "auto", "healthy_for": 60}
         world.run("corosync.failover")

@@ -12,9 +12,10 @@ from _pve_world import REPO, put
 from _two_nodes import members
 from pve_corosync import conf
 from pve_corosync.adapters import lookup
+from pve_corosync.cluster.layout_record import LayoutRecord
 from pve_corosync.highstate.enforced_layout import select_enforced_layout
 from pve_corosync.masterless.node_request import build_node_request
-from pve_corosync.node import files, runs
+from pve_corosync.node import files, runs, systemd_timer
 from pve_corosync.plan import planner
 
 from tests.support import rules_world
@@ -84,6 +85,13 @@ RUNS = {
         "20261227235210000000": ("avoid-vrack-via-public", "reached"),
     },
     "e3d8b12a": {"20261229062120000000": ("avoid-vrack-via-public", "reached")},
+    "e0095b53": {"20261230003234000000": ("avoid-vrack-via-public", "reached")},
+    "e0095b53-later": {
+        "20261230003234000000": ("avoid-vrack-via-public", "reached"),
+        "20261230003405000000": ("avoid-vrack-via-public", "already"),
+        "20261230003857000000": ("nominal", "reached"),
+    },
+    "e0095b53-rollback": {"20261218000000000002": ("nominal", "failed")},
 }
 #: what the watch of a release had done, a moment after its last look.
 WATCHED = {
@@ -299,7 +307,12 @@ def test_a_node_with_older_code_gives_its_lock_back_and_the_others_note_the_fail
 
 @pytest.mark.parametrize(
     ("release", "layout"),
-    [("00eaaa4f", "degraded"), ("05c8d87c", "degraded"), ("e3d8b12a", "avoid-vrack-via-public")],
+    [
+        ("00eaaa4f", "degraded"),
+        ("05c8d87c", "degraded"),
+        ("e3d8b12a", "avoid-vrack-via-public"),
+        ("e0095b53", "avoid-vrack-via-public"),
+    ],
 )
 def test_a_planned_failover_of_an_earlier_release_is_known(pair, release, layout):
     lay(pair.one, release)
@@ -310,6 +323,55 @@ def test_a_planned_failover_of_an_earlier_release_is_known(pair, release, layout
     for path in outcomes:
         run, number = path.stem.split("-")
         assert pair.call("corosync.outcome", run, int(number))["number"] == int(number)
+
+
+@pytest.mark.parametrize("path", sorted(STORED.glob("e0095b53-*/**/reached.json")), ids=os.path.dirname)
+def test_every_field_of_a_record_of_0_7_0_is_read(path):
+    stored = json.loads(path.read_text())
+    assert stored.items() <= LayoutRecord.read(stored).to_dict().items()
+
+
+def test_a_change_that_0_7_0_has_begun_is_seen_whole_and_its_guard_is_ended(pair, monkeypatch):
+    for folder in ("run", "var"):
+        shutil.copytree(STORED / "e0095b53-node-midway" / folder, pair.one.root / folder, dirs_exist_ok=True)
+    guard, stable = (
+        json.loads((pair.one.root / path).read_text())
+        for path in ("run/pve-corosync/guard.json", "var/lib/pve-corosync/stable.json")
+    )
+    facts = pair.call("corosync.facts")
+    assert (facts["stable"], facts["damaged"]) == (stable, [])
+    assert all(facts["guard"][key] == guard[key] for key in ("txn", "layout", "network", "address", "back"))
+    monkeypatch.setattr(files, "root", lambda: str(pair.one.root))
+    assert systemd_timer.GUARD.read_record() == guard
+    assert pair.call("corosync.outcome", guard["txn"], 1)["ok"]
+    assert [row["version"] for row in pair.call("corosync.backups")["corosync.conf.local"]] == [1, 2]
+    pair.one.tool("systemctl", "exit 0")
+    pair.one.tool("nft", "exit 0")
+    pair.call("corosync.disarm_back")
+    assert not pair.call("corosync.facts")["guard"]
+
+
+def test_the_doubt_of_0_7_0_about_the_disks_of_a_rebuilt_node_lasts(pair):
+    assert not pair.call("corosync.facts").get("disks_in_doubt")
+    shutil.copytree(STORED / "e0095b53-node-rebuilt", pair.one.root, dirs_exist_ok=True)
+    assert pair.call("corosync.facts")["disks_in_doubt"]
+
+
+@pytest.mark.parametrize("folder", ["console/journals", "node-midway/var/lib/pve-corosync/journals"])
+def test_the_journals_of_the_nodes_of_0_7_0_open_whole(plain_world, folder):
+    world = plain_world()
+    paths = sorted((STORED / f"e0095b53-{folder}").glob("*.jsonl"))
+    for path in paths:
+        own = pathlib.Path(world.cache, "nodes", path.stem.rpartition("-")[2])
+        own.mkdir(parents=True, exist_ok=True)
+        shutil.copy(path, own)
+    world.run("corosync.status")  # the master learns which minions are nodes
+    listed = world.run("corosync.journal")["node_runs"]
+    assert paths and sorted(row["jid"] for row in listed) == [path.stem for path in paths]
+    for path in paths:
+        (run,) = world.run("corosync.journal", jid=path.stem)["runs"]
+        assert run["notes"] == [json.loads(line) for line in path.read_text().splitlines()]
+        assert world.run("corosync.report", path.stem)["text"].startswith("#")
 
 
 def test_highstate_leaves_the_derived_layout_of_666b6ccf_as_it_is(pair):
