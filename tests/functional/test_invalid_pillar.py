@@ -6,6 +6,7 @@ import json
 import jinja2
 import pytest
 from pve_corosync import render
+from pve_corosync.messages import format_message
 from pve_corosync.node import last_pillar
 from pve_corosync.pillar.digest import compute_digest
 
@@ -18,6 +19,7 @@ TYPOS = {
     "value": (lambda pillar: pillar.update(failback_after="10 minutes"), "option-range"),
     "watch": (lambda pillar: pillar.update(wacth=pillar.pop("watch")), "pillar-unknown-key"),
     "name": (lambda pillar: pillar.update(name=pillar.pop("cluster_name")), "pillar-missing"),
+    "blank": (lambda pillar: pillar.update(cluster_name="pr od"), "cluster-name-bad"),
     "nodes": (lambda pillar: pillar.update(nodes=[*pillar["nodes"]]), "pillar-type"),
 }
 
@@ -72,6 +74,12 @@ def test_status_names_a_failover_that_ends_the_outage(site, typo):
     assert (report["result"], site.has_quorum(), site.traffic()["names"]) == ("reached", True, "public")
     assert "pillar-invalid" in list_codes(report, "warning")
     assert "saltutil.refresh_pillar" not in site.world.called
+
+
+def test_a_name_in_other_letters_gets_the_right_one_as_its_remedy(site):
+    site.good["layout"] = "NOMINAL"
+    add_typo(site)
+    assert format_message("write", name="nominal") in [item["remedy"] for item in site.status()["findings"]]
 
 
 def test_the_warning_names_the_error(site):

@@ -38,7 +38,7 @@ def check_invalid(current: Any, last: Any, since: float | None = None) -> list[F
     if not problems or not (config := parse_pillar(last).config):
         return []
     name = current.get("cluster_name") if isinstance(current, dict) else None
-    if isinstance(name, str) and name.strip() not in ("", config.cluster_name):
+    if name != config.cluster_name and parse_pillar(config.raw_pillar | {"cluster_name": name}).config:
         return []  # the node is being moved to another cluster
     error = problems[0]["text"]
     if problems[1:]:

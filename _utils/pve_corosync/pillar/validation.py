@@ -157,7 +157,8 @@ class Reading:
         """Return a name if the pillar has it; report it if not, with the nearest one, and return ""."""
         if str(value) in names:
             return str(value)
-        near = difflib.get_close_matches(str(value), names, n=1)
+        near = [name for name in names if name.lower() == str(value).lower()]
+        near = near or difflib.get_close_matches(str(value), names, n=1)
         remedy = format_message("write", name=near[0]) if near else ""
         allowed = ", ".join(sorted(names)) or "none"
         self.add(code, place, value, allowed, "not-in-pillar", remedy=remedy, value=str(value))
