@@ -240,7 +240,9 @@ def _put_in_service(run: Procedure, node: str, result: Result, new_keys: bool = 
     run.run_on_node(node, text, "pve_node.restart_pve_cluster", {"address": address})
     text = format_message("certificates/node", node=node)
     wait = settings["certs_timeout"] + 5
-    new_keys = run.run_on_node(node, text, "pve_certs.update", {"reload": False}, wait)["changed"] or new_keys
+    certificates = run.ask([node], "pve_certs.facts", {"address": address}, wait)[0].get(node, {})
+    options = {"reload": False} if certificates.get("defers_reload") else {}  # the services are reloaded next
+    new_keys = run.run_on_node(node, text, "pve_certs.update", options, wait)["changed"] or new_keys
     for name in request.nodes:
         kwargs = {"always": name == node and new_keys}
         text = format_message("reload-services/node", node=name)

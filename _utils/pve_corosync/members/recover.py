@@ -8,6 +8,7 @@ the service ends in the state ``error`` (pve-ha-manager, ``Manager.pm`` and ``LR
 from __future__ import annotations
 
 from collections.abc import Callable
+from dataclasses import replace
 
 from pve_corosync import commands
 from pve_corosync.cluster import ha_services
@@ -48,20 +49,16 @@ def recover(run: Procedure, vmid: str, test: bool = False) -> Result:
         return "refused"
     survey = survey_guests(run, inventory, [*cluster.answered])
     loss = survey.find_loss(vmid)
-    if loss and run.refused(
-        [*_check_recovery(loss, survey, cluster), *_check_failback(loss, survey, writers)]
-    ):
+    if loss and run.refused(_check_recovery(loss, survey, cluster) + _check_failback(loss, survey, writers)):
         return "refused"
     node = run.report["node"] = loss.holder if loss and loss.holder else guest["node"]
     service = _HaService(run, vmid, node if loss else writers[0], guest["ha"])
     words = (loss.words if loss else {}) | {"guest": vmid, "holder": node, "state": service.earlier}
-    if not loss and not service.is_paused:
+    if not loss and not service.is_unfinished:
         return run.ends("test" if test else "already", format_message("recover/already", **words))
     if test:
-        key = (
-            "recover/test-resume" if not loss else "recover/test-ha" if service.is_managed else "recover/test"
-        )
-        return run.ends("test", format_message(key, **words))
+        key = "recover/test-ha" if service.is_managed else "recover/test"
+        return run.ends("test", format_message(key if loss else "recover/test-resume", **words))
     if loss:
         _move(run, loss, node, service, is_member=loss.node in writers)
     return _finish(run, cluster, guest, service, words)
@@ -123,6 +120,12 @@ def _move(run: Procedure, loss: DiskLoss, holder: str, service: _HaService, is_m
         service.pause(is_member)
     if is_member:
         _wait_for_tasks(run, loss.node, loss.guest)
+    # the waits take minutes, in which a pool may have been imported
+    inventory = read_inventory(run, holder, guest=loss.guest)
+    survey = survey_guests(run, inventory, [*run.observe_cluster().answered])
+    current = survey.find_loss(loss.guest) if loss.guest in inventory["guests"] else None
+    if not current or replace(current, age_s=loss.age_s) != loss:
+        raise Stopped(format_message("recover/changed", guest=loss.guest))
     text = format_message("recover/move", **loss.words)
     run.run_on_node(holder, text, "pve_guests.take", {"guest": loss.guest, "source": loss.node})
 
@@ -183,9 +186,9 @@ class _HaService:
         requested = service["requested"] if service else "ignored"
         journal = run.backend.read_unfinished_attempts(run.does, vmid)
         noted = [line["ha_state"] for line in journal if "ha_state" in line]
-        #: an earlier run has paused it.
-        self.is_paused = bool(service and noted and requested in PAUSED)
-        self.earlier = noted[-1] if self.is_paused else requested
+        #: an earlier run has paused it, or could not start it.
+        self.is_unfinished = bool(service and noted and (requested in PAUSED or service["state"] == "error"))
+        self.earlier = noted[-1] if self.is_unfinished else requested
         self.is_managed = self.earlier != "ignored"
 
     def pause(self, is_member: bool) -> None:

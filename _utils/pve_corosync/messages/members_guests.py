@@ -75,6 +75,7 @@ recover/wait-start | HA to start {service}
 recover/wait-tasks | the tasks of guest {guest} on {node} to end
 recover/state | ha-manager status has it in the state {state}
 recover/late | waited {seconds} s for {text}: {pending}
+recover/changed | what the nodes report of guest {guest} or its disks has changed meanwhile, so it was not moved
 recover/no-start | HA could not start {service}; on {node}: journalctl -u pve-ha-lrm
 recover/done | guest {guest} is on {holder} with its replica, and stopped
 recover/done-ha | guest {guest} was recovered on {holder}, and its HA state is {state} again

@@ -100,6 +100,23 @@ def test_a_guest_that_does_not_run_in_the_end_is_no_success(state, result):
     cluster.run_agent = lambda vmid, row, home: row["state"] == "started" and row.update(state=state)
     report = cluster.type("recover", "200")
     assert (report["result"], report["retcode"]) == (result, 1)
+    if state == "error":
+        del cluster.run_agent
+        assert cluster.type("recover", "200")["result"] == "done"
+        assert_running(cluster)
+
+
+def test_disks_that_come_back_during_the_wait_keep_the_guest_in_place():
+    cluster = lose_guest(ha="started")
+    request_state = cluster.pve_guests_request_state
+
+    def import_pool_and_request(name, guest, state):
+        cluster.pools["pve2"][disk(200)] = {"synced": None, "is_written": True}
+        return request_state(name, guest, state)
+
+    cluster.pve_guests_request_state = import_pool_and_request
+    assert [cluster.type("recover", "200")["result"] for _ in range(2)] == ["failed", "done"]
+    assert cluster.running == {("200", "pve2")}
 
 
 def silence_zfs(cluster):
