@@ -279,6 +279,17 @@ def test_list_enable_disable_read(pve1, pve2):
     }
 
 
+@pytest.mark.parametrize(("options", "is_kept"), [([], False), (["--force"], True)])
+def test_a_deleted_job_takes_the_replica_although_the_source_has_no_disk(pve1, pve2, options, is_kept):
+    volume = "/var/lib/lab-volumes/tank/vm-100-disk-0"
+    assert pvesr(pve1, "run", "--id", "100-0")[0] == 0
+    pve1.ok("sh", "-c", f"rm {volume}*")
+    assert pvesr(pve2, "delete", "100-0", *options)[0] == 0
+    assert ("remove_job full" in pve2.ok("cat", "/etc/pve/replication.cfg")) != is_kept
+    pvesr(pve1, "run")
+    assert (pve2.run("test", "-e", volume).returncode == 0) == is_kept
+
+
 def test_jobs_that_cannot_run(pve1, pve2):
     assert pvesr(pve1, "run", "--id", "999-0", "--verbose") == (255, "", "no such job '999-0'\n")
     assert pvesr(pve2, "run", "--id", "100-0", "--verbose") == (255, "", "guest '100' is not on local node\n")
