@@ -22,7 +22,7 @@ from pve_corosync.report import Changes, Report, normalize_report
 from pve_corosync.results import Result
 from pve_corosync.run.backend import RunBackend
 from pve_corosync.run.request_commands import format_command
-from pve_corosync.run.run import Run
+from pve_corosync.run.run import Outage, Run
 from pve_corosync.run.write_guards import check_guards
 from pve_corosync.tools import pve
 from pve_corosync.tools.ssh import classify_job_error
@@ -110,15 +110,8 @@ def move_primary(run: Phase, test: bool = False, services: bool = True) -> Resul
     wanted = phases.wanted_primary(run.request.layout)
     run.report["primary"] = {"network": network, "addresses": wanted}
     observed, findings = run.gather()
-    observed, open_items = _wait_for_links(run, observed)
-    if open_items:
-        words = {
-            "layout": run.request.layout.name,
-            "open": open_items,
-            "again": format_command(run.request, "apply"),
-        }
-        findings = [*findings, found("links-not-ready", words=words)]
-    if run.refused(findings):
+    observed = _wait_for_links(run, observed)
+    if run.refused([*findings, *_check_links(run.request, observed)]):
         return "refused"
     call = describe_name_move(run.request)
     every = run.request.nodes  # a pmxcfs publishes what its name leads to at its start
@@ -175,19 +168,25 @@ def move_primary(run: Phase, test: bool = False, services: bool = True) -> Resul
     return run.ends("done", format_message("names-to/done", network=network, restarted=restarted, data=data))
 
 
-def _wait_for_links(run: Phase, observed: Cluster) -> tuple[Cluster, list[str]]:
-    """Return the facts, and the checks of the links that do not pass within the exit checklist's time."""
+def _wait_for_links(run: Phase, observed: Cluster) -> Cluster:
+    """Return the facts once the checks of the links pass, or the exit checklist's time is over."""
 
     def ready(cluster: Cluster) -> bool:
-        return checklist.passed(check_layout(run.request.view(cluster))[0])
+        return not _check_links(run.request, cluster)
 
-    observed = run.until(
-        run.settings["verify_timeout"], lambda: run.backend.gather()[0], ready, seen=observed
-    )
-    items = check_layout(run.request.view(observed))[0]
-    return observed, [
-        format_message("item-seen", item=row["item"], seen=row["seen"]) for row in items if not row["ok"]
-    ]
+    try:
+        return run.until(run.settings["verify_timeout"], lambda: run.backend.gather()[0], ready, observed)
+    except Outage:
+        run.add_findings(*_check_links(run.request, observed))
+        raise
+
+
+def _check_links(request: Request, observed: Cluster) -> list[Finding]:
+    """Return a finding if the links are not those of the layout, or do not work."""
+    failed = [row for row in check_layout(request.view(observed))[0] if not row["ok"]]
+    texts = [format_message("item-seen", item=row["item"], seen=row["seen"]) for row in failed]
+    words = {"layout": request.layout.name, "open": texts, "again": format_command(request, "apply")}
+    return [found("links-not-ready", words=words)] if failed else []
 
 
 def describe_name_move(request: Request) -> dict[str, Any]:
