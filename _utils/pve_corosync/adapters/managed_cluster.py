@@ -24,6 +24,7 @@ from pve_corosync.pillar import last_good, reader
 from pve_corosync.pillar.config import ClusterConfig, ParsedPillar, parse_pillar
 from pve_corosync.plan.broken_pillar import has_pillar_error
 from pve_corosync.plan.request import Request, build_request
+from pve_corosync.render.progress import format_wait
 from pve_corosync.run.pillar_refresh import can_wait
 
 
@@ -148,8 +149,8 @@ class ManagedCluster(MasterRunBackend):
 
         def report_silence(minions: list[str], slow: bool) -> None:
             nodes = [node_of[minion] for minion in minions]
-            key = "no-answer-yet/slow" if slow else "no-answer-yet"
-            self.warn("  " + format_message(key, nodes=nodes, function=function))
+            text = format_message("no-answer-yet/slow", nodes=nodes) if slow else format_wait(nodes, function)
+            self.warn(f"  {text}")
 
         answers: dict[str, dict] = {}
         for group, arguments in compat.split_call(function, kwarg, names, self.reported):

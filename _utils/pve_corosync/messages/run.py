@@ -85,9 +85,36 @@ step-of-procedure | {act}: {text}
 taking-over | taking over from {runs}
 locks-kept | the locks of the nodes could not be released: {error!r}
 released-unknown | cannot tell whether HA was left disarmed: {error!r}
-no-answer-yet | still waiting for {nodes} to answer {function}
+no-answer-yet | still waiting for {nodes:and}
+no-answer-yet/task | still waiting for {nodes:and} to {task}
 no-answer-yet/slow | {nodes:and} {nodes:has|have} not answered yet
 still-at-work | still working: {nodes}
+
+# what a node is waited for, by the function that it runs
+task/corosync.exit_facts | test SSH, certificates, replication and storages
+task/corosync.facts | report Corosync's state
+task/corosync.ping | ping the other nodes
+task/corosync.primary_gate | see the new address in /etc/pve
+task/corosync.ready_facts | check guests, storages and HA
+task/corosync.refresh_services | reload the Proxmox VE services
+task/corosync.stage | check the new corosync.conf
+task/corosync.step | load the new corosync.conf
+task/corosync.storage_states | check the storages
+task/corosync.time_write | finish a test write to /etc/pve
+task/pmxcfs.save | save a copy of /etc/pve
+task/pmxcfs.wait_writable | finish a test write to /etc/pve
+task/pve_certs.facts | read the certificates
+task/pve_certs.update | renew the node certificate
+task/pve_firewall.admit | open the firewall for the links
+task/pve_node.data_network | update datacenter.cfg
+task/pve_node.names | move the node names in /etc/hosts
+task/pve_node.restart_pve_cluster | restart pve-cluster
+task/pve_probe.links | test the network for lost packets
+task/pvecm.add | join the cluster
+task/pvecm.updatecerts | update the SSH host keys
+task/pvesr.run | run a replication job
+task/pvesr.run_all | run the replication jobs
+task/saltutil.refresh_pillar | refresh the pillar
 
 # the exit checklist, and what to type next
 checks | all {count} checks passed

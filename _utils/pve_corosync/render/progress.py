@@ -6,6 +6,7 @@ import time
 from collections.abc import Sequence
 
 from pve_corosync.findings import refusal
+from pve_corosync.messages import MESSAGES, format_message
 from pve_corosync.render.wrapping import wrap_text
 from pve_corosync.report import Report
 from pve_corosync.texts import clean
@@ -28,6 +29,13 @@ def format_line(text: str, seconds: float, now: float | None = None) -> str:
     head = f"{time.strftime('%H:%M:%S', time.localtime(now))} {seconds:7.2f}s  "
     indent = text[: len(text) - len(text.lstrip())]
     return "\n".join(wrap_text(text.strip(), " " * (len(head + indent) + 2), head + indent)) or head
+
+
+def format_wait(nodes: Sequence[str], function: str) -> str:
+    """Format the progress line for nodes that are still running a function, in the operator's words."""
+    if f"task/{function}" not in MESSAGES:
+        return format_message("no-answer-yet", nodes=nodes)
+    return format_message("no-answer-yet/task", nodes=nodes, task=format_message(f"task/{function}"))
 
 
 def format_step_error(name: str, text: str) -> str:

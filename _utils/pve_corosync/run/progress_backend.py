@@ -29,6 +29,7 @@ class ProgressBackend:
         #: the start time of the current phase, and whether its end is in the journal.
         self.phase_start = 0.0
         self.has_phase_ended = False
+        self.is_first_phase = True
         #: the layout to which the current phase is rolling back.
         self.rollback_layout = ""
         #: the cluster as last observed.
@@ -53,12 +54,13 @@ class ProgressBackend:
     def end_phase(self, report: Report) -> Report:
         """Show the result of a phase, and return its report with a summary that fits the screen.
 
-        A link change counts from its own start. The screen counts from Enter, and has shown quorum's return.
+        The screen has shown quorum's return. It counts from Enter, and so does the first phase.
         """
         if report["result"] == "reached":
-            seconds = {"verified": self.screen.elapsed()}
+            seconds = {"verified": self.screen.elapsed() if self.is_first_phase else self.elapsed()}
             report["summary"] = summarize_success(seconds, report["rings"], report.get("without_quorum", {}))
         self.screen.end_phase(report)
+        self.is_first_phase = False
         return report
 
     def elapsed(self) -> float:

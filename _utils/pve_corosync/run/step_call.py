@@ -64,7 +64,8 @@ class StepCall:
             self.nodes, "corosync.step", call, min(wait, silence), on_response=self._handle_return
         )
         while (pending := self._list_pending()) and (polled_at := backend.elapsed()) < end:
-            self._report_once("no-answer-yet", set(pending) - self.running)
+            if silent := sorted(set(pending) - self.running):
+                self._report_once(progress.format_wait(silent, "corosync.step"))
             self.idle = set()
             self.running = set()
             wait = max(0.1, min(POLL_WAIT_S + settings["gather_timeout"], end - polled_at))
@@ -72,7 +73,8 @@ class StepCall:
             backend.call_nodes(
                 pending, "corosync.outcome", poll, wait, on_response=self._handle_return, grace=grace
             )
-            self._report_once("still-at-work", self.running)
+            if self.running:
+                self._report_once(format_message("still-at-work", nodes=sorted(self.running)))
             lost = [name for name in self._list_pending() if name in self.idle]
             if lost and end - backend.elapsed() > 1:
                 backend.call_nodes(lost, "corosync.step", call, SILENCE_S, on_response=self._handle_return)
@@ -80,12 +82,11 @@ class StepCall:
                 backend.sleep(1)
         return self.results
 
-    def _report_once(self, key: str, names: set[str]) -> None:
-        """Write a progress message about nodes, only once."""
-        line = "  " + format_message(key, nodes=sorted(names), function="corosync.step")
-        if names and line not in self.reported:
-            self.reported.add(line)
-            self.backend.report_progress(line)
+    def _report_once(self, text: str) -> None:
+        """Write a line of progress, only once."""
+        if text not in self.reported:
+            self.reported.add(text)
+            self.backend.report_progress(f"  {text}")
 
     def _list_pending(self) -> list[str]:
         """Return the nodes with no outcome yet; none if the writer failed to write the cluster file."""

@@ -187,6 +187,18 @@ def test_the_return_of_quorum_has_one_time_and_the_links_count_from_enter():
     assert links["summary"] == format_message("reached", words=words)
 
 
+def test_a_later_link_change_shows_its_own_time():
+    backend = cluster("nominal", dead=(), links={0: "public", 1: "vrack"})
+    backend.takes["pve_certs.update"] = 80
+    ended = []
+    screen = ProgressScreen(lambda text: None, lambda: 2.0 + backend.clock)
+    screen.end_phase = lambda report: ended.append(dict(report))
+    failover.run_failover(backend.request, backend, screen, AGAIN)
+    removal = [report for report in ended if report["result"] == "reached"][-1]
+    assert removal["seconds"]["total"] < 10 < backend.clock
+    assert format_message("reached/all", s=removal["seconds"]["total"]) in removal["summary"]
+
+
 def test_a_run_reports_as_changed_what_it_changed():
     """The links are in place already, and the cluster has no datacenter.cfg."""
     backend = cluster()

@@ -61,7 +61,7 @@ def test_a_node_that_is_still_at_work_is_said_to_be():
     carried_out(backend, "local")
     told = [line.strip() for line in backend.said if "pve2" in line]
     assert told == [
-        format_message("no-answer-yet", nodes="pve2", function="corosync.step"),
+        format_message("no-answer-yet/task", nodes=["pve2"], task=format_message("task/corosync.step")),
         format_message("still-at-work", nodes="pve2"),
     ]
 
