@@ -121,6 +121,17 @@ def test_a_failed_renewal_restores_the_certificate(node):
     assert list((node.pve / "priv/lock").iterdir()) == []
 
 
+def test_a_renewal_that_an_outage_breaks_restores_the_certificate_after_the_failover(node):
+    pem = node.pve / "nodes/pve1/pve-ssl.pem"
+    old = pem.read_text()
+    fail_over = f'sleep 1; cp "{pem}" "$WORLD/in-outage"; echo a1ed >"$WORLD/local-mode"'
+    node.tool("pvecm", f': >"{pem}"; echo a16d >"$WORLD/local-mode"; ({fail_over}) >/dev/null 2>&1 & exit 1')
+    with pytest.raises(CommandExecutionError, match="the old certificate was restored"):
+        node.salt["pve_certs.update"]()
+    assert (node.bin.parent / "in-outage").read_text() == "", "a real /etc/pve takes no write then"
+    assert pem.read_text() == old and list((node.pve / "priv/lock").iterdir()) == []
+
+
 def test_the_tool_runs_under_the_lock_of_the_cluster(node):
     node.tool("pvecm", 'test -d "$WORLD/root/etc/pve/priv/lock/pve-corosync"')
     assert node.salt["pvecm.updatecerts"]()["changed"] == []

@@ -188,7 +188,11 @@ class Master(master.Master):
         vars(self).update(world.master_fields)
 
     def publish(self, ids, fun, kwarg, wait, optional=(), on_response=None, **_more):  # noqa: PLR0913
-        return self.world.publish(ids, fun, kwarg, on_response)
+        world = self.world
+        names = [world.node_of[minion] for minion in ids if world.is_connected(world.node_of[minion])]
+        if not world.is_killed:
+            world.nodes.await_job(names, fun, kwarg, lambda: self.on_wait(ids))
+        return world.publish(ids, fun, kwarg, on_response)
 
 
 class World:
