@@ -6,6 +6,8 @@ Each program is played on a simulated cluster, and the cluster itself is read af
 import copy
 import re
 
+import yaml
+
 #: name -> the cluster, as ``tests.support.incidents.sequence`` writes it, and what happens to it
 PROGRAMS = {
     "failover and failback": (
@@ -81,6 +83,25 @@ PROGRAMS = {
         "recommended/3/generated",
         "cut lan; salt-run corosync.failover; ring bulk; highstate",
     ),
+    "failback: auto ends a failover": (
+        "guide/2/generated",
+        "set failback auto; cut private; salt-run corosync.failover; highstate; repair; highstate",
+    ),
+    "failback: auto ends a failover that got its reason in the outage": (
+        "guide/2/generated",
+        "set failback auto; cut private; salt-run corosync.failover why=outage; repair; highstate",
+    ),
+    "failback: auto leaves announced work": (
+        "guide/2/generated",
+        "set failback auto; salt-run corosync.failover why=work; highstate; cut private; repair; highstate;"
+        " salt-run corosync.failback",
+    ),
+    "the watch ends its failover although a reason was added": (
+        "guide/2/generated",
+        "set failback auto; set watch {failover: auto, home: auto, healthy_for: 10}; cut private;"
+        " salt-run corosync.watch_look; salt-run corosync.failover why=ticket; repair;"
+        " salt-run corosync.watch_look",
+    ),
     "highstate keeps a failover, and follows the pillar": (
         "guide/2/generated",
         "cut private; salt-run corosync.failover; repair; highstate; layout degraded; highstate;"
@@ -142,6 +163,8 @@ def _happen(world, event, *words):
 
     if event == "layout":
         world.pillar["layout"] = words[0]
+    elif event == "set":
+        world.pillar[words[0]] = yaml.safe_load(" ".join(words[1:]))
     elif event == "ring":
         add_ring(world, words[0])
     elif event == "override":

@@ -127,6 +127,19 @@ def test_a_loss_of_30_percent_is_left_while_a_node_is_off(lab):
     assert list_limits(report) == [None]
 
 
+@pytest.mark.weekly
+def test_faults_of_3_seconds_on_the_only_link_move_nothing(lab):
+    """They are far apart: a link that fails three times in two minutes is unstable."""
+    before = version(lab, "pve1")
+    with StabilityMonitor(lab):  # only with writes does Corosync resend anything
+        for cause_fault in (lab.cut, lab.drop_large_packets, lambda name: lab.lose_packets(name, 30)):
+            cause_fault("vrack")
+            time.sleep(3)
+            lab.heal()
+            time.sleep(CALM_S / 3)
+            assert (version(lab, "pve1"), watch(lab)["last"]) == (before, None)
+
+
 def route_corosync(lab):
     """Have Corosync prefer the routed network, whose router reports 1,400 bytes. pve3 drops echoes there."""
     chain = 'type filter hook input priority 0; iifname "public0" icmp type { 0, 8 } drop;'
