@@ -52,7 +52,7 @@ VERSION_GRACE_S = 30
 #: after a longer time without a look, the answers that came in it are not known.
 GAP_S = 3
 #: what a look tells for this file alone; an event has no use of it.
-COUNTS = ("downs", "pings", "pongs", "retransmits", "dead_for", "flapping")
+COUNTS = ("downs", "pings", "pongs", "retransmits", "dead_for", "disturbed_for", "flapping")
 #: since when links are dead or alive, for who asks this node (``corosync.facts``, ``corosync_look.look``).
 NOTE = "/run/pve-corosync/watch.json"
 
@@ -121,6 +121,19 @@ class History:
                 flapping.setdefault(node, {})[link] = counts
         return flapping
 
+    def find_disturbed(self, now: float) -> Times:
+        """Return since when each link loses pings, or this node resends messages, without a longer pause."""
+        resent = [at for (_at, old), (at, new) in itertools.pairwise(self.retransmits) if old < new]
+        disturbed: Times = {}
+        for (node, link), samples in self.links.items():
+            rows = itertools.pairwise(_settle([row for row in samples if now - row.at <= RECENT_S]))
+            since = now
+            for at in sorted([*resent, *(new.at for old, new in rows if old.lost < new.lost)], reverse=True):
+                if since - at > GAP_S:
+                    break
+                since = disturbed.setdefault(node, {})[link] = at
+        return disturbed
+
     def describe_faults(self, now: float) -> list[str]:
         """Return what suggests an unstable network, one text each. The master measures before it acts."""
         flapping = self.find_flapping(now)
@@ -141,14 +154,18 @@ def _forget(samples: collections.deque, before: float) -> None:
         samples.popleft()
 
 
+def _settle(samples: list[LinkSample]) -> list[LinkSample]:
+    """Return samples in which a late answer is no loss; not the last, whose ping may be on its way."""
+    lost = [*itertools.accumulate((row.lost for row in reversed(samples)), min)][::-1]
+    return [row._replace(lost=count) for row, count in zip(samples[:-1], lost)]
+
+
 def _count_loss_runs(samples: list[LinkSample]) -> int:
-    """Return how often pings were lost, with answered ones in between. A late answer is no loss."""
+    """Return how often pings were lost, with answered ones in between."""
     runs = 0
     is_losing = False
-    lost = [*itertools.accumulate((row.lost for row in reversed(samples)), min)][::-1]
-    # the last ping may be on its way
-    for (old, old_lost), (new, new_lost) in itertools.pairwise(zip(samples[:-1], lost)):
-        if new_lost > old_lost:
+    for old, new in itertools.pairwise(_settle(samples)):
+        if new.lost > old.lost:
             runs += not is_losing
             is_losing = True
         elif new.sent > old.sent:
@@ -194,7 +211,8 @@ def beacon(config: list[dict]) -> list[dict]:
     look = {key: value for key, value in look.items() if key not in COUNTS}
     kind, changes = _news(look, _wrong(look, now) + history.describe_faults(booted), now, options)
     dead, alive = _since(look, pongs, booted)
-    note = {"dead": dead, "alive": alive, "flapping": history.find_flapping(booted)}
+    note: dict[str, dict] = {"dead": dead, "alive": alive, "flapping": history.find_flapping(booted)}
+    note["disturbed"] = history.find_disturbed(booted)
     if kind or _SEEN.get("noted") != note:
         _keep_note(booted, note)
     if kind is None:
@@ -303,7 +321,7 @@ def _dead_since(look: dict, link: str, kept: float | None, last: float | None, n
 
 
 def _keep_note(now: float, note: dict[str, dict]) -> None:
-    """Write since when links are dead or alive, and which flap; without it the master only waits longer."""
+    """Write what is known of the links' past; without it the master only waits longer."""
     root = (__opts__.get("pve_corosync") or {}).get("root") or "/"
     path = os.path.join(root, NOTE.lstrip("/"))
     try:

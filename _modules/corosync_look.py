@@ -80,8 +80,9 @@ def look(patience: Any = PATIENCE_S, counts: Any = False) -> dict[str, Any]:
     link that is not known is left out. ``silent`` has ``{number: seconds}`` of numbers
     with a dead link: so long pings had gone unanswered at least when the daemon called it dead, which is
     knet's timeout less its interval; ``interval`` likewise that interval, in which at least one ping is sent.
-    With counts ``retransmits`` is the number of messages that this node sent again. Two more keys come from
-    the beacon's note, and are empty without a beacon: ``dead_for`` has ``{node: {number: seconds}}``, and
+    With counts ``retransmits`` is the number of messages that this node sent again. More keys come from the
+    beacon's note, and are empty without a beacon: ``dead_for`` has ``{node: {number: seconds}}``, and so does
+    ``disturbed_for``, the time for which pings have been lost or messages resent without a pause.
     ``flapping`` has ``{node: {number: {"failures", "sent", "lost"}}}`` of the links that keep failing.
 
     CLI Example:
@@ -338,19 +339,22 @@ class Holder:
 
 
 def _noted(root: str | None) -> dict[str, dict]:
-    """Return ``dead_for`` and ``flapping`` from the beacon's note; nothing by one that is not kept up."""
-    nothing: dict[str, dict] = {"dead_for": {}, "flapping": {}}
+    """Return the keys that come from the beacon's note; nothing by one that is not kept up."""
+    nothing: dict[str, dict] = {"dead_for": {}, "disturbed_for": {}, "flapping": {}}
     try:
         with open(_under(root, NOTE), encoding="ascii") as file:
             note = json.load(file)
         now = time.clock_gettime(time.CLOCK_BOOTTIME)
         if not 0 <= now - note["at"] <= NOTE_AGE_S:
             return nothing
-        dead_for = {
-            node: {link: round(now - since, 2) for link, since in links.items()}
-            for node, links in note["dead"].items()
+        times = {
+            f"{key}_for": {
+                node: {link: round(now - since, 2) for link, since in links.items()}
+                for node, links in note.get(key, {}).items()
+            }
+            for key in ("dead", "disturbed")
         }
-        return {"dead_for": dead_for, "flapping": note.get("flapping", {})}
+        return times | {"flapping": note.get("flapping", {})}
     except (OSError, ValueError, TypeError, KeyError, AttributeError):
         return nothing
 

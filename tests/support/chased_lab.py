@@ -149,7 +149,7 @@ class ChasedLab(Lab):
         jobs = []
         for load in self.locate(MASTER, f"{CACHE}/jobs").glob("*/*/.load.p"):
             returns = [path.stat().st_mtime for path in load.parent.glob("*/return.p")]
-            if returns and (published := (load.parent / "jid").stat().st_mtime) >= since:
-                call = msgpack.unpackb(load.read_bytes(), raw=True, strict_map_key=False)
+            call = msgpack.unpackb(load.read_bytes(), raw=True, strict_map_key=False) if returns else {}
+            if b"tgt_type" in call and (published := load.stat().st_mtime) >= since:
                 jobs.append((published, max(returns), call.get(b"fun", b"").decode()))
         return sorted(jobs)

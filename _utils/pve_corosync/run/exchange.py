@@ -13,7 +13,7 @@ from typing import Any
 from pve_corosync.cluster import reach, response_schemas
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.node import Burst
-from pve_corosync.cluster.quality import LOW_MTU
+from pve_corosync.cluster.quality import LOW_MTU, rate_bursts
 from pve_corosync.plan.gaps import list_doubtful
 from pve_corosync.run.backend import NodeCaller
 from pve_corosync.tools import packets
@@ -51,6 +51,28 @@ def measure_doubtful(backend: NodeCaller, observed: Cluster, seen: Cluster) -> C
         for name, result in (answer["links"] if answer else {}).items():
             observed = record_exchange(observed, networks.get(name, {}), {node: result})
     return observed
+
+
+def trust_echoes(observed: Cluster, earlier: Cluster) -> Cluster:
+    """Return the cluster with those echoes counted as an exchange that show a fault which one has just shown.
+
+    A filter that limits their rate scatters no losses, and one that limits their size has another limit.
+    """
+
+    def is_repeated(echoes: Burst, known: Burst | None) -> bool:
+        quality = rate_bursts([known]) if known and known.get("udp") else None
+        if not quality or not quality.is_unstable:
+            return False
+        return echoes["limit"] == quality.limit if quality.limit else bool(echoes.get("scattered"))
+
+    nodes = []
+    for name, node in observed.answered.items():
+        known = earlier.node(name).bursts
+        trusted = {
+            at: row | {"udp": True} for at, row in node.bursts.items() if is_repeated(row, known.get(at))
+        }
+        nodes += [node.with_facts(bursts=node.bursts | trusted)] if trusted else []
+    return observed.with_nodes(*nodes) if nodes else observed
 
 
 def record_exchange(cluster: Cluster, addresses: Mapping[str, str], results: Mapping[str, Any]) -> Cluster:

@@ -3,15 +3,6 @@
 Nothing that an event says comes in here, only what the nodes answered when they were asked. Every answer has
 a code (``findings``). The state (``watch.state``) is kept on disk between two checks, so that a restart of
 the master changes nothing. Times are seconds of the epoch.
-
-A second check before acting is free up to some 6 s after the loss: Corosync carries a waiting reload out only
-when its new membership has formed. When a link went down is known from the pings: the beacon notes when the
-count of the answered ones last grew, and the first unanswered one was sent one interval later at the latest.
-With Proxmox VE's timers that is at most 1.3 s after a cut, and never before it. Of a link's two ends, the one
-that has waited longer counts.
-
-An unstable network counts as down. Its links come and go, so a suspicion of it lasts while each check finds
-the network unstable, whatever pings were answered in between.
 """
 
 from __future__ import annotations
@@ -31,24 +22,15 @@ from pve_corosync.pillar.derived_layouts import Layouts
 from pve_corosync.pillar.layout import Layout
 from pve_corosync.pillar.link_options import rank_links
 from pve_corosync.texts import lasting, on_purpose
-from pve_corosync.watch import auto_layout
+from pve_corosync.watch import auto_layout, suspicion
 from pve_corosync.watch.causes import classify_trouble, describe_cause, describe_quorum_loss
 from pve_corosync.watch.snapshot import ClusterSnapshot, WatchedLink
-from pve_corosync.watch.state import DAY_S, Goal, State, Suspicion
+from pve_corosync.watch.state import DAY_S, Goal, State
 
 #: a daemon younger than this shows dead links and no quorum whatever the network is (1 to 2 s measured).
 FRESH_S = 15
-#: two checks of one suspicion are at most so far apart; while something is wrong an event comes every 10 s.
-SUSPECT_GAP_S = 30
-#: a network without a link sends no events. It is checked at the first sign of life after POLL_S, and every
-#: PING_S while it is suspected; between two processes there is a longer gap.
+#: a network without a link sends no events. It is checked at the first sign of life after this.
 POLL_S = 45
-PING_S = 5
-PING_GAP_S = 150
-#: the least time between the first check and the second, in seconds, and in intervals of knet's pings: one
-#: that was sent meanwhile can have been answered.
-SECOND_LOOK_S = 1
-SECOND_LOOK_PINGS = 1.25
 #: a daemon that is busy is asked again after this, and two ends that disagree about a link.
 BUSY_S = 0.3
 DISAGREE_S = 2
@@ -329,17 +311,10 @@ class Situation:
             return refusal
         if fresh := self._young_daemon(cause):
             return fresh
-        before = self._suspected(kind, links)
-        suspect = self._suspicion(before, kind, links)
+        hold = self.policy.hold if kind == "quorum" else self.policy.primary_hold
+        suspect, left = suspicion.judge_fault(self.state.suspect, self.seen, kind, links, hold, self.now)
         case = self.keep(suspect=suspect)
-        if before and self.now >= suspect.due:
-            return case._fail_over(cause)
-        # a node that does not know of it yet does so a second later, as its beacon looks each second
-        unknown = not links or any(None in link.dead_for for link in links)
-        most = SECOND_LOOK_S if unknown and not before else self._hold(kind)
-        if _has_pings(links):
-            most = min(most, PING_S)
-        return case._wait("watch-second-look", min(most, max(0.1, suspect.due - self.now)), cause=cause)
+        return case._wait("watch-second-look", left, cause=cause) if left else case._fail_over(cause)
 
     def _check_improvement(self, kind: str, networks: set, goal: Layout, cause: str) -> Decided | None:
         """Decide where the pillar's failover layout would be no better than an unstable network."""
@@ -366,44 +341,6 @@ class Situation:
         if self.seen.answered[name].age is None:
             return case._do_nothing("watch-fresh", "unknown", cause=cause, node=name)
         return case._wait("watch-fresh", FRESH_S - age, cause=cause, node=name, age=age)
-
-    def _hold(self, kind: str) -> float:
-        return self.policy.hold if kind == "quorum" else self.policy.primary_hold
-
-    def _suspected(self, kind: str, links: list[WatchedLink]) -> Suspicion | None:
-        """Return the suspicion of the check before, if the same links have been down or unstable since."""
-        before = self.state.suspect
-        marks = _marks(links)
-        unstable = self.seen.unstable.keys() & {link.network for link in links}
-        lasts = (
-            before
-            and before.kind == kind
-            and before.first <= self.now <= before.seen + (PING_GAP_S if _has_pings(links) else SUSPECT_GAP_S)
-            and (all(row in marks for row in before.links) or not unstable.isdisjoint(before.networks))
-        )
-        return before if lasts else None
-
-    def _suspicion(self, before: Suspicion | None, kind: str, links: list[WatchedLink]) -> Suspicion:
-        """Return the suspicion after this check; it is due when the links were down for the hold.
-
-        An answered ping needs both directions and both ends: what one end had none of, the other had none of
-        either, so of two ends the one that knows longer counts. What the nodes know of the time before counts
-        for the hold; a second check follows all the same.
-        """
-        hold = self._hold(kind)
-        known = [max(seconds or 0 for seconds in link.dead_for) for link in links]
-        since = self.now - min([hold, *known] if links else [0])
-        first = self.now - min(row.ago for row in self.seen.answered.values())
-        networks = [*dict.fromkeys(link.network for link in links)]
-        if is_unstable := any(name in self.seen.unstable for name in networks):
-            since = min(since, first)  # the seconds of the measurement count
-        if before:
-            since = min(before.since, since)
-            first = before.first
-        second = max([SECOND_LOOK_S, *(SECOND_LOOK_PINGS * link.interval for link in links)])
-        marks = before.links if before else _marks(links)
-        due = max(since + hold, first + second)
-        return Suspicion(kind, first, marks, self.now, since, due, networks, is_unstable)
 
     def _fail_over(self, cause: str) -> Decided:
         state = self.state
@@ -550,19 +487,6 @@ class Situation:
         return Decision("nothing", found(code, case, remedy=remedy, words=words)), self.state
 
 
-def _has_pings(links: list[WatchedLink]) -> bool:
-    """Return whether some are paths that the master has measured: no beacon reports their changes."""
-    return any(not link.number for link in links)
-
-
-def _marks(links: list[WatchedLink]) -> list[list]:
-    """Return by what a link is known that was up in between.
-
-    knet calls a link down 1 to 2 s late and up as late; one answered ping is a sign of life.
-    """
-    return sorted([*link.pair, link.number, link.downs, link.pongs] for link in links)
-
-
 # ---- after a decision --------------------------------------------------------------------------------------
 
 
@@ -578,7 +502,7 @@ def due(decision: Decision, state: State, now: float) -> float:
     if code == "watch-paused":
         return min(state.paused_until, now + DAY_S)
     if state.suspect:  # it lives from check to check, also where nothing comes of it
-        return now + (SUSPECT_GAP_S / 2 if decision.do == "nothing" else 0)
+        return now + (suspicion.SUSPECT_GAP_S / 2 if decision.do == "nothing" else 0)
     if decision.again_in is not None:
         return now + decision.again_in
     if code in BLIND:  # the longer it lasts, the rarer: a node may be dead for days

@@ -41,6 +41,7 @@ class DaemonStatus:
     pings: LinkValues = field(default_factory=dict)  #: how many pings were sent
     pongs: LinkValues = field(default_factory=dict)  #: how many were answered
     dead_for: LinkValues = field(default_factory=dict)  #: seconds that each link is known to be down
+    disturbed_for: LinkValues = field(default_factory=dict)  #: seconds of lost pings or resent messages
     interval: dict[str, float] = field(default_factory=dict)  #: seconds between two pings, by link
 
     @classmethod
@@ -62,6 +63,7 @@ class DaemonStatus:
             busy="" if run in dead_runs or is_stranded(node) else run,
             armed=node.armed,
             dead_for=dead_for,
+            disturbed_for=status.get("disturbed_for") or {},
             **{key: status.get(key) or {} for key in ("links", "downs", "pings", "pongs", "interval")},
         )
 

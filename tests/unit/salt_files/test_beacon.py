@@ -114,7 +114,7 @@ def test_versions_may_differ_for_a_while_as_in_a_change_but_not_for_long(minion)
 
 def test_since_when_links_are_dead_is_kept_for_who_asks_the_node(minion):
     minion.tick()
-    well = {"dead": {}, "flapping": {}}
+    well = {"dead": {}, "flapping": {}, "disturbed": {}}
     assert json.loads(minion.note.read_text()) == well | {"at": 1000.0, "alive": {"pve2": {"0": 1000.0}}}
     minion.tick(CUT)
     minion.tick(LOST, seconds=12)
@@ -218,6 +218,24 @@ def test_lost_pings_are_reported_until_they_are_long_ago(minion):
 def test_what_is_no_unstable_link(minion, seconds):
     link = Link(minion)
     assert [wrong for second in seconds if (wrong := link.play(second))] == []
+
+
+@pytest.mark.parametrize(
+    ("seconds", "ago"),
+    [("..x.x..x.", 6), ("..x....x..", 2), ("..xxx....", None), ("...x2x2.", None), ("....x", None)],
+    ids=["losses in a row", "an earlier loss", "it is over", "late answers", "the ping is on its way"],
+)
+def test_it_notes_since_when_a_link_loses_pings_without_a_pause(minion, seconds, ago):
+    Link(minion).play(seconds)
+    noted = json.loads(minion.note.read_text())["disturbed"]
+    assert noted == ({} if ago is None else {"pve2": {"0": minion.clock - 1 - ago}})
+
+
+def test_it_notes_since_when_messages_are_resent(minion):
+    link = Link(minion)
+    for count in (5, 9, 9, 9, 9, 9, 20, 20, 90, 300):
+        link.play(".", retransmits=count)
+    assert json.loads(minion.note.read_text())["disturbed"] == {"pve2": {"0": minion.clock - 4}}
 
 
 def test_the_third_failure_within_two_minutes_is_noted_until_it_is_long_ago(minion):
