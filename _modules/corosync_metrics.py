@@ -18,10 +18,12 @@ renew(globals())
 from pve_corosync.adapters import salt_module as shell
 from pve_corosync.adapters.salt_module import public
 from pve_corosync.api.arguments import Path
+from pve_corosync.cluster import writes
+from pve_corosync.cluster.node import Node
 from pve_corosync.fleet import metrics as metrics_of
 from pve_corosync.fleet import node_view
 from pve_corosync.masterless.minion import LocalMinion
-from pve_corosync.node import daemon, files, runs, subprocesses
+from pve_corosync.node import daemon, files, runs, subprocesses, timed_write
 from pve_corosync.pillar import reader
 from pve_corosync.pillar.config import load_config
 from pve_corosync.tools import corosync, counters
@@ -71,6 +73,8 @@ def metrics(path: Path | None = None) -> str:
     facts = __salt__["corosync.facts"]()
     if wanted:
         facts = node_view.add_pings(facts, known[wanted], __salt__["corosync.ping"])
+    if writes.can_time_write(Node(facts["node"], facts)):
+        facts |= timed_write.time_write_unless_stuck()
     stats = daemon.parse_output(corosync.cmap, subprocesses.run(counters.COMMAND, daemon.TIMEOUT))
     text = metrics_of.text(
         facts,

@@ -16,6 +16,14 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} has no quorum'
           action: 'salt-run corosync.status'
+      - alert: CorosyncNotWritable
+        # the node still votes, but its pmxcfs is stopped, hangs, or refuses writes as after a full disk
+        expr: pve_corosync_writable == 0 and on (instance) pve_corosync_quorate == 1
+        for: 3m
+        labels: {severity: critical}
+        annotations:
+          summary: '{{ $labels.instance }} has quorum, but cannot write to /etc/pve'
+          action: 'salt-run corosync.status'
       - alert: CorosyncLinksDead
         expr: pve_corosync_links_dead > 0
         for: 5m

@@ -169,3 +169,17 @@ tests:
               summary: 'pve2 has to send its messages again and again'
               action: 'salt-run corosync.status'
       - {eval_time: 35m, alertname: CorosyncLinkUnstable, exp_alerts: []}
+  - interval: 1m
+    input_series:
+      - {series: 'pve_corosync_quorate{instance="pve1"}', values: '1x30'}
+      # a restart of pve-cluster, and later a full disk
+      - {series: 'pve_corosync_writable{instance="pve1"}', values: '1x4 0 1x9 0x14'}
+      - {series: 'pve_corosync_quorate{instance="pve2"}', values: '0x30'}
+      - {series: 'pve_corosync_writable{instance="pve2"}', values: '0x30'}
+    alert_rule_test:
+      - {eval_time: 9m, alertname: CorosyncNotWritable, exp_alerts: []}
+      - eval_time: 20m
+        alertname: CorosyncNotWritable
+        exp_alerts:
+          - exp_labels: {severity: critical, instance: pve1}
+            exp_annotations: {summary: 'pve1 has quorum, but cannot write to /etc/pve', action: 'salt-run corosync.status'}

@@ -50,6 +50,32 @@ def network(node):
     return folder
 
 
+@pytest.mark.parametrize(
+    ("properties", "stopped"),
+    [
+        ("ActiveState=inactive", ["pveproxy"]),
+        ("ActiveState=failed", ["pveproxy"]),
+        ("ActiveState=reloading", []),
+        ("ActiveState=inactive Job=112", []),
+        ("ActiveState=inactive UnitFileState=disabled", []),
+        ("ActiveState=inactive LoadState=not-found", []),
+    ],
+)
+def test_a_service_is_stopped_if_it_is_enabled_and_not_about_to_start(node, properties, stopped):
+    running = "LoadState=loaded UnitFileState=enabled ActiveState=active Job="
+    units = system.OF_A_MEMBER + system.PVE_SERVICES
+    blocks = [f"{running} {properties}" if unit == "pveproxy" else running for unit in units]
+    text = "\n\n".join(block.replace(" ", "\n") for block in blocks)
+    node.tool("systemctl", f"cat {node.file('units', text)}")
+    assert node.salt["corosync.facts"]()["stopped_services"] == stopped
+
+
+def test_the_ha_services_in_error_are_reported(node):
+    rows = {"vm:100": {"state": "error", "node": "pve2"}, "vm:101": {"state": "started", "node": "pve1"}}
+    node.file("etc/pve/ha/manager_status", json.dumps({"service_status": rows}))
+    assert node.salt["corosync.facts"]()["ha"]["failed"] == ["vm:100"]
+
+
 def test_what_the_next_boot_goes_by(node, network):
     (node.root / "etc/hostname").write_text("# by hand\npve1.example\n")
     states = "ActiveState=active\nUnitFileState=enabled\n\nUnitFileState=enabled\n\nUnitFileState=\n"

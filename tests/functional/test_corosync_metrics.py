@@ -2,6 +2,7 @@
 
 import json
 import os
+import threading
 
 import pytest
 import salt.config
@@ -9,6 +10,8 @@ import salt.loader
 import salt.template
 from _corosync_world import Node
 from _pve_world import REPO
+from pve_corosync.cluster import writes
+from pve_corosync.node import etc_pve, timed_write
 from salt.exceptions import CommandExecutionError
 
 pytestmark = pytest.mark.releases
@@ -32,6 +35,28 @@ def test_the_text_has_the_node_and_its_last_run(node):
         os.utime(path, (1000 + number, 1000 + number))
     text = node.salt["corosync.metrics"]()
     assert "pve_corosync_last_run_ok 0\n" in text and "pve_corosync_last_run_time_seconds 1002\n" in text
+
+
+def test_a_node_that_votes_but_cannot_write(node, monkeypatch):
+    monkeypatch.setattr(writes, "HANGING_S", 2.5)
+    node.file("etc/pve/priv/known_hosts", "")
+    refusing = node.refuse_writes(monkeypatch)
+    text = node.salt["corosync.metrics"]()
+    assert "pve_corosync_quorate 1\n" in text and "pve_corosync_writable 0\n" in text
+    refusing.unlink()
+    assert "pve_corosync_writable 1\n" in node.salt["corosync.metrics"]()
+
+
+def test_a_refusal_that_passes_is_no_fault(node, monkeypatch):
+    node.file("etc/pve/priv/known_hosts", "")
+    threading.Timer(1.0, node.refuse_writes(monkeypatch).unlink).start()
+    assert node.salt["corosync.time_write"]() == {"write_hangs": False}
+
+
+def test_no_write_is_added_to_many_that_hang(node):
+    for pid in range(timed_write.MAX_STUCK):
+        node.file(f"proc/{pid + 100}/cmdline", "\0".join(etc_pve.command()))
+    assert "pve_corosync_writable 0\n" in node.salt["corosync.metrics"]()
 
 
 def test_a_look_of_the_watch_is_in_the_metrics_of_the_node(pair):

@@ -31,7 +31,8 @@ COMMANDS = (
     ("version", "corosync -v"),
     (
         "unit",
-        f"systemctl show {' '.join(system.OF_A_MEMBER)} -p ActiveState,UnitFileState,Result,ExecMainStatus",
+        f"systemctl show {' '.join(system.OF_A_MEMBER + system.PVE_SERVICES)}"
+        " -p ActiveState,UnitFileState,Result,ExecMainStatus,LoadState,Job",
     ),
     (
         "cmap",
@@ -171,7 +172,9 @@ class _Builder:
             running["text"] = None if _runs(cmap, local) else corosync.configuration(cmap)
         known = known_nodes(local, shared)
         node = own_name(running, known, addresses, self.text("host").strip().split(".")[0])
-        units = dict(zip(system.OF_A_MEMBER, system.blocks(self.text("unit"))))
+        properties = system.blocks(self.text("unit"))
+        units = dict(zip(system.OF_A_MEMBER, properties))
+        services = zip(system.PVE_SERVICES, properties[len(units) :])
         busy = self.parse_record("busy")
         time = self.text("time").strip()
         now = float(time) if re.fullmatch(r"\d+\.?\d*", time) else None
@@ -201,6 +204,7 @@ class _Builder:
             "names": self.names(sorted({node, *known, *(running["nodes"] if running else ())})),
             "authkey": self.key(),
             "next_boot": self.next_boot(units),
+            "stopped_services": [name for name, row in services if system.is_down(row)],
             "ha": self.ha(node, pmxcfs, now or 0.0),
             "datacenter": datacenter.settings(self.text("datacenter")) if mounted else None,
             "replaced": datacenter.list_replaced_subnets(self.text("datacenter"), self.text("replaced")),
@@ -312,8 +316,8 @@ class _Builder:
     def ha(self, node: str, pmxcfs: dict[str, Any], now: float) -> dict[str, Any]:
         """Return whether HA is armed here, and whether it has something to do in the cluster.
 
-        Where a manager has been at work, ``written`` is the time of its status, and ``maintenance`` has the
-        nodes in that mode.
+        Where a manager has been at work, ``written`` is the time of its status, ``maintenance`` has the nodes
+        in that mode, and ``failed`` the services in the state ``error``, if there are any.
         """
         mounted = pmxcfs["mounted"]
         resources = sorted(ha.resources(self.text("resources"))) if mounted else None
@@ -334,6 +338,8 @@ class _Builder:
             return own
         if resources and pmxcfs["writable"] and services.needs_watchdog(node):
             own["armed"] = True
+        if failed := [row.name for row in services.rows if row.state == "error"]:
+            own["failed"] = failed
         return own | {"written": services.written, "maintenance": sorted(services.in_maintenance)}
 
 

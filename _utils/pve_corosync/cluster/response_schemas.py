@@ -211,7 +211,7 @@ MEMBERS = {
 HA = {
     "armed!": maybe(flag),
     "configured": flag,
-    "resources maintenance": TEXTS,
+    "resources maintenance failed": TEXTS,
     "disarm": {"mode": text},
     "written": number,
 }
@@ -238,7 +238,7 @@ PINGS = {text: maybe(flag)}
 EXCHANGED_WITH_PEER = {"sent lost limit route_mtu": COUNT, "out": flag}
 EXCHANGED = {"links!": {text: {"interface_mtu": COUNT, "peers": {text: EXCHANGED_WITH_PEER}}}}
 #: as ``corosync.time_write`` returns it.
-TIMED_WRITE = {"write_hangs!": flag, "is_resending": flag, "io_pressure": number}
+TIMED_WRITE = {"write_hangs!": flag, "is_resending": flag, "io_pressure": number, "write_refused": text}
 #: the beacon's counts of the links that keep failing.
 FLAP_PINGS = {text: {link_word: {"failures! sent! lost!": COUNT}}}
 VMID = fits("a VMID", lambda value: isinstance(value, str) and value.isdecimal())
@@ -294,11 +294,11 @@ _FACTS = {
     "servers": SERVERS,
     "damaged": [{"path! backup!": text, "in_place!": flag}],
     "rolls_back disks_in_doubt lacks_qdevice guards_moves manages_firewall": flag,
-    "open_subnet disks_error": text,
+    "write_refused open_subnet disks_error": text,
     "missing_disks": MISSING_DISKS,
     "replicas": REPLICAS,
     "hosts_changed": number,
-    "problems portless no_carrier noout": TEXTS,
+    "problems portless no_carrier noout stopped_services": TEXTS,
 }
 FACTS = translated(_FACTS, compat.convert_facts)
 #: as ``corosync_look.look`` returns it.
@@ -341,7 +341,7 @@ EXIT = {
     "storages": {text: flag},
     "write_hangs is_resending": flag,
     "io_pressure": number,
-    "services error": text,
+    "services error write_refused": text,
 }
 #: as ``corosync.fleet_facts`` returns it in brief.
 LAST_PILLAR = {

@@ -43,6 +43,8 @@ def list_node_states(cluster: Cluster) -> list[dict]:
         fellows = writes.list_fellows(cluster, node)
         if row["writable"] and node.write_hangs:
             row |= {"writable": False, "stalls": True}
+        elif node.write_refused:
+            row["writable"] = False
         elif row["writable"]:
             signs = (
                 any(other.write_hangs for other in fellows),

@@ -12,6 +12,7 @@ from pve_corosync.cluster.flapping import list_flapping_pairs
 from pve_corosync.cluster.reach import NetworkState
 from pve_corosync.diagnosis.diagnosis import Command, Conclusion, Diagnosis
 from pve_corosync.messages import format_message
+from pve_corosync.verification.services import check_services
 from pve_corosync.verification.storages import check_storages
 
 Objections = Iterator[tuple[str, bool]]
@@ -26,6 +27,8 @@ def _check_nodes(diagnosis: Diagnosis) -> Objections:
         yield format_message("health/membership"), True
     elif pairs := list_flapping_pairs(diagnosis.topology.cluster):
         yield format_message("health/flaps", pairs=["-".join(pair) for pair in pairs]), True
+    elif untested := [name for name in diagnosis.members if diagnosis.observed.node(name).write_error]:
+        yield format_message("health/unwritten", nodes=untested), False
 
 
 def _check_layout(diagnosis: Diagnosis) -> Objections:
@@ -71,7 +74,14 @@ def _check_guests(diagnosis: Diagnosis) -> Objections:
             yield format_message("health/disks-untested", node=name), False
 
 
-CONDITIONS = (_check_nodes, _check_layout, _check_networks, _check_storages, _check_guests)
+def _check_services(diagnosis: Diagnosis) -> Objections:
+    """The enabled services of Proxmox VE run."""
+    for item in check_services(diagnosis.topology.cluster):
+        if item["code"] == "service-stopped":
+            yield item["text"], True
+
+
+CONDITIONS = (_check_nodes, _check_layout, _check_networks, _check_storages, _check_guests, _check_services)
 
 
 def list_objections(diagnosis: Diagnosis) -> list[tuple[str, bool]]:

@@ -1,20 +1,23 @@
-"""Diagnosis of faults in the nodes that look like those of a network: pauses and slow writes. Pure."""
+"""Diagnosis of faults in the nodes, which no failover ends: pauses, writes and stopped services. Pure."""
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from pve_corosync import commands
 from pve_corosync.cluster import pauses
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.node import Node
 from pve_corosync.diagnosis import failover_choice
-from pve_corosync.diagnosis.diagnosis import Conclusion, Diagnosis
+from pve_corosync.diagnosis.diagnosis import Conclusion, Diagnosis, summarize_findings
 from pve_corosync.messages import format_message
 from pve_corosync.rules.nodes import describe_pauses
+from pve_corosync.verification.services import check_services, find_stopped_services
 
 SHOW_PAUSES = "cmd.run 'journalctl -n 5 -t corosync -g scheduled; grep -r some /proc/pressure'"
 SHOW_DISKS = "cmd.run 'journalctl -n 5 -u pve-cluster; cat /proc/pressure/io; ps -o stat,args -C pmxcfs'"
+RESTART_PMXCFS = "service.restart pve-cluster"
+DATABASE_FOLDER = "/var/lib/pve-cluster"
 
 
 @dataclass(frozen=True)
@@ -23,7 +26,7 @@ class NodeFault:
 
     nodes: list[str]
     text: str  #: part of a sentence
-    call: str  #: what shows the cause on these nodes
+    call: str  #: what shows or ends the cause on these nodes
     minions: list[str]
 
     @property
@@ -55,6 +58,16 @@ def find_slow_writes(cluster: Cluster) -> NodeFault | None:
     return _build_fault(cluster, nodes, text, SHOW_DISKS)
 
 
+def find_refused_writes(cluster: Cluster) -> NodeFault | None:
+    """Return the nodes whose pmxcfs refuses writes. On a full disk, it might not start again."""
+    nodes = [node for node in cluster.nodes.values() if node.write_refused]
+    if full := [node for node in nodes if node.disk]:
+        text = format_message("refused-writes/full", nodes=[node.name for node in full])
+        return _build_fault(cluster, full, text, f"cmd.run 'df -h {DATABASE_FOLDER}'")
+    text = format_message("refused-writes", nodes=[node.name for node in nodes])
+    return _build_fault(cluster, nodes, text, RESTART_PMXCFS)
+
+
 def _build_fault(cluster: Cluster, nodes: list[Node], text: str, call: str) -> NodeFault | None:
     names = [node.name for node in nodes]
     return NodeFault(names, text, call, [*map(cluster.get_minion, names)]) if names else None
@@ -72,3 +85,28 @@ def diagnose_pauses(diagnosis: Diagnosis) -> Conclusion | None:
     command = diagnosis.node_command(fault.nodes, fault.call)
     kind = "paused" if diagnosis.quorate else "no-quorum"
     return diagnosis.conclude(kind, "paused", command, diagnosis.list_side_notes(), fault=fault.text)
+
+
+def diagnose_refused_writes(diagnosis: Diagnosis) -> Conclusion | None:
+    """Diagnose a pmxcfs that has quorum and takes no write."""
+    if not (fault := find_refused_writes(diagnosis.topology.cluster)):
+        return None
+    command = diagnosis.node_command(fault.nodes, fault.call)
+    if fault.call == RESTART_PMXCFS:
+        return diagnosis.conclude("read-only", "read-only/refused", command, fault=fault.text)
+    notes = diagnosis.node_command(fault.nodes, RESTART_PMXCFS).format_note("read-only/then")
+    return diagnosis.conclude("read-only", "read-only/full", command, notes, fault=fault.text)
+
+
+def diagnose_stopped_services(diagnosis: Diagnosis) -> Conclusion | None:
+    """Diagnose enabled services that do not run. They never hide a failback: there they are a note."""
+    cluster = diagnosis.topology.cluster
+    stopped = find_stopped_services(cluster)
+    if not stopped or diagnosis.wanted not in diagnosis.active_layouts:
+        return None
+    starts = [diagnosis.node_command(nodes, f"service.start {name}") for name, nodes in stopped.items()]
+    # consoles get the commands of one set of nodes at a time
+    lines = [start.line for start in starts if start.consoles == starts[0].consoles]
+    why = summarize_findings(check_services(cluster)[: len(stopped)])
+    command = replace(starts[0], line=" && ".join(lines))
+    return diagnosis.conclude("wrong", "services", command, why=why)

@@ -25,6 +25,7 @@ from pve_corosync.report import PastRun, Report, Verdict
 from pve_corosync.rules import all_rules
 from pve_corosync.verification.guest_disks import check_guest_disks
 from pve_corosync.verification.ha_release import check_ha_released
+from pve_corosync.verification.services import check_services
 from pve_corosync.verification.storages import check_storages
 
 
@@ -96,6 +97,7 @@ def compare_layouts(
     active = find_active_layouts(cluster, layouts)
     reference = layouts[choose_reference_layout(active or _list_recorded(layouts, wanted, cluster), wanted)]
     findings = [*all_rules.check(cluster.toward(reference, skip)), *check_ha_released(reference, cluster)]
+    findings += check_services(cluster.toward(reference, skip))
     return active, findings + check_open_subnets(cluster, layouts, wanted)
 
 

@@ -26,6 +26,7 @@ PREFIX = "pve_corosync_"
 HELP = {
     "running": "1 if the corosync daemon of this node answers.",
     "quorate": "1 if this node has quorum.",
+    "writable": "1 if a test write to /etc/pve succeeds, 0 if it hangs or is refused; absent if not known.",
     "layout_wanted": "1 for the layout that the pillar wants.",
     "layout_in_force": "1 for each layout of the pillar that the running daemon has, 0 for the others.",
     "planned_until_time_seconds": "When a planned failover ends, in seconds of the epoch.",
@@ -67,7 +68,8 @@ def text(
 ) -> str:
     """Return the metrics of one node.
 
-    :param facts: of ``corosync.facts``, with pings. :param layouts: of the pillar, resolved; ``{}`` without.
+    :param facts: of ``corosync.facts``, with pings and a timed write.
+    :param layouts: of the pillar, resolved; ``{}`` without.
     :param wanted: the layout that the pillar wants. :param last: ``{"time", "ok"}`` of the last run here.
     :param watch: ``{"armed", "looked": seconds of the epoch or None}``; None if the pillar has none.
     :param rehearsed: ``{"layout", "ok", "time"}`` of the last rehearsal of a failover; None without one.
@@ -123,6 +125,7 @@ def _of_daemon(node: Node) -> Iterator[Sample]:
     quorum = node.quorum
     yield "running", {}, node.runs
     yield "quorate", {}, node.quorate
+    yield "writable", {}, None if node.writable and node.write_hangs is None else node.writable
     yield "drift", {}, not node.level()
     yield "device_votes", {}, quorum.get("qdevice_votes")
     for copy in node.copies.values():

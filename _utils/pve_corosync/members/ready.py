@@ -288,6 +288,8 @@ class _RebootChecks(NodeChecks):
         unlinked = [name for name, node in members.items() if node.quorate and list_unheard_members(node)]
         if hanging := [name for name, node in members.items() if node.write_hangs]:
             yield self._fail("writes", "reboot-writes", nodes=hanging)
+        elif unwritable := [name for name, node in members.items() if node.quorate and not node.writable]:
+            yield self._fail("writes", "reboot-writes", "unwritable", nodes=unwritable)
         elif disturbed := list_stalled_nodes(self.cluster) or unlinked:
             yield self._fail("writes", "reboot-writes", "unstable", nodes=disturbed)
         elif untimed := [name for name, node in members.items() if node.write_error]:

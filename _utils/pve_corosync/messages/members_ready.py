@@ -17,6 +17,8 @@ reboot-unread/writes | not known whether {members:and} can write to /etc/pve: {e
 reboot-unread/start | {why}
 reboot-writes | writes to /etc/pve hang on {nodes:and}
     -> {salt-run:corosync.status}
+reboot-writes/unwritable | /etc/pve is not writable on {nodes:and}
+    -> {salt-run:corosync.status}
 reboot-writes/unstable | Corosync sends on an unstable network, so the others may lose quorum while {node} is down
     -> {salt-run:corosync.status}
 reboot-quorum | {nodes:and} would lose quorum while {node} is down: {votes} of {needed} votes

@@ -21,6 +21,8 @@ hangs | Corosync hangs on {nodes:and}
 pauses | Corosync on {node} stood still {count} times within {seconds} s, for up to {longest:.0f} s
 pauses/many | Corosync on {node} stood still at least {count} times within {seconds} s, for up to {longest:.0f} s
 pauses/one | Corosync on {node} stood still for {longest:.0f} s
+refused-writes | pmxcfs refuses writes to /etc/pve on {nodes:and}
+refused-writes/full | pmxcfs refuses writes to /etc/pve on {nodes:and}, whose disk is full or read-only
 slow-writes | writes to /etc/pve hang on {nodes:and}: a disk is slow, or pmxcfs is stuck{pressure}
 slow-writes/pressure |  (waiting for disks: {shares})
 other-version | {nodes:and} {nodes:runs|run} version {version} of corosync.conf, the others version {theirs}
@@ -123,6 +125,9 @@ advice/none | no network is down
 # with quorum
 read-only/hangs | {cluster} has quorum, but /etc/pve hangs on {nodes:and}. Check its service:
 paused | {cluster} {quorum}, but {fault}. A pause takes links down and stalls writes, and no failover helps. Look for swapping, or a lack of CPU time:
+read-only/refused | {cluster} has quorum, but {fault}. Unless quorum has only just returned, it needs a restart, as after a full disk. Guests keep running:
+read-only/full | {cluster} has quorum, but {fault}. Make room first:
+read-only/then | Then restart pmxcfs, which does not recover by itself:
 read-only/nodes | {cluster} has quorum, but {fault}. This shows which:
 read-only/stalls | {cluster} has quorum, but writes to /etc/pve hang on {nodes:and}. Corosync can stay stuck after packet loss, and then repeats "Retransmit List". Read the logs:
 read-only/off | {cluster} has quorum, but /etc/pve is not mounted on {nodes:and}. Start its service:
@@ -163,6 +168,7 @@ run/home | Or fail back to {layout}:
 run/show | What it did: {show}
 next | {cluster} works until the next start of Corosync: on {nodes:and} {why}.
 next/reboot | {cluster} works until the next reboot of {nodes:and}: {why}.
+services | {cluster} has quorum, but {why}. Start what is stopped:
 wrong | {cluster} has quorum, but {why}.
 changed | {cluster} has quorum, but the pillar has changed:
 edit | {cluster} has quorum, and the pillar {changes}. Apply it:
@@ -196,6 +202,7 @@ healthy/without | {cluster} is healthy on {layout} without {skipped:and}: {count
 skipped | {node} is skipped, and is no member now: no guest can start there. The cluster has {votes} {votes:vote|votes}, and needs {needed}.
 skipped/member | {node} is skipped, but votes as a member. It is not checked, and no failover moves its node name.
 health/nodes | {nodes:and} {nodes:has|have} not reported quorum and a writable /etc/pve
+health/unwritten | {nodes:and} {nodes:has|have} not reported whether writes to /etc/pve succeed
 health/membership | not all nodes see each other
 health/flaps | all links keep failing between {pairs:and}, as on an overloaded node
 health/layout | it runs {links:and}, which is no layout of the pillar

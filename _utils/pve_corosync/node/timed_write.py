@@ -4,30 +4,71 @@ from __future__ import annotations
 
 import contextlib
 import contextvars
+import errno
+import os
 import re
 import threading
+import time
 from collections.abc import Iterator
 from typing import Any
 
 from pve_corosync.cluster import blame, writes
-from pve_corosync.node import daemon, etc_pve_client, files
+from pve_corosync.node import daemon, etc_pve, etc_pve_client, files
 from pve_corosync.tools import corosync
 
 #: seconds between two samples of Totem's retransmits. A sound write has ended before the first.
 SAMPLE_S = 0.6
 #: so many count. Over a longer time, harmless losses would add up.
 SAMPLES = 7
+#: the errors of a pmxcfs that has quorum; without, it is EACCES (dcdb.c dcdb_send_fuse_message).
+REFUSALS = (errno.EBUSY, errno.EIO, errno.EPERM, errno.ENOSPC)
+#: seconds between two tries of a write that was refused.
+RETRY_S = 0.5
+#: with so many processes waiting for ``/etc/pve``, writes are known to hang.
+MAX_STUCK = 12
 IO_PRESSURE = "/proc/pressure/io"
 
 
 def time_write() -> dict[str, Any]:
-    """Return ``{"write_hangs"}``; if it does, also ``is_resending`` and ``io_pressure``."""
+    """Return ``{"write_hangs"}``; if it does, also ``is_resending`` and ``io_pressure``.
+
+    ``write_refused`` has the error if pmxcfs has quorum, and refuses every try for as long as a write may
+    take. After an error of its database, it does so until its restart (dcdb.c dcdb_deliver).
+    """
     with sample_retransmits() as counts:
-        hangs = etc_pve_client.is_write_hanging(writes.HANGING_S)
-    result: dict[str, Any] = {"write_hangs": hangs}
-    if hangs:
-        result |= {"is_resending": blame.is_resending(counts), "io_pressure": _read_io_pressure()}
-    return result
+        error = _try_writes()
+    if error and error.late:
+        evidence = {"is_resending": blame.is_resending(counts), "io_pressure": _read_io_pressure()}
+        return {"write_hangs": True} | evidence
+    return {"write_hangs": False} | ({"write_refused": str(error)} if error else {})
+
+
+def time_write_unless_stuck() -> dict[str, Any]:
+    """Return what :func:`time_write` does, for a caller that comes every minute, for days.
+
+    No signal ends a process whose write hangs, so they would fill the memory.
+    """
+    program = os.fsencode(etc_pve.command()[-1])
+    is_stuck = sum(program in line for line in files.read_command_lines()) >= MAX_STUCK
+    return {"write_hangs": True} if is_stuck else time_write()
+
+
+def _try_writes() -> etc_pve_client.NoAnswer | None:
+    """Return the error of a write that is late or keeps being refused. Lost quorum is not one."""
+    end = time.monotonic() + writes.HANGING_S
+    refusal = None
+    while (remaining := end - time.monotonic()) > 0:
+        try:
+            etc_pve_client.write_samples(1, remaining)
+            return None
+        except etc_pve_client.NoAnswer as exc:
+            if exc.late:
+                return refusal if refusal and remaining < writes.HANGING_S / 2 else exc
+            if exc.errno not in REFUSALS:
+                return None
+            refusal = exc
+        time.sleep(RETRY_S)
+    return refusal
 
 
 @contextlib.contextmanager

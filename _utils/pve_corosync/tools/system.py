@@ -23,6 +23,8 @@ PROPERTIES = "Id,LoadState,ActiveState,SubState,MainPID,CanReload,Result,ActiveE
 
 #: without them a node that was rebooted is in no cluster; corosync comes first.
 OF_A_MEMBER = ("corosync", "pve-cluster", "networking")
+#: the other daemons that every node needs, in the order of their start. HA has a check of its own.
+PVE_SERVICES = ("pve-firewall", "pvestatd", "pvedaemon", "pveproxy", "pvescheduler")
 
 #: PVE names the process of a running task ``task UPID:<node>:<pid>:…`` (PVE/RESTEnvironment.pm fork_worker).
 TASK_PREFIX = "task UPID:"
@@ -168,6 +170,14 @@ def show(text: str) -> dict[str, dict]:
             "since": _number(values.get("ActiveEnterTimestampMonotonic")),
         }
     return units
+
+
+def is_down(properties: dict[str, str]) -> bool:
+    """Return whether a unit is enabled, does not run, and is not about to start, as it is during a boot."""
+    is_enabled = properties.get("LoadState") == "loaded" and properties.get("UnitFileState") == "enabled"
+    return (
+        is_enabled and properties.get("ActiveState") in ("inactive", "failed") and not properties.get("Job")
+    )
 
 
 def task(cmdline: bytes) -> str | None:

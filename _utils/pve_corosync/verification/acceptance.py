@@ -10,6 +10,7 @@ from pve_corosync.report import ChecklistItem
 from pve_corosync.rules import votes
 from pve_corosync.verification import checklist
 from pve_corosync.verification.guest_disks import check_guest_disks
+from pve_corosync.verification.services import check_services
 
 #: the code of the finding for a quorum device that gives no vote.
 NO_DEVICE_VOTE = "qdevice-mute"
@@ -30,7 +31,7 @@ def check_layout(cluster: Cluster, full: bool = False) -> tuple[list[ChecklistIt
     items = checklist.checklist(cluster, None if full else checklist.LINK_ITEMS)
     items, warnings = checklist.accept_dead_backups(cluster, items)
     if full:
-        warnings += check_guest_disks(cluster)
+        warnings += check_guest_disks(cluster) + check_services(cluster)
     else:
         items, unmounted = checklist.accept_without_etc_pve(cluster, items)
         warnings += unmounted

@@ -358,7 +358,7 @@ def _cluster_file_system(_: World, node: Node) -> Iterable[str]:
     if not node.mounted:
         yield "not mounted"
     if not node.writable:
-        yield "not writable"
+        yield "refuses writes" if node.write_refused else "not writable"
 
 
 @each("primary", lambda world: f"primary network {world.layout.primary} in .members", of_etc_pve=True)
@@ -372,7 +372,13 @@ def _primary(world: World, node: Node) -> Iterable[str]:
 LINK_ITEMS = tuple(name for name in ITEMS if name != "primary")
 
 
-@each("next start", "each node would come back from a reboot")
+def _list_unknown_starts(world: World) -> str:
+    reasons = (reason for node in world.here for reason in world.not_back.get(node.name, ()))
+    unknown = dict.fromkeys(reason.text for reason in reasons if not reason.known)
+    return f"no obstacle seen, but {'; '.join(unknown)}" if unknown else ""
+
+
+@each("next start", "each node would come back from a reboot", but=_list_unknown_starts)
 def _next_start(world: World, node: Node) -> Iterable[str]:
     return (reason.text for reason in world.not_back.get(node.name, ()) if reason.known)
 
@@ -487,7 +493,8 @@ def _migration_network(_world: World, _node: Node, networks: Any) -> Iterable[st
     return (row["text"] for row in networks["problems"])
 
 
-@each("services", "services use the current addresses and certificate", "services")
-def _services(_world: World, _node: Node, due: Any) -> Iterable[str]:
+@each("services", "services run, with the current addresses and certificate", "services")
+def _services(_world: World, node: Node, due: Any) -> Iterable[str]:
+    yield from (f"{service} is not running" for service in node.stopped_services)
     if due:
         yield due

@@ -60,12 +60,21 @@ def _advise_on_replication(world: World, _node: Node) -> list[str]:
     return [format_message("by-hand/replication", command=command)]
 
 
+def _advise_on_services(world: World, node: Node) -> list[str]:
+    """A run reloads the services that run, and starts none that somebody else may have stopped."""
+    if node.exit.get("services") != "":
+        return []
+    minions = [world.layout.minion(node.name)]
+    return [commands.salt(minions, f"service.start {service}") for service in node.stopped_services]
+
+
 #: check -> the remedies for a node on which it fails; none, or an empty one, where a run may repair it.
 ADVISERS: dict[str, Callable[[World, Node], list[str]]] = {
     "next start": _advise_on_next_start,
     "replication": _advise_on_replication,
     "HA": _advise_on_ha,
     "migration network": _advise_on_migration,
+    "services": _advise_on_services,
 }
 
 

@@ -1,0 +1,40 @@
+"""Findings on services of Proxmox VE that are down, and on HA services that have failed. Pure.
+
+They are warnings: no run starts a service that it has not ended itself.
+"""
+
+from __future__ import annotations
+
+from pve_corosync import commands
+from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.findings import Finding, found
+
+
+def find_stopped_services(cluster: Cluster) -> dict[str, list[str]]:
+    """Return ``{service: nodes}`` of the services that are enabled and do not run."""
+    stopped: dict[str, list[str]] = {}
+    for name, node in cluster.members.items():
+        for service in node.stopped_services:
+            stopped.setdefault(service, []).append(name)
+    return stopped
+
+
+def check_services(cluster: Cluster) -> list[Finding]:
+    """Return a warning for each stopped service, and for each HA service in the state ``error``."""
+    findings = []
+    for service, nodes in find_stopped_services(cluster).items():
+        start = commands.salt(map(cluster.get_minion, nodes), f"service.start {service}")
+        findings.append(found("service-stopped", command=start, service=service, nodes=nodes))
+    return findings + _check_ha_services(cluster)
+
+
+def _check_ha_services(cluster: Cluster) -> list[Finding]:
+    """A node without quorum has an old status, and a guest without disks has a finding of its own."""
+    nodes = cluster.members.values()
+    failed = {name for node in nodes if node.quorate for name in node.ha.get("failed") or ()}
+    diskless = {vmid for node in nodes for vmid in node.missing_disks}
+    return [
+        found("ha-service-failed", service=name)
+        for name in sorted(failed)
+        if name.partition(":")[2] not in diskless
+    ]
