@@ -18,7 +18,7 @@ from pve_corosync.cluster.node import Node
 from pve_corosync.cluster.responses import extract_error
 from pve_corosync.cluster.run_locks import is_stranded
 from pve_corosync.diagnosis.failover_search import search_failover
-from pve_corosync.diagnosis.node_faults import NodeFault, find_pauses, find_slow_writes
+from pve_corosync.diagnosis.node_faults import NodeFault, find_pauses, find_refused_writes, find_slow_writes
 from pve_corosync.pillar.layout import Layout
 from pve_corosync.rules.networks import describe_instability
 
@@ -127,7 +127,7 @@ class ClusterSnapshot:
     avoided: tuple[str, ...] = ()  #: the networks that are down, or worse than another
     stalled_by_skipped: str = ""  #: the unstable paths on which Corosync sends to skipped members, in words
     tolerated: frozenset[str] = frozenset()  #: the unstable networks that are only a warning
-    slow_writes: NodeFault | None = None  #: the nodes whose timed write has not ended
+    slow_writes: NodeFault | None = None  #: the nodes whose timed write has not ended, or was refused
     pauses: NodeFault | None = None  #: the nodes whose Corosync stands still at times
     #: ``(network, pair)`` of the links that are excused for being down, as one end has just paused.
     excused: frozenset[tuple[str, tuple[str, str]]] = frozenset()
@@ -317,7 +317,7 @@ def build_snapshot(
             for name, pairs in view.unstable.items()
         },
         tolerated=frozenset(view.tolerated),
-        slow_writes=find_slow_writes(view.cluster),
+        slow_writes=find_slow_writes(view.cluster) or find_refused_writes(view.cluster),
         pauses=find_pauses(view.cluster),
         excused=frozenset(view.excused),
         blamed=[name for name in view.disturbing if view.quality(name).stalls],
