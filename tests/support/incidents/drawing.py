@@ -5,8 +5,12 @@ import random
 from tests.support.incidents.absences import add_absence
 from tests.support.incidents.conditions import add_conditions
 from tests.support.incidents.instability import add_instability
+from tests.support.incidents.node_faults import draw_node_fault
 from tests.support.incidents.sequence import DESIGNS, Sequence
 from tests.support.network_designs import PILLARS
+
+#: the seeds that draw a fault in a node; of the later ones, every fifth does.
+NODE_SEEDS = range(550, 650)
 
 
 def draw_sequence(seed):
@@ -24,6 +28,8 @@ def draw_sequence(seed):
     for _ in range(rng.randint(4, 10)):
         events += drawer.draw_events()
     sequence = Sequence(name, count, rng.choice(PILLARS), tuple(events), routed, uncabled)
+    if seed in NODE_SEEDS or (seed >= NODE_SEEDS.stop and seed % 5 == 0):
+        return add_conditions(draw_node_fault(sequence, seed), seed)
     return add_conditions(add_absence(add_instability(sequence, seed), seed), seed)
 
 

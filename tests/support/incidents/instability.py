@@ -69,7 +69,7 @@ class StabilityJudge(Judge):
 
     def accept_state(self):
         super().accept_state()
-        self.waits = {name: self.sim.write_seconds(name) for name in self.quorate}
+        self.waits = {name: self.sim.network_seconds(name) for name in self.quorate}
 
     def check_harm(self, spares_quorum=True):
         waits, routes = self.waits, self.routes
@@ -83,7 +83,7 @@ class StabilityJudge(Judge):
     def check_quorum(self):
         super().check_quorum()
         present = self.world.present
-        stalled = [name for name in list_quorate(self.sim) if name in present and self.sim.is_disturbed(name)]
+        stalled = [name for name in list_quorate(self.sim) if name in present and self.sim.is_resending(name)]
         if stalled and (networks := self.list_sound(self.sim.find_partition(stalled[0]))):
             raise BrokenRule("stability", f"writes stall on {stalled[0]}, though {networks[0]} is sound")
         if len(movable := self.list_movable()) > 1 and (networks := self.list_sound(list_quorate(self.sim))):

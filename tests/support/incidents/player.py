@@ -8,7 +8,7 @@ import traceback
 
 from pve_corosync.run.run import Interrupted
 
-from tests.support.incidents import absences, conditions, instability, pillar_edits, watch_duty
+from tests.support.incidents import absences, conditions, instability, node_faults, pillar_edits, watch_duty
 from tests.support.incidents.rules import GRAVE_RULES, BrokenRule
 from tests.support.incidents.truth import check_truth
 from tests.support.incidents.world import LOCK_TTL_S, Killed, build_world
@@ -40,7 +40,7 @@ EVENTS = {
     r"the last command is repeated": "repeat",
     r"the master loses its cache": "clear_cache",
     r"the master is (cut off|back)": "connect_master",
-    r"(Ctrl-C|kill|\w+ fails) after change (\d+)": "set_trap",
+    r"(.+) after change (\d+)": "set_trap",
     r"the watch checks": "watch",
     r"(operator|hasty operator)": "operate",
     r"((?:failover|failback|apply)\b.*)": "type_unasked",
@@ -49,10 +49,11 @@ EVENTS = {
     **absences.EVENTS,
     **conditions.EVENTS,
     **instability.EVENTS,
+    **node_faults.EVENTS,
 }
 
 
-class Player(absences.Absences, conditions.Conditions, instability.Instability):
+class Player(absences.Absences, conditions.Conditions, instability.Instability, node_faults.NodeFaults):
     """The events of a sequence, and the operator who responds to them.
 
     :param log: gets a line for each event and command, and the report of a command.
@@ -63,6 +64,7 @@ class Player(absences.Absences, conditions.Conditions, instability.Instability):
         self.sequence = sequence
         self.log = log
         self.judge = instability.StabilityJudge(world)
+        self.calm = node_faults.CalmJudge(world, sequence.uncabled)
         self.trap = None  # (event, changes until it happens)
         self.is_disturbed = False  # the trap has sprung in this event
         self.reports = []  # of the last command
@@ -74,8 +76,12 @@ class Player(absences.Absences, conditions.Conditions, instability.Instability):
         self.troubled = set()  # the networks that have failed, or on which work was announced
         world.on_change = self._count_change
         world.on_report = self._judge_screen
+        world.on_effect = self._judge_effect
+
+    def _judge_effect(self):
+        self.calm.observe()
         # a step cannot know that a network has failed since the one before
-        world.on_effect = lambda: self.judge.check_harm(spares_quorum=not self.is_disturbed)
+        self.judge.check_harm(spares_quorum=not self.is_disturbed)
 
     def play(self):
         """Play the events. Then the operator responds, all is repaired, and the operator responds again.
@@ -103,6 +109,7 @@ class Player(absences.Absences, conditions.Conditions, instability.Instability):
         self.log("all is repaired")
         self.is_over = self.world.has_master = True
         self.end_absences()
+        self.end_node_faults()
         self.world.nodes.sleep(3600 * WORK_HOURS * self.has_announced_work)
         edits, self.held_edits = self.held_edits, set()
         pillar_edits.choose_layout(self.world, "nominal")
@@ -122,11 +129,16 @@ class Player(absences.Absences, conditions.Conditions, instability.Instability):
 
     def happen(self, event):
         self.is_disturbed = False
+        self.calm.begin_event()
         self.world.nodes.sleep(60)
         if reports := self.world.fire_timers():
             self.log("  the nodes roll back", reports)
+        self.calm.check()
         self.log(event)
         self.is_disturbed = False
+        self._dispatch(event)
+
+    def _dispatch(self, event):
         for pattern, method in EVENTS.items():
             if match := re.fullmatch(pattern, event):
                 getattr(self, method)(*match.groups())
@@ -136,6 +148,7 @@ class Player(absences.Absences, conditions.Conditions, instability.Instability):
     def _settle(self):
         self.world.settle()
         self.judge.accept_state()
+        self.calm.observe()
 
     # ---- the hardware, the pillar and the master
 
@@ -185,11 +198,13 @@ class Player(absences.Absences, conditions.Conditions, instability.Instability):
         if not self.trap:
             return
         event, changes = self.trap
-        if not event.endswith("fails") and self.world.is_on_node:
-            return
+        if self.world.is_on_node and event in ("Ctrl-C", "kill", f"{self.world.nodes.own} goes off"):
+            return  # no run goes on without its process
         self.trap = (event, changes - 1) if changes > 1 else None
-        if self.trap:
-            return
+        if not self.trap:
+            self.spring_trap(event)
+
+    def spring_trap(self, event):
         self.log(f"    now: {event}")
         self.is_disturbed = True
         if event == "Ctrl-C":
@@ -197,7 +212,7 @@ class Player(absences.Absences, conditions.Conditions, instability.Instability):
         if event == "kill":
             self.world.is_killed = True
             raise Killed
-        self.fail_network(event.split()[0])
+        self._dispatch(event)
 
     # ---- the product by itself
 
@@ -206,6 +221,7 @@ class Player(absences.Absences, conditions.Conditions, instability.Instability):
             if node in (None, name):
                 results = self.world.highstate(name)
                 self.log(f"    {name}: " + " | ".join(row["comment"] for row in results.values()))
+                self.calm.check()
 
     def watch(self):
         """Have the watch check twice, with the time between that a failback waits for."""
@@ -368,6 +384,7 @@ class Player(absences.Absences, conditions.Conditions, instability.Instability):
         applies_edit = any(row.get("kind") == "pillar-changed" and row["command"] == line for row in verdicts)
         self.reports = self.world.type(line, consoles)
         self.log(f"  $ {line}" + "".join(f" @{name}" for name in consoles if name), self.reports)
+        self.calm.check(is_automatic="watch_look" in line or bool(FAILBACK.search(line)))
         if ASKING.search(line):
             return self.reports
         if "watch_look" not in line:

@@ -12,7 +12,8 @@ progress  No screen names a command that is refused, or one that has just change
 truth     What a screen calls healthy, up, down or writable is so (``truth.py``).
 return    When all is repaired, one failback restores every file.
 
-``instability.py`` and ``watch_duty.py`` have the rules for unstable networks and for the watch.
+``instability.py``, ``node_faults.py`` and ``watch_duty.py`` have the rules for unstable networks, for sound
+ones, and for the watch.
 """
 
 import collections
