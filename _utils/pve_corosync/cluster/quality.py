@@ -89,10 +89,9 @@ def rate_bursts(bursts: list[Burst]) -> Quality | None:
 
 def blame_down_link(cluster: Cluster, ends: Mapping[str, str]) -> Culprit:
     """Return the cause if a link on a path is down. Only a pause of its own ends excuses it."""
-    has_paused = any(pauses.has_just_paused(cluster.node(name)) for name in ends)
     measured = rate_bursts(list_bursts(cluster, ends))
     is_lossy = measured.is_unstable if measured else _are_pings_lost(cluster, ends) or None
-    return find_culprit(Evidence(is_lossy, has_link_failed=True, has_paused=has_paused))
+    return find_culprit(Evidence(is_lossy, has_link_failed=True, has_paused=_has_paused(cluster, ends)))
 
 
 def _are_pings_lost(cluster: Cluster, ends: Mapping[str, str]) -> bool:
@@ -204,7 +203,13 @@ def list_bursts(cluster: Cluster, ends: Mapping[str, str]) -> list[Burst]:
         return exchanged
     is_doubtful = any(row["lost"] for row in bursts) and not any(row.get("scattered") for row in bursts)
     is_final = is_filtered(cluster, ends) or any(cluster.node(name).lacks_exchange for name in ends)
-    return [] if is_doubtful and is_final and not _has_failing_link(cluster, ends) else bursts
+    if not (is_doubtful and is_final):
+        return bursts
+    return bursts if _has_failing_link(cluster, ends) and not _has_paused(cluster, ends) else []
+
+
+def _has_paused(cluster: Cluster, ends: Mapping[str, str]) -> bool:
+    return any(pauses.has_just_paused(cluster.node(name)) for name in ends)
 
 
 def is_loss_evident(cluster: Cluster, ends: Mapping[str, str]) -> bool:
@@ -219,13 +224,8 @@ def is_filtered(cluster: Cluster, ends: Mapping[str, str]) -> bool:
 
 
 def _has_failing_link(cluster: Cluster, ends: Mapping[str, str]) -> bool:
-    """Return whether a link that both ends run on a path is down, or a daemon is too busy to say.
-
-    Neither confirms a loss of echoes while a pause explains it.
-    """
+    """Return whether a link that both ends run on a path is down, or a daemon is too busy to say."""
     one, two = map(cluster.node, ends)
-    if pauses.has_just_paused(one) or pauses.has_just_paused(two):
-        return False
     is_busy = one.quorum.get("presumed") or two.quorum.get("presumed")
     return any(
         is_busy or not (one.seen(two.name, number) and two.seen(one.name, number))

@@ -108,7 +108,8 @@ def decide(
         return case.down(kind, links)
     case = case.keep(suspect=None)
     if (fault := seen.pauses or seen.slow_writes) and (is_futile or kind != "quorum"):
-        return case.report_node_fault(fault)
+        # a pause could hide a cut, and no event says when the pauses are over
+        return case.report_node_fault(fault, DISAGREE_S if seen.excused else LATER_S if seen.pauses else None)
     decision, state = case.away(kind, links) if case.is_away else case.at_home(kind, links)
     if kind == "quorum" and decision.layout is None and decision.why["severity"] == "info":
         cause = describe_quorum_loss(seen, links)  # waiting to fail back does not make stalled writes go on
@@ -242,8 +243,8 @@ class Situation:
         bad = [f"{name} ({state})" for name, state in states.items() if state != "busy"]
         if held or self.seen.locked:
             return case._do_nothing("watch-run-under-way", "" if held else "master", nodes=held)
-        if bad and not silent and self.seen.pauses:
-            return case.report_node_fault(self.seen.pauses)
+        if states and not silent and self.seen.pauses:
+            return self.report_node_fault(self.seen.pauses, BUSY_S)
         if silent or bad:
             code, nodes = ("watch-silent", silent) if silent else ("watch-daemon", bad)
             if self._loses_quorum():
@@ -473,10 +474,8 @@ class Situation:
         why = found("watch-nothing-left", case, words={"cause": cause})
         return Decision("nothing", why, rules_out_failover=True), self.state
 
-    def report_node_fault(self, fault: NodeFault) -> Decided:
-        """Name a fault in the nodes. Check again until pauses have ended, soon if one could hide a cut."""
+    def report_node_fault(self, fault: NodeFault, again_in: float | None) -> Decided:
         why = found("watch-nothing-left", "no-layout", remedy=fault.command, words={"cause": fault.text})
-        again_in = DISAGREE_S if self.seen.excused else LATER_S if self.seen.pauses else None
         do = "wait" if again_in else "nothing"
         return Decision(do, why, again_in=again_in, rules_out_failover=True), self.state
 

@@ -149,7 +149,7 @@ class Nodes(SimulatedCluster):
     def corosync_look_look(self, name, patience=None, counts=False):
         facts = self.report_facts(name)
         if not facts["runtime"]:
-            return {"state": "stopped"}
+            return {"state": "busy" if name in self.sim.list_pausing() else "stopped"}
         links = {
             peer: {str(number): row["connected"] for number, row in rows.items()}
             for peer, rows in facts["links"].items()
