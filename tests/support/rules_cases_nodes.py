@@ -181,6 +181,11 @@ def pve_read_only_with_quorum(goal, world):
     world["nodes"]["pve2"]["pmxcfs"]["writable"] = False
 
 
+@breaks("warning pve-read-only", data={"node": "pve2"})
+def pmxcfs_refuses_a_test_write(goal, world):
+    world["nodes"]["pve2"] |= {"write_hangs": False, "write_refused": "/etc/pve/priv/lock: EBUSY"}
+
+
 @breaks(
     "error run-busy",
     data={"node": "pve2", "txn": "t1"},

@@ -15,7 +15,7 @@ COMMAND = "salt-run corosync.failover"
 #: the checks that prove what the phases of a run have done
 PROOFS = {
     *checklist.LINK_ITEMS,
-    *("primary", "names", "PVE's ssh", "replication", "certificates", "known hosts", "services"),
+    *("primary", "names", "PVE's ssh", "replication", "certificates", "known hosts"),
 }
 
 
@@ -40,6 +40,11 @@ def report_on_pve2(**parts):
     return break_it
 
 
+def stop_proxy(backend):
+    real = backend.read_kept_facts
+    backend.read_kept_facts = lambda name: real(name) | {"stopped_services": ["pveproxy"] * (name == "pve2")}
+
+
 def ha(lrm="active", fencing="armed"):
     facts = {"configured": True, "lrm": lrm, "crm": "active", "state": "armed"}
     return {"facts": facts, "status": {"fencing": fencing}}
@@ -55,6 +60,7 @@ BY_HAND = [
     ("HA", report_on_pve2(ha=ha(lrm="inactive")), "salt pve2.site.example service.start pve-ha-lrm"),
     ("HA", report_on_pve2(ha=ha(fencing="disarmed")), "salt pve1.site.example ha_manager.arm"),
     ("migration network", report_on_pve2(migration=NO_ADDRESS), "datacenter.cfg"),
+    ("services", stop_proxy, "salt pve2.site.example service.start pveproxy"),
 ]
 
 
