@@ -1,4 +1,4 @@
-"""A repaired network that fails again during the failback, on three nodes. Only real writes are the judge."""
+"""Faults during the failback: of the repaired network, and of the nodes. Only real daemons are the judge."""
 
 import json
 import re
@@ -25,6 +25,14 @@ FAULTS = {
     "loss": lambda lab: lab.lose_packets("vrack", 30),
     "large": lambda lab: lab.drop_large_packets("vrack"),
 }
+#: for nft on a node: lose 0.5 % of what arrives at an address.
+SLIGHT_LOSS = """table ip slight_loss {
+    chain input {
+        type filter hook input priority -30
+        ip daddr %s numgen random mod 200 < 1 drop
+    }
+}
+"""
 #: whether a moment has come, given the version of corosync.conf before the failback.
 MOMENTS = {
     "links": lambda lab, version: read_version(lab) >= version + 2,
@@ -40,9 +48,16 @@ WAYS = {
 MARKS = {
     ("master", "names", "loss"): [],
     ("highstate", "links", "loss"): NIGHTLY,
-    ("highstate", "last", "cut"): NIGHTLY,
+    ("master", "last", "loss"): NIGHTLY,
 }
-CASES = [(way, moment, fault) for fault in FAULTS for way in WAYS for moment in MOMENTS]
+#: from the last step on, a fault is an ordinary outage, which highstate leaves to the watch.
+CASES = [
+    (way, moment, fault)
+    for fault in FAULTS
+    for way in WAYS
+    for moment in MOMENTS
+    if (way, moment) != ("highstate", "last")
+]
 
 
 def read_conf(lab, node="pve1"):
@@ -57,9 +72,9 @@ def read_version(lab):
     return int(re.search(r"config_version: (\d+)", read_conf(lab))[1])
 
 
-def list_guarding_nodes(lab):
+def list_guarding_nodes(lab, nodes=None):
     words = ["systemctl", "list-units", "--no-legend", "pve-corosync-guard*", "pve-corosync-back*"]
-    return [node for node in lab.nodes if lab.exec(node, words).stdout]
+    return [node for node in nodes or lab.nodes if lab.exec(node, words).stdout]
 
 
 def is_on(lab, network):
@@ -86,18 +101,25 @@ def fail_over(lab):
         lab.salt_run(function, "degraded", check=True)
 
 
-def check_relapse(lab, way, moment, inject):
-    """Fail back, inject a fault at a moment, and judge the writes until the rollback has ended."""
+def fail_back(lab, way, moment, inject):
+    """Fail back, and inject a fault at a moment; return the finished command."""
     version = read_version(lab)
-    with StabilityMonitor(lab) as monitor, ThreadPoolExecutor() as pool:
-        begun = time.time()
+    with ThreadPoolExecutor() as pool:
         command = pool.submit(WAYS[way], lab)
         wait_for(lambda: command.done() or MOMENTS[moment](lab, version), 200, every=0.1, what=moment)
         assert not command.done(), command.result()
-        inject(lab)
         print(f"fault at {time.strftime('%X')}")
+        inject(lab)
+    print(command.result().stderr, command.result().stdout, sep="\n")
+    return command.result()
+
+
+def check_relapse(lab, way, moment, inject):
+    """Fail back with a fault, and judge the writes until the cluster has left the network again."""
+    with StabilityMonitor(lab) as monitor:
+        begun = time.time()
         try:
-            print(command.result().stderr, command.result().stdout, sep="\n")
+            fail_back(lab, way, moment, inject)
             if way == "highstate" and inject is FAULTS["large"]:
                 time.sleep(SAFE_LOSS)  # knet may send small packets; writes then pass, and no node rolls back
             else:
@@ -143,6 +165,53 @@ def test_a_busy_machine_causes_no_rollback(three):
         wait_for(lambda: is_on(three, "vrack"), 10, what="the guards to end")
 
 
+def check_death_in_last_step(lab):
+    fail_over(lab)
+
+    def crash(_lab):
+        backup = address("pve1", "public")
+        wait_for(lambda: backup not in read_conf(lab, "pve2"), 10, every=0.05, what="the last file on pve2")
+        lab.crash("pve2")
+
+    done = fail_back(lab, "master", "last", crash)
+    version = read_version(lab)
+    assert done.returncode == 1 and "pve2" in done.stdout and not list_guarding_nodes(lab, ["pve1"])
+    lab.boot("pve2")
+    wait_for(lambda: all(map(lab.writable, lab.nodes)), 60, every=1, what="pve2 to rejoin")
+    assert is_on(lab, "vrack") and read_version(lab) == version
+
+
+@pytest.mark.nightly
+def test_one_of_three_nodes_dies_in_the_last_step_and_rejoins_at_its_boot(three):
+    check_death_in_last_step(three)
+
+
+@pytest.mark.nightly
+def test_one_of_two_nodes_dies_in_the_last_step_and_rejoins_at_its_boot(lab):
+    check_death_in_last_step(lab)
+
+
+@pytest.mark.nightly
+def test_a_pmxcfs_that_stands_still_at_a_slight_loss_rolls_nothing_back(three):
+    def signal_pmxcfs(name):
+        three.exec("pve3", ["systemctl", "kill", f"--signal={name}", "pve-cluster"], check=True)
+
+    def stop_pmxcfs(_lab):
+        signal_pmxcfs("STOP")
+        time.sleep(8)
+        signal_pmxcfs("CONT")
+
+    fail_over(three)
+    try:
+        for node in three.nodes:
+            three.exec(node, ["nft", "-f", "-"], stdin=SLIGHT_LOSS % address(node, "vrack"), check=True)
+        assert fail_back(three, "master", "names", stop_pmxcfs).returncode == 0
+    finally:
+        for node in three.nodes:
+            three.exec(node, ["nft", "delete", "table", "ip", "slight_loss"])
+    assert is_on(three, "vrack")
+
+
 @pytest.fixture(scope="module")
 def with_watch(booted_three):
     with brought(booted_three):
@@ -156,3 +225,15 @@ def test_an_armed_watch_does_not_disturb_the_rollback(with_watch, three, moment)
     fail_over(three)
     forgotten(three, home="ask", hold=5)
     check_relapse(three, "master", moment, FAULTS["loss"])
+
+
+@pytest.mark.parametrize(
+    "fault", [pytest.param(fault, marks=NIGHTLY if fault == "loss" else WEEKLY) for fault in FAULTS]
+)
+def test_the_watch_ends_a_fault_in_the_last_step_of_a_highstate(with_watch, three, fault):
+    fail_over(three)
+    forgotten(three, home="ask", hold=5)
+    pillar = json.loads(three.read(MASTER, MORE_PILLAR))
+    pillar["corosync"]["failback"] = "auto"
+    three.write(MASTER, MORE_PILLAR, json.dumps(pillar))
+    check_relapse(three, "highstate", "last", FAULTS[fault])
