@@ -11,8 +11,7 @@ from _two_nodes import PILLAR
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.node import Node
 from pve_corosync.cluster.write_guard import has_change_failed
-from pve_corosync.conf import parse
-from pve_corosync.node import files, runs, write_guard
+from pve_corosync.node import files, runs, step, write_guard
 from pve_corosync.pillar.config import load_config
 from salt.exceptions import CommandExecutionError, SaltInvocationError
 
@@ -25,6 +24,7 @@ GUARD = {
     "sockets": {name: [[address, 5405]] for name, address in VRACK.items()},
     "back": {"layout": "degraded", "pillar": {}, "is_in_pillar": True, "names": True},
 }
+PATH = VRACK["pve1"], VRACK["pve2"]
 
 
 def send(node, guard):
@@ -33,6 +33,10 @@ def send(node, guard):
 
 def locate(node, name):
     return node.root / f"run/pve-corosync/{name}.json"
+
+
+def is_blocking(node):
+    return "10.66.0.1 . 5405" in (node.root / "nft-input").read_text()
 
 
 @pytest.fixture
@@ -64,44 +68,55 @@ def test_a_request_without_this_node_starts_nothing(staged):
 
 @pytest.fixture
 def guard(guarded, monkeypatch):
-    """The guard's program on a node with two links, without its patience."""
+    """The guard's program on a node with two links."""
     assert guarded.salt["corosync.step"]("run1", local())["ok"]
     monkeypatch.setattr(files, "root", lambda: str(guarded.root))
-    monkeypatch.setattr("pve_corosync.cluster.write_guard.FAILED_AFTER_S", 0)
     return write_guard.Guard(json.loads(locate(guarded, "guard").read_text()))
 
 
-@pytest.mark.parametrize(("lines", "state"), [(1, "watching"), (50, "blocking")])
-def test_refused_writes_count_only_while_totem_keeps_resending(guarded, guard, monkeypatch, lines, state):
+def test_a_run_releases_it_unless_it_has_fired(guarded, guard):
+    guarded.daemon(dead_links=[0])
+    guard.rule.state = "blocking"
+    guard.check()
+    assert send(guarded, None) == {"armed": True} and locate(guarded, "guard").exists()
+
+
+@pytest.mark.parametrize("answers", [True, False], ids=["the daemon answers", "it does not"])
+def test_with_one_link_left_it_ends_and_lifts_its_block(guarded, guard, monkeypatch, answers):
+    monkeypatch.setattr(write_guard, "CLEANUP_S", 0)
+    guard.rule.state = "blocking"
+    assert guard.check() and is_blocking(guarded)
+    guarded.reload(conf(7))
+    (guarded.root / "etc/corosync/corosync.conf").write_text(conf(7))
+    if not answers:
+        guarded.tool("corosync-cmapctl", "exit 1")
+    guard.run()
+    assert not is_blocking(guarded) and not locate(guarded, "guard").exists()
+    assert (guarded.root / "etc/corosync/corosync.conf").read_text() == conf(7)
+
+
+@pytest.mark.parametrize(
+    ("burst", "state"),
+    [
+        ({"lost": 0}, "watching"),
+        ({"lost": 50, "scattered": True}, "blocking"),
+        ({"lost": 0, "limit": 1000}, "blocking"),
+        ({"lost": 90}, "watching"),
+    ],
+    ids=["a slow disk", "loss", "large packets are dropped", "a filter limits echoes"],
+)
+def test_echoes_decide_while_a_write_fails(guard, monkeypatch, burst, state):
     monkeypatch.setattr("pve_corosync.cluster.write_guard.FAILED_AFTER_S", 5)
-    guarded.tool("journalctl", f"yes '[TOTEM ] Retransmit List: 1a' | head -{lines}")
+    result = {"sent": 100, "limit": None, "mtu": 1500} | burst
+    monkeypatch.setattr("pve_corosync.node.burst._measure_path", lambda *ends: ends == PATH and result)
+    guard.check()
     guard.unwritten_since = time.monotonic() - 6
     guard.check()
     assert guard.rule.state == state
 
 
-def test_a_run_cannot_release_it_while_a_write_hangs(guarded, monkeypatch):
-    monkeypatch.setattr("pve_corosync.node.etc_pve_client.is_write_hanging", lambda: True)
-    assert send(guarded, None) == {"armed": True} and locate(guarded, "guard").exists()
-
-
-def test_it_restores_a_backup_link_that_was_removed(guarded, guard):
-    guard.check()
-    edited = parse(conf(7))
-    edited.set("totem.token", 5000)
-    assert guarded.salt["corosync.step"]("run1", local(2, edited.text, 7, connected=[0]))["ok"]
-    guard.check()
-    assert guarded.salt["corosync.runtime"]()["version"] == 7
-    guarded.daemon(dead_links=[0])
-    guard.check()
-    facts = guarded.salt["corosync.facts"]()
-    restored = parse(facts["local"]["text"])
-    assert {number: link["addresses"] for number, link in restored.links().items()} == {0: VRACK, 2: PUBLIC}
-    assert restored.get("totem.token") == "5000" and facts["runtime"]["version"] == 8
-
-
-def test_it_blocks_while_another_link_is_up_and_else_rolls_back(guarded, guard, monkeypatch):
-    monkeypatch.setattr("pve_corosync.cluster.write_guard.RESTORE_S", 0)
+def test_it_blocks_while_another_link_is_up_and_rolls_back_only_with_a_peer(guarded, guard, monkeypatch):
+    monkeypatch.setattr("pve_corosync.cluster.write_guard.STRANDED_S", 0)
 
     def check(*dead_links):
         guarded.daemon(dead_links=list(dead_links))
@@ -109,11 +124,13 @@ def test_it_blocks_while_another_link_is_up_and_else_rolls_back(guarded, guard, 
         return guarded.salt["corosync.facts"]()["guard"].get("blocked")
 
     assert not check()
-    assert check(0) == VRACK["pve1"] and "10.66.0.1 . 5405" in (guarded.root / "nft-input").read_text()
-    assert not locate(guarded, "back").exists()
+    guard.rule.lost_since = {"pve2": time.monotonic() - 60}
+    assert check(0) == VRACK["pve1"] and is_blocking(guarded)
     with pytest.raises(write_guard.NetworkFailed):
         write_guard.check_address(VRACK["pve1"])
-    assert not check(0, 2) and "element" not in (guarded.root / "nft-input").read_text()
+    assert not check(0, 2) and not is_blocking(guarded)
+    assert not locate(guarded, "back").exists()
+    assert not check(2)
     assert json.loads(locate(guarded, "back").read_text())["names"]
     assert guarded.calls("systemd-run")[-1].endswith("corosync.go_back run1")
 
@@ -133,20 +150,28 @@ def test_a_failure_ends_a_step_that_hangs_but_no_run_that_leaves_the_network(gua
 
 
 @pytest.mark.parametrize(
-    ("unwritten_s", "unguarded", "version", "blocks"),
-    [(0, [], 8, False), (6, [], 8, True), (6, ["pve2"], 7, False)],
-    ids=["writes pass", "writes fail", "a peer has no guard"],
+    ("dead_links", "are_echoes_lost", "waits_on"),
+    [([], False, True), ([], None, True), ([], True, False), ([0, 2], None, False)],
+    ids=["a slow disk", "echoes are filtered", "loss", "cut"],
 )
-def test_the_block_of_the_only_link(guarded, guard, monkeypatch, unwritten_s, unguarded, version, blocks):
-    monkeypatch.setattr("pve_corosync.cluster.write_guard.FAILED_AFTER_S", 5)
-    guard.record["unguarded"] = unguarded
-    guard.check()
-    assert guarded.salt["corosync.step"]("run1", local(2, conf(7), 7, connected=[0]))["ok"]
-    guard.rule.state, guard.unwritten_since = "stranded", time.monotonic() - unwritten_s
-    (rules := guarded.root / "nft-input").touch()
-    guard.check()
-    assert guarded.salt["corosync.runtime"]()["version"] == version
-    assert ("10.66.0.1 . 5405" in rules.read_text()) == blocks
+def test_the_last_step_gives_up_early_only_if_its_link_has_failed(
+    guarded, guard, monkeypatch, dead_links, are_echoes_lost, waits_on
+):
+    waits = []
+    guarded.daemon(dead_links=dead_links)
+    monkeypatch.setattr(step.StepExecutor, "wait", lambda self, limit=None: waits.append(limit))
+    monkeypatch.setattr("pve_corosync.node.trial.are_echoes_lost", lambda *_: are_echoes_lost)
+    executor = object.__new__(step.StepExecutor)
+    executor.node, executor.outcome = "pve1", {"missing": ["a write"]}
+    executor.step = local(2, conf(7), 7, connected=[0])
+    executor.wait_on_last_link()
+    assert waits == [step.LAST_LINK_S] + [None] * waits_on
+
+
+def test_the_facts_show_a_rollback_that_is_under_way(guarded, guard):
+    with runs.locked(runs.GOING_BACK, 1.0):
+        assert guarded.salt["corosync.facts"]()["rolls_back"]
+    assert "rolls_back" not in guarded.salt["corosync.facts"]()
 
 
 def test_a_confirmation_that_is_too_late_leaves_it(guarded, guard):

@@ -3,6 +3,7 @@
 import contextlib
 import io
 import itertools
+import re
 
 import pytest
 
@@ -36,6 +37,11 @@ def leave_alone(world):
         world.fire_timers()
 
 
+def follow_status(world):
+    command = world.ask_status()["command"]
+    assert "corosync.failover" in command and run(world, command)["retcode"] == 0
+
+
 def list_used_networks(world):
     return {list_links(world)[0], *find_routes(world.sim, world.running).values()}
 
@@ -54,13 +60,15 @@ def test_a_failback_survives_a_fault_after_every_change(way, fault):
             if not relapse.has_begun:
                 assert changes > 7 and list_links(world) == ["private"] and not world.nodes.guards
                 return
+            if way not in ("master", "watch") and list_links(world) == ["private"]:  # in the last step
+                follow_status(world)
             leave_alone(world)
             assert relapse.stalled_s < SAFE_LOSS, changes
             assert is_stable(world) and list_used_networks(world) == {"public"}, changes
 
 
 @pytest.mark.parametrize("end", [Interrupted, Killed])
-@pytest.mark.parametrize("changes", [3, 5, 9], ids=["links", "names", "last step"])
+@pytest.mark.parametrize("changes", [3, 5], ids=["links", "names"])
 def test_the_nodes_roll_back_without_the_run(changes, end):
     with open_site() as world:
         prepare(world, "master")
@@ -72,7 +80,18 @@ def test_the_nodes_roll_back_without_the_run(changes, end):
 
 
 @pytest.mark.parametrize("fault", ["cut", "all cables"])
-def test_a_highstate_that_comes_late_removes_the_backup_link_under_new_guards(fault):
+def test_a_fault_after_the_last_step_is_an_ordinary_outage(fault):
+    with open_site() as world:
+        interrupt_after_last_step(world)
+        before = world.sim.daemons["pve1"].local
+        FAULTS[fault](world.sim, "private")
+        leave_alone(world)
+        assert not world.nodes.guards and not world.sim.shunned and world.sim.daemons["pve1"].local == before
+        follow_status(world)
+        assert is_stable(world) and list_used_networks(world) == {"public"}
+
+
+def test_a_highstate_that_comes_late_removes_the_backup_link_without_guards():
     with open_site() as world:
         prepare(world, "highstate")
         world.pillar["failback"] = "auto"
@@ -80,13 +99,9 @@ def test_a_highstate_that_comes_late_removes_the_backup_link_under_new_guards(fa
         world.highstate("pve2")
         world.nodes.sleep(LIFETIME_S)
         assert not world.nodes.guards
-        relapse = Relapse(world, 2, fault)
+        world.nodes.corosync_guard_writes = None
         world.highstate("pve3")
-        leave_alone(world)
-        assert 0 < relapse.stalled_s < SAFE_LOSS and "corosync.failover" in world.ask_status()["command"]
-        world.nodes.sleep(LIFETIME_S)
-        assert not any(map(world.sim.is_disturbed, world.running))
-        assert run(world, world.ask_status()["command"])["retcode"] == 0 and is_stable(world)
+        assert list_links(world) == ["private"]
 
 
 def test_an_interrupted_failback_to_a_sound_network_is_left_as_it_is():
@@ -97,17 +112,6 @@ def test_an_interrupted_failback_to_a_sound_network_is_left_as_it_is():
         leave_alone(world)
         assert list_links(world) == ["private", "public"]
         assert run(world, FAILBACK)["retcode"] == 0 and not world.nodes.guards
-
-
-def test_a_console_ends_the_guards_of_a_failback_that_was_interrupted_after_its_last_step():
-    with open_site() as world:
-        prepare(world, "master")
-        Relapse(world, 9, "cut", network="unused", end=Interrupted)
-        run(world, FAILBACK)
-        run(world, "salt-call --local corosync.apply nominal test=True")
-        world.highstate("pve1")
-        assert world.nodes.guards
-        assert WAYS["console"](world)["result"] == "already" and not world.nodes.guards
 
 
 @pytest.mark.parametrize("changes", [3, 5, 9], ids=["links", "names", "last step"])
@@ -130,6 +134,11 @@ def test_the_move_of_a_ring_is_undone_after_every_step(line):
             if not relapse.has_begun:
                 assert changes > 2 and not world.nodes.guards
                 return
+            if list_links(world) == ["public"]:  # a node's own run leaves a fault in the last step to status
+                assert "--local" in line
+                follow_status(world)
+                assert is_stable(world) and list_links(world)[0] == "private"
+                continue
             leave_alone(world)
             assert is_stable(world) and list_links(world) == ["private"], changes
 
@@ -185,15 +194,6 @@ def test_a_peer_that_dies_after_the_last_step_costs_no_quorum(obstacle):
             assert world.sim.daemons["pve1"].local == world.sim.daemons["pve2"].local, second
 
 
-def test_the_restored_link_brings_back_a_node_whose_cable_is_cut():
-    with open_site() as world:
-        interrupt_after_last_step(world)
-        world.sim.dead |= {("private", "pve3", peer) for peer in ("pve1", "pve2")}
-        assert not world.sim.has_quorum("pve3")
-        world.nodes.sleep(20)
-        assert all(map(world.sim.has_quorum, world.running))
-
-
 def refuse_second_call(world, node):
     """Have a node arm its guard, and fail any call about it afterwards."""
     call = world.nodes.corosync_guard_writes
@@ -202,17 +202,21 @@ def refuse_second_call(world, node):
     )
 
 
-def test_a_node_that_fails_the_second_arming_counts_as_unguarded():
-    with open_site() as world:
-        world.nodes.returns["corosync.guard_writes", "pve2"] = "no bus"
+def test_a_console_ends_the_guards_that_a_change_to_two_rings_has_left():
+    with open_site("minimum") as world:
+        prepare(world, "master", "ring0")
         refuse_second_call(world, "pve3")
-        interrupt_after_last_step(world)
-        assert world.nodes.guards["pve1"].record["unguarded"] == ["pve2", "pve3"]
+        run(world, FAILBACK)
+        del world.nodes.corosync_guard_writes
+        run(world, "salt-call --local corosync.apply nominal test=True")
+        world.highstate("pve1")
+        assert world.nodes.guards
+        assert WAYS["console"](world)["result"] == "already" and not world.nodes.guards
 
 
 def test_a_guard_that_is_not_released_is_named():
-    with open_site() as world, contextlib.redirect_stderr(io.StringIO()) as screen:
-        prepare(world, "master")
+    with open_site("minimum") as world, contextlib.redirect_stderr(io.StringIO()) as screen:
+        prepare(world, "master", "ring0")
         refuse_second_call(world, "pve3")
         assert world.run("corosync.failback")["retcode"] == 0
     warning = format_message("guards-kept", nodes=["pve3"], error="no bus")
@@ -228,9 +232,22 @@ def fire_guards_and_repair(world):
     world.settle()
 
 
-def test_status_names_a_block_and_the_command_that_lifts_it():
+def test_status_says_that_the_nodes_roll_back_until_they_have():
     with open_site() as world:
         fire_guards_and_repair(world)
+        verdicts = [world.ask_status(), world.ask_status("pve2")]
+        world.nodes.on_step = lambda: verdicts.append(world.ask_status())
+        leave_alone(world)
+        keys = [world.messages[verdict["text"]][0] for verdict in verdicts]
+        assert keys[:2] == ["rollback/due"] * 2 and {*keys[2:]} == {"rollback"}
+        assert not any(row["ok"] or re.search("corosync.failover|disarm_back", str(row)) for row in verdicts)
+        assert world.ask_status()["kind"] == "away" and list_used_networks(world) == {"public"}
+
+
+def test_status_names_a_block_that_no_rollback_has_ended_and_the_command_that_lifts_it():
+    with open_site() as world:
+        fire_guards_and_repair(world)
+        world.nodes.sleep(2 * RUN_FIRST_S)
         note = format_message("run/guard-blocks", nodes=world.running, network="private")
         for verdict in (world.ask_status(), world.ask_status("pve2")):
             notes = verdict["also"]
@@ -243,3 +260,36 @@ def test_force_does_not_overrule_a_guard_that_has_fired():
         assert run(world, f"{FAILBACK} force=writes-stalled")["retcode"]
         leave_alone(world)
         assert is_stable(world) and list_used_networks(world) == {"public"}
+
+
+def test_no_highstate_tries_the_last_step_after_the_guards_have_fired():
+    """Without nft the link stays up, so only the guards' record speaks against that step."""
+    with open_site() as world:
+        world.nodes._apply_blocks = lambda: None
+        prepare(world, "highstate")
+        world.pillar["failback"] = "auto"
+        world.highstate("pve1")
+        world.highstate("pve2")
+
+        def fail_for_a_moment():
+            world.sim.lose("private", 30)
+            world.nodes.sleep(8)
+            world.sim.repair("private")
+
+        world.nodes.on_restart = fail_for_a_moment
+        world.steps.clear()
+        results = [row for node in ("pve3", "pve1") for row in world.highstate(node).values()]
+        assert not world.steps and not all(row["result"] for row in results)
+        assert "network-relapsed" in list_codes(run(world, "salt-run corosync.plan"))
+
+
+@pytest.mark.parametrize("changes", [1, 9], ids=["links", "last step"])
+def test_the_steps_of_a_rollback_are_shown_as_such(changes):
+    with open_site() as world, contextlib.redirect_stderr(io.StringIO()) as screen:
+        prepare(world, "master")
+        screen.truncate(0)
+        Relapse(world, changes, "all cables")
+        back = run(world, FAILBACK)["back"]
+    plans = re.findall(r"s  (.*): \d+ steps?", screen.getvalue())
+    rollback = format_message("going-back/plan", layout=back["layout"], plan="").removesuffix(": ")
+    assert plans[-1] == rollback and len(plans) == len(set(plans))

@@ -433,7 +433,7 @@ class SimulatedCluster(FollowupFunctions, GuardFunctions, MemberFunctions):
 
     def corosync_step(self, name, txn, step, writer, phase):
         key = (name, step["number"], phase)
-        if key in self.lost_calls:
+        if key in self.lost_calls or self.sim.daemons[name].off:
             self.lost_calls.discard(key)
             return ...
         if key not in self.kept:
