@@ -7,6 +7,7 @@ from pve_corosync.run.run import Outage
 
 #: the functions that write to /etc/pve or wait for it, and the seconds for which they do at most.
 HANGS_S = {
+    "pve_node.names": 15,  # with Proxmox VE's firewall
     "pve_node.restart_pve_cluster": 40,
     "corosync.primary_gate": 40,
     "pve_node.data_network": 20,
@@ -39,7 +40,7 @@ class WaitFunctions:
 
     def await_job(self, names, function, kwarg, on_wait):
         """Let the time pass in which a job hangs on some of these nodes."""
-        end = self.clock + HANGS_S.get(function, 0)
+        end = self.clock + (0 if kwarg.get("test") else HANGS_S.get(function, 0))
         self.finish_abandoned_jobs()
         try:
             on_wait()
@@ -47,7 +48,7 @@ class WaitFunctions:
                 self.sleep(1)
                 on_wait()
         except Outage:
-            if function in ("pve_node.restart_pve_cluster", "pve_certs.update"):
+            if function in ("pve_node.names", "pve_node.restart_pve_cluster", "pve_certs.update"):
                 self.abandoned_jobs.update({name: {"fun": function, "kwarg": kwarg} for name in names})
             raise
 

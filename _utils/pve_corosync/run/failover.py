@@ -152,6 +152,8 @@ class Phases:
         #: the outage that has ended the latest phase, and whether a network's failure has ended the run.
         self.outage: Outage | None = None
         self.has_stopped = False
+        #: whether the jobs that an outage has left on the nodes were waited for.
+        self.has_awaited_jobs = False
 
     def run_all(self) -> Report:
         """Run the phases in order, and return the report."""
@@ -286,10 +288,11 @@ class Phases:
             return call()
         monitor = OutageMonitor(self.request, self.backend.backend)
         with monitor.watching():
-            if monitor.await_abandoned_jobs():
+            if not self.has_awaited_jobs and monitor.await_abandoned_jobs():
                 self.backend.reuses_facts = False
             report = call()
         self.outage = monitor.outage
+        self.has_awaited_jobs = not monitor.outage
         return report
 
     def _has_backup_link(self) -> bool:
