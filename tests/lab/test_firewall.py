@@ -38,7 +38,12 @@ def test_a_table_that_nobody_confirms_undoes_itself(cluster):
 
     assert "pve_corosync" in tables()
     assert cluster.exec("pve1", ["test", "-e", "/etc/pve-corosync/firewall.nft"]).returncode != 0
-    wait_for(lambda: "pve_corosync" not in tables(), 60, every=1, what="the table to be gone")
+
+    def is_gone():
+        cluster.exec("pve1", ["systemctl", "daemon-reload"], check=True)  # it must not restart the countdown
+        return "pve_corosync" not in tables()
+
+    wait_for(is_gone, 60, every=1, what="the table to be gone")
     whole(cluster)
 
 

@@ -1,5 +1,6 @@
 """Nobody types: the watch on real daemons, from the beacon and the reactor to the whole way and back."""
 
+import json
 import time
 
 import pytest
@@ -9,7 +10,7 @@ from phases import PUBLIC, VRACK, arm_ha, ha_touched, members, run, watchdog_ope
 from watching import acted, brought, forgotten, in_force, policy, restart_master, runs, said, watch
 
 from lab.cluster import wait_for
-from lab.seed import MASTER
+from lab.seed import MASTER, MORE_PILLAR
 
 
 @pytest.fixture(scope="module")
@@ -50,6 +51,21 @@ def test_a_flap_a_cut_and_the_way_home(watched):
     told = acted(lab, "home")
     assert told["failovers"] == 1 and told["goal"] is None
     assert members(lab, "pve1") == VRACK
+
+
+@pytest.mark.nightly
+def test_a_mistyped_key_keeps_the_beacon_and_the_failover(watched):
+    lab = watched
+    policy(lab, hold="5s", healthy_for="10m")
+    assert run(lab, "corosync.status")[0] == 0
+    lab.write(MASTER, MORE_PILLAR, json.dumps({"corosync": {"wacth": {"failover": "degraded"}}}))
+    lab.salt("pve*", "saltutil.refresh_pillar", "wait=True", check=True)
+    lab.salt("pve*", "state.apply", "corosync.watch", check=True, timeout=300)
+    assert run(lab, "corosync.failover")[0] == 2
+    lab.cut("vrack")
+    in_force(lab, DEGRADED, 180)
+    acted(lab, "failover")
+    assert members(lab, "pve2") == PUBLIC
 
 
 @pytest.mark.nightly
