@@ -132,6 +132,15 @@ def test_names_on_a_network_that_is_down_are_an_outage(site):
     assert site.traffic()["names"] != "lan"
 
 
+@pytest.mark.parametrize("site", ["recommended"], indirect=True)
+@pytest.mark.parametrize("by", ["command", "watch"])
+def test_loss_on_the_link_that_corosync_sends_on_is_an_outage(site, by):
+    add_typo(site)
+    site.sim.loss = lambda network, *pair: 30 * (network == "ring0")
+    watch(site, 3) if by == "watch" else site.type(site.status()["verdict"]["command"])
+    assert site.links()[0] != "ring0"
+
+
 def test_a_node_that_is_off_is_not_needed(site):
     add_typo(site)
     site.world.power_off("pve1")

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
 
-from pve_corosync.cluster import reach, writes
+from pve_corosync.cluster import reach
 from pve_corosync.cluster.active_layout import find_active_layouts
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.pinned_layout import find_newest_record
@@ -105,11 +105,9 @@ def _has_failover_begun(request: Request, observed: Cluster) -> bool:
 
 
 def _is_outage(cluster: Cluster) -> bool:
-    """Return whether a node lacks quorum, writes stall, or a network is down that a failover can replace."""
+    """Return whether quorum is lost, Corosync loses packets, or names, migration or replication are cut."""
     view = reach.view_networks(cluster)
     if not cluster.with_quorum or not view.topology.joined or view.disturbing:
-        return True
-    if any(writes.is_membership_stalled(cluster, node) for node in cluster.members.values()):
         return True
     return any(view.usage[name].has_movable_users for name in view.down)
 
