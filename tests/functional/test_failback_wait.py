@@ -5,12 +5,17 @@ import io
 
 import pytest
 import yaml
+from pve_corosync.adapters.managed_cluster import ManagedCluster
 from pve_corosync.cluster.flapping import RECENT_S
-from pve_corosync.diagnosis.failback_wait import FINISH_S
+from pve_corosync.cluster.pinned_layout import find_pin
+from pve_corosync.cluster.reach import view_networks
+from pve_corosync.diagnosis.failback_wait import FINISH_S, judge_failback
 from pve_corosync.masterless.backend import LocalBackend
 from pve_corosync.messages import format_message
 from pve_corosync.pillar.config import load_config
+from pve_corosync.plan.request import build_request
 from pve_corosync.run.run import Interrupted
+from pve_corosync.run.survey import complete_facts
 
 from tests.support.failed_over_site import (
     OUTAGES,
@@ -22,6 +27,7 @@ from tests.support.failed_over_site import (
     run_highstate,
     set_down,
 )
+from tests.support.incidents.world import Master
 from tests.support.relapse import Relapse
 
 pytestmark = pytest.mark.slow
@@ -105,13 +111,16 @@ def test_the_uptime_that_a_beacon_reports_does_not_shorten_failback_after():
         assert_returns_after(world, 600, "failback_after", before)
 
 
-def test_a_network_that_nothing_can_test_is_not_stable():
+def test_a_network_that_nothing_has_tested_is_not_stable():
     with failed_over(*OUTAGES[1]) as (world, _before):
         set_down(world)
-        report_facts = world.nodes.report_facts
-        world.nodes.report_facts = lambda name: report_facts(name) | {"bursts": {}}
-        world.nodes.corosync_ping = lambda name, networks: {}
-        assert_stays(world, "unknown")
+        config = load_config(world.pillar)
+        managed = ManagedCluster(Master(world, ""), None, None)
+        untested = managed.gather()[0]
+        tested = complete_facts(build_request(config), managed, untested)
+        views = [view_networks(cluster.toward(config.get_layout())) for cluster in (tested, untested)]
+        waits = [judge_failback(config, find_pin(config, tested), view, world.now) for view in views]
+        assert [wait.reason for wait in waits] == ["", "unknown"]
 
 
 @pytest.mark.parametrize(("design", "network"), [("rented/2", "public"), ("recommended/2", "bulk")])

@@ -8,6 +8,7 @@ from pve_corosync.messages import format_message
 from pve_corosync.pillar.config import load_config
 from pve_corosync.watch import check, store, summary
 
+from tests.support.failback_site import list_links
 from tests.support.failed_over_site import set_down
 from tests.support.incidents.world import Master
 
@@ -67,6 +68,29 @@ def test_the_pause_holds_for_the_fault_that_the_run_did_not_end(world):
     world.sim.lose("public", 30)
     world.nodes.stage_says["pve1"] = "parse error in config"
     assert [look(world)["result"] for _ in range(2)] == ["watch-go-on", "watch-back-off"]
+
+
+@pytest.mark.parametrize("fault", ["cut", "loss"])
+def test_the_check_that_has_stopped_a_run_counts_as_the_first(design_world, fault):
+    world = design_world("guide, migration network/3/generated")
+    world.pillar["watch"] = AUTO
+    set_down(world, "private")
+    restart = world.nodes.pve_node_restart_pve_cluster
+
+    def break_substitute(name, **options):
+        world.nodes.pve_node_restart_pve_cluster = restart
+        if fault == "cut":
+            set_down(world, "private", list_links(world)[0])
+        else:
+            world.sim.lose(list_links(world)[0], 30)
+        world.nodes.sleep(3)
+        return restart(name, **options)
+
+    world.nodes.pve_node_restart_pve_cluster = break_substitute
+    assert look(world)["retcode"] == 1
+    report = look(world)
+    assert (report["result"], report["retcode"]) == ("watch-failover", 0)
+    assert report["times"]["last_look"] == report["times"]["first_look"]
 
 
 def test_a_change_ends_the_sleep_of_a_check(world, monkeypatch):

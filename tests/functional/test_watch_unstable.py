@@ -86,6 +86,45 @@ def test_it_acts_after_the_hold_although_pings_are_answered(watched):
     assert 8 <= times["decided"] - times["dead_since"] < 10
 
 
+def report_disturbance(world, since):
+    """Have the beacons know since when link 0 loses pings."""
+    change_looks(world, lambda name: {"disturbed_for": {n: {"0": world.now - since} for n in world.running}})
+
+
+@pytest.mark.parametrize("fault", FAULTS)
+def test_the_hold_counts_from_the_first_sign_and_one_exchange_is_enough(watched, fault):
+    world = watched()
+    FAULTS[fault](world.sim, "private")
+    begun = world.now
+    report_disturbance(world, begun)
+    world.nodes.sleep(2)
+    times = world.run("corosync.watch_look")["times"]
+    assert 5 <= times["decided"] - begun < 6.5
+    checks = world.called[: world.called.index("corosync.stage")]
+    assert checks.count("corosync.watch_facts") == 2
+    assert checks[checks.index("corosync.watch_facts", 1) :].count("pve_probe.links") == 1, "the new port"
+
+
+@pytest.mark.parametrize("echoes", ["pass", "are limited"])
+@pytest.mark.parametrize("fault", FAULTS)
+def test_a_fault_that_is_shorter_than_the_hold_changes_nothing(watched, fault, echoes):
+    world = watched()
+    if echoes == "are limited":
+        world.sim.limit_echoes("private")
+    FAULTS[fault](world.sim, "private")
+    begun = world.now
+    report_disturbance(world, begun)
+    report_facts = world.nodes.report_facts
+
+    def repair_and_report(name):
+        if world.now > begun + 4.5:
+            world.sim.repair("private")
+        return report_facts(name)
+
+    world.nodes.report_facts = repair_and_report
+    assert (look(world), world.watch_runs) == ("watch-healthy", [])
+
+
 def test_one_bad_measurement_changes_nothing(watched):
     world = watched()
     world.sim.lose("private", 30)
