@@ -310,7 +310,7 @@ LOOK = {
     "members nodes": TEXTS,
     "version local": COUNT,
     "links": {text: {link_word: flag}},
-    "downs pings pongs dead_for": {text: {link_word: number}},
+    "downs pings pongs dead_for disturbed_for": {text: {link_word: number}},
     "flapping": FLAP_PINGS,
     "interval": {link_word: number},
 }
