@@ -77,6 +77,7 @@ def test_an_event_starts_a_process_that_asks_decides_and_acts(site):
         first = event("corosync/prod/watch/watch-second-look")
         assert first["do"] == "wait" and "vrack" in first["text"], first
         end = event("corosync/prod/watch/ended")
+        assert event("corosync/prod/watch/watch-healing")["do"] == "nothing", "it checks again after its run"
     assert end["decision"]["code"] == "watch-failover" and end["steps"]["links"]["retcode"] == 0, end
     assert list(end["steps"]) == ["links", "way"] and end["ok"], end
     assert len(set(site.files().values())) == 1 and PUBLIC in site.shared.read_text()
