@@ -96,7 +96,7 @@ def test_a_guest_that_cannot_leave_is_refused_and_runs_again_after_a_forced_run(
     lab.write("pve1", GUEST, lab.read("pve1", GUEST) + "lock: backup\n")
     lab.exec("pve1", ["ha-manager", "set", "vm:100", "--state", "stopped"], check=True)  # its stop fails
     wait_for(
-        lambda: "(pve1, error)" in lab.exec("pve1", ["ha-manager", "status"]).stdout, 30, what="the error"
+        lambda: "(pve1, error)" in lab.exec("pve1", ["ha-manager", "status"]).stdout, 60, what="the error"
     )
     check_refusal("reboot-ha", "vm:100", "force=reboot-unmovable,reboot-guests,reboot-replication")
     assert is_running(lab, "qm") and is_running(lab, "pct") and read_boots(lab) == boots

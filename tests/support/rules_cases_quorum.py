@@ -116,6 +116,12 @@ def a_device_that_votes_for_one_of_two_that_see_each_other(goal, world):
     world["nodes"]["pve2"]["quorum"] |= {"total": 2, "qdevice_votes": None}
 
 
+@breaks("info qdevice", "warning qdevice-mute", data={"nodes": ["pve2"], "not_running": ["pve2"]})
+def a_device_that_a_reinstalled_node_lacks(goal, world):
+    a_device_that_votes_for_one_of_two_that_see_each_other(goal, world)
+    world["nodes"]["pve2"]["lacks_qdevice"] = True
+
+
 @breaks("info qdevice", "warning cluster-split", "warning no-quorum", data={"groups": [["pve1"], ["pve2"]]})
 def a_cut_in_which_the_device_votes_for_one_half(goal, world):
     """The other half is without it by design: nothing is broken there."""

@@ -23,7 +23,7 @@ rebuild-no-quorum | {nodes:and} {nodes:has|have} no quorum without {node}, and g
 rebuild-no-quorum/absent |
     -> first start or rebuild {absent:and}
 rebuild-qdevice | the cluster has a quorum device, but the rebuilt node has neither its package nor its certificates
-    -> after the rebuild, {setup}
+    -> after the rebuild, {setup}; or, if the arbiter has a Salt minion, set corosync:device:minion, then: {salt-run:corosync.device}
 rebuild-qdevice/open | {nodes} does not use the quorum device yet: {error}
     -> {salt-run:corosync.device}
 rebuild-guests | changed while {node} joined: {paths}

@@ -108,6 +108,13 @@ def test_findings_on_a_quorum_device(written):
     for name, wanted in {"none": None, "no minion": {"host": devices.HOST}, "shared": shared}.items():
         found[name] = devices.carry_out(devices.cluster(wanted))["findings"]
     backend = devices.cluster()
+    devices.carry_out(backend)
+    found["repair without a minion"] = devices.carry_out(backend, {"host": devices.HOST})["findings"]
+    devices.edited(backend, devices.HOST, shared["host"])
+    view = topology.Topology(as_cluster(backend.gather()[0], backend.request.layout))
+    in_use = replace(backend.request.config.device, **shared)
+    found["shared, in use"] = qdevice_state.check_device(view, backend.request.layout, in_use)
+    backend = devices.cluster()
     found["no layout"] = qdevice_state.check_all_healthy(
         topology.Topology(as_cluster(backend.gather()[0], backend.request.layout)), []
     )
