@@ -17,13 +17,16 @@ from pve_corosync.diagnosis.diagnosis import Command, Conclusion, Diagnosis
 from pve_corosync.findings import errors
 from pve_corosync.history import journal
 from pve_corosync.messages import format_message
+from pve_corosync.plan import planner
 from pve_corosync.report import PastRun
 from pve_corosync.results import UNDER_WAY
+from pve_corosync.verification import checklist, repairs
+from pve_corosync.verification.acceptance import check_layout
 
 
 def diagnose_unfinished_run(diagnosis: Diagnosis) -> Conclusion | None:
     """Diagnose a run that can go on: what it has left open is open also if the links are right."""
-    run = journal.find_unfinished_run(diagnosis.past_runs, diagnosis.now)
+    run = _find_unfinished_run(diagnosis)
     if not run or _is_superseded(diagnosis, run):
         return None
     command = _build_resume_command(diagnosis, run)
@@ -83,7 +86,7 @@ def diagnose_rollback(diagnosis: Diagnosis) -> Conclusion | None:
 
 def describe_unfinished_run(diagnosis: Diagnosis) -> list[str]:
     """Return the note on such a run below another verdict."""
-    run = journal.find_unfinished_run(diagnosis.past_runs, diagnosis.now)
+    run = _find_unfinished_run(diagnosis)
     if not run:
         return []
     notes = [
@@ -106,6 +109,29 @@ def describe_fired_guards(diagnosis: Diagnosis) -> list[str]:
     key = "run/guard-blocks" if blocking else "run/guard-fired"
     command = diagnosis.node_command([*guards], "corosync.disarm_back")
     return command.format_note(key, nodes=blocking or fired, network=guards[fired[0]]["network"])
+
+
+def _find_unfinished_run(diagnosis: Diagnosis) -> PastRun | None:
+    run = journal.find_unfinished_run(diagnosis.past_runs, diagnosis.now)
+    return None if run and _is_completed(diagnosis, run) else run
+
+
+def _is_completed(diagnosis: Diagnosis, run: PastRun) -> bool:
+    """Return whether a run has nothing left to do, as after a highstate, which no journal here has.
+
+    Only the exit checklist shows that, with the certificates and services.
+    """
+    layout, nodes = diagnosis.layout, diagnosis.nodes.values()
+    if not _is_to_layout(run) or not diagnosis.active_layouts or run["layout"] != layout.name:
+        return False
+    if any(node.guard for node in nodes) or not any(node.exit for node in nodes):
+        return False
+    in_use = [usage for usage in diagnosis.networks.usage.values() if usage.has_movable_users]
+    if any(address in layout.abandoned_addresses for usage in in_use for address in usage.addresses.values()):
+        return False
+    cluster = diagnosis.observed.toward(planner.aimed(diagnosis.topology.cluster).layout, diagnosis.skip)
+    items = check_layout(cluster, full=True)[0]
+    return checklist.passed(items) or bool(repairs.find_manual_repairs(cluster, items))
 
 
 def _is_to_layout(run: PastRun) -> bool:

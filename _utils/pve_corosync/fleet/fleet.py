@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import collections
 import shlex
+import time
 from collections.abc import Callable, Collection
 from typing import Any
 
@@ -14,6 +15,7 @@ from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.responses import decode_cluster, decode_error, shorten_error
 from pve_corosync.diagnosis import status
 from pve_corosync.findings import advice, reason
+from pve_corosync.history.journal import find_unfinished_run
 from pve_corosync.messages import format_message, pluralize
 from pve_corosync.pillar import last_good, reader
 from pve_corosync.pillar.config import ClusterConfig, parse_pillar
@@ -68,7 +70,7 @@ def judge(
     accepted: Collection[str],
     past: Collection[PastRun] = (),
     kept: dict | None = None,
-    measure: Callable[[ClusterConfig, Cluster], tuple[Cluster, bool]] | None = None,
+    measure: Callable[[ClusterConfig, Cluster, bool], tuple[Cluster, bool]] | None = None,
 ) -> ClusterRow:
     """Return one cluster's row.
 
@@ -87,7 +89,9 @@ def judge(
         pillar = parse_pillar(group["pillar"])
         is_cut_short = False
         if measure and pillar.config:
-            cluster, is_cut_short = measure(pillar.config, cluster)
+            cluster, is_cut_short = measure(
+                pillar.config, cluster, bool(find_unfinished_run(past, time.time()))
+            )
         since = kept["state"].find_stable_since() if kept else None
         report = status.build_status(name, pillar, cluster, findings, past=past, watched_since=since)
         if is_cut_short:

@@ -4,11 +4,16 @@ from __future__ import annotations
 
 import time
 from collections.abc import Collection
+from typing import cast
 
 from pve_corosync.adapters.master import Master
+from pve_corosync.api.settings import SETTINGS
+from pve_corosync.cluster import reach
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.pillar.config import ClusterConfig
 from pve_corosync.plan.request import build_request
+from pve_corosync.run.backend import MasterBackend
+from pve_corosync.run.checks import add_exit_facts
 from pve_corosync.run.planning import select_active_layout
 from pve_corosync.run.survey import Purpose, complete_facts
 
@@ -19,6 +24,8 @@ BUDGET_S = 10.0
 class FleetSurvey:
     """Has clusters measured as status does, while there is time."""
 
+    settings = dict.fromkeys(SETTINGS, BUDGET_S)
+
     def __init__(self, master: Master) -> None:
         self.master = master
         self.jid = master.jid
@@ -26,13 +33,20 @@ class FleetSurvey:
         self.minions: dict[str, str] = {}
         self.is_cut_short = False  #: of the latest cluster
 
-    def measure(self, config: ClusterConfig, observed: Cluster) -> tuple[Cluster, bool]:
-        """Return the cluster with its measurements, and whether there was no time for some."""
+    def measure(self, config: ClusterConfig, observed: Cluster, is_unfinished: bool) -> tuple[Cluster, bool]:
+        """Return the cluster with its measurements, and whether there was no time for some.
+
+        :param is_unfinished: its last run has stopped, and only the exit checklist shows what is left to do.
+        """
         request = select_active_layout(build_request(config), observed)
         self.minions, self.is_cut_short = request.minions, False
         observed = complete_facts(request, self, observed, Purpose.CHOICE)
         nodes = observed.answered.values() if self.is_cut_short else ()
         observed = observed.with_nodes(*(node.with_facts(lacks_exchange=True) for node in nodes))
+        if is_unfinished and not reach.view_networks(request.view(observed)).failed:
+            observed = add_exit_facts(
+                request.with_effective_layout(observed), cast(MasterBackend, self), observed
+            )
         return observed, self.is_cut_short
 
     def call_nodes(self, names: Collection[str], function: str, kwarg: dict, wait: float) -> dict[str, dict]:

@@ -47,7 +47,8 @@ def examine_cluster(
     observed = add_missing_disks(backend, observed)
     report = build_status(name, pillar, observed, findings, skip=skip, **history)
     # over a network that is down, the ssh of the exit facts would only time out
-    if report["retcode"] or reach.view_networks(observed.toward(request.layout, request.skip)).failed:
+    is_explained = report["retcode"] and report["verdict"]["kind"] != "last-run"  # that run may be complete
+    if is_explained or reach.view_networks(observed.toward(request.layout, request.skip)).failed:
         purpose = Purpose.VERDICT if backend.elapsed() < LATE_S else Purpose.CHOICE
         examined = time_writes(request, backend, observed, purpose)
     else:
