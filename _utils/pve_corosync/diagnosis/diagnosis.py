@@ -56,6 +56,7 @@ class Conclusion:
     command: Command = Command()
     notes: Sequence[str] = ()
     after_repair: Sequence[str] = ()  #: the networks whose repair the command must wait for
+    faults: Sequence[str] = ()  #: what else is wrong, although the kind needs no action
 
 
 def summarize_findings(findings: list[Finding]) -> str:

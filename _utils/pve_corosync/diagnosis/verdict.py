@@ -6,6 +6,7 @@ Silence proves nothing: what a node did not report is named as not known, and no
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable
+from dataclasses import replace
 from typing import Any
 
 from pve_corosync import commands
@@ -86,6 +87,7 @@ def judge(case: Diagnosis) -> Verdict:
     notes = ha_notes.describe_reset(case.nodes) or ha_notes.describe_stall(case.observed)
     notes += [*command.notes, *conclusion.notes]
     faults = [fact for fact, is_fault in health.list_objections(case) if is_fault] if kind in WELL else []
+    faults += conclusion.faults
     notes += [format_message("besides", what=fact) for fact in faults if case.active_layouts]
     answer: Verdict = {
         "kind": kind,
@@ -451,9 +453,13 @@ def unchecked(case: Diagnosis) -> Conclusion | None:
         notes = [format_message("changed/what", what=bad[checklist.OPTIONS])]
         return case.conclude("pillar-changed", "changed", case.apply_command(case.active_layout), notes)
     text = case.format_message("open", why="; ".join(f"{item}: {seen}" for item, seen in bad.items()))
-    if by_hand := repairs.find_manual_repairs(cluster, items):
-        return case.conclude("wrong", "wrong", pick_command(by_hand), why=summarize_findings(by_hand))
-    return Conclusion("wrong", text, case.layout_command(case.layout.name))
+    by_hand = repairs.find_manual_repairs(cluster, items)
+    if not by_hand:
+        return Conclusion("wrong", text, case.layout_command(case.layout.name))
+    back = unfinished_run.diagnose_unfinished_failback(case) or away(case)
+    if back and back.command.line:  # the failback does not depend on them
+        return replace(back, faults=[f"{item['text']} -> {item['remedy']}" for item in by_hand])
+    return case.conclude("wrong", "wrong", pick_command(by_hand), why=summarize_findings(by_hand))
 
 
 def away(case: Diagnosis) -> Conclusion | None:

@@ -121,6 +121,7 @@ replication/failed | not finished
 replication/held | no job is started, because HA is armed and they share Corosync's last link
 replication/none | there are no jobs
 replication/done | {job} {source} -> {target} over {data}
+replication/broken | {job} {source} -> {target} FAILED
 replication/running | {job} {source} -> {target} over {data}, still running
 test-links | test {count} {count:link|links}
 test-links/none | nothing to test: the layout adds no link, and none of its links is down

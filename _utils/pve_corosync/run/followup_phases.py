@@ -25,9 +25,10 @@ from pve_corosync.run.request_commands import format_command
 from pve_corosync.run.run import Outage, Run
 from pve_corosync.run.write_guards import check_guards
 from pve_corosync.tools import pve
-from pve_corosync.tools.ssh import classify_job_error
+from pve_corosync.tools.ssh import is_job_broken
 from pve_corosync.verification import checklist
 from pve_corosync.verification.acceptance import check_layout
+from pve_corosync.verification.repairs import describe_failed_job
 
 #: how many nodes renew their certificates in one call. They sign in turn, and their wait for that is limited.
 RENEWALS_AT_ONCE = 8
@@ -449,7 +450,7 @@ def replicate(run: Phase, timeout: float | None = None, is_asked: bool = True) -
 
     :param timeout: seconds to wait for one job; default the setting ``replication_timeout``.
     :param is_asked: the operator asked for this phase by name. Otherwise no job is started on Corosync's last
-        link while HA is armed.
+        link while HA is armed, and a job that is broken by itself is only a warning.
     """
     settings = run.settings
     timeout = settings["replication_timeout"] if timeout is None else timeout
@@ -471,7 +472,7 @@ def replicate(run: Phase, timeout: float | None = None, is_asked: bool = True) -
     problems = []
     for node, row in sorted(good.items()):
         jobs += [phases.job_row(node, name, job) for name, job in sorted(row["jobs"].items())]
-        problems += _of_jobs(run, node, row)
+        problems += _of_jobs(run, node, row, is_asked)
     run.report["jobs"] = jobs
     wrong = run.add_problems(problems)
     if bad or wrong:
@@ -492,22 +493,21 @@ def list_jobs(run: Run) -> tuple[list[str], dict[str, str]]:
 
 
 def _job_in_words(job: dict) -> str:
-    key = "replication/running" if job["running"] else "replication/done"
+    key = (
+        "replication/running" if job["running"] else "replication/done" if job["ok"] else "replication/broken"
+    )
     return format_message(key, job=job["job"], source=job["source"], target=job["target"], data=job["data"])
 
 
-def _of_jobs(run: Phase, node: str, jobs: dict) -> list[Finding]:
+def _of_jobs(run: Phase, node: str, jobs: dict, is_asked: bool) -> list[Finding]:
     """Return the findings on the jobs of one node: failed, still running, or gone another way."""
     request = run.request
     minion = run.request.minions[node]
     findings = []
     for name, error in sorted(jobs["failed"].items()):
-        job = jobs["jobs"].get(name) or {"target": "", "path": {}}
-        network = job["path"].get("network")
-        case, volumes = classify_job_error(error, network)
-        words = {"target": job["target"], "minion": minion, "volumes": volumes, "network": network}
-        words["commands"] = [f"pvesm free {volume}" for volume in volumes]
-        findings.append(found("replication-failed", case, job=name, node=node, error=error, words=words))
+        job = jobs["jobs"].get(name) or {"target": ""}
+        item = describe_failed_job(request.layout, node, name, job, error)
+        findings.append(item | {"severity": "warning"} if not is_asked and is_job_broken(error) else item)
     words = {"minion": minion, "verify": format_command(request, "verify")}
     for name, error in sorted(jobs.get("running", {}).items()):
         findings.append(found("replication-running", job=name, node=node, error=error, words=words))

@@ -434,11 +434,19 @@ def _lost(world: World, job: dict[str, Any]) -> bool:
     return target not in world.layout.nodes and not any(target in node.nodelist for node in world.here)
 
 
+def select_failed_jobs(world: World, node: Node, jobs: dict[str, dict]) -> dict[str, dict]:
+    """Return the enabled jobs of a node that have failed, except those that must not or cannot run."""
+    return {
+        job: row
+        for job, row in sorted(jobs.items())
+        if row["enabled"] and (row["fail_count"] or row["state"] not in ("OK", "SYNCING"))
+        if not _lost(world, row) and job.partition("-")[0] not in node.missing_disks
+    }
+
+
 @each("replication", "every enabled job ran well", "jobs", _remarkable_jobs)
 def _replication(world: World, node: Node, jobs: Any) -> Iterable[str]:
-    for job, row in sorted((job, row) for job, row in jobs.items() if row["enabled"]):
-        if _lost(world, row) or job.partition("-")[0] in node.missing_disks:
-            continue
+    for job, row in select_failed_jobs(world, node, jobs).items():
         state = row["state"]
         failed = row["fail_count"]
         where = f"job {job} to {row['target']}"
@@ -447,7 +455,7 @@ def _replication(world: World, node: Node, jobs: Any) -> Iterable[str]:
         elif state not in ("OK", "SYNCING"):
             cause, _, _advice = state.partition("\n")
             yield f"{where}: {shorten_error(cause)[:200]}"
-        elif failed:
+        else:
             yield f"{where} failed {failed} times"
 
 

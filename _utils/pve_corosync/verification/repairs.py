@@ -1,9 +1,9 @@
 """Which failed checks of the exit checklist no run repairs, and what a person does about them.
 
 Such a check stays failed, and fails ``corosync.verify``. To a run it is a warning: the run has done all that
-it can, and repeating it would change nothing. All other checks prove the run's own work. So do ssh and
-replication, whatever stops them: they alone show that the node names lead onto a network that works. Only
-jobs that the run does not start are left to the operator.
+it can, and repeating it would change nothing. All other checks prove the run's own work. So does ssh,
+whatever stops it: it shows that the node names lead onto a network that works. If it passes, failed jobs are
+left to the operator; the phase that runs them fails if one does not get through to its target.
 """
 
 from __future__ import annotations
@@ -13,13 +13,14 @@ from collections.abc import Callable
 from pve_corosync import commands
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.node import Node
-from pve_corosync.cluster.shared_link import is_replication_held
 from pve_corosync.findings import Finding, found
 from pve_corosync.messages import format_message
+from pve_corosync.pillar.layout import Layout
 from pve_corosync.report import ChecklistItem
 from pve_corosync.rules import next_boot
 from pve_corosync.rules.conf_copies import in_file
-from pve_corosync.verification.checklist import World
+from pve_corosync.tools.ssh import classify_job_error, is_job_broken
+from pve_corosync.verification.checklist import World, select_failed_jobs
 
 
 def _advise_on_next_start(world: World, node: Node) -> list[str]:
@@ -52,12 +53,27 @@ def _advise_on_migration(_world: World, node: Node) -> list[str]:
     return [format_message("by-hand/migration")] if node.exit.get("migration") else []
 
 
-def _advise_on_replication(world: World, _node: Node) -> list[str]:
-    """A job that failed in the outage stays failed until its next attempt."""
-    if not is_replication_held(world.cluster):
-        return []
+def describe_failed_job(layout: Layout, node: str, name: str, job: dict, error: str) -> Finding:
+    """Return the finding on a replication job, with the remedy for its error.
+
+    :param job: has its ``target``, and after ``pvesr.run`` its ``path``.
+    """
+    network = job.get("path", {}).get("network")
+    case, volumes = classify_job_error(error, network)
+    words = {"target": job["target"], "minion": layout.minion(node), "volumes": volumes, "network": network}
+    words["commands"] = [f"pvesm free {volume}" for volume in volumes]
+    return found("replication-failed", case, job=name, node=node, error=error, words=words)
+
+
+def _advise_on_replication(world: World, node: Node) -> list[str]:
+    """A job that failed in an outage stays failed until its next attempt, and a broken one for good."""
     command = commands.command("replicate", world.layout.name, world.cluster.skip)
-    return [format_message("by-hand/replication", command=command)]
+    return [
+        describe_failed_job(world.layout, node.name, name, job, job["state"])["remedy"]
+        if job["state"] not in ("OK", "SYNCING") and is_job_broken(job["state"])
+        else format_message("by-hand/replication", command=command)
+        for name, job in select_failed_jobs(world, node, node.exit.get("jobs") or {}).items()
+    ]
 
 
 def _advise_on_services(world: World, node: Node) -> list[str]:

@@ -238,7 +238,8 @@ def test_only_replication_to_the_node_is_left_to_its_schedule(target):
     report = rebuild(backend)
     found = [item for item in report["findings"] if item["code"] == "rebuild-replication"]
     if target != backend.node:
-        assert (report["result"], found) == ("failed", [])
+        assert (report["result"], found) == ("rebuilt", [])
+        assert "check-by-hand" in [item["code"] for item in report["findings"]]
         return
     assert report["result"] == "rebuilt" and found[0]["severity"] == "warning"
     assert "100-0" in found[0]["text"] and "101-0" not in found[0]["text"]
