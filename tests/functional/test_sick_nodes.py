@@ -158,9 +158,9 @@ def test_the_watch_names_a_pmxcfs_that_refuses_and_moves_nothing(site, monkeypat
     refuse_writes(site, monkeypatch)
     before = site.state()
     for _ in range(3):
-        findings = site.world.run("corosync.watch_look")["findings"]
+        decision = site.world.run("corosync.watch_look")["decision"]
         site.backend.sleep(60)
-    assert any("service.restart pve-cluster" in item["remedy"] for item in findings)
+    assert decision["remedy"].endswith("service.restart pve-cluster")
     assert site.state() == before and not site.world.watch_runs
 
 

@@ -7,6 +7,7 @@ from pve_corosync import addresses as ip
 from pve_corosync.cluster import certificates
 from pve_corosync.cluster.facts import CLUSTER_FW
 from pve_corosync.node import data_network, files, firewall_access, primary_network
+from pve_corosync.node import services as node_services
 from pve_corosync.tools.firewall_access import find_open_subnet
 
 from tests.support.checklist_facts import exit_facts
@@ -89,7 +90,7 @@ class FollowupFunctions(WaitFunctions):
         return self.request.config.raw_pillar
 
     def pve_node_services_due(self, name):
-        if name in self.due:
+        if name in self.due or node_services.DUE in self.sim.daemons[name].disk:
             return "pve-cluster was restarted"
         return (
             "cluster.fw has old entries"
@@ -118,6 +119,7 @@ class FollowupFunctions(WaitFunctions):
         self.due.discard(name)
         if due:
             self.reloads.append(name)
+            self.run_on_node(name, lambda: files.remove(files.path(node_services.DUE)))
             self.run_on_node(name, firewall_access.release_expired_entries, self.get_pillar())
         return {"due": "yes" if due else "", "done": {"tasks": {"gone": []}, "services": {}} if due else None}
 
@@ -131,7 +133,7 @@ class FollowupFunctions(WaitFunctions):
         earlier.add(before)
         changed = bool(force) or before != address
         if changed and not reload:
-            self.due.add(name)
+            self.run_on_node(name, node_services.mark_due)
         can_reload = services and ("corosync.refresh_services", name) not in self.returns
         reloaded = self.corosync_refresh_services(name, always=True)["done"] if can_reload else None
         outcome = {"changed": changed, "restored": restored, "before": before, "after": address}

@@ -118,7 +118,7 @@ class Minion(Mapping):
         }
         modules = [*load_folder("_modules")[0], *load_folder("_states")[0]]
         dunders = {"salt": self, "opts": opts, "pillar": {"corosync": self.pillar}, "grains": {}}
-        dunders["lowstate"] = [{"fun": state.partition(".")[2]} for state in HIGHSTATE]
+        dunders["lowstate"] = [dict(zip(("state", "fun"), state.split("."))) for state in HIGHSTATE]
         changes = set_dunders(modules, Clock(self.backend), context={}, **dunders)
         with on_node(self.backend, self.name) as machine:
             ssh = PeerSsh(machine, self.pillar)

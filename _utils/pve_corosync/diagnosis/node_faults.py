@@ -92,7 +92,7 @@ def diagnose_refused_writes(diagnosis: Diagnosis) -> Conclusion | None:
     if not (fault := find_refused_writes(diagnosis.topology.cluster)):
         return None
     command = diagnosis.node_command(fault.nodes, fault.call)
-    if fault.call == RESTART_PMXCFS:
+    if not any(diagnosis.nodes[name].disk for name in fault.nodes):
         return diagnosis.conclude("read-only", "read-only/refused", command, fault=fault.text)
     notes = diagnosis.node_command(fault.nodes, RESTART_PMXCFS).format_note("read-only/then")
     return diagnosis.conclude("read-only", "read-only/full", command, notes, fault=fault.text)

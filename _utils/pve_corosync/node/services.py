@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import contextvars
-import os
 from collections.abc import Iterable
 from typing import Any
 
@@ -89,7 +88,7 @@ def mark_due() -> None:
 
 def is_marked_due() -> bool:
     """Return whether no reload has succeeded since :func:`mark_due`."""
-    return os.path.exists(files.path(DUE))
+    return files.read(files.path(DUE)) is not None
 
 
 def find_leftover(pillar: Any = None) -> str:
