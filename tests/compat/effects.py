@@ -8,6 +8,9 @@ import re
 
 import yaml
 
+SINGLE_PHASES = "; ".join(
+    f"salt-run corosync.{name}" for name in ("move_primary", "update_certs", "reload_services", "verify")
+)
 #: name -> the cluster, as ``tests.support.incidents.sequence`` writes it, and what happens to it
 PROGRAMS = {
     "failover and failback": (
@@ -102,6 +105,19 @@ PROGRAMS = {
         " salt-run corosync.watch_look; salt-run corosync.failover why=ticket; repair;"
         " salt-run corosync.watch_look",
     ),
+    "highstate returns on one node, and single phases do the rest": (
+        "guide/2/generated",
+        f"salt-run corosync.failover; set failback auto; highstate pve1; {SINGLE_PHASES}",
+    ),
+    "salt-ssh returns on one node, and single phases do the rest": (
+        "guide/2/generated",
+        f"salt-run corosync.failover; salt-ssh pve1 corosync.apply nominal names=True; {SINGLE_PHASES}",
+    ),
+    "a failback from a link of priority 0 keeps a backup link": (
+        "guide/2/generated",
+        "priority degraded 1 0; salt-run corosync.failover; set failback auto; highstate pve1;"
+        " highstate pve2",
+    ),
     "highstate keeps a failover, and follows the pillar": (
         "guide/2/generated",
         "cut private; salt-run corosync.failover; repair; highstate; layout degraded; highstate;"
@@ -140,16 +156,16 @@ def describe_cluster(sim):
 
 
 def _call(world, line, got, program):
-    """Type a line, on all nodes if it is for them; return how the last call ended."""
+    """Type a line, on all nodes unless it names some; return how the last call ended."""
     from tests.support.salt_ssh import type_over_ssh
 
     nodes = list(world.sim.daemons)
-    if line != "highstate":
+    if not line.startswith("highstate"):
         report = (type_over_ssh(world, line) if line.startswith("salt-ssh") else world.type(line, nodes))[-1]
         if "choice" in report:
             got.add("reports", program, ["choice"])
         return f"exit code {report['retcode']}"
-    results = [row for node in nodes for row in world.highstate(node).items()]
+    results = [row for node in line.split()[1:] or nodes for row in world.highstate(node).items()]
     for state, result in results:
         diffs = result["changes"].get("diff", {})
         assert all(map(DIFF.search, diffs.values())), f"every key of changes:diff holds a diff: {diffs}"
@@ -165,6 +181,9 @@ def _happen(world, event, *words):
         world.pillar["layout"] = words[0]
     elif event == "set":
         world.pillar[words[0]] = yaml.safe_load(" ".join(words[1:]))
+    elif event == "priority":
+        layout, link, priority = words
+        world.pillar["layouts"][layout]["links"][int(link)]["priority"] = int(priority)
     elif event == "ring":
         add_ring(world, words[0])
     elif event == "override":
