@@ -27,6 +27,9 @@ CHANGES, CALLS = 8, 40
 class NodeFaults:
     """The part of the player that plays these events."""
 
+    #: a fault has begun since the master last asked for the facts, so its screen cannot know of it.
+    is_unseen = False
+
     def slow_down(self, node):
         self.world.sim.slow_down(*([node] if node else self.world.sim.daemons))
         self._settle()
@@ -38,7 +41,7 @@ class NodeFaults:
     def end_node_faults(self):
         """End them, and a trap that has not sprung. Wait until Corosync's record of the pauses is old."""
         vars(self.world).pop("publish", None)
-        self.trap = None
+        self.trap, self.is_unseen = None, False
         self.world.nodes.sleep(120 * bool(self.world.sim.pausing))
         self.world.sim.slow_disks = self.world.sim.pausing = {}
         self._settle()
@@ -47,9 +50,11 @@ class NodeFaults:
         """Have an event happen once the master has called the nodes so often, also if it changes nothing."""
         publish, count = self.world.publish, itertools.count(1)
 
-        def publish_and_count(*args):
-            events = publish(*args)
+        def publish_and_count(minions, function, *args):
+            self.is_unseen &= not function.endswith(("corosync.facts", "watch_facts"))
+            events = publish(minions, function, *args)
             if next(count) == int(calls):
+                self.is_unseen = True
                 self.spring_trap(event)
             return events
 

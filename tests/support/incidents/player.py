@@ -409,7 +409,8 @@ class Player(absences.Absences, conditions.Conditions, instability.Instability, 
 
     def _judge_screen(self, report):
         try:
-            check_truth(self.world, report)
+            if not self.is_unseen:
+                check_truth(self.world, report)
         except BrokenRule:
             self.log("  the screen", [report])
             raise
