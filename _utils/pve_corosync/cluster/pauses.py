@@ -18,8 +18,9 @@ RECENT_S = 45
 def has_just_paused(node: Node) -> bool:
     """Return whether a pause of a node explains that its links are down, or that writes hang now."""
     token_ms = node.runtime.get("token")
-    is_answering = token_ms and not node.is_unresponsive
-    return _has_paused_within(node, RECOVERY_TOKENS * token_ms / 1000 if is_answering else RECENT_S)
+    if node.is_unresponsive or not token_ms:
+        return _has_paused_within(node, RECENT_S)
+    return _has_paused_within(node, RECOVERY_TOKENS * token_ms / 1000)
 
 
 def keeps_pausing(node: Node) -> bool:
