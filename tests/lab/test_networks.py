@@ -3,13 +3,18 @@
 import json
 import re
 import shlex
+import time
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 from highstates import all_unmet, changes, highstate
-from phases import flat, heal, run, texts
+from phases import flat, heal, members, run, texts
+from pve_corosync.cluster.ha import SAFE_LOSS
 
 from lab.cluster import MASTER, Lab, wait_for
+from lab.network import address
 from lab.seed import MORE_PILLAR
+from lab.stability import StabilityMonitor
 
 pytestmark = pytest.mark.main_release
 
@@ -129,3 +134,48 @@ def test_there_and_back_with_a_highstate_in_between(site, links, primary, down):
     assert follow_status(site)[0] == "salt-run corosync.failback"
     assert (site.read("pve1", DATACENTER), site.read("pve1", "/etc/hosts")) == (MIGRATION, hosts)
     assert show_status(site)[0] == 0
+
+
+#: a file of pve1, and a text that it has from a moment of the failover on.
+MOMENTS = {
+    "names": ("/etc/hosts", address("pve1", "fourth")),
+    "certificates": ("/etc/pve/priv/pve-corosync.json", "certificate"),
+}
+FAULTS = {
+    "loss": lambda lab: lab.lose_packets("fourth", 30),
+    "cut": lambda lab: lab.cut("fourth"),
+    "large": lambda lab: lab.drop_large_packets("fourth"),
+}
+
+
+@pytest.mark.parametrize(
+    ("moment", "fault"),
+    [
+        ("names", "loss"),
+        pytest.param("certificates", "cut", marks=pytest.mark.nightly),
+        pytest.param("certificates", "large", marks=[pytest.mark.nightly, pytest.mark.weekly]),
+    ],
+)
+def test_a_failover_leaves_a_substitute_that_fails_during_the_run(site, moment, fault):
+    degraded = "{links: {0: {network: fourth}}, primary: fourth}"
+    site.write(MASTER, MORE_PILLAR, f"corosync: {{layouts: {{degraded: {degraded}}}}}\n")
+    site.salt("pve*", "saltutil.refresh_pillar", "wait=True", check=True)
+    path, text = MOMENTS[moment]
+    site.cut("vrack")
+    wait_for(lambda: not any(map(site.quorate, site.nodes)), 40, what="the nodes to lose quorum")
+    with StabilityMonitor(site) as monitor, ThreadPoolExecutor() as pool:
+        command = pool.submit(site.salt_run, "corosync.failover", timeout=400)
+        wait_for(
+            lambda: command.done() or text in site.exec("pve1", ["cat", path]).stdout,
+            120,
+            every=0.1,
+            what=moment,
+        )
+        FAULTS[fault](site)
+        begun = time.time()
+        done = command.result()
+        longest = max(monitor.find_longest_gap(node, begun) for node in site.nodes)
+    print(done.stderr, done.stdout, f"longest time without a write: {longest:.0f} s", sep="\n")
+    assert done.returncode == 0 and longest < SAFE_LOSS
+    assert all(map(site.healthy, site.nodes))
+    assert not {*members(site, "pve1").values()} & {address(node, "fourth") for node in site.nodes}
