@@ -19,7 +19,7 @@ users-doubt | The nodes do not reach each other on {network}, so the {storages:s
 users-risk | If {network} fails, {users:and} {users:stops|stop}.
 users-risk/fixed | If {network} fails, {users:and} {users:stops|stop}. No failover can move {users:it|them}.
 users-risk/both | If {network} fails, {users:and} {users:stops|stop}. No failover can move {fixed:and}.
-service-stopped | {service} is enabled, but not running on {nodes:and}
+service-stopped | {service} is not running on {nodes:and}
 ha-service-failed | the HA service {service} is in the state error, so HA neither starts nor moves it
     -> fix the cause (see the guest's task log), then: ha-manager set {service} --state disabled, and later --state started
 storage-inactive | the storage {storage} is not active on {nodes:and}
