@@ -41,6 +41,8 @@ RUN_ELSEWHERE = {
         "saltutil.refresh_pillar",
     ),
     "salt 'pve*' state.apply corosync.firewall": ("tests/lab/test_link_edits.py", '"corosync.firewall"'),
+    "salt pve1 ha_manager.disarm": ("tests/lab/test_ha.py", "disarmed(cluster)"),
+    "salt pve1 ha_manager.arm": ("tests/lab/test_ha.py", "disarmed(cluster, False)"),
     "sudo lab/demo": ("tests/lab/test_story.py", "Story"),
 }
 #: ``{command: why no test runs it}``
