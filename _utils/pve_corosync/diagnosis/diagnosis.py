@@ -56,7 +56,7 @@ class Conclusion:
     command: Command = Command()
     notes: Sequence[str] = ()
     after_repair: Sequence[str] = ()  #: the networks whose repair the command must wait for
-    faults: Sequence[str] = ()  #: what else is wrong, although the kind needs no action
+    has_fault: bool = False  #: the notes name something that is wrong, although the kind is harmless
 
 
 def summarize_findings(findings: list[Finding]) -> str:

@@ -87,11 +87,10 @@ def judge(case: Diagnosis) -> Verdict:
     notes = ha_notes.describe_reset(case.nodes) or ha_notes.describe_stall(case.observed)
     notes += [*command.notes, *conclusion.notes]
     faults = [fact for fact, is_fault in health.list_objections(case) if is_fault] if kind in WELL else []
-    faults += conclusion.faults
     notes += [format_message("besides", what=fact) for fact in faults if case.active_layouts]
     answer: Verdict = {
         "kind": kind,
-        "ok": kind in WELL and not faults,
+        "ok": kind in WELL and not faults and not conclusion.has_fault,
         "text": conclusion.text,
         "command": command.line,
         "also": notes + _list_side_notes(case, conclusion),
@@ -458,7 +457,10 @@ def unchecked(case: Diagnosis) -> Conclusion | None:
         return Conclusion("wrong", text, case.layout_command(case.layout.name))
     back = unfinished_run.diagnose_unfinished_failback(case) or away(case)
     if back and back.command.line:  # the failback does not depend on them
-        return replace(back, faults=[f"{item['text']} -> {item['remedy']}" for item in by_hand])
+        notes = [*back.notes]
+        for item in by_hand:
+            notes += [format_message("besides", what=item["text"]), item["remedy"]]
+        return replace(back, notes=notes, has_fault=True)
     return case.conclude("wrong", "wrong", pick_command(by_hand), why=summarize_findings(by_hand))
 
 
