@@ -160,12 +160,13 @@ def test_the_last_step_gives_up_early_only_if_its_link_has_failed(
     waits = []
     guarded.daemon(dead_links=dead_links)
     monkeypatch.setattr(step.StepExecutor, "wait", lambda self, limit=None: waits.append(limit))
+    monkeypatch.setattr(step.StepExecutor, "await_reload", lambda self: waits.append("reload"))
     monkeypatch.setattr("pve_corosync.node.trial.are_echoes_lost", lambda *_: are_echoes_lost)
     executor = object.__new__(step.StepExecutor)
     executor.node, executor.outcome = "pve1", {"missing": ["a write"]}
     executor.step = local(2, conf(7), 7, connected=[0])
     executor.wait_on_last_link()
-    assert waits == [step.LAST_LINK_S] + [None] * waits_on
+    assert waits == [step.LAST_LINK_S] + ["reload", None] * waits_on
 
 
 def test_the_facts_show_a_rollback_that_is_under_way(guarded, guard):

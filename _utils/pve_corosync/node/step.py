@@ -173,25 +173,12 @@ class StepExecutor:
             self.back_up(before)  # pmxcfs is about to replace it
         if self.is_writer:
             self.write_cluster()
-        overdue = None
-        while self.remaining() > 0 and not self.has_version():
-            if overdue is None and files.read(self.path) == self.data:
-                overdue = time.monotonic() + RELOAD_OVERDUE
-                self.record_time("write")
-            if overdue is not None and time.monotonic() > overdue:
-                answer = daemon.reload(timeout=max(1.0, self.remaining()))
-                self.record_time("reload")
-                reason = "" if answer["accepted"] else f": {answer['text']}"
-                text = f"pmxcfs wrote the local file but no reload came: reloaded here{reason}"
-                self.outcome["notes"].append(text)
-                overdue = math.inf
-            time.sleep(POLL_S if overdue and overdue < math.inf else 0.1)
-        if self.step.get("trial"):  # that link does not connect any more once a peer has blocked it
-            self.wait(max(TRIAL_S, self.remaining() / 3))
-        elif leaves_one_link(self.step):
+        if leaves_one_link(self.step) and not self.step.get("trial"):
             self.wait_on_last_link()
         else:
-            self.wait()
+            self.await_reload()
+            # a link on trial does not connect any more once a peer has blocked it
+            self.wait(max(TRIAL_S, self.remaining() / 3) if self.step.get("trial") else MAX_DEADLINE)
         if not self.outcome["missing"] and files.read(self.path) != self.data:
             text = "does not hold the bytes of the cluster file: see journalctl -u pve-cluster"
             self.fail(f"{self.path} {text}")
@@ -362,6 +349,22 @@ class StepExecutor:
 
     # -- the daemon
 
+    def await_reload(self) -> None:
+        """Wait until the daemon runs the cluster file, and reload if pmxcfs does not."""
+        overdue = None
+        while self.remaining() > 0 and not self.has_version():
+            if overdue is None and files.read(self.path) == self.data:
+                overdue = time.monotonic() + RELOAD_OVERDUE
+                self.record_time("write")
+            if overdue is not None and time.monotonic() > overdue:
+                answer = daemon.reload(timeout=max(1.0, self.remaining()))
+                self.record_time("reload")
+                reason = "" if answer["accepted"] else f": {answer['text']}"
+                text = f"pmxcfs wrote the local file but no reload came: reloaded here{reason}"
+                self.outcome["notes"].append(text)
+                overdue = math.inf
+            time.sleep(POLL_S if overdue and overdue < math.inf else 0.1)
+
     def reload_until_running(self) -> tuple[list[str] | None, str]:
         """Reload until the daemon runs the version. Return the refusals (None on success) and last message.
 
@@ -429,7 +432,7 @@ class StepExecutor:
             self.outcome["seconds"].setdefault(part, round(offset + seconds, 3))
 
     def wait_on_last_link(self) -> None:
-        """Wait for a step that leaves one link, and give up early if that has failed."""
+        """Wait for a step that leaves one link; give up early if that fails, as even a reload may hang."""
         with timed_write.sample_retransmits() as counts:
             self.wait(LAST_LINK_S)
         if not self.outcome["missing"]:
@@ -437,6 +440,7 @@ class StepExecutor:
         (link,) = conf.parse(self.step["conf"]).links().values()
         nodes = {self.node}.union(*self.list_awaited_peers().values())
         if not has_link_failed(self.node, {name: link["addresses"][name] for name in nodes}, counts):
+            self.await_reload()
             self.wait()
 
     def list_awaited_peers(self) -> dict[int, list[str]]:
