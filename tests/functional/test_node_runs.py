@@ -111,11 +111,17 @@ def test_a_failed_automatic_failback_names_one_command_and_is_not_repeated_at_on
         prepare(world, "highstate")
         world.pillar["failback"] = "auto"
         Relapse(world, changes, "cut")
-        states = [row for name in world.running for row in world.highstate(name).values()]
-        comments = [row["comment"] for row in states if not row["result"]]
+        comments = []
+        for name in world.running:
+            has_fired = any(guard.record.get("failed") for guard in world.nodes.guards.values())
+            states = world.highstate(name).values()
+            comments += [(row["comment"], has_fired) for row in states if not row["result"]]
         assert comments
-        for comment in comments:
-            assert list_commands(comment) == [world.ask_status()["command"]] and "->" not in comment
+        status = world.ask_status()
+        for comment, has_fired in comments:
+            # until the guards fire, nothing says that the nodes will roll back
+            earlier = [[failback_site.FAILOVER]] if status["kind"] == "busy" and not has_fired else []
+            assert list_commands(comment) in [[status["command"]], *earlier] and "->" not in comment
         world.nodes.sleep(70)
         world.fire_timers()
         set_down(world)
