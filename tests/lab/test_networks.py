@@ -138,14 +138,20 @@ def test_there_and_back_with_a_highstate_in_between(site, links, primary, down):
 
 #: a file of pve1, and a text that it has from a moment of the failover on.
 MOMENTS = {
-    "names": ("/etc/hosts", address("pve1", "fourth")),
+    "names": ("/etc/hosts", address("pve1", "public")),
     "certificates": ("/etc/pve/priv/pve-corosync.json", "certificate"),
 }
-FAULTS = {
-    "loss": lambda lab: lab.lose_packets("fourth", 30),
-    "cut": lambda lab: lab.cut("fourth"),
-    "large": lambda lab: lab.drop_large_packets("fourth"),
-}
+FAULTS = {"loss": "numgen random mod 100 < 30", "cut": "", "large": "meta length gt 1000"}
+
+
+def disturb_public(lab, match):
+    """Drop packets between the nodes, and none of the master."""
+    peers = ", ".join(address(node, "public") for node in lab.nodes)
+    chain = f"type filter hook prerouting priority -300; iif != lo ip saddr {{ {peers} }} {match} drop;"
+    for node in lab.nodes:
+        lab.exec(
+            node, ["nft", "-f", "-"], stdin=f"table inet fault {{ chain in {{ {chain} }}; }}", check=True
+        )
 
 
 @pytest.mark.parametrize(
@@ -157,9 +163,6 @@ FAULTS = {
     ],
 )
 def test_a_failover_leaves_a_substitute_that_fails_during_the_run(site, moment, fault):
-    degraded = "{links: {0: {network: fourth}}, primary: fourth}"
-    site.write(MASTER, MORE_PILLAR, f"corosync: {{layouts: {{degraded: {degraded}}}}}\n")
-    site.salt("pve*", "saltutil.refresh_pillar", "wait=True", check=True)
     path, text = MOMENTS[moment]
     site.cut("vrack")
     wait_for(lambda: not any(map(site.quorate, site.nodes)), 40, what="the nodes to lose quorum")
@@ -171,11 +174,13 @@ def test_a_failover_leaves_a_substitute_that_fails_during_the_run(site, moment, 
             every=0.1,
             what=moment,
         )
-        FAULTS[fault](site)
+        assert not command.done(), command.result()
         begun = time.time()
+        disturb_public(site, FAULTS[fault])
         done = command.result()
         longest = max(monitor.find_longest_gap(node, begun) for node in site.nodes)
     print(done.stderr, done.stdout, f"longest time without a write: {longest:.0f} s", sep="\n")
     assert done.returncode == 0 and longest < SAFE_LOSS
+    assert "links to degraded" in done.stderr and "links to avoid-public+vrack" in done.stderr
     assert all(map(site.healthy, site.nodes))
-    assert not {*members(site, "pve1").values()} & {address(node, "fourth") for node in site.nodes}
+    assert not {*members(site, "pve1").values()} & {address(node, "public") for node in site.nodes}
