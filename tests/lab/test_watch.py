@@ -57,6 +57,7 @@ def test_a_flap_a_cut_and_the_way_home(watched):
 def test_a_mistyped_key_keeps_the_beacon_and_the_failover(watched):
     lab = watched
     policy(lab, hold="5s", healthy_for="10m")
+    lab.salt("pve*", "saltutil.refresh_pillar", "wait=True", check=True)  # the last good one is the nodes'
     assert run(lab, "corosync.status")[0] == 0
     lab.write(MASTER, MORE_PILLAR, json.dumps({"corosync": {"wacth": {"failover": "degraded"}}}))
     lab.salt("pve*", "saltutil.refresh_pillar", "wait=True", check=True)
