@@ -190,7 +190,7 @@ def _prepare(world, name, function):
         world.pillar["watch"] = {"failover": "degraded", "hold": 2, "home": "auto"}
     if name.endswith("_token"):  # the pillar has changed, and nothing was applied yet
         world.pillar["token"] = 5000
-    if name == "apply_again":  # the first one has moved only the links
+    if name in ("apply_again", "status_away", "status_away_cut"):  # a run has moved only the links
         hosts = {node: row["addresses"]["vrack"] for node, row in world.pillar["nodes"].items()}
         for node, daemon in world.sim.daemons.items():
             daemon.hosts, daemon.published = dict(hosts), hosts[node]
@@ -302,6 +302,7 @@ ANSWERED = {
     "pmxcfs.members": {},
     "pmxcfs.state": {},
     "pve_certs.facts": {},
+    "pve_certs.update": {"services": True},
     "pve_firewall.admit": {"networks": {"vrack": {"pve1": "10.66.0.1"}}, "ports": [5405]},
     "pve_firewall.apply": {"test": True},
     "pve_firewall.remove": {},
