@@ -286,9 +286,14 @@ class _RebootChecks(NodeChecks):
         """Check that quorum is worth something: the nodes that stay must be able to write."""
         members = self.cluster.members
         unlinked = [name for name, node in members.items() if node.quorate and list_unheard_members(node)]
+        unwritable = [
+            name
+            for name, node in members.items()
+            if node.write_refused or (name != self.node.name and node.quorate and not node.writable)
+        ]
         if hanging := [name for name, node in members.items() if node.write_hangs]:
             yield self._fail("writes", "reboot-writes", nodes=hanging)
-        elif unwritable := [name for name, node in members.items() if node.quorate and not node.writable]:
+        elif unwritable:
             yield self._fail("writes", "reboot-writes", "unwritable", nodes=unwritable)
         elif disturbed := list_stalled_nodes(self.cluster) or unlinked:
             yield self._fail("writes", "reboot-writes", "unstable", nodes=disturbed)

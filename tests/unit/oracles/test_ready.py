@@ -115,6 +115,8 @@ class Site:
         left = {node for group in sim.partitions() if sim.quorate(group) for node in group}
         if had - left - {name}:
             return "others lose quorum", False
+        if any(sim.daemons[node].hung or not sim.daemons[node].mounted for node in left):
+            return "a node that stays cannot write, so it takes over no guest", False
         lacks = self.lacks.get(name, ())
         sim.gone |= {(net, name) for net in lacks}
         others = [other.version for other in sim.daemons.values() if other.runs]
