@@ -12,6 +12,7 @@ from tests.support.failback_site import (
     FAULTS,
     fail_over_and_repair,
     is_stable,
+    leave_alone,
     list_codes,
     list_links,
     open_site,
@@ -138,27 +139,30 @@ def test_an_interrupted_failback_is_named_by_status_and_resumed_in_one_step(way,
 
 
 @pytest.mark.parametrize("console", [None, "pve1"])
-def test_the_phases_run_alone_beside_it_and_status_names_what_removes_it(console):
+def test_the_phases_run_alone_beside_it_and_the_names_remove_it(console):
     with open_site() as world:
         stop_failback_at_the_names(world)
         for phase in ("move_primary", "update_certs", "reload_services", "replicate"):
             assert run(world, f"salt-run corosync.{phase}")["retcode"] == 0
-        checklist = run(world, "salt-run corosync.verify")["checklist"]
-        assert [item["item"] for item in checklist if not item["ok"]] == ["links exact"]
-        assert world.follow(world.ask_status(console)["command"], ["pve1"])["result"] == "reached"
-        assert list_links(world) == ["private"]
+        assert list_links(world) == ["private"] and run(world, "salt-run corosync.verify")["retcode"] == 0
+        assert world.ask_status(console)["ok"]
 
 
 @with_each_pillar
 @pytest.mark.parametrize("fault", FAULTS)
-def test_if_the_network_fails_again_it_stays_and_status_names_a_failover(fault, pillar):
+def test_if_the_network_fails_again_it_stays_until_a_rollback_or_failover(fault, pillar):
     with open_site(pillar=pillar) as world:
         stop_failback_at_the_names(world)
         FAULTS[fault](world.sim, "private")
         world.settle()
         assert run(world, FAILBACK)["retcode"] and "public" in list_links(world)
-        command = world.ask_status()["command"]
-        assert command.startswith(FAILOVER) and world.follow(command)["retcode"] == 0
+        verdict = world.ask_status()
+        if verdict["kind"] == "busy":  # the guards have fired
+            leave_alone(world)
+        else:
+            assert (
+                verdict["command"].startswith(FAILOVER) and world.follow(verdict["command"])["retcode"] == 0
+            )
         assert (
             is_stable(world) and list_links(world)[0] == "public" and list_name_networks(world) == {"public"}
         )

@@ -17,6 +17,7 @@ from pve_corosync.run.run import Interrupted
 from tests.support.failback_site import (
     FAILBACK,
     is_stable,
+    leave_alone,
     list_codes,
     list_links,
     open_site,
@@ -27,14 +28,6 @@ from tests.support.incidents.world import Killed
 from tests.support.relapse import FAULTS, WAYS, Relapse, prepare
 
 pytestmark = pytest.mark.slow
-
-
-def leave_alone(world):
-    """Let the nodes do what they do without an operator."""
-    for _ in range(int(RUN_FIRST_S)):
-        world.nodes.sleep(2)
-        world.nodes.wake()
-        world.fire_timers()
 
 
 def follow_status(world):

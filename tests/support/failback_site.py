@@ -3,6 +3,7 @@
 import contextlib
 
 from pve_corosync import conf
+from pve_corosync.cluster.write_guard import RUN_FIRST_S
 from pve_corosync.pillar.link_options import rank_links
 
 from tests.support.incidents.sequence import Sequence
@@ -65,3 +66,11 @@ def fail_over_and_repair(world, network):
 
 def list_links(world):
     return rank_networks(world, world.sim.daemons["pve1"].local)
+
+
+def leave_alone(world):
+    """Let the nodes do what they do without an operator."""
+    for _ in range(int(RUN_FIRST_S)):
+        world.nodes.sleep(2)
+        world.nodes.wake()
+        world.fire_timers()

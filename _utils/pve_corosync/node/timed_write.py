@@ -6,7 +6,6 @@ import contextlib
 import contextvars
 import errno
 import os
-import re
 import threading
 import time
 from collections.abc import Iterator
@@ -14,7 +13,7 @@ from typing import Any
 
 from pve_corosync.cluster import blame, writes
 from pve_corosync.node import daemon, etc_pve, etc_pve_client, files
-from pve_corosync.tools import corosync
+from pve_corosync.tools import corosync, system
 
 #: seconds between two samples of Totem's retransmits. A sound write has ended before the first.
 SAMPLE_S = 0.6
@@ -94,6 +93,5 @@ def _keep_sampling(counts: list[int], has_ended: threading.Event) -> None:
 def _read_io_pressure() -> float | None:
     """Return the percentage of the last 10 s in which some task waited for a disk; None if not known."""
     with contextlib.suppress(OSError):
-        if match := re.match(r"some avg10=(\d+\.\d+)", files.read_text(files.path(IO_PRESSURE))):
-            return float(match[1])
+        return system.parse_pressure(files.read_text(files.path(IO_PRESSURE)))
     return None

@@ -12,7 +12,7 @@ TASKS = {
     "Change a link": "plan apply confirm",
     "A network is down": "failover failback many",
     "Prepare": "pillar probe watch device",
-    "Maintain nodes": "ready reboot restart rebuild remove",
+    "Maintain nodes": "ready reboot restart rebuild recover remove",
     "Repeat one phase": "move_primary update_certs reload_services replicate",
     "Past runs": "journal report",
 }

@@ -5,6 +5,7 @@ and what units do (``systemctl show``).
 from __future__ import annotations
 
 import ipaddress
+import re
 import sys
 from collections.abc import Iterable
 
@@ -195,6 +196,12 @@ def is_catching_hangup(status: str) -> bool | None:
 def has_pending_reload(log: str) -> bool:
     """Return whether a daemon of PVE has got SIGHUP and has not acted on it yet, from its log."""
     return [line for line in split_lines(log) if line in (SIGNALLED, EXECUTING)][-1:] == [SIGNALLED]
+
+
+def parse_pressure(text: str) -> float | None:
+    """Return the percentage of the last 10 s in which some task waited, from a file in ``/proc/pressure``."""
+    match = re.match(r"some avg10=(\d+\.\d+)", text)
+    return float(match[1]) if match else None
 
 
 def _number(text: str | None) -> int:

@@ -134,7 +134,12 @@ def test_a_node_without_a_pillar_is_told():
 
 def test_whoever_asks_all_nodes_is_told(tmp_path):
     facts = {"node": "pve1", "runtime": None, "links": {}, "pmxcfs": {"mounted": False, "writable": False}}
-    pillar = {"cluster_name": "prod", "nodes": {"pve1": {}}}
+    pillar = {
+        "cluster_name": "prod",
+        "nodes": {"pve1": {"nodeid": 1, "addresses": {"vrack": "10.66.0.1"}}},
+        "layouts": {"nominal": {"links": {0: {"network": "vrack"}}, "primary": "vrack"}},
+        "layout": "nominal",
+    }
     site = managed_cluster.ManagedCluster(
         master.Master(
             {"cachedir": str(tmp_path)},

@@ -5,6 +5,7 @@ import pathlib
 import re
 
 import yaml
+from pve_corosync.history import journal
 
 from tests.support.source_trees import nodes
 
@@ -19,6 +20,8 @@ def name_of(node):
     """The name of an event as the page has it, None where it is made elsewhere."""
     if isinstance(node, ast.Constant):
         return node.value
+    if isinstance(node, ast.Name) and node.id == "OUTAGE":
+        return journal.OUTAGE
     if isinstance(node, ast.JoinedStr):
         parts = [
             part.value if isinstance(part, ast.Constant) else HOLES[ast.unparse(part.value)]

@@ -23,6 +23,7 @@ PARSERS = ("tools", "conf", "cluster/compat.py", "adapters/salt_pillar.py", "ada
 CODES = {
     *("broken off", "not true", "under way"),  # results
     *("primary network", "backup link", "exit checklist", "quorum device"),  # phases
+    "going back",  # an event
     *("links connected", "cluster file system"),  # items of the checklist
     *("reboot begins", "maintenance begins", "maintenance ended", "the layout is active"),  # events
     "left alone",  # what was done to a service

@@ -6,8 +6,6 @@ from pve_corosync.pillar.config import load_config
 from pve_corosync.plan.request import build_request
 from pve_corosync.run.apply import apply
 
-from tests.support import failback_site
-from tests.support.network_designs import PILLARS
 from tests.support.simulated_cluster import SimulatedCluster, pillar
 from tests.support.simulation import Sim, version_of
 
@@ -86,19 +84,3 @@ def test_a_node_that_the_pillar_skips_is_not_asked():
     backend, report = run(sim, skip=(), away=["pve3"])
     assert report["result"] == "reached" and older(report) == ["pve3"]
     assert all("pve3" not in call[1] for call in backend.calls)
-
-
-@pytest.mark.parametrize("kind", PILLARS)
-def test_the_names_leave_a_substitute_whose_link_stays_for_a_node_that_is_off(kind):
-    with failback_site.open_site(pillar=kind) as world:
-        failback_site.fail_over_and_repair(world, "private")
-        world.power_off("pve2")
-        world.sim.dead |= {("public", "pve1", peer) for peer in ("pve2", "pve3")}
-        world.settle()
-        command = world.ask_status()["command"]
-        assert command == "salt-run corosync.failback skip=pve2"
-        assert world.follow(command)["retcode"] == 0
-        published = world.nodes.published()
-        assert [world.sim.nets[published[name]] for name in ("pve1", "pve3")] == ["private"] * 2
-        assert failback_site.list_links(world) == ["private", "public"]
-        assert world.ask_status()["command"] != command

@@ -37,6 +37,7 @@ VALUES = {
     "a mapping": ({"a": "b"}, ["a", 1, True, []]),
     "a list of names of runs": (["run1"], ["run1", 1, True, {}, [""], [None]]),
     "a list": ([], ["a", 1, True, {}]),
+    "started, stopped": ("disabled", ["running", "", 1, [], {}]),
     "freeze, ignore": ("freeze", ["melt", "", 1, [], {}]),
     "'', files, restart": ("", ["x", 1, [], {}]),
     "live, restart": ("live", ["x", "", 1, [], {}]),
