@@ -343,16 +343,27 @@ def code(caller: str) -> dict:
     folder = next((path for path in (base / "modules", base / "_modules") if path.is_dir()), None)
     modules = None
     if folder:  # each module of ours that matters names the package somewhere
-        ours = [path for path in folder.glob("*.py") if b"pve_corosync" in (read(str(path)) or b"")]
-        modules = _digest(folder, ours)
-    return {"core": _digest(core, core.rglob("*.py")), "modules": modules}
+        sources = _read_sources(str(folder))
+        modules = _digest({name: data for name, data in sources.items() if b"pve_corosync" in data})
+    return {"core": _digest(_read_sources(str(core), recursive=True)), "modules": modules}
 
 
-def _digest(base: pathlib.Path, paths: Iterable[pathlib.Path]) -> str:
+def _read_sources(folder: str, recursive: bool = False, prefix: str = "") -> dict[str, bytes]:
+    """Return ``{relative path: content}`` of the Python files. Every check asks, and pathlib is slow."""
+    sources = {}
+    with contextlib.suppress(FileNotFoundError), os.scandir(folder) as entries:  # a sync may be removing it
+        for entry in entries:
+            if entry.name.endswith(".py"):
+                sources[prefix + entry.name] = read(entry.path) or b""
+            elif recursive and entry.name != "__pycache__" and entry.is_dir():
+                sources |= _read_sources(entry.path, recursive, f"{prefix}{entry.name}/")
+    return sources
+
+
+def _digest(sources: dict[str, bytes]) -> str:
     total = hashlib.sha256()
-    for path in sorted(paths):
-        data = hashlib.sha256(read(str(path)) or b"").digest()
-        total.update(str(path.relative_to(base)).encode() + b"\0" + data)
+    for name, data in sorted(sources.items()):
+        total.update(name.encode() + b"\0" + hashlib.sha256(data).digest())
     return total.hexdigest()[:12]
 
 
