@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from pve_corosync import commands
-from pve_corosync.cluster import absent_members, loss
+from pve_corosync.cluster import absent_members, quorum_loss
 from pve_corosync.cluster.cluster import components
 from pve_corosync.cluster.node import Presence
 from pve_corosync.diagnosis import rejoin
@@ -142,7 +142,9 @@ def advise_restart(diagnosis: Diagnosis) -> tuple[str, Command]:
         return format_message("hung/stop", nodes=older), diagnosis.node_command(
             older, "service.stop corosync"
         )
-    lost = loss.predict_loss(diagnosis.topology.cluster, *(diagnosis.nodes[name] for name in diagnosis.hung))
+    lost = quorum_loss.predict_loss(
+        diagnosis.topology.cluster, *(diagnosis.nodes[name] for name in diagnosis.hung)
+    )
     key = "hung/needed" if lost and lost.losers else "hung/restart"
     return format_message(key, nodes=diagnosis.hung), diagnosis.node_command(
         diagnosis.hung, "service.restart corosync"

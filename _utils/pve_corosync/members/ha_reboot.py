@@ -10,7 +10,7 @@ from collections.abc import Iterable
 
 from pve_corosync import commands
 from pve_corosync.cluster.ha_evacuation import STALL_S, Evacuation, is_in_maintenance
-from pve_corosync.cluster.loss import predict_loss
+from pve_corosync.cluster.quorum_loss import predict_loss
 from pve_corosync.findings import Finding, found
 from pve_corosync.members.procedure import Procedure, Stopped, stop_on_findings
 from pve_corosync.messages import format_message

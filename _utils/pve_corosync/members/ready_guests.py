@@ -9,7 +9,7 @@ from enum import Enum, auto
 from pve_corosync import commands
 from pve_corosync.cluster import response_schemas
 from pve_corosync.cluster.ha_services import MOVING
-from pve_corosync.cluster.loss import Loss
+from pve_corosync.cluster.quorum_loss import Loss
 from pve_corosync.findings import Finding
 from pve_corosync.members import ha_reboot
 from pve_corosync.members.ready_check import Check, NodeChecks

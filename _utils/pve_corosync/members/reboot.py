@@ -12,7 +12,7 @@ from typing import Any
 from pve_corosync.api.errors import RunError, bad_argument
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.ha import list_armed_nodes
-from pve_corosync.cluster.loss import predict_loss
+from pve_corosync.cluster.quorum_loss import predict_loss
 from pve_corosync.cluster.response_schemas import checked
 from pve_corosync.diagnosis import verdict
 from pve_corosync.findings import Finding, check_force, found
