@@ -58,7 +58,7 @@ NOTE = "/run/pve-corosync/watch.json"
 
 #: a daemon loses pings in its first seconds, whatever the network does.
 FRESH_S = 15
-#: the rule of ``cluster/flapping.py``, which a beacon cannot import. A test keeps the two equal.
+#: the rule of ``cluster/networks/flapping.py``, which a beacon cannot import. A test keeps the two equal.
 FLAP_FAILURES = 3
 FLAP_WINDOW_S = 120
 FLAP_RECENT_S = 45

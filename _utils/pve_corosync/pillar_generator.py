@@ -13,9 +13,9 @@ from typing import Any
 from pve_corosync import addresses as ip
 from pve_corosync.api import exit_codes
 from pve_corosync.api.errors import RunError
-from pve_corosync.cluster import substitutes
 from pve_corosync.cluster.cluster import Cluster, components
-from pve_corosync.cluster.network_usage import find_usage, list_used_addresses
+from pve_corosync.cluster.networks import substitutes
+from pve_corosync.cluster.networks.network_usage import find_usage, list_used_addresses
 from pve_corosync.cluster.node import Node
 from pve_corosync.cluster.response_schemas import FACTS, checked
 from pve_corosync.cluster.responses import shorten_error

@@ -9,8 +9,8 @@ from _corosync_world import PUBLIC, VRACK, conf
 from _steps import local
 from _two_nodes import PILLAR
 from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.cluster.networks.write_guard import has_change_failed
 from pve_corosync.cluster.node import Node
-from pve_corosync.cluster.write_guard import has_change_failed
 from pve_corosync.node import files, runs, step, write_guard
 from pve_corosync.pillar.config import load_config
 from salt.exceptions import CommandExecutionError, SaltInvocationError
@@ -106,7 +106,7 @@ def test_with_one_link_left_it_ends_and_lifts_its_block(guarded, guard, monkeypa
     ids=["a slow disk", "loss", "large packets are dropped", "a filter limits echoes"],
 )
 def test_echoes_decide_while_a_write_fails(guard, monkeypatch, burst, state):
-    monkeypatch.setattr("pve_corosync.cluster.write_guard.FAILED_AFTER_S", 5)
+    monkeypatch.setattr("pve_corosync.cluster.networks.write_guard.FAILED_AFTER_S", 5)
     result = {"sent": 100, "limit": None, "mtu": 1500} | burst
     monkeypatch.setattr("pve_corosync.node.burst._measure_path", lambda *ends: ends == PATH and result)
     guard.check()
@@ -116,7 +116,7 @@ def test_echoes_decide_while_a_write_fails(guard, monkeypatch, burst, state):
 
 
 def test_it_blocks_while_another_link_is_up_and_rolls_back_only_with_a_peer(guarded, guard, monkeypatch):
-    monkeypatch.setattr("pve_corosync.cluster.write_guard.STRANDED_S", 0)
+    monkeypatch.setattr("pve_corosync.cluster.networks.write_guard.STRANDED_S", 0)
 
     def check(*dead_links):
         guarded.daemon(dead_links=list(dead_links))

@@ -10,7 +10,7 @@ import pytest
 pytest.importorskip("salt")
 
 from pve_corosync.cluster.ha import SAFE_LOSS
-from pve_corosync.cluster.write_guard import LIFETIME_S, RUN_FIRST_S
+from pve_corosync.cluster.networks.write_guard import LIFETIME_S, RUN_FIRST_S
 from pve_corosync.messages import format_message
 from pve_corosync.run.run import Interrupted
 

@@ -3,7 +3,7 @@
 import contextlib
 
 from pve_corosync import conf
-from pve_corosync.cluster.write_guard import RUN_FIRST_S
+from pve_corosync.cluster.networks.write_guard import RUN_FIRST_S
 from pve_corosync.pillar.link_options import rank_links
 
 from tests.support.incidents.sequence import Sequence

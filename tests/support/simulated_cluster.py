@@ -25,7 +25,7 @@ import json
 
 from pve_corosync.api.settings import parse_settings
 from pve_corosync.cluster import compat
-from pve_corosync.cluster.last_link import LAST_LINK_S, leaves_one_link
+from pve_corosync.cluster.networks.last_link import LAST_LINK_S, leaves_one_link
 from pve_corosync.cluster.node import Node
 from pve_corosync.cluster.step_outcome import WRITES_STALLED, make_outcome
 from pve_corosync.cluster.writes import HANGING_S

@@ -4,7 +4,7 @@ import contextlib
 import json
 import re
 
-from pve_corosync.cluster.write_guard import list_preferred_addresses
+from pve_corosync.cluster.networks.write_guard import list_preferred_addresses
 from pve_corosync.node import burst, daemon, runs, subprocesses, write_guard
 from pve_corosync.node.systemd_timer import GUARD, ROLLBACK
 from pve_corosync.tools import pause_record

@@ -21,7 +21,7 @@ otherwise, and in a black hole, no write or reload gets through (measured on 3.1
 import itertools
 import math
 
-from pve_corosync.cluster.external_servers import describe_servers
+from pve_corosync.cluster.networks.external_servers import describe_servers
 from pve_corosync.pillar.layout import Layout, Link, Member
 
 from tests.support.simulated_daemon import Daemon, file_facts, nodeid, version_of

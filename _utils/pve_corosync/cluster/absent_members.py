@@ -1,6 +1,6 @@
 """What the other nodes see of a Corosync member that does not answer, or is skipped. Pure.
 
-``cluster/reach.py`` leaves such a node out, because runs are planned without it.
+``cluster/networks/reach.py`` leaves such a node out, because runs are planned without it.
 """
 
 from __future__ import annotations
@@ -8,9 +8,9 @@ from __future__ import annotations
 import itertools
 from collections.abc import Collection
 
-from pve_corosync.cluster import paths, quality
 from pve_corosync.cluster.cluster import Pair, in_order
-from pve_corosync.cluster.reach import NetworkView
+from pve_corosync.cluster.networks import paths, quality
+from pve_corosync.cluster.networks.reach import NetworkView
 
 
 def find_faults(view: NetworkView) -> dict[str, list[Pair]]:

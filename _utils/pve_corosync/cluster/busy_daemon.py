@@ -10,8 +10,8 @@ from __future__ import annotations
 from typing import Any
 
 from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.cluster.networks.quality import measure_path
 from pve_corosync.cluster.node import Node
-from pve_corosync.cluster.quality import measure_path
 
 
 def presume_busy_daemons(cluster: Cluster) -> Cluster:

@@ -14,7 +14,7 @@ import re
 from collections.abc import Iterable
 from typing import TYPE_CHECKING, Any
 
-from pve_corosync.cluster.quality import list_disturbing_paths
+from pve_corosync.cluster.networks.quality import list_disturbing_paths
 from pve_corosync.messages import format_message
 from pve_corosync.texts import split_lines
 

@@ -5,8 +5,9 @@ from __future__ import annotations
 from collections.abc import Collection
 
 from pve_corosync.addresses import canonical
-from pve_corosync.cluster import absent_members, pauses, quality, reach, substitutes, writes
+from pve_corosync.cluster import absent_members, pauses, writes
 from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.cluster.networks import quality, reach, substitutes
 from pve_corosync.cluster.node import Node
 
 

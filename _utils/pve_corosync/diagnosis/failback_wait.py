@@ -6,8 +6,8 @@ from dataclasses import dataclass
 from typing import cast
 
 from pve_corosync.cluster.layout_record import WATCH, LayoutRecord
-from pve_corosync.cluster.reach import NetworkState, NetworkView
-from pve_corosync.cluster.stability import StablePeriod, compute_wait, extend_period
+from pve_corosync.cluster.networks.reach import NetworkState, NetworkView
+from pve_corosync.cluster.networks.stability import StablePeriod, compute_wait, extend_period
 from pve_corosync.messages import format_message
 from pve_corosync.pillar.config import ClusterConfig
 from pve_corosync.texts import lasting

@@ -11,10 +11,10 @@ import itertools
 from collections.abc import Collection, Iterable, Iterator
 from functools import cached_property
 
-from pve_corosync.cluster import reach, substitutes
 from pve_corosync.cluster.active_layout import find_record, runs_links_of
 from pve_corosync.cluster.layout_record import ASKED, LayoutRecord
-from pve_corosync.cluster.network_usage import Usage
+from pve_corosync.cluster.networks import reach, substitutes
+from pve_corosync.cluster.networks.network_usage import Usage
 from pve_corosync.diagnosis.diagnosis import Diagnosis
 from pve_corosync.diagnosis.failover_search import Failover, Reason
 from pve_corosync.pillar import derived_layouts

@@ -8,8 +8,8 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from pve_corosync import commands
-from pve_corosync.cluster.flapping import list_flapping_pairs
-from pve_corosync.cluster.reach import NetworkState
+from pve_corosync.cluster.networks.flapping import list_flapping_pairs
+from pve_corosync.cluster.networks.reach import NetworkState
 from pve_corosync.diagnosis.diagnosis import Command, Conclusion, Diagnosis
 from pve_corosync.messages import format_message
 from pve_corosync.verification.services import check_services

@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Collection
 from dataclasses import replace
 
-from pve_corosync.cluster import reach
 from pve_corosync.cluster.cluster import Cluster
-from pve_corosync.cluster.network_usage import Usage, find_unlocated_storages, find_usage
-from pve_corosync.cluster.shared_link import find_shared_link
+from pve_corosync.cluster.networks import reach
+from pve_corosync.cluster.networks.network_usage import Usage, find_unlocated_storages, find_usage
+from pve_corosync.cluster.networks.shared_link import find_shared_link
 from pve_corosync.messages import format_message
 
 

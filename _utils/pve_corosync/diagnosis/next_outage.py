@@ -10,8 +10,8 @@ from dataclasses import dataclass
 from typing import Any
 
 from pve_corosync import commands
-from pve_corosync.cluster import substitutes
 from pve_corosync.cluster.cluster import Cluster, Pair, components, in_order
+from pve_corosync.cluster.networks import substitutes
 from pve_corosync.cluster.topology import Topology
 from pve_corosync.diagnosis.diagnosis import Command, Conclusion, Diagnosis, pick_command, summarize_findings
 from pve_corosync.diagnosis.failover_choice import choose_failover, choose_move, has_traffic_on

@@ -6,8 +6,8 @@ from collections.abc import Iterator, Mapping
 from typing import Any
 
 from pve_corosync import addresses as ip
-from pve_corosync.cluster import substitutes
 from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.cluster.networks import substitutes
 from pve_corosync.commands import FAILOVER
 from pve_corosync.findings import Finding, found
 from pve_corosync.pillar.layout import Layout

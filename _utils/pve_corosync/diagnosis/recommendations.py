@@ -8,8 +8,8 @@ from dataclasses import replace
 from typing import Any
 
 from pve_corosync import commands
-from pve_corosync.cluster import reach, substitutes
 from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.cluster.networks import reach, substitutes
 from pve_corosync.conf.links import PRECISION
 from pve_corosync.conf.startup_settings import list_enabled_options
 from pve_corosync.diagnosis.link_bonds import check_bonds

@@ -9,11 +9,11 @@ from __future__ import annotations
 from collections.abc import Collection
 
 from pve_corosync import conf
-from pve_corosync.cluster import paths, quality, traffic
 from pve_corosync.cluster.cluster import Cluster, in_order, texts_of
 from pve_corosync.cluster.conf_copies import Text
+from pve_corosync.cluster.networks import paths, quality, traffic
+from pve_corosync.cluster.networks.reach import NetworkView
 from pve_corosync.cluster.node import Node
-from pve_corosync.cluster.reach import NetworkView
 from pve_corosync.cluster.topology import Topology, address_sets
 from pve_corosync.conf import startup_settings
 from pve_corosync.messages import format_message

@@ -8,8 +8,8 @@ from typing import cast
 
 from pve_corosync.adapters.master import Master
 from pve_corosync.api.settings import SETTINGS
-from pve_corosync.cluster import reach
 from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.cluster.networks import reach
 from pve_corosync.pillar.config import ClusterConfig
 from pve_corosync.plan.request import build_request
 from pve_corosync.run.backend import MasterBackend

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from pve_corosync.cluster import reach
 from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.cluster.networks import reach
 from pve_corosync.cluster.node import Node
 from pve_corosync.pillar.layout import Layout
 

@@ -19,7 +19,7 @@ from pve_corosync.adapters import base, terminal
 from pve_corosync.adapters.node_journal import NodeJournal
 from pve_corosync.api.settings import parse_settings
 from pve_corosync.cluster.cluster import Cluster
-from pve_corosync.cluster.last_link import LAST_LINK_S, has_last_link_failed
+from pve_corosync.cluster.networks.last_link import LAST_LINK_S, has_last_link_failed
 from pve_corosync.cluster.node import Node
 from pve_corosync.cluster.responses import decode_cluster
 from pve_corosync.cluster.run_locks import drop_dead_locks

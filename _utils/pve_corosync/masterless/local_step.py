@@ -9,8 +9,9 @@ from dataclasses import dataclass, replace
 
 from pve_corosync import commands, conf
 from pve_corosync.addresses import canonical
-from pve_corosync.cluster import conf_copies, reach
+from pve_corosync.cluster import conf_copies
 from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.cluster.networks import reach
 from pve_corosync.cluster.node import Node
 from pve_corosync.cluster.topology import Topology
 from pve_corosync.conf.links import signatures

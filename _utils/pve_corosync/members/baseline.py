@@ -10,8 +10,8 @@ from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass, field
 from typing import Any, Literal, NamedTuple
 
-from pve_corosync.cluster import reach
 from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.cluster.networks import reach
 from pve_corosync.cluster.node import Node
 from pve_corosync.tools.corosync import GUESTS
 

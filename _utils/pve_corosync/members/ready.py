@@ -13,10 +13,11 @@ from typing import Any, TypeVar
 
 from pve_corosync import commands
 from pve_corosync.api import exit_codes
-from pve_corosync.cluster import reach, response_schemas
+from pve_corosync.cluster import response_schemas
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.ha import list_stalled_nodes
-from pve_corosync.cluster.network_usage import find_usage
+from pve_corosync.cluster.networks import reach
+from pve_corosync.cluster.networks.network_usage import find_usage
 from pve_corosync.cluster.quorum_loss import Loss, predict_loss
 from pve_corosync.cluster.topology import Topology
 from pve_corosync.cluster.writes import list_unheard_members

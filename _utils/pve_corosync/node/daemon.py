@@ -12,8 +12,8 @@ from collections.abc import Callable
 from typing import Any
 
 from pve_corosync.api.settings import FACTS_S
-from pve_corosync.cluster import external_servers
 from pve_corosync.cluster import facts as node_facts
+from pve_corosync.cluster.networks import external_servers
 from pve_corosync.node import etc_pve, etc_pve_client, files, subprocesses
 from pve_corosync.tools import corosync, system
 

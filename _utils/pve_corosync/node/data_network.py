@@ -6,7 +6,7 @@ import json
 from collections.abc import Collection, Sequence
 
 from pve_corosync.cluster import response_schemas
-from pve_corosync.cluster.move_guard import Addresses
+from pve_corosync.cluster.networks.move_guard import Addresses
 from pve_corosync.node import cluster_file, etc_pve_client, files, primary_network, stored_records
 from pve_corosync.tools import datacenter
 

@@ -12,9 +12,9 @@ from typing import Any
 
 from pve_corosync import addresses as ip
 from pve_corosync import conf
-from pve_corosync.cluster import external_servers, flapping
 from pve_corosync.cluster import facts as node_facts
 from pve_corosync.cluster.facts import CLUSTER_FW
+from pve_corosync.cluster.networks import external_servers, flapping
 from pve_corosync.cluster.node import Node
 from pve_corosync.node import (
     boot_network,

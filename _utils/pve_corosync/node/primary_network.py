@@ -11,7 +11,7 @@ from typing import Any
 
 from pve_corosync import addresses as ip
 from pve_corosync import conf
-from pve_corosync.cluster.move_guard import ADMISSION_TIMEOUT, Admission, MoveGuard
+from pve_corosync.cluster.networks.move_guard import ADMISSION_TIMEOUT, Admission, MoveGuard
 from pve_corosync.cluster.node import Node
 from pve_corosync.messages import format_message
 from pve_corosync.node import (

@@ -15,7 +15,7 @@ from collections.abc import Iterator
 
 from pve_corosync import conf
 from pve_corosync.cluster.compat import TIMED_OUT
-from pve_corosync.cluster.last_link import LAST_LINK_S, leaves_one_link
+from pve_corosync.cluster.networks.last_link import LAST_LINK_S, leaves_one_link
 from pve_corosync.cluster.step_outcome import WRITES_STALLED, StepOutcome, make_outcome
 from pve_corosync.node import (
     cluster_file,

@@ -11,7 +11,8 @@ import time
 from collections.abc import Iterator
 from typing import Any
 
-from pve_corosync.cluster import blame, writes
+from pve_corosync.cluster import writes
+from pve_corosync.cluster.networks import blame
 from pve_corosync.node import daemon, etc_pve, etc_pve_client, files
 from pve_corosync.tools import corosync, system
 

@@ -10,8 +10,9 @@ import time
 from collections.abc import Iterable, Mapping
 from typing import Any
 
-from pve_corosync.cluster import blame, pauses, quality
+from pve_corosync.cluster import pauses
 from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.cluster.networks import blame, quality
 from pve_corosync.cluster.node import Node
 from pve_corosync.node import burst, daemon, etc_pve_client, timed_write
 from pve_corosync.node.wait import CHECK_TIMEOUT

@@ -1,6 +1,6 @@
 """The guard of this node's writes during a change: a program in a transient unit, without Salt or a master.
 
-It writes to ``/etc/pve`` and samples the links once a second (``cluster.write_guard`` has the rule). If the
+It writes to ``/etc/pve`` and samples the links once a second (``cluster.networks.write_guard`` has the rule). If the
 guarded network fails, it blocks that network's links and notes the failure in its record, which ends a step.
 If no run rolls back then, it starts this node's rollback. It ends when no other network has a link.
 """
@@ -21,7 +21,7 @@ if __name__ == "__main__":
     sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__)))))
 
 from pve_corosync.addresses import canonical
-from pve_corosync.cluster import write_guard
+from pve_corosync.cluster.networks import write_guard
 from pve_corosync.cluster.node import Node
 from pve_corosync.cluster.step_outcome import WRITES_STALLED
 from pve_corosync.conf import ConfError

@@ -9,9 +9,9 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
 
-from pve_corosync.cluster import reach
 from pve_corosync.cluster.active_layout import find_active_layouts
 from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.cluster.networks import reach
 from pve_corosync.cluster.pinned_layout import find_newest_record
 from pve_corosync.findings import Finding, found
 from pve_corosync.messages import format_message

@@ -11,9 +11,9 @@ import math
 from collections.abc import Iterable
 from dataclasses import dataclass, field
 
-from pve_corosync.cluster import quality, reach
 from pve_corosync.cluster.busy_daemon import is_presumed
 from pve_corosync.cluster.ha import SAFE_LOSS
+from pve_corosync.cluster.networks import quality, reach
 from pve_corosync.cluster.topology import Addresses, Pair, Topology, address_sets
 
 #: how long a node with an unstable path tries a reload before it blocks the link.

@@ -17,7 +17,7 @@ from pve_corosync.addresses import canonical
 from pve_corosync.cluster import compat, conf_copies
 from pve_corosync.cluster.boot_addresses import LOST, Fate
 from pve_corosync.cluster.cluster import Cluster, in_order
-from pve_corosync.cluster.network_usage import list_used_addresses
+from pve_corosync.cluster.networks.network_usage import list_used_addresses
 from pve_corosync.cluster.node import Node
 from pve_corosync.cluster.topology import Topology
 from pve_corosync.conf import startup_settings

@@ -10,10 +10,11 @@ import zlib
 from collections.abc import Mapping
 from typing import Any
 
-from pve_corosync.cluster import reach, response_schemas
+from pve_corosync.cluster import response_schemas
 from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.cluster.networks import reach
+from pve_corosync.cluster.networks.quality import LOW_MTU, rate_bursts
 from pve_corosync.cluster.node import Burst
-from pve_corosync.cluster.quality import LOW_MTU, rate_bursts
 from pve_corosync.plan.gaps import list_doubtful
 from pve_corosync.run.backend import NodeCaller
 from pve_corosync.tools import packets

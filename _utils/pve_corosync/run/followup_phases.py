@@ -11,9 +11,10 @@ from collections.abc import Callable, Collection
 from typing import Any
 
 from pve_corosync import commands
-from pve_corosync.cluster import certificates, compat, move_guard
+from pve_corosync.cluster import certificates, compat
 from pve_corosync.cluster.cluster import Cluster
-from pve_corosync.cluster.shared_link import is_replication_held
+from pve_corosync.cluster.networks import move_guard
+from pve_corosync.cluster.networks.shared_link import is_replication_held
 from pve_corosync.findings import Finding, errors, found
 from pve_corosync.messages import format_message
 from pve_corosync.plan import phases

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from pve_corosync.cluster import certificates
-from pve_corosync.cluster.shared_link import is_replication_held
+from pve_corosync.cluster.networks.shared_link import is_replication_held
 from pve_corosync.findings import Finding, found
 from pve_corosync.messages import format_message
 from pve_corosync.plan import phases

@@ -19,9 +19,9 @@ from typing import Any
 
 from pve_corosync import addresses as ip
 from pve_corosync import commands
-from pve_corosync.cluster import reach
 from pve_corosync.cluster.cluster import Cluster, in_order
-from pve_corosync.cluster.quality import LOW_MTU, Quality, estimate_loss
+from pve_corosync.cluster.networks import reach
+from pve_corosync.cluster.networks.quality import LOW_MTU, Quality, estimate_loss
 from pve_corosync.cluster.step_outcome import StepOutcome
 from pve_corosync.findings import Finding, errors, found, ordered
 from pve_corosync.messages import format_message

@@ -12,8 +12,8 @@ from functools import cached_property
 from typing import Any, TypeVar
 
 from pve_corosync import commands
-from pve_corosync.cluster import quality
 from pve_corosync.cluster.ha import list_armed_nodes
+from pve_corosync.cluster.networks import quality
 from pve_corosync.findings import Finding, found, ordered
 from pve_corosync.messages import format_message
 from pve_corosync.plan import phases

@@ -6,7 +6,7 @@ No test tells a repair from the pause between two failures, so time decides.
 from __future__ import annotations
 
 from pve_corosync.cluster.cluster import Cluster
-from pve_corosync.cluster.flapping import RECENT_S
+from pve_corosync.cluster.networks.flapping import RECENT_S
 from pve_corosync.findings import Finding, errors
 from pve_corosync.messages import format_message
 from pve_corosync.rules.networks import check_stability

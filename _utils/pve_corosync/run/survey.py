@@ -4,8 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Collection
 
-from pve_corosync.cluster import quality, reach, response_schemas, writes
+from pve_corosync.cluster import response_schemas, writes
 from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.cluster.networks import quality, reach
 from pve_corosync.findings import Finding
 from pve_corosync.plan import gaps, phases
 from pve_corosync.plan.gaps import Purpose

@@ -6,9 +6,9 @@ import json
 from typing import Any
 
 from pve_corosync import conf
-from pve_corosync.cluster import reach
 from pve_corosync.cluster.cluster import Cluster
-from pve_corosync.cluster.write_guard import has_guard_fired, make_failure_finding
+from pve_corosync.cluster.networks import reach
+from pve_corosync.cluster.networks.write_guard import has_guard_fired, make_failure_finding
 from pve_corosync.findings import Finding, found
 from pve_corosync.messages import format_message
 from pve_corosync.pillar import link_options

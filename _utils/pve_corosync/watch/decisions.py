@@ -12,7 +12,8 @@ from dataclasses import dataclass, replace
 from typing import Any
 
 from pve_corosync import commands
-from pve_corosync.cluster import ha, stability
+from pve_corosync.cluster import ha
+from pve_corosync.cluster.networks import stability
 from pve_corosync.diagnosis.network_users import list_fixed_users, list_users
 from pve_corosync.diagnosis.node_faults import NodeFault
 from pve_corosync.findings import Finding, found

@@ -9,11 +9,12 @@ from dataclasses import dataclass, field, replace
 from typing import Any
 
 from pve_corosync import addresses as ip
-from pve_corosync.cluster import absent_members, ha, quality, reach, response_schemas
+from pve_corosync.cluster import absent_members, ha, response_schemas
 from pve_corosync.cluster.active_layout import find_active_layouts, list_regained_networks
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.layout_record import LayoutRecord
-from pve_corosync.cluster.network_usage import Usage
+from pve_corosync.cluster.networks import quality, reach
+from pve_corosync.cluster.networks.network_usage import Usage
 from pve_corosync.cluster.node import Node
 from pve_corosync.cluster.responses import extract_error
 from pve_corosync.cluster.run_locks import is_stranded
@@ -97,7 +98,7 @@ class WatchedLink:
 
 @dataclass(frozen=True)
 class UnstableNetwork:
-    """A network that loses packets, drops large ones or keeps failing (``cluster/reach.py``)."""
+    """A network that loses packets, drops large ones or keeps failing (``cluster/networks/reach.py``)."""
 
     pairs: list[tuple[str, str]]
     text: str  #: the figure and the place, as status has them

@@ -9,7 +9,7 @@ import dataclasses
 from dataclasses import dataclass, field
 from typing import Any, TypeVar
 
-from pve_corosync.cluster.stability import StablePeriod
+from pve_corosync.cluster.networks.stability import StablePeriod
 
 T = TypeVar("T")
 

@@ -1,9 +1,9 @@
 """Whether a network or the nodes are at fault, and the evidence for that."""
 
 import pytest
-from pve_corosync.cluster import blame
-from pve_corosync.cluster.blame import Culprit, Evidence
-from pve_corosync.cluster.quality import rate_bursts
+from pve_corosync.cluster.networks import blame
+from pve_corosync.cluster.networks.blame import Culprit, Evidence
+from pve_corosync.cluster.networks.quality import rate_bursts
 from pve_corosync.tools import corosync, pause_record
 
 NOW = 1763900000.0

@@ -4,7 +4,7 @@ import itertools
 
 import pytest
 from pve_corosync.cluster import compat
-from pve_corosync.cluster.move_guard import MoveGuard
+from pve_corosync.cluster.networks.move_guard import MoveGuard
 from pve_corosync.tools import datacenter
 
 NODES = ("pve1", "pve2", "pve3")

@@ -3,9 +3,9 @@
 import json
 
 import pytest
-from pve_corosync.cluster import reach, substitutes
-from pve_corosync.cluster.external_servers import describe_servers
-from pve_corosync.cluster.network_usage import Usage, find_unlocated_storages, find_usage
+from pve_corosync.cluster.networks import reach, substitutes
+from pve_corosync.cluster.networks.external_servers import describe_servers
+from pve_corosync.cluster.networks.network_usage import Usage, find_unlocated_storages, find_usage
 from pve_corosync.run.survey import complete_facts
 from pve_corosync.tools import corosync
 

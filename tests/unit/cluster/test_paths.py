@@ -2,8 +2,8 @@
 
 import pytest
 from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.cluster.networks.paths import check_path
 from pve_corosync.cluster.node import Node
-from pve_corosync.cluster.paths import check_path
 
 ENDS = {"pve1": "10.20.0.1", "pve2": "10.20.0.2"}
 #: a node that was not asked.

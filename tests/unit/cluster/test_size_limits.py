@@ -2,8 +2,8 @@
 
 import pytest
 from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.cluster.networks.quality import measure_path
 from pve_corosync.cluster.node import Node
-from pve_corosync.cluster.quality import measure_path
 from pve_corosync.run.exchange import record_exchange
 
 ENDS = {"pve1": "10.66.0.1", "pve2": "10.66.0.2"}

@@ -1,7 +1,7 @@
 """What begins a network's stable period anew."""
 
 import pytest
-from pve_corosync.cluster.stability import extend_period
+from pve_corosync.cluster.networks.stability import extend_period
 
 KEPT = {"since": 100, "marks": [["pve1", "pve2", 1, 3]], "pings": [[500, 80]]}
 

@@ -3,7 +3,13 @@
 from dataclasses import replace
 
 import pytest
-from pve_corosync.cluster.write_guard import RUN_FIRST_S, STRANDED_S, GuardRule, GuardSample, is_rollback_due
+from pve_corosync.cluster.networks.write_guard import (
+    RUN_FIRST_S,
+    STRANDED_S,
+    GuardRule,
+    GuardSample,
+    is_rollback_due,
+)
 
 BOTH, ONE, NONE = frozenset({"pve2", "pve3"}), frozenset({"pve2"}), frozenset()
 SOUND = GuardSample(is_preferred=True, reached=BOTH, spare=BOTH, retransmits=7, token_s=3.65)

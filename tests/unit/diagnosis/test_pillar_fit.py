@@ -6,7 +6,7 @@ import json
 from unittest import mock
 
 import pytest
-from pve_corosync.cluster import substitutes
+from pve_corosync.cluster.networks import substitutes
 from pve_corosync.messages import format_message
 from pve_corosync.pillar.config import load_config, parse_pillar
 from pve_corosync.plan.request import build_request

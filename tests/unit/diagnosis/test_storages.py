@@ -1,8 +1,8 @@
 """No shared storage is passed over in silence, whatever its type."""
 
 import pytest
-from pve_corosync.cluster.external_servers import describe_servers
-from pve_corosync.cluster.network_usage import find_unlocated_storages, find_usage
+from pve_corosync.cluster.networks.external_servers import describe_servers
+from pve_corosync.cluster.networks.network_usage import find_unlocated_storages, find_usage
 from pve_corosync.diagnosis import status
 from pve_corosync.messages import format_message
 from pve_corosync.pillar.config import parse_pillar

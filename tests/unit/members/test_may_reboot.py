@@ -4,7 +4,7 @@ import dataclasses
 
 import pytest
 from pve_corosync import commands, render
-from pve_corosync.cluster import external_servers
+from pve_corosync.cluster.networks import external_servers
 from pve_corosync.cluster.response_schemas import checked
 from pve_corosync.diagnosis import status
 from pve_corosync.members import ready

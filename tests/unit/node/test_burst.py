@@ -4,7 +4,7 @@ import os
 import random
 
 import pytest
-from pve_corosync.cluster.quality import Quality, estimate_loss
+from pve_corosync.cluster.networks.quality import Quality, estimate_loss
 from pve_corosync.node import burst
 
 

@@ -4,7 +4,7 @@ import itertools
 import threading
 
 import pytest
-from pve_corosync.cluster import blame
+from pve_corosync.cluster.networks import blame
 from pve_corosync.node import subprocesses, timed_write
 
 

@@ -1,7 +1,7 @@
 """Migration and replication on Corosync's last link: a warning, and with HA armed no job is started."""
 
 import pytest
-from pve_corosync.cluster.shared_link import find_shared_link
+from pve_corosync.cluster.networks.shared_link import find_shared_link
 from pve_corosync.messages import format_message
 from pve_corosync.pillar.config import load_config
 from pve_corosync.plan.request import BEST_FAILOVER, build_request

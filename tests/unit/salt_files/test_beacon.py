@@ -6,7 +6,7 @@ import pathlib
 import pytest
 import yaml
 from pve_corosync import timespec
-from pve_corosync.cluster import flapping
+from pve_corosync.cluster.networks import flapping
 from pve_corosync.tools import link_log
 
 from _beacons import corosync as beacon

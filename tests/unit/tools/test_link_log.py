@@ -1,7 +1,7 @@
 """Links that flap, in lines that Corosync 3.1.9 has logged."""
 
 import pytest
-from pve_corosync.cluster.flapping import select_flaps
+from pve_corosync.cluster.networks.flapping import select_flaps
 from pve_corosync.tools.link_log import parse_failures
 
 DOWN = "  [KNET  ] link: host: 12 link: 0 is down"

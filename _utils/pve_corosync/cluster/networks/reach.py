@@ -1,8 +1,8 @@
 """The one view of the networks: for each network and pair of nodes up, unstable, down or not known. Pure.
 
-A path that loses packets is unstable (``cluster/quality.py``), whatever its link says at the moment.
+A path that loses packets is unstable (``cluster/networks/quality.py``), whatever its link says at the moment.
 Otherwise a link that both nodes run decides, unless a pause of Corosync explains that it is down. Without
-one, pings and carriers do (``cluster/paths.py``). What nothing shows is not known: it never counts as up, and
+one, pings and carriers do (``cluster/networks/paths.py``). What nothing shows is not known: it never counts as up, and
 raises no alarm.
 """
 
@@ -14,12 +14,13 @@ from collections.abc import Collection, Mapping
 from functools import cached_property, lru_cache
 from typing import Any
 
-from pve_corosync.cluster import paths, pauses, response_schemas, substitutes, traffic
+from pve_corosync.cluster import pauses, response_schemas
 from pve_corosync.cluster.active_layout import list_regained_networks
-from pve_corosync.cluster.blame import Culprit
 from pve_corosync.cluster.cluster import Cluster, Pair, in_order
-from pve_corosync.cluster.network_usage import Usage, find_usage
-from pve_corosync.cluster.quality import (
+from pve_corosync.cluster.networks import paths, substitutes, traffic
+from pve_corosync.cluster.networks.blame import Culprit
+from pve_corosync.cluster.networks.network_usage import Usage, find_usage
+from pve_corosync.cluster.networks.quality import (
     Quality,
     blame_down_link,
     combine,

@@ -9,8 +9,8 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from pve_corosync.cluster import reach
 from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.cluster.networks import reach
 from pve_corosync.tools import datacenter
 
 

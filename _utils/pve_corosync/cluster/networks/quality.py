@@ -8,9 +8,10 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, replace
 from functools import lru_cache
 
-from pve_corosync.cluster import flapping, paths, pauses, traffic, writes
-from pve_corosync.cluster.blame import Culprit, Evidence, find_culprit
+from pve_corosync.cluster import pauses, writes
 from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.cluster.networks import flapping, paths, traffic
+from pve_corosync.cluster.networks.blame import Culprit, Evidence, find_culprit
 from pve_corosync.cluster.node import Burst, Node
 from pve_corosync.tools.packets import MTU_ROUNDS, SIZES
 
@@ -121,7 +122,7 @@ def list_disturbing_paths(cluster: Cluster) -> list[dict[str, str]]:
     """Return ``{node: address}`` of the unstable paths that Corosync sends on.
 
     One whose link is down counts, because knet returns to the preferred link whenever it is up for a moment.
-    If the writes of all members hang and no burst shows where, ``cluster/blame.py`` decides on each path that
+    If the writes of all members hang and no burst shows where, ``cluster/networks/blame.py`` decides on each path that
     carries them.
     """
     measured, stalled = [], []

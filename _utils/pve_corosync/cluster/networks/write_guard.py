@@ -1,7 +1,7 @@
 """The rule of the guard that each node runs while a change moves Corosync's traffic to another network. Pure.
 
 A guard only chooses between links. With one link left it has nothing to choose, and ends. A write that fails
-proves nothing by itself, so ``cluster.blame`` decides whether the guarded network is at fault.
+proves nothing by itself, so ``cluster.networks.blame`` decides whether the guarded network is at fault.
 """
 
 from __future__ import annotations
@@ -12,8 +12,9 @@ from typing import Any, Literal
 
 from pve_corosync import conf
 from pve_corosync.addresses import canonical
-from pve_corosync.cluster import blame, pauses, traffic
+from pve_corosync.cluster import pauses
 from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.cluster.networks import blame, traffic
 from pve_corosync.cluster.node import Node
 from pve_corosync.findings import Finding, found
 from pve_corosync.pillar.layout import Layout

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from typing import TypedDict
 
-from pve_corosync.cluster.quality import Quality, estimate_loss
+from pve_corosync.cluster.networks.quality import Quality, estimate_loss
 
 #: fewer lost pings than this prove nothing, however few were sent.
 FEW_PINGS = 5

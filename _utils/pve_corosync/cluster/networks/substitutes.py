@@ -9,7 +9,7 @@ from collections.abc import Collection
 
 from pve_corosync import addresses as ip
 from pve_corosync.cluster.cluster import Cluster
-from pve_corosync.cluster.network_usage import Usage, find_usage
+from pve_corosync.cluster.networks.network_usage import Usage, find_usage
 
 
 def find_portless(cluster: Cluster, network: str) -> list[str]:

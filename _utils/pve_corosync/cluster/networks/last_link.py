@@ -10,8 +10,8 @@ from collections.abc import Collection, Mapping
 from typing import Any
 
 from pve_corosync import conf
-from pve_corosync.cluster import quality
 from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.cluster.networks import quality
 
 #: seconds after which those who wait for the step check its link.
 LAST_LINK_S = 5.0
