@@ -55,7 +55,7 @@ def lasting(seconds: float) -> str:
 def on_purpose(planned: dict[str, Any], now: float) -> str:
     """Return until when a planned failover lasts, with its reason.
 
-    :param planned: of ``cluster.pinned_layout.get_planned_failover``.
+    :param planned: of ``cluster.layouts.pinned_layout.get_planned_failover``.
     """
     until = timespec.format_with_zone(planned["until"], planned.get("offset"), now)
     return f"on purpose until {until}" + (f" ({planned['why']})" if planned["why"] else "")

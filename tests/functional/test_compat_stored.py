@@ -12,7 +12,7 @@ from _pve_world import REPO, put
 from _two_nodes import members
 from pve_corosync import conf
 from pve_corosync.adapters import lookup
-from pve_corosync.cluster.layout_record import LayoutRecord
+from pve_corosync.cluster.layouts.layout_record import LayoutRecord
 from pve_corosync.highstate.enforced_layout import select_enforced_layout
 from pve_corosync.masterless.node_request import build_node_request
 from pve_corosync.node import files, runs, systemd_timer

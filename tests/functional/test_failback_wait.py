@@ -6,9 +6,9 @@ import io
 import pytest
 import yaml
 from pve_corosync.adapters.managed_cluster import ManagedCluster
+from pve_corosync.cluster.layouts.pinned_layout import find_pin
 from pve_corosync.cluster.networks.flapping import RECENT_S
 from pve_corosync.cluster.networks.reach import view_networks
-from pve_corosync.cluster.pinned_layout import find_pin
 from pve_corosync.diagnosis.failback_wait import FINISH_S, judge_failback
 from pve_corosync.masterless.backend import LocalBackend
 from pve_corosync.messages import format_message

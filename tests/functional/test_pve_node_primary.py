@@ -6,7 +6,7 @@ import pytest
 from _certificates import KEY, certificate
 from _pve_world import put
 from _two_nodes import Pair, members
-from pve_corosync.cluster.pinned_layout import build_record
+from pve_corosync.cluster.layouts.pinned_layout import build_record
 from pve_corosync.pillar.config import load_config
 from pve_corosync.plan import phases
 

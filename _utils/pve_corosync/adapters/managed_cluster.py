@@ -13,8 +13,8 @@ from pve_corosync.adapters.master_backend import MasterRunBackend
 from pve_corosync.api.errors import RunError
 from pve_corosync.api.settings import compute_facts_timeout, parse_settings
 from pve_corosync.cluster import compat, sync_state
-from pve_corosync.cluster.active_layout import rebase_config
 from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.cluster.layouts.active_layout import rebase_config
 from pve_corosync.cluster.responses import decode_cluster
 from pve_corosync.cluster.run_locks import drop_dead_locks
 from pve_corosync.findings import Finding, errors, found

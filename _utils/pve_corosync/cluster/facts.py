@@ -18,7 +18,8 @@ from collections.abc import Callable
 from typing import Any, NamedTuple
 
 from pve_corosync import conf
-from pve_corosync.cluster import conf_copies, ha, ha_services, layout_record, response_schemas
+from pve_corosync.cluster import conf_copies, ha, ha_services, response_schemas
+from pve_corosync.cluster.layouts import layout_record
 from pve_corosync.texts import split_lines
 from pve_corosync.tools import bonds, corosync, datacenter, hosts, pause_record, pve, system
 

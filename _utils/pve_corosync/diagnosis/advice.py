@@ -12,7 +12,7 @@ from dataclasses import dataclass, replace
 from typing import Literal
 
 from pve_corosync.cluster import absent_members
-from pve_corosync.cluster.active_layout import find_active_layouts
+from pve_corosync.cluster.layouts.active_layout import find_active_layouts
 from pve_corosync.diagnosis import failover_choice
 from pve_corosync.diagnosis.diagnosis import Diagnosis
 from pve_corosync.diagnosis.failover_search import CUT_OFF, Failover, Reason, find_skippable

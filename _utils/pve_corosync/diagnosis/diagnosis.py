@@ -10,9 +10,10 @@ from functools import cached_property
 from typing import Any
 
 from pve_corosync import commands, timespec
-from pve_corosync.cluster import pauses, pinned_layout
-from pve_corosync.cluster.active_layout import find_active_layouts, rebase_layouts
+from pve_corosync.cluster import pauses
 from pve_corosync.cluster.cluster import Cluster, Pair
+from pve_corosync.cluster.layouts import pinned_layout
+from pve_corosync.cluster.layouts.active_layout import find_active_layouts, rebase_layouts
 from pve_corosync.cluster.networks.reach import NetworkView
 from pve_corosync.cluster.node import Presence
 from pve_corosync.cluster.topology import Topology

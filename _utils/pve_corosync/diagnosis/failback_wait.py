@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import cast
 
-from pve_corosync.cluster.layout_record import WATCH, LayoutRecord
+from pve_corosync.cluster.layouts.layout_record import WATCH, LayoutRecord
 from pve_corosync.cluster.networks.reach import NetworkState, NetworkView
 from pve_corosync.cluster.networks.stability import StablePeriod, compute_wait, extend_period
 from pve_corosync.messages import format_message

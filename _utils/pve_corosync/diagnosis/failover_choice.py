@@ -11,8 +11,8 @@ import itertools
 from collections.abc import Collection, Iterable, Iterator
 from functools import cached_property
 
-from pve_corosync.cluster.active_layout import find_record, runs_links_of
-from pve_corosync.cluster.layout_record import ASKED, LayoutRecord
+from pve_corosync.cluster.layouts.active_layout import find_record, runs_links_of
+from pve_corosync.cluster.layouts.layout_record import ASKED, LayoutRecord
 from pve_corosync.cluster.networks import reach, substitutes
 from pve_corosync.cluster.networks.network_usage import Usage
 from pve_corosync.diagnosis.diagnosis import Diagnosis

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from pve_corosync.cluster.effective_layout import adapt_layout
+from pve_corosync.cluster.layouts.effective_layout import adapt_layout
+from pve_corosync.cluster.layouts.pinned_layout import find_pin
 from pve_corosync.cluster.networks.reach import view_networks
-from pve_corosync.cluster.pinned_layout import find_pin
 from pve_corosync.diagnosis.diagnosis import Diagnosis
 from pve_corosync.diagnosis.failback_wait import FailbackWait, judge_failback
 from pve_corosync.diagnosis.pillar_edit import find_failover_edit

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from pve_corosync.cluster.active_layout import find_record, name_recorded_layout
+from pve_corosync.cluster.layouts.active_layout import find_record, name_recorded_layout
 from pve_corosync.diagnosis import outage
 from pve_corosync.diagnosis.diagnosis import Conclusion, Diagnosis
 

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from pve_corosync import commands
-from pve_corosync.cluster.active_layout import find_record
 from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.cluster.layouts.active_layout import find_record
 from pve_corosync.cluster.node import Node
 from pve_corosync.diagnosis.diagnosis import Command, Conclusion, Diagnosis
 from pve_corosync.findings import Finding, found

@@ -8,8 +8,8 @@ from dataclasses import replace
 from typing import Any
 
 from pve_corosync.cluster import absent_members
-from pve_corosync.cluster.active_layout import list_replaced_networks
 from pve_corosync.cluster.cluster import Pair
+from pve_corosync.cluster.layouts.active_layout import list_replaced_networks
 from pve_corosync.commands import Console, call
 from pve_corosync.diagnosis import failover_choice, network_users, outage
 from pve_corosync.diagnosis.advice import advise_failover

@@ -9,9 +9,9 @@ from collections.abc import Iterable
 from dataclasses import dataclass, replace
 from typing import Literal
 
-from pve_corosync.cluster import effective_layout, pinned_layout
-from pve_corosync.cluster.active_layout import find_active_layouts, rebase_config
 from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.cluster.layouts import effective_layout, pinned_layout
+from pve_corosync.cluster.layouts.active_layout import find_active_layouts, rebase_config
 from pve_corosync.messages import format_message, join_names
 from pve_corosync.pillar.config import ClusterConfig
 from pve_corosync.plan import phases

@@ -7,9 +7,15 @@ from collections.abc import Collection, Iterable
 from typing import Any
 
 from pve_corosync.api import exit_codes
-from pve_corosync.cluster import pinned_layout, state_rows
-from pve_corosync.cluster.active_layout import find_active_layouts, find_record, rebase_config, rebase_layouts
+from pve_corosync.cluster import state_rows
 from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.cluster.layouts import pinned_layout
+from pve_corosync.cluster.layouts.active_layout import (
+    find_active_layouts,
+    find_record,
+    rebase_config,
+    rebase_layouts,
+)
 from pve_corosync.cluster.networks.traffic import find_traffic_links
 from pve_corosync.diagnosis import verdict
 from pve_corosync.diagnosis.moved_names import check_open_subnets

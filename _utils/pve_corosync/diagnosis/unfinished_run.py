@@ -9,8 +9,8 @@ import shlex
 from dataclasses import replace
 
 from pve_corosync import commands
-from pve_corosync.cluster.active_layout import find_record, list_replaced_networks
-from pve_corosync.cluster.backup_link import find_backup_links
+from pve_corosync.cluster.layouts.active_layout import find_record, list_replaced_networks
+from pve_corosync.cluster.layouts.backup_link import find_backup_links
 from pve_corosync.cluster.networks.write_guard import count_down_to_rollback
 from pve_corosync.diagnosis import failover_choice
 from pve_corosync.diagnosis.diagnosis import Command, Conclusion, Diagnosis

@@ -12,8 +12,8 @@ from typing import Any
 from pve_corosync import commands
 from pve_corosync.api import exit_codes
 from pve_corosync.cluster import state_rows
-from pve_corosync.cluster.active_layout import find_record
 from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.cluster.layouts.active_layout import find_record
 from pve_corosync.cluster.node import Presence
 from pve_corosync.commands import Console
 from pve_corosync.diagnosis import (

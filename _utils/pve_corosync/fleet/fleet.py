@@ -10,8 +10,8 @@ from typing import Any
 
 from pve_corosync import commands
 from pve_corosync.api import exit_codes
-from pve_corosync.cluster import pinned_layout
 from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.cluster.layouts import pinned_layout
 from pve_corosync.cluster.responses import decode_cluster, decode_error, shorten_error
 from pve_corosync.diagnosis import status
 from pve_corosync.findings import advice, reason

@@ -10,8 +10,8 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Any
 
-from pve_corosync.cluster.active_layout import find_active_layouts, rebase_layouts
 from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.cluster.layouts.active_layout import find_active_layouts, rebase_layouts
 from pve_corosync.cluster.node import Node
 from pve_corosync.fleet import node_view
 from pve_corosync.pillar.derived_layouts import Layouts

@@ -8,8 +8,8 @@ from collections.abc import Collection
 from typing import TypedDict
 
 from pve_corosync.api.errors import RunError
-from pve_corosync.cluster import pinned_layout
 from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.cluster.layouts import pinned_layout
 from pve_corosync.cluster.networks.reach import NetworkView, view_networks
 from pve_corosync.diagnosis.failback_wait import FailbackWait, judge_failback
 from pve_corosync.masterless.backend import LocalBackend

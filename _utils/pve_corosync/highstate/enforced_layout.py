@@ -5,9 +5,9 @@ from __future__ import annotations
 import time
 from dataclasses import replace
 
-from pve_corosync.cluster import layout_record, pinned_layout
-from pve_corosync.cluster.active_layout import rebase_config
 from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.cluster.layouts import layout_record, pinned_layout
+from pve_corosync.cluster.layouts.active_layout import rebase_config
 from pve_corosync.diagnosis.pillar_edit import find_failover_edit
 from pve_corosync.findings import Finding, found
 from pve_corosync.masterless.node_request import NodeRequest

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from typing import Any
 
-from pve_corosync.cluster.layout_record import HIGHSTATE, LayoutRecord
-from pve_corosync.cluster.pinned_layout import find_pin
+from pve_corosync.cluster.layouts.layout_record import HIGHSTATE, LayoutRecord
+from pve_corosync.cluster.layouts.pinned_layout import find_pin
 from pve_corosync.diagnosis import verdict
 from pve_corosync.findings import Finding
 from pve_corosync.highstate.enforced_layout import check_record, select_enforced_layout

@@ -6,8 +6,8 @@ import logging
 from typing import Any
 
 from pve_corosync.api.errors import RunError
-from pve_corosync.cluster import pinned_layout
 from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.cluster.layouts import pinned_layout
 from pve_corosync.cluster.node import Node
 from pve_corosync.highstate import noop_proof
 from pve_corosync.highstate.enforced_layout import check_record, select_enforced_layout

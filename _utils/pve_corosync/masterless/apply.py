@@ -6,9 +6,9 @@ failover the node names follow (:mod:`.node_names`), and then a backup link is r
 
 from __future__ import annotations
 
-from pve_corosync.cluster.backup_link import find_backup_links
 from pve_corosync.cluster.cluster import Cluster
-from pve_corosync.cluster.layout_record import HIGHSTATE
+from pve_corosync.cluster.layouts.backup_link import find_backup_links
+from pve_corosync.cluster.layouts.layout_record import HIGHSTATE
 from pve_corosync.diagnosis.diagnosis import diagnose_request
 from pve_corosync.diagnosis.failover_notes import describe_failover
 from pve_corosync.history import journal

@@ -7,9 +7,10 @@ decides, and the others join its failover.
 from __future__ import annotations
 
 from pve_corosync import commands
-from pve_corosync.cluster import compat, pinned_layout
+from pve_corosync.cluster import compat
 from pve_corosync.cluster.cluster import Cluster
-from pve_corosync.cluster.layout_record import LayoutRecord
+from pve_corosync.cluster.layouts import pinned_layout
+from pve_corosync.cluster.layouts.layout_record import LayoutRecord
 from pve_corosync.cluster.networks import quality
 from pve_corosync.diagnosis import failover_choice
 from pve_corosync.diagnosis.diagnosis import diagnose_request

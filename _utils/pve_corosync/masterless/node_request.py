@@ -7,8 +7,8 @@ from dataclasses import dataclass, field, replace
 from typing import Any
 
 from pve_corosync.api.errors import RunError
-from pve_corosync.cluster.active_layout import rebase_config
 from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.cluster.layouts.active_layout import rebase_config
 from pve_corosync.cluster.node import Node
 from pve_corosync.commands import Console
 from pve_corosync.findings import Finding, found

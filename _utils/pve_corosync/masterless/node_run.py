@@ -12,8 +12,8 @@ from dataclasses import replace
 from typing import Any
 
 from pve_corosync.api.errors import RunError
-from pve_corosync.cluster import pinned_layout
-from pve_corosync.cluster.layout_record import LayoutRecord
+from pve_corosync.cluster.layouts import pinned_layout
+from pve_corosync.cluster.layouts.layout_record import LayoutRecord
 from pve_corosync.cluster.node import Node
 from pve_corosync.cluster.topology import Topology
 from pve_corosync.diagnosis import rejoin

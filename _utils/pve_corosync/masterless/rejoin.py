@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from pve_corosync.cluster.active_layout import find_active_layouts
 from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.cluster.layouts.active_layout import find_active_layouts
 from pve_corosync.diagnosis.rejoin import is_stopped
 from pve_corosync.findings import Finding, found
 from pve_corosync.masterless import safe_start

@@ -16,8 +16,8 @@ from collections.abc import Callable
 from typing import Any
 
 from pve_corosync.cluster import state_rows
-from pve_corosync.cluster.active_layout import find_active_layouts
 from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.cluster.layouts.active_layout import find_active_layouts
 from pve_corosync.cluster.topology import Topology
 from pve_corosync.findings import errors, found, refusal
 from pve_corosync.members.arbiter import INSTALL_WAIT, QNETD, Arbiter

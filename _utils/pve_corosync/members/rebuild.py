@@ -5,8 +5,8 @@ from __future__ import annotations
 from typing import Any
 
 from pve_corosync import commands
-from pve_corosync.cluster.active_layout import find_active_layouts
 from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.cluster.layouts.active_layout import find_active_layouts
 from pve_corosync.findings import Finding, errors, found
 from pve_corosync.members import join_harm, qdevice
 from pve_corosync.members.guest_survey import read_inventory, survey_guests

@@ -1,7 +1,7 @@
 """Derived layouts: a base without some networks. Pure.
 
 The name says what is avoided: ``avoid-bond1``, or ``avoid-eno3+eno4-via-vmbr0``. The base is the
-configuration that ran before the failover (``cluster.base_layout``).
+configuration that ran before the failover (``cluster.layouts.base_layout``).
 
 Only what is on an avoided network moves. Its link keeps its number and becomes the last backup, so that the
 repair shows. The network behind ``via`` gets the node names if they must move, and a link if none is left.
@@ -33,7 +33,7 @@ class Layouts(dict[str, Layout]):
         super().__init__(layouts)
         self.wanted = wanted  #: the name of the pillar's layout
         self.fast_ping: FastPing = layouts.fast_ping if isinstance(layouts, Layouts) else fast_ping
-        #: None until the cluster was observed; see ``cluster.active_layout.rebase_layouts``.
+        #: None until the cluster was observed; see ``cluster.layouts.active_layout.rebase_layouts``.
         self.observed_base: Layout | None = layouts.observed_base if isinstance(layouts, Layouts) else None
 
     @property

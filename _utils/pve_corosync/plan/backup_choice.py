@@ -1,12 +1,12 @@
-"""Which link a planned change keeps as its backup link (``cluster.backup_link``), and how long. Pure."""
+"""Which link a planned change keeps as its backup link (``cluster.layouts.backup_link``), and how long. Pure."""
 
 from __future__ import annotations
 
 import enum
 
-from pve_corosync.cluster.backup_link import find_backup_links
-from pve_corosync.cluster.base_layout import read_link_options
-from pve_corosync.cluster.layout_record import BACKUP_MARK
+from pve_corosync.cluster.layouts.backup_link import find_backup_links
+from pve_corosync.cluster.layouts.base_layout import read_link_options
+from pve_corosync.cluster.layouts.layout_record import BACKUP_MARK
 from pve_corosync.cluster.topology import Addresses, Topology, address_sets, links_in
 from pve_corosync.commands import FAILOVER
 from pve_corosync.pillar.layout import Link

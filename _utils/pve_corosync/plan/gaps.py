@@ -6,9 +6,9 @@ import enum
 from collections.abc import Collection
 
 from pve_corosync.cluster import pauses, writes
-from pve_corosync.cluster.active_layout import list_regained_networks, runs_links_of
-from pve_corosync.cluster.backup_link import find_backup_links
 from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.cluster.layouts.active_layout import list_regained_networks, runs_links_of
+from pve_corosync.cluster.layouts.backup_link import find_backup_links
 from pve_corosync.cluster.networks import quality, reach
 from pve_corosync.findings import Finding
 from pve_corosync.plan.broken_pillar import is_pillar_broken

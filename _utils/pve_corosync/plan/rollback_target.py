@@ -12,11 +12,11 @@ from collections.abc import Iterable
 from dataclasses import dataclass, replace
 from typing import Any
 
-from pve_corosync.cluster import pinned_layout
-from pve_corosync.cluster.active_layout import find_active_layouts, rebase_config
-from pve_corosync.cluster.backup_link import find_backup_links
-from pve_corosync.cluster.base_layout import find_free_name, read_link_options
 from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.cluster.layouts import pinned_layout
+from pve_corosync.cluster.layouts.active_layout import find_active_layouts, rebase_config
+from pve_corosync.cluster.layouts.backup_link import find_backup_links
+from pve_corosync.cluster.layouts.base_layout import find_free_name, read_link_options
 from pve_corosync.cluster.topology import Topology
 from pve_corosync.conf.links import PRECISION, has_options
 from pve_corosync.pillar import link_options, reader

@@ -59,7 +59,7 @@ def format_pinned_layout(row: dict[str, Any] | None) -> Block:
     """Return the notice that highstate keeps a pinned layout: since when, who set it, and the failback
     command.
 
-    :param row: the report's ``away``: the record from ``cluster.pinned_layout``, and the command.
+    :param row: the report's ``away``: the record from ``cluster.layouts.pinned_layout``, and the command.
     """
     if not row:
         return []

@@ -6,8 +6,8 @@ from collections.abc import Collection, Iterator
 from typing import Any
 
 from pve_corosync.cluster import absent_members
-from pve_corosync.cluster.active_layout import list_regained_networks
 from pve_corosync.cluster.cluster import Cluster, Pair
+from pve_corosync.cluster.layouts.active_layout import list_regained_networks
 from pve_corosync.cluster.networks import quality, reach, traffic
 from pve_corosync.findings import Finding, found
 from pve_corosync.messages import format_message

@@ -12,7 +12,7 @@ from typing import Any
 
 from pve_corosync import commands
 from pve_corosync.api.settings import compute_facts_timeout
-from pve_corosync.cluster import pinned_layout
+from pve_corosync.cluster.layouts import pinned_layout
 from pve_corosync.cluster.node import Node
 from pve_corosync.cluster.response_schemas import FACTS, checked
 from pve_corosync.findings import Finding, errors

@@ -20,7 +20,7 @@ from typing import Any, cast
 from pve_corosync import results
 from pve_corosync.api import exit_codes
 from pve_corosync.cluster import state_rows
-from pve_corosync.cluster.backup_link import find_backup_links
+from pve_corosync.cluster.layouts.backup_link import find_backup_links
 from pve_corosync.cluster.networks.quality import list_disturbing_paths
 from pve_corosync.cluster.networks.write_guard import make_failure_finding
 from pve_corosync.diagnosis import verdict

@@ -11,8 +11,8 @@ from dataclasses import dataclass
 
 from pve_corosync.api import exit_codes
 from pve_corosync.api.errors import RunError
-from pve_corosync.cluster import pinned_layout
 from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.cluster.layouts import pinned_layout
 from pve_corosync.cluster.run_locks import drop_dead_locks
 from pve_corosync.commands import FAILOVER
 from pve_corosync.diagnosis import failover_choice

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any, cast
 
 from pve_corosync.cluster import state_rows
-from pve_corosync.cluster.backup_link import find_backup_links
+from pve_corosync.cluster.layouts.backup_link import find_backup_links
 from pve_corosync.diagnosis import verdict
 from pve_corosync.findings import ordered
 from pve_corosync.messages import format_message

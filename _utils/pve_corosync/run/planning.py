@@ -7,8 +7,8 @@ from dataclasses import replace
 
 from pve_corosync import commands
 from pve_corosync.api.errors import RunError
-from pve_corosync.cluster.active_layout import find_active_layouts
 from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.cluster.layouts.active_layout import find_active_layouts
 from pve_corosync.cluster.networks.write_guard import find_opposing_guard, make_failure_finding
 from pve_corosync.findings import Finding, found, ordered
 from pve_corosync.pillar.layout import choose_reference_layout

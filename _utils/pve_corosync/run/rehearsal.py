@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import TypeVar
 
-from pve_corosync.cluster.active_layout import find_active_layouts
 from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.cluster.layouts.active_layout import find_active_layouts
 from pve_corosync.diagnosis import next_outage, verdict
 from pve_corosync.diagnosis.diagnosis import Diagnosis
 from pve_corosync.findings import errors, found

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Collection
 from typing import Any
 
-from pve_corosync.cluster.active_layout import find_active_layouts, rebase_config
 from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.cluster.layouts.active_layout import find_active_layouts, rebase_config
 from pve_corosync.cluster.networks import reach
 from pve_corosync.diagnosis.status import build_status
 from pve_corosync.findings import Finding

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from pve_corosync.cluster.backup_link import add_backup_links, find_backup_links
 from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.cluster.layouts.backup_link import add_backup_links, find_backup_links
 from pve_corosync.findings import Finding
 from pve_corosync.messages import format_message
 from pve_corosync.report import ChecklistItem

@@ -10,9 +10,9 @@ from typing import Any
 
 from pve_corosync import addresses as ip
 from pve_corosync.cluster import absent_members, ha, response_schemas
-from pve_corosync.cluster.active_layout import find_active_layouts, list_regained_networks
 from pve_corosync.cluster.cluster import Cluster
-from pve_corosync.cluster.layout_record import LayoutRecord
+from pve_corosync.cluster.layouts.active_layout import find_active_layouts, list_regained_networks
+from pve_corosync.cluster.layouts.layout_record import LayoutRecord
 from pve_corosync.cluster.networks import quality, reach
 from pve_corosync.cluster.networks.network_usage import Usage
 from pve_corosync.cluster.node import Node

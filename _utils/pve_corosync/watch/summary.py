@@ -8,8 +8,8 @@ from dataclasses import asdict
 from typing import Any
 
 from pve_corosync import timespec
-from pve_corosync.cluster.active_layout import rebase_config
 from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.cluster.layouts.active_layout import rebase_config
 from pve_corosync.diagnosis import verdict
 from pve_corosync.findings import Finding, found, ordered
 from pve_corosync.messages import format_message

@@ -1,8 +1,8 @@
 """cluster.goal: a layout is for the nodes of the nodelist, and keeps what a skipped node waits for."""
 
 import pytest
-from pve_corosync.cluster import effective_layout
-from pve_corosync.cluster.active_layout import find_active_layouts
+from pve_corosync.cluster.layouts import effective_layout
+from pve_corosync.cluster.layouts.active_layout import find_active_layouts
 
 from tests.support import simulated_daemon, simulation
 from tests.support.clusters import as_cluster, layouts_of, plan_to

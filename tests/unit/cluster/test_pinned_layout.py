@@ -3,8 +3,8 @@
 import dataclasses
 
 import pytest
-from pve_corosync.cluster import pinned_layout
-from pve_corosync.cluster.layout_record import LayoutRecord
+from pve_corosync.cluster.layouts import pinned_layout
+from pve_corosync.cluster.layouts.layout_record import LayoutRecord
 from pve_corosync.pillar.config import load_config
 
 from tests.support import simulation

@@ -6,8 +6,8 @@ import json
 import pytest
 from pve_corosync.cluster import facts as node_facts
 from pve_corosync.cluster import response_schemas, state_rows
-from pve_corosync.cluster.active_layout import find_active_layouts
 from pve_corosync.cluster.facts import Row
+from pve_corosync.cluster.layouts.active_layout import find_active_layouts
 from pve_corosync.cluster.responses import decode_cluster
 from pve_corosync.cluster.run_locks import drop_dead_locks
 from pve_corosync.plan import planner

@@ -5,7 +5,7 @@ import json
 import pytest
 from pve_corosync import commands, conf
 from pve_corosync.cluster import state_rows
-from pve_corosync.cluster.active_layout import find_active_layouts
+from pve_corosync.cluster.layouts.active_layout import find_active_layouts
 from pve_corosync.cluster.node import Node, Presence
 from pve_corosync.cluster.responses import decode_cluster, extract_error
 from pve_corosync.cluster.run_locks import describe_held_lock

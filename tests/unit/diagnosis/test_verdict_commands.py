@@ -5,7 +5,7 @@ import shlex
 
 import pytest
 from pve_corosync import commands, render
-from pve_corosync.cluster.active_layout import rebase_layouts
+from pve_corosync.cluster.layouts.active_layout import rebase_layouts
 from pve_corosync.cluster.topology import Topology
 from pve_corosync.commands import Console
 from pve_corosync.diagnosis import verdict

@@ -9,7 +9,7 @@ import string
 import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
-from pve_corosync.cluster import pinned_layout
+from pve_corosync.cluster.layouts import pinned_layout
 from pve_corosync.findings import errors
 from pve_corosync.highstate import noop_proof
 from pve_corosync.masterless import node_request

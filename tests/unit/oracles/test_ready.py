@@ -11,7 +11,7 @@ import os
 import random
 
 import pytest
-from pve_corosync.cluster.active_layout import find_active_layouts
+from pve_corosync.cluster.layouts.active_layout import find_active_layouts
 from pve_corosync.cluster.response_schemas import checked
 from pve_corosync.members import ready
 from pve_corosync.pillar.config import load_config

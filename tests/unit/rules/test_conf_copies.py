@@ -1,7 +1,7 @@
 """A copy of corosync.conf that the plan replaces stops no plan: what the daemons run counts."""
 
 import pytest
-from pve_corosync.cluster.active_layout import find_active_layouts
+from pve_corosync.cluster.layouts.active_layout import find_active_layouts
 from pve_corosync.diagnosis import status
 from pve_corosync.findings import errors
 from pve_corosync.masterless import safe_start

@@ -5,8 +5,8 @@ from dataclasses import replace
 
 import pytest
 from pve_corosync.api.errors import RunError
-from pve_corosync.cluster.active_layout import find_active_layouts
 from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.cluster.layouts.active_layout import find_active_layouts
 from pve_corosync.messages import format_message
 from pve_corosync.pillar.config import load_config
 from pve_corosync.plan.request import build_request

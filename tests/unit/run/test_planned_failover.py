@@ -7,7 +7,7 @@ import pytest
 from pve_corosync import commands, timespec
 from pve_corosync.api import arguments, exit_codes
 from pve_corosync.api.errors import RunError
-from pve_corosync.cluster import pinned_layout
+from pve_corosync.cluster.layouts import pinned_layout
 from pve_corosync.diagnosis import status, verdict
 from pve_corosync.fleet import metrics
 from pve_corosync.history import outage_report

@@ -1,8 +1,8 @@
 """run.apply: what a run from the master leaves on the nodes, and where highstate holds the cluster then."""
 
 import pytest
-from pve_corosync.cluster import pinned_layout
-from pve_corosync.cluster.active_layout import find_active_layouts
+from pve_corosync.cluster.layouts import pinned_layout
+from pve_corosync.cluster.layouts.active_layout import find_active_layouts
 from pve_corosync.pillar.config import load_config
 from pve_corosync.plan.request import build_request
 from pve_corosync.run.apply import apply

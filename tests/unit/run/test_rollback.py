@@ -4,7 +4,7 @@ from dataclasses import replace
 
 import pytest
 from pve_corosync import render
-from pve_corosync.cluster.active_layout import find_active_layouts
+from pve_corosync.cluster.layouts.active_layout import find_active_layouts
 from pve_corosync.findings import errors
 from pve_corosync.masterless import local_step, node_request
 from pve_corosync.masterless.node_planning import plan_on_node

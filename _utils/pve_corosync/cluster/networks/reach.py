@@ -15,8 +15,8 @@ from functools import cached_property, lru_cache
 from typing import Any
 
 from pve_corosync.cluster import pauses, response_schemas
-from pve_corosync.cluster.active_layout import list_regained_networks
 from pve_corosync.cluster.cluster import Cluster, Pair, in_order
+from pve_corosync.cluster.layouts.active_layout import list_regained_networks
 from pve_corosync.cluster.networks import paths, substitutes, traffic
 from pve_corosync.cluster.networks.blame import Culprit
 from pve_corosync.cluster.networks.network_usage import Usage, find_usage

@@ -6,8 +6,8 @@ highest priority, and of equal ones the lowest number. The other modes use all c
 
 from __future__ import annotations
 
-from pve_corosync.cluster import effective_layout
 from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.cluster.layouts import effective_layout
 from pve_corosync.cluster.node import Node
 from pve_corosync.pillar.link_options import rank_links
 

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from pve_corosync.cluster.backup_link import add_backup_links
-from pve_corosync.cluster.base_layout import read_running_base, resolve_base
 from pve_corosync.cluster.cluster import Cluster
-from pve_corosync.cluster.effective_layout import adapt_layout
-from pve_corosync.cluster.layout_record import LayoutRecord
+from pve_corosync.cluster.layouts.backup_link import add_backup_links
+from pve_corosync.cluster.layouts.base_layout import read_running_base, resolve_base
+from pve_corosync.cluster.layouts.effective_layout import adapt_layout
+from pve_corosync.cluster.layouts.layout_record import LayoutRecord
 from pve_corosync.pillar.config import ClusterConfig
 from pve_corosync.pillar.derived_layouts import Layouts
 from pve_corosync.pillar.layout import Layout

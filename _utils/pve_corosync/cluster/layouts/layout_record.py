@@ -1,6 +1,6 @@
 """The record of the layout that the last run reached, which ``corosync.finish`` saves on each node.
 
-Highstate follows it (``cluster.pinned_layout``). A later release may add keys. A change that this release
+Highstate follows it (``cluster.layouts.pinned_layout``). A later release may add keys. A change that this release
 would misread gets a new format number, and such a record counts as damaged here.
 
 Users can edit what a name means. So the record of a failover has, by address, the networks that it left and,
@@ -52,7 +52,7 @@ FORM = {
     "console": response_schemas.text,
     "lowest": [response_schemas.LINK],
 }
-#: the options by which ``cluster.backup_link`` recognizes such a link.
+#: the options by which ``cluster.layouts.backup_link`` recognizes such a link.
 BACKUP_MARK = to_conf({"priority": 0})
 #: the cause of leaving a network that worked. Any other cause is a value of ``reach.NetworkState``.
 ASKED = "asked"
@@ -75,7 +75,7 @@ class StoredLink(StoredNetwork):
 
 
 class StoredBase(TypedDict):
-    """The configuration that ran before a failover; ``cluster.base_layout`` makes a layout of it."""
+    """The configuration that ran before a failover; ``cluster.layouts.base_layout`` makes a layout of it."""
 
     layout: str  #: the layout of the pillar that it came from
     links: list[StoredLink]

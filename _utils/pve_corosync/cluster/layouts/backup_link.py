@@ -9,10 +9,10 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from pve_corosync.cluster.base_layout import read_link_options
 from pve_corosync.cluster.cluster import Cluster
-from pve_corosync.cluster.effective_layout import name_network
-from pve_corosync.cluster.layout_record import BACKUP_MARK
+from pve_corosync.cluster.layouts.base_layout import read_link_options
+from pve_corosync.cluster.layouts.effective_layout import name_network
+from pve_corosync.cluster.layouts.layout_record import BACKUP_MARK
 from pve_corosync.cluster.node import Node
 from pve_corosync.pillar.layout import Layout, Link
 

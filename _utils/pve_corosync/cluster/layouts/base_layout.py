@@ -16,7 +16,7 @@ from pve_corosync import addresses as ip
 from pve_corosync.cluster import conf_copies
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.conf_copies import View
-from pve_corosync.cluster.layout_record import StoredBase, StoredLink, StoredNetwork
+from pve_corosync.cluster.layouts.layout_record import StoredBase, StoredLink, StoredNetwork
 from pve_corosync.conf.links import PRECISION, has_options
 from pve_corosync.pillar import link_options
 from pve_corosync.pillar.derived_layouts import Layouts

@@ -7,9 +7,9 @@ from collections.abc import Mapping
 from typing import Any
 
 from pve_corosync import timespec
-from pve_corosync.cluster.active_layout import find_active_layouts, find_record, rebase_config
 from pve_corosync.cluster.cluster import Cluster
-from pve_corosync.cluster.layout_record import (
+from pve_corosync.cluster.layouts.active_layout import find_active_layouts, find_record, rebase_config
+from pve_corosync.cluster.layouts.layout_record import (
     ASKED,
     FORMAT,
     HIGHSTATE,

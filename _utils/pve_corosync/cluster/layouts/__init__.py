@@ -1,0 +1,1 @@
+"""The layouts of a cluster: the active, effective, recorded and pinned one. Pure."""
