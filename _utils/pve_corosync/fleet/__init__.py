@@ -1,0 +1,1 @@
+"""All clusters of a master, and their metrics."""

@@ -1,0 +1,1 @@
+"""The state ``ring_layout``: which layout highstate enforces, and how."""

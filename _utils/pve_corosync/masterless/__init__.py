@@ -1,0 +1,1 @@
+"""Status, failover and rollback on a node, without a master."""

@@ -1,0 +1,1 @@
+"""Rebooting, adding, rebuilding and removing nodes, recovering their guests, and the QDevice."""

@@ -1,0 +1,1 @@
+"""Input and output on one node: its files, programs and daemons."""

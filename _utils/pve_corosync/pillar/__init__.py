@@ -1,0 +1,1 @@
+"""Validating and parsing the pillar, and resolving its layouts. Pure."""

@@ -1,0 +1,1 @@
+"""The operator's request, and the steps to its layout. Pure."""

@@ -1,0 +1,1 @@
+"""Parsers of the output and the files of other programs. Pure."""

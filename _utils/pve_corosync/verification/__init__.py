@@ -1,0 +1,1 @@
+"""Whether a step or a run has had its effect. Pure."""

@@ -1,0 +1,1 @@
+"""The automatic failover and failback."""
