@@ -1,6 +1,6 @@
 """The guard of this node's writes during a change: a program in a transient unit, without Salt or a master.
 
-It writes to ``/etc/pve`` and samples the links once a second (``cluster.networks.write_guard`` has the rule). If the
+It writes to ``/etc/pve`` and samples the links once a second (``networks.write_guard`` has the rule). If the
 guarded network fails, it blocks that network's links and notes the failure in its record, which ends a step.
 If no run rolls back then, it starts this node's rollback. It ends when no other network has a link.
 """

@@ -1,4 +1,4 @@
-"""Which link a planned change keeps as its backup link (``cluster.layouts.backup_link``), and how long. Pure."""
+"""Which link a planned change keeps as its backup link (``layouts.backup_link``), and how long. Pure."""
 
 from __future__ import annotations
 

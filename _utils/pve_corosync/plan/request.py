@@ -83,7 +83,7 @@ class Request:
         return replace(self, layout=self.config.get_layout(name), until=until)
 
     def with_base(self: RequestT, observed: Cluster, anew: bool = False) -> RequestT:
-        """Return the request with derived layouts that start from what ran; see ``cluster.layouts.base_layout``.
+        """Return the request with derived layouts that start from what ran; see ``layouts.base_layout``.
 
         :param anew: replace the base of an earlier observation.
         :raises reader.LayoutError: its layout cannot be derived from that.
@@ -103,7 +103,7 @@ class Request:
         return replace(self, config=config, layout=layout)
 
     def with_effective_layout(self: RequestT, observed: Cluster) -> RequestT:
-        """Return the request with its layout adapted to the cluster; see ``cluster.layouts.effective_layout``.
+        """Return the request with its layout adapted to the cluster; see ``layouts.effective_layout``.
 
         A node of the pillar that has not joined has no vote, and is not called.
         """

@@ -1,4 +1,4 @@
-"""cluster.pinned_layout: which layout highstate holds, by what the last runs noted on the nodes."""
+"""cluster.layouts.pinned_layout: which layout highstate holds, by what the last runs noted on the nodes."""
 
 import dataclasses
 

@@ -143,7 +143,7 @@ def test_facts_are_read_in_one_place(name):
     """Code that reads the raw answer of a node would interpret it a second time."""
     readers = {
         path.name
-        for path in (CORE / name).glob("*.py")
+        for path in (CORE / name).rglob("*.py")
         if re.search(r"\bfacts(\.get\(|\[)", path.read_text())
     }
     assert readers <= {"node.py"}

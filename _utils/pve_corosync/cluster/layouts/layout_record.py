@@ -1,6 +1,6 @@
 """The record of the layout that the last run reached, which ``corosync.finish`` saves on each node.
 
-Highstate follows it (``cluster.layouts.pinned_layout``). A later release may add keys. A change that this release
+Highstate follows it (``layouts.pinned_layout``). A later release may add keys. A change that this release
 would misread gets a new format number, and such a record counts as damaged here.
 
 Users can edit what a name means. So the record of a failover has, by address, the networks that it left and,

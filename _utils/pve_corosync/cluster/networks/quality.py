@@ -122,7 +122,7 @@ def list_disturbing_paths(cluster: Cluster) -> list[dict[str, str]]:
     """Return ``{node: address}`` of the unstable paths that Corosync sends on.
 
     One whose link is down counts, because knet returns to the preferred link whenever it is up for a moment.
-    If the writes of all members hang and no burst shows where, ``cluster/networks/blame.py`` decides on each path that
+    If the writes of all members hang and no burst shows where, ``blame.py`` decides on each path that
     carries them.
     """
     measured, stalled = [], []

@@ -2,7 +2,7 @@
 
 A path that loses packets is unstable (``cluster/networks/quality.py``), whatever its link says at the moment.
 Otherwise a link that both nodes run decides, unless a pause of Corosync explains that it is down. Without
-one, pings and carriers do (``cluster/networks/paths.py``). What nothing shows is not known: it never counts as up, and
+one, pings and carriers do (``paths.py``). What nothing shows is not known: it never counts as up, and
 raises no alarm.
 """
 
