@@ -58,6 +58,7 @@ def test_a_node_has_the_exit_code_of_its_report(pair, function):
     assert pair.call(f"corosync.{function}")["retcode"] == pair.context["retcode"] == 1
 
 
+@pytest.mark.slow
 def test_a_call_that_leaves_the_cluster_in_another_state_is_noticed():
     now = copy.deepcopy(interface.got())
     name = "failover and failback, 4: salt-run corosync.failback"
@@ -65,6 +66,7 @@ def test_a_call_that_leaves_the_cluster_in_another_state_is_noticed():
     assert list(gone(now)) == [f"effects, {name}"]
 
 
+@pytest.mark.slow
 def test_an_empty_list_does_not_pass_for_the_keys_of_its_items():
     now = copy.deepcopy(interface.got())
     now["reports"]["journal"] = [key for key in now["reports"]["journal"] if not key.startswith("runs[].")]

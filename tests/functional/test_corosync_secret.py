@@ -65,6 +65,7 @@ def test_the_key_is_taken_from_the_cluster_file_or_a_backup_where_the_local_file
 
 @pytest.mark.slow
 @pytest.mark.parametrize("quorate", repeat_nightly(True, False))
+@pytest.mark.slow
 def test_a_run_without_a_master_shows_no_key_and_keeps_it(pair, quorate):
     text = pair.one.local.read_text().replace("totem {\n", f"totem {{\n  key: {KEY}\n")
     for node in pair.both:

@@ -273,6 +273,7 @@ STEP = 7
 
 
 @pytest.mark.parametrize("part", [None, *sorted(door.world()["pve2"])])
+@pytest.mark.slow
 def test_no_changed_value_is_a_traceback(part):
     told = door.world()
     tries = [

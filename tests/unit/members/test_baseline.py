@@ -55,6 +55,7 @@ def test_a_container_that_does_not_start_after_its_return_stops_the_run():
     ],
     ids=["a bridge without its port", "no bridge", "half a bond"],
 )
+@pytest.mark.slow
 def test_guests_do_not_return_to_a_node_that_lacks_a_card(cards, named):
     site = RebootingCluster()
     before = site.cards["pve1"]

@@ -46,6 +46,7 @@ def test_a_rebuilt_node_keeps_its_id_and_its_votes(kind):
 
 
 @pytest.mark.parametrize("kind", CLUSTERS)
+@pytest.mark.slow
 def test_cut_off_at_any_point_the_same_command_brings_the_node_back(kind):
     """Also if the second one is cut off too."""
     last = count(kind)
@@ -66,6 +67,7 @@ def test_cut_off_at_any_point_the_same_command_brings_the_node_back(kind):
 
 
 @pytest.mark.parametrize("kind", CLUSTERS)
+@pytest.mark.slow
 def test_at_any_point_an_operators_command_goes_first_and_the_rebuild_is_gone_on_with(kind):
     given_way = 0
     for called in range(count(kind)):

@@ -45,6 +45,7 @@ def stops_in_time(sim, plan, layout):
     ],
 )
 @pytest.mark.parametrize("count", [2, pytest.param(3, marks=pytest.mark.nightly)])
+@pytest.mark.slow
 def test_every_pair_of_layouts(count, dead):
     for current in maps((0, 1, 2), NETS, ring0=False):
         for goal in maps((0, 1, 2), NETS, ring0=True):
@@ -247,6 +248,7 @@ def wild(draw):
 @pytest.mark.slow
 @MANY
 @given(scene=wild())
+@pytest.mark.slow
 def test_daemons_that_all_run_something_else(scene):
     """Plan until the layout is reached, or the plan says why it cannot be."""
     nodes, goal, rows, dead = scene

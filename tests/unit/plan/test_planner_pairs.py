@@ -63,6 +63,7 @@ def test_every_pair_from_every_interruption(start):
     ],
     ids=told,
 )
+@pytest.mark.slow
 def test_every_pair_over_two_networks_with_one_dead(start):
     """The vRack; with the other one dead it is the same under exchanged names."""
     for goal in maps((0, 1, 2), NETS, ring0=True):

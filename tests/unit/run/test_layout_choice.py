@@ -50,6 +50,7 @@ def list_outages(design):
         for down in list_outages(design)
     ],
 )
+@pytest.mark.slow
 def test_one_run_ends_the_outage_and_a_second_changes_nothing(design, down):
     with build_site(design, count=2) as site:
         site.sim.dead = set(down)

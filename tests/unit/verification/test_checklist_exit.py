@@ -205,6 +205,7 @@ def test_what_a_real_node_tells_passes_unchanged():
 
 
 @pytest.mark.parametrize("part", [None, *sorted(told_by("pve2"))])
+@pytest.mark.slow
 def test_no_changed_value_is_a_traceback_and_none_costs_another_node(part):
     told = {node: told_by(node) for node in ADDRESSES}
     good = rows(told)[1]
