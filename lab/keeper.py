@@ -34,11 +34,9 @@ def start(lab: str, prefix: str) -> None:
 
 def main() -> None:
     """Wait, then clear up from outside of the lab's cgroup, which ends on the way."""
-    from lab.cluster import Lab  # which imports this module
-
     sys.stdin.buffer.read()
     cgroups.enter(cgroups.root() or Path("/"))
-    Lab(sys.argv[1]).down()
+    subprocess.run([sys.executable, host.REPO / "lab/lab", "--name", sys.argv[1], "down"], check=True)
 
 
 if __name__ == "__main__":

@@ -6,19 +6,27 @@ import json
 import shutil
 import sys
 from pathlib import Path
-from typing import TYPE_CHECKING
+from subprocess import CompletedProcess
+from typing import Any, Protocol
 
 from lab import host, requirements, runbook
 from lab.patience import patient
 from lab.shell import run
 from lab.state import MASTER
 
-if TYPE_CHECKING:
-    from lab.cluster import Lab
-
 #: where the disk of the master has the wheel.
 FOLDER = "/root/wheel"
 ARCHIVE = "https://git.example/pve-corosync/archive/main.tar.gz"
+
+
+class Machines(Protocol):
+    """What the installation needs of ``lab.cluster.Lab``."""
+
+    def exec(self, node: str, argv: list[str], **options: Any) -> CompletedProcess: ...
+
+    def write(self, node: str, path: str, text: str) -> None: ...
+
+    def wait_first_answer(self) -> None: ...
 
 
 def build_wheel(folder: Path) -> Path:
@@ -31,7 +39,7 @@ def build_wheel(folder: Path) -> Path:
     return wheel
 
 
-def install(lab: Lab) -> None:
+def install(lab: Machines) -> None:
     """Type the first four steps of the page, after which the master and the nodes have the code."""
     variables = {"PIP_NO_INDEX": "1"}
     if not requirements.is_pinned():
@@ -42,7 +50,8 @@ def install(lab: Lab) -> None:
 
     pip, restart, sync, *_ = runbook.commands("Ten steps", "install.md")
     type_line(pip.replace(ARCHIVE, f"{FOLDER}/*.whl"))
-    about = json.loads(lab.salt_run("--out=json", "corosync.about", check=True).stdout)
+    command = ["salt-run", "--out=json", "corosync.about"]
+    about = json.loads(lab.exec(MASTER, command, timeout=180, check=True).stdout)
     # the page types `salt` without a timeout, and a busy minion answers late
     settings = {"file_roots": {"base": ["/srv/salt", about["states"]]}, "gather_job_timeout": int(patient(5))}
     lab.write(MASTER, "/etc/salt/master.d/package.conf", json.dumps(settings))
