@@ -65,7 +65,7 @@ def locked() -> Iterator[None]:
 def _build(suite: str, target: Path) -> None:
     """Build a root beside its place; it appears in the cache by one rename."""
     begin = time.monotonic()
-    note(f"The Debian {suite} that all nodes share is built, once: 4 minutes or so on two quiet processors.")
+    note(f"The Debian {suite} that all nodes share is built, once: 2 minutes or so on two quiet processors.")
     running = cgroups.make("pcl_building")
     try:
         for stale in host.CACHE.glob(".building-*"):

@@ -11,10 +11,12 @@ import time
 from contextlib import suppress
 from pathlib import Path
 
-from lab.shell import note, wait_for
+from lab.shell import LabError, note, wait_for
 
 #: seconds between two lines about a program that takes minutes.
-TELL_EVERY = 10
+TELL_EVERY = 20
+#: lines that are shown of the output of a program that has failed.
+SHOWN_LINES = 20
 #: what a program says to a terminal alone.
 TERMINAL = re.compile(r"\x1b\[[?\d;]*[A-Za-z]|.\x08|\r")
 
@@ -42,10 +44,10 @@ def enter(cgroup: Path) -> None:
     (cgroup / "cgroup.procs").write_text(str(os.getpid()), encoding="ascii")
 
 
-def run_long(argv: list[str], log: Path, cgroup: Path) -> int:
-    """Run a program that takes minutes in a cgroup; returns its exit code.
+def run_long(stage: str, argv: list[str], log: Path, cgroup: Path) -> None:
+    """Run a stage of a build in a cgroup, and say every few seconds that it still runs.
 
-    Its output goes to a file. Every some seconds a line tells how long it has run, and what it said last.
+    Its output goes to a file. If it fails, the end of that file is shown, and LabError is raised.
     """
     begin = time.monotonic()
 
@@ -53,15 +55,18 @@ def run_long(argv: list[str], log: Path, cgroup: Path) -> int:
         enter(cgroup)
         ctypes.CDLL(None).prctl(1, signal.SIGTERM)  # PR_SET_PDEATHSIG: it ends when this process is killed
 
+    note(f"  {stage}")
     with open(log, "a", encoding="utf-8") as sink:
         child = subprocess.Popen(argv, stdin=subprocess.DEVNULL, stdout=sink, stderr=sink, preexec_fn=start)
-    while True:
+    while child.returncode is None:
         try:
-            return child.wait(TELL_EVERY)
+            child.wait(TELL_EVERY)
         except subprocess.TimeoutExpired:
-            said = TERMINAL.sub("", log.read_text(encoding="utf-8", errors="replace")).split("\n")
-            last = next((line.strip() for line in reversed(said[:-1]) if line.strip()), "")
-            note(f"  {time.monotonic() - begin:3.0f} s  {last[:90]}")
+            note(f"  {stage}: {time.monotonic() - begin:.0f} s so far")
+    if child.returncode:
+        output = TERMINAL.sub("", log.read_text(encoding="utf-8", errors="replace"))
+        note("\n".join(output.strip().splitlines()[-SHOWN_LINES:]))
+        raise LabError(f"{stage} failed with exit code {child.returncode}; the whole output is in {log}")
 
 
 def kill(cgroup: Path) -> None:

@@ -12,7 +12,7 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from lab import base, cgroups
-from lab.shell import LabError, note
+from lab.shell import note
 
 #: runs in the overlay, with the packages as arguments. No service is started.
 INSTALL = """
@@ -54,8 +54,7 @@ def _build(root: Path, packages: Sequence[str], target: Path) -> None:
     log = root.with_name("layer.log")
     cgroup = cgroups.make("pcl_building")
     try:
-        if cgroups.run_long([*mounted, *inside], log, cgroup):
-            raise LabError(f"apt-get could not install {', '.join(packages)}; its output is in {log}")
+        cgroups.run_long("installing the packages", [*mounted, *inside], log, cgroup)
     finally:
         cgroups.kill(cgroup)
     for name in LEFTOVERS:

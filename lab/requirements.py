@@ -41,7 +41,11 @@ def list_installs(suite: str, *packages: str) -> list[list[str]]:
 
 def build_pip_variables(constraints: Path = CONSTRAINTS) -> dict[str, str]:
     """Return pip's environment variables; unlike an option, they also hold while it builds a package."""
-    return {"PIP_CONSTRAINT": constraints.as_uri()} if is_pinned() else {}
+    # optimizing Salt's timelib takes most of a minute, and nothing here uses it
+    variables = {"CFLAGS": "-O0 -g0"}
+    if is_pinned():
+        variables["PIP_CONSTRAINT"] = constraints.as_uri()
+    return variables
 
 
 def build_cache_key(suite: str) -> str:

@@ -8,15 +8,19 @@ from __future__ import annotations
 import configparser
 import os
 import re
+import shlex
 import shutil
 from pathlib import Path
 
 from lab import cgroups, host, requirements
-from lab.shell import LabError, run
+from lab.shell import run
 
 # Salt 3008 wants timelib, which is built from source.
 COMPILER = {"bookworm": (), "trixie": ("gcc", "libc6-dev", "python3-dev")}
 SALT_COMMANDS = ("salt", "salt-call", "salt-key", "salt-master", "salt-minion", "salt-run")
+#: where a root keeps Salt's wheel. PyPI has only the source, and the tests' own environment takes this, too.
+WHEELS = "opt/wheels-of-salt"
+NEVER_IMPORTED = "/site-packages/(libcloud|cherrypy|cheroot|virtualenv|pip|salt/templates)/"
 MIRROR = os.environ.get("LAB_MIRROR", "http://deb.debian.org/debian")
 # Nothing here serves the lab, and all of it costs boot time.
 MASKED = (
@@ -73,6 +77,7 @@ def _bootstrap(suite: str, root: Path, cgroup: Path) -> None:
         f"--keyring={host.KEYRING}",
         f"--include={','.join(packages(suite))}",
         *options,
+        "--dpkgopt=force-unsafe-io",
         "--dpkgopt=path-exclude=/usr/share/man/*",
         "--dpkgopt=path-exclude=/usr/share/doc/*",
         "--dpkgopt=path-exclude=/usr/share/locale/*",
@@ -80,7 +85,7 @@ def _bootstrap(suite: str, root: Path, cgroup: Path) -> None:
         str(root),
         MIRROR,
     ]
-    _logged(argv, root.parent / "mmdebstrap.log", cgroup)
+    cgroups.run_long("stage 1 of 3: installing Debian", argv, root.parent / "mmdebstrap.log", cgroup)
 
 
 def _apt_settings() -> list[str]:
@@ -107,14 +112,24 @@ def _add_salt(suite: str, root: Path, cgroup: Path) -> None:
         *binds,
         *settings,
     ]
-    _logged([*inside, "python3", "-m", "venv", "/opt/salt"], log, cgroup)
-    install = ["/opt/salt/bin/python", "-m", "pip", "install", "--progress-bar=off", "--no-cache-dir"]
-    for arguments in requirements.list_installs(suite):
-        _logged([*inside, *install, *arguments], log, cgroup)
+    pip = "/opt/salt/bin/python -m pip --no-cache-dir".split()
+    wheel = [*pip, "wheel", "--no-deps", f"--wheel-dir=/{WHEELS}", requirements.format_requirement(suite)]
+    build = [["python3", "-m", "venv", "/opt/salt"], wheel]
+    cgroups.run_long("stage 2 of 3: building Salt", [*inside, *_chain(build)], log, cgroup)
+    install = [*pip, "install", "--progress-bar=off", "--no-compile", f"--find-links=/{WHEELS}"]
+    commands = [[*install, *arguments] for arguments in requirements.list_installs(suite)]
+    # pip compiles on one processor, and also the large packages that no node imports
+    commands.append(["/opt/salt/bin/python", "-m", "compileall", "-qj0", "-x", NEVER_IMPORTED, "/opt/salt"])
+    cgroups.run_long("stage 3 of 3: installing Salt", [*inside, *_chain(commands)], log, cgroup)
     for bind in binds:  # systemd-nspawn leaves an empty file or folder where each of them was
         _remove_empty(root, Path(bind.partition("=")[2]))
     for name in SALT_COMMANDS:
         (root / "usr/local/bin" / name).symlink_to(f"/opt/salt/bin/{name}")
+
+
+def _chain(commands: list[list[str]]) -> list[str]:
+    """Return one command that runs several, until one fails."""
+    return ["sh", "-ec", "\n".join(map(shlex.join, commands))]
 
 
 def _remove_empty(root: Path, path: Path) -> None:
@@ -159,13 +174,6 @@ def _pip_settings() -> tuple[list[str], list[str]]:
         [f"--bind-ro={path}" for path in sorted(local)],
         [f"--setenv={key}={value}" for key, value in sorted(values.items())],
     )
-
-
-def _logged(argv: list[str], log: Path, cgroup: Path) -> None:
-    """Run a long step with its output in a file; LabError quotes the end of that file."""
-    if cgroups.run_long(argv, log, cgroup):
-        tail = " / ".join(log.read_text(encoding="utf-8", errors="replace").strip().splitlines()[-3:])
-        raise LabError(f"{argv[0]} could not build the node root ({tail}); the whole output is in {log}")
 
 
 def _tidy(root: Path) -> None:

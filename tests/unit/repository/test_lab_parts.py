@@ -1,5 +1,6 @@
 """What of the lab needs no lab: why a machine can run none, what is real in one, the lines of the story."""
 
+import contextlib
 import itertools
 import os
 import subprocess
@@ -72,28 +73,31 @@ def test_a_folder_without_any_of_the_programs_is_refused(tmp_path):
     assert not record.folder.exists()
 
 
-def test_a_long_program_tells_where_it_is(tmp_path, monkeypatch):
-    """It ends here when that was told; what is for a terminal alone is not."""
-    code = r"""
+@pytest.mark.parametrize("exit_code", [0, 3])
+def test_a_build_names_its_stage_and_shows_its_output_only_if_it_fails(tmp_path, monkeypatch, exit_code):
+    """The program ends when the stage has been named twice. What is only for a terminal is never shown."""
+    code = rf"""
 import pathlib, time
-print('\x1b[33mbuilding -\x08 \x08\\\x08 \x08done\x1b[0m', flush=True)
-while not pathlib.Path('told').exists():
+print('\x1b[33mWARNING: building -\x08 \x08\\\x08 \x08done\x1b[0m', flush=True)
+while not pathlib.Path('named').exists():
     time.sleep(0.01)
-raise SystemExit(3)
+raise SystemExit({exit_code})
 """
     lines = []
 
     def note(text):
         lines.append(text)
-        if text.endswith("building done"):
-            (tmp_path / "told").touch()
+        if len(lines) == 2:
+            (tmp_path / "named").touch()
 
     monkeypatch.chdir(tmp_path)
     monkeypatch.setattr(cgroups, "TELL_EVERY", 0.05)
     monkeypatch.setattr(cgroups, "note", note)
     (tmp_path / "cgroup.procs").touch()
-    assert cgroups.run_long([sys.executable, "-c", code], tmp_path / "log", tmp_path) == 3
-    assert lines[-1].endswith("building done")
+    with pytest.raises(LabError, match="building Salt .* 3") if exit_code else contextlib.nullcontext():
+        cgroups.run_long("building Salt", [sys.executable, "-c", code], tmp_path / "log", tmp_path)
+    output = [line for line in lines if "building Salt" not in line]
+    assert output == (["WARNING: building done"] if exit_code else [])
 
 
 def test_a_demonstration_takes_a_name_that_is_free(monkeypatch):
