@@ -181,6 +181,6 @@ def test_a_failover_leaves_a_substitute_that_fails_during_the_run(site, moment, 
         longest = max(monitor.find_longest_gap(node, begun) for node in site.nodes)
     print(done.stderr, done.stdout, f"longest time without a write: {longest:.0f} s", sep="\n")
     assert done.returncode == 0 and longest < SAFE_LOSS
-    assert "links to degraded" in done.stderr and "links to avoid-public+vrack" in done.stderr
+    assert "links to degraded" in done.stderr and "links to avoid-vrack-via-third" in done.stderr
     assert all(map(site.healthy, site.nodes))
     assert not {*members(site, "pve1").values()} & {address(node, "public") for node in site.nodes}
