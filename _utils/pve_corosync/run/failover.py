@@ -286,7 +286,8 @@ class Phases:
         self.outage = None
         if function in ("apply", phases.BACKUP_LINK):
             return call()
-        monitor = OutageMonitor(self.request, self.backend.backend)
+        members = [name for name, node in self.backend.observed.answered.items() if node.runs]
+        monitor = OutageMonitor(self.request, self.backend.backend, members)
         with monitor.watching():
             if not self.has_awaited_jobs and monitor.await_abandoned_jobs():
                 self.backend.reuses_facts = False

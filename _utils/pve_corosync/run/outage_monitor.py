@@ -78,15 +78,18 @@ def _is_cut(diagnosis: Diagnosis) -> bool:
 
 
 class OutageMonitor:
-    """The check for an outage during one phase."""
+    """The check for an outage during one phase.
 
-    def __init__(self, request: Request, backend: MasterBackend):
+    :param members: the nodes that run Corosync, if that is known. Any other node's write proves nothing.
+    """
+
+    def __init__(self, request: Request, backend: MasterBackend, members: Collection[str] = ()):
         self.request = request
         self.backend = backend
         #: the outage that has ended the phase, if any.
         self.outage: Outage | None = None
         #: the nodes that take turns to write.
-        self._writers = list(request.nodes)
+        self._writers = [name for name in request.nodes if name in members] or list(request.nodes)
         self._turns = itertools.count()
         self._due = backend.elapsed() + CHECK_EVERY_S
 
@@ -143,8 +146,8 @@ class OutageMonitor:
     def _examine(self) -> None:
         observation = observe_networks(self.request, self.backend)
         answered = observation[0].answered
-        mounted = [name for name in self.request.nodes if name in answered and answered[name].mounted]
-        self._writers = mounted or self._writers
+        members = {name for name, node in answered.items() if node.runs and node.mounted}
+        self._writers = [name for name in self.request.nodes if name in members] or self._writers
         self.outage = find_outage(self.request, observation)
         if self.outage:
             self.backend.write_journal(OUTAGE, findings=[self.outage.finding])
