@@ -25,6 +25,10 @@ NEW_SEEDS = range(FIRST_NEW, FIRST_NEW + int(os.environ.get("INCIDENTS", 0)))
 KNOWN_SEEDS = {seed: row.rule for row in KNOWN_FAILURES.values() for seed in row.seeds}
 
 MENDED = {
+    "a failback without a node keeps the link of a dead substitute": """
+        guide, migration network/3/bare/routed=public/uncabled=public: pve1 goes off; add_ring bulk;
+        operator; bulk fails; private fails after change 1; hasty operator; operator; private returns;
+        operator; bulk returns; failback skip=pve1""",
     "a network fails again in a failback without a node": """guide/3/generated:
         private fails; operator; pve3 goes off; private returns; private fails after change 2;
         failback skip=pve3""",

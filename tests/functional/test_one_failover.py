@@ -155,8 +155,9 @@ def after(world):
     }
     calls = itertools.dropwhile(lambda call: call[0] != "corosync.stage", world.calls)
     # each state of an orchestration looks again, since anything may have happened before it;
-    # a failed run without a layout pings once more, to choose another
-    looks = ("corosync.facts", "corosync.ping", "corosync.refresh_services")
+    # a failed run without a layout pings once more, to choose another;
+    # the check for an outage goes by the clock
+    looks = ("corosync.facts", "corosync.ping", "corosync.refresh_services", "pmxcfs.wait_writable")
     work = [call for call in calls if call[0] not in looks]
     # it also asks the nodes that have just reloaded their services; the reloads themselves are compared
     journal = [row for row in journal if row.get("text") != format_message("reload-services")]

@@ -73,14 +73,6 @@ KNOWN_FAILURES = {
         "A skipped node joins no exchange, and one node's hanging write may be its disk. Status reports it.",
         seeds=(320,),
     ),
-    "a failback without a node keeps the link of a dead substitute": KnownFailure(
-        """guide, migration network/3/bare/routed=public/uncabled=public: pve1 goes off; add_ring bulk;
-        operator; bulk fails; private fails after change 1; hasty operator; operator; private returns;
-        operator; bulk returns; failback skip=pve1""",
-        "progress: salt-run corosync.failback skip=pve1 has just changed nothing, and is named again",
-        "A link that is down stays while a node is off, and the layout's checks then fail.",
-        seeds=(521,),
-    ),
     "a failover is typed on the console of a skipped node": KnownFailure(
         """home lab, cable as link 0/2/generated: lan loses 20 %; the pillar skips pve2;
         the master is cut off""",
