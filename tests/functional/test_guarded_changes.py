@@ -39,7 +39,10 @@ def list_used_networks(world):
     return {list_links(world)[0], *find_routes(world.sim, world.running).values()}
 
 
-@pytest.mark.parametrize("way", WAYS)
+@pytest.mark.parametrize(
+    "way",
+    [pytest.param(way, marks=pytest.mark.nightly if way in ("salt-ssh", "console") else ()) for way in WAYS],
+)
 @pytest.mark.parametrize(
     "fault",
     [pytest.param(name, marks=() if name == "all cables" else pytest.mark.nightly) for name in FAULTS],

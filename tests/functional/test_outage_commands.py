@@ -9,6 +9,7 @@ import pytest
 
 from tests.support.incidents.outages import Outage, majority, possible, seeds, wrong_answers
 from tests.support.incidents.world import open_world
+from tests.support.repeats import repeat_nightly
 from tests.support.simulated_cluster import TwoSides
 
 PARTS = 4  # pytest items, for two processors
@@ -71,7 +72,7 @@ def _promised(told, had, command, now):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("part", range(PARTS))
+@pytest.mark.parametrize("part", repeat_nightly(*range(PARTS)))
 def test_the_command_that_status_names_brings_the_quorum_back(part):
     wrong = wrong_answers(map(Outage, seeds(part, PARTS, share=6)), fault)
     assert not wrong, wrong

@@ -8,6 +8,7 @@ import pytest
 
 from tests.support.incidents.outages import Outage, majority, possible, seeds, wrong_answers
 from tests.support.incidents.world import open_world
+from tests.support.repeats import repeat_nightly
 from tests.support.simulated_cluster import TwoSides
 
 PARTS = 10  # pytest items, each within its time limit at night too
@@ -29,7 +30,7 @@ def fault(outage):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("part", range(PARTS))
+@pytest.mark.parametrize("part", repeat_nightly(*range(PARTS)))
 def test_the_watch_brings_quorum_back_and_never_to_two_sides(part):
     wrong = wrong_answers(map(Outage, seeds(part, PARTS, share=10)), fault)
     assert not wrong, wrong

@@ -90,6 +90,7 @@ def check_failover(lab, fault, *words, stable_s=STABLE_S):
     assert code == 0 and not list_blocking_nodes(lab)
 
 
+@pytest.mark.nightly
 def test_two_nodes_leave_a_network_that_loses_packets(lab):
     check_failover(lab, "30 % loss", "corosync.failover", stable_s=15)
     assert list_networks(lab) == ["public", "vrack"]
