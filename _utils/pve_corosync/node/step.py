@@ -171,9 +171,11 @@ class StepExecutor:
         before = files.read(self.path)
         if before is not None and before != self.data:
             self.back_up(before)  # pmxcfs is about to replace it
+        is_last = leaves_one_link(self.step) and not self.step.get("trial")
         if self.is_writer:
-            self.write_cluster()
-        if leaves_one_link(self.step) and not self.step.get("trial"):
+            with self.watching_last_link() if is_last else contextlib.nullcontext():
+                self.write_cluster()
+        if is_last:
             self.wait_on_last_link()
         else:
             self.await_reload()
@@ -435,13 +437,32 @@ class StepExecutor:
         """Wait for a step that leaves one link; give up early if that fails, as even a reload may hang."""
         with timed_write.sample_retransmits() as counts:
             self.wait(LAST_LINK_S)
-        if not self.outcome["missing"]:
-            return
-        (link,) = conf.parse(self.step["conf"]).links().values()
-        nodes = {self.node}.union(*self.list_awaited_peers().values())
-        if not has_link_failed(self.node, {name: link["addresses"][name] for name in nodes}, counts):
+        if self.outcome["missing"] and not self.has_last_link_failed(counts):
             self.await_reload()
             self.wait()
+
+    @contextlib.contextmanager
+    def watching_last_link(self) -> Iterator[None]:
+        """End the commands of a block once the link that stays has failed. No guard is left to do so."""
+        due = time.monotonic() + LAST_LINK_S
+
+        def check() -> None:
+            nonlocal due
+            write_guard.check_run()
+            if time.monotonic() < due:
+                return
+            with subprocesses.interruptible(write_guard.check_run):  # the test runs commands, too
+                if self.has_last_link_failed(counts):
+                    raise files.Failed("the last link failed while the cluster file was being written")
+            due = time.monotonic() + LAST_LINK_S / 2
+
+        with timed_write.sample_retransmits() as counts, subprocesses.interruptible(check):
+            yield
+
+    def has_last_link_failed(self, retransmits: list[int]) -> bool:
+        (link,) = conf.parse(self.step["conf"]).links().values()
+        nodes = {self.node}.union(*self.list_awaited_peers().values())
+        return has_link_failed(self.node, {name: link["addresses"][name] for name in nodes}, retransmits)
 
     def list_awaited_peers(self) -> dict[int, list[str]]:
         """Return ``{link: peers}`` of the connections that the step waits for on this node."""
