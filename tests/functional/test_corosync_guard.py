@@ -1,5 +1,6 @@
 """The guard on a node: its unit, its block, its rollback, and the step that it ends."""
 
+import contextlib
 import json
 import threading
 import time
@@ -11,7 +12,7 @@ from _two_nodes import PILLAR
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.networks.write_guard import has_change_failed
 from pve_corosync.cluster.node import Node
-from pve_corosync.node import files, runs, step, write_guard
+from pve_corosync.node import files, runs, step, subprocesses, write_guard
 from pve_corosync.pillar.config import load_config
 from salt.exceptions import CommandExecutionError, SaltInvocationError
 
@@ -167,6 +168,19 @@ def test_the_last_step_gives_up_early_only_if_its_link_has_failed(
     executor.step = local(2, conf(7), 7, connected=[0])
     executor.wait_on_last_link()
     assert waits == [step.LAST_LINK_S] + ["reload", None] * waits_on
+
+
+@pytest.mark.parametrize("are_echoes_lost", [True, False], ids=["loss", "a slow disk"])
+def test_a_write_that_hangs_in_the_last_step_ends_only_if_the_link_has_failed(
+    guarded, guard, monkeypatch, are_echoes_lost
+):
+    monkeypatch.setattr(step, "LAST_LINK_S", 0.2)
+    monkeypatch.setattr("pve_corosync.node.trial.are_echoes_lost", lambda *_: are_echoes_lost)
+    executor = object.__new__(step.StepExecutor)
+    executor.node, executor.step = "pve1", local(2, conf(7), 7, connected=[0])
+    outcome = pytest.raises(files.Failed, match="last link") if are_echoes_lost else contextlib.nullcontext()
+    with outcome, executor.watching_last_link():
+        assert subprocesses.run(["sleep", "2"], timeout=30).rc == 0
 
 
 def test_the_facts_show_a_rollback_that_is_under_way(guarded, guard):
