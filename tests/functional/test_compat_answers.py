@@ -73,6 +73,7 @@ def test_an_empty_list_does_not_pass_for_the_keys_of_its_items():
     assert "runs[].jid" in gone(now)["reports, journal"]
 
 
+@pytest.mark.slow
 def test_every_promised_name_is_recorded():
     unrecorded = record.find_unrecorded(record.load(), interface.today() | interface.got())
     assert unrecorded == {}, "run: python3 tests/compat/interface.py"

@@ -1,15 +1,11 @@
 """A failover is the same for all callers: an operator, an orchestration, the watch, one of many clusters."""
 
 import contextlib
-import functools
-import importlib.util
 import itertools
 import json
 import re
-import types
 
 import pytest
-from _pve_world import REPO
 from pve_corosync import render
 from pve_corosync.fleet import parallel_runs
 from pve_corosync.messages import format_message
@@ -18,9 +14,9 @@ from pve_corosync.render import state_comments, wrapping
 
 from tests.support import simulation
 from tests.support.incidents.world import open_plain_world
+from tests.support.orchestration_states import JID, load_states, run_states
 from tests.support.simulated_cluster import member
 
-JID = "20261126000000000000"
 THREE = ("pve1", "pve2", "pve3")
 
 
@@ -67,30 +63,6 @@ FAULTS = {name: _harmed(name) for name in simulation.FAULTS} | {
 def the_operator(world, given):
     report = world.run("corosync.failover", **given)
     return not report["retcode"], "\n".join(render.format_report(report))
-
-
-def load_states(world, given, test=False):
-    spec = importlib.util.spec_from_file_location("corosync_orch", REPO / "_states/corosync_orch.py")
-    module = importlib.util.module_from_spec(spec)
-    spec.loader.exec_module(module)
-    functions = {
-        name: functools.partial(world.run, name) for name in ("corosync.failover", "corosync.failback")
-    }
-    runner = types.SimpleNamespace(runner=lambda *_, **__: functions)
-    module.salt = types.SimpleNamespace(loader=runner, utils=module.salt.utils)
-    module.__opts__ = {"test": test, "master_job_cache": ""}
-    module.__pillar__, module.__context__ = given, {"corosync_run.given": given}
-    module.__orchestration_jid__ = JID
-    return module
-
-
-def run_states(module, key="carries_out"):
-    rows = []
-    for number, phase in enumerate(phases.PHASES.values()):
-        rows.append(module.phase(phase, "failover", "failover", **{key: phase}))
-        if number < 2 and rows[-1]["result"] is False:  # failhard
-            break
-    return rows
 
 
 def states_of(world, given, test=False):

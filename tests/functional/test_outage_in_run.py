@@ -5,7 +5,6 @@ import itertools
 
 import pytest
 from pve_corosync.plan.phases import PHASES
-from test_one_failover import load_states, run_states
 
 from tests.support.failback_site import (
     FAILBACK,
@@ -17,6 +16,7 @@ from tests.support.failback_site import (
     open_site,
     run,
 )
+from tests.support.orchestration_states import load_states, run_states
 from tests.support.relapse import FAULTS
 
 pytestmark = pytest.mark.slow
