@@ -3,8 +3,7 @@ One cheap look at the corosync daemon of this node, for the beacon ``corosync`` 
 
 It asks the daemon over its own libraries (libcmap and libquorum by ctypes) and keeps the handles, so that a
 look each second costs less than a millisecond. It has a virtual name of its own and imports nothing of
-``pve_corosync`` on purpose: the beacon calls it in the minion's own process, which would hand what is
-imported there to every later job, also after newer code was synced.
+``pve_corosync`` on purpose: the beacon must keep working while that package is being synced.
 
 :depends: libcmap.so.4, libquorum.so.5 (package corosync)
 
