@@ -331,16 +331,17 @@ def step(txn: Txn, step: Data, writer: Text = "", phase: Phase = "") -> StepOutc
         ``remove``. ``act`` is ``local`` (write the local file, reload the partition), ``cluster`` (the writer
         replaces the cluster file, pmxcfs distributes and reloads), ``publish`` (the writer copies the local
         files' content to the cluster file, nothing reloads) or ``restart``. With ``block``, unstable links
-        are blocked if the reload has no effect. With ``trial``, test writes follow the step.
+        are blocked if the reload has no effect. With ``trial``, test writes follow the step. With
+        ``carrier``, the step ends early if that network fails.
     :param writer: The corosync name of the node that writes the cluster file.
     :param phase: For ``restart``: ``files`` only writes the local file, ``restart`` restarts corosync. It may
         also be given in the step.
 
     Returns ``{"node", "txn", "number", "act", "ok", "error", "seen", "missing", "notes", "backups", "log",
     "started", "seconds", "without_quorum_s"}``; ``seconds`` counts from the start of this call. A failure
-    may have a ``code``: ``timed-out``, ``file-edited`` or ``writes-stalled``. A repeated call for the same
-    step only returns the stored outcome. Raises CommandExecutionError, before anything is written, if the run
-    is not staged here.
+    may have a ``code``: ``timed-out``, ``file-edited``, ``writes-stalled`` or ``carrier-failed``. A repeated
+    call for the same step only returns the stored outcome. Raises CommandExecutionError, before anything is
+    written, if the run is not staged here.
     """
     return step_executor.execute_step(txn, step, writer, phase)
 

@@ -12,7 +12,7 @@ from _two_nodes import PILLAR
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.networks.write_guard import has_change_failed
 from pve_corosync.cluster.node import Node
-from pve_corosync.node import files, runs, step, subprocesses, write_guard
+from pve_corosync.node import carrier_check, files, runs, subprocesses, write_guard
 from pve_corosync.pillar.config import load_config
 from salt.exceptions import CommandExecutionError, SaltInvocationError
 
@@ -150,37 +150,29 @@ def test_a_failure_ends_a_step_that_hangs_but_no_run_that_leaves_the_network(gua
     assert guarded.salt["corosync.step"]("run2", local())["ok"]
 
 
-@pytest.mark.parametrize(
-    ("dead_links", "are_echoes_lost", "waits_on"),
-    [([], False, True), ([], None, True), ([], True, False), ([0, 2], None, False)],
-    ids=["a slow disk", "echoes are filtered", "loss", "cut"],
-)
-def test_the_last_step_gives_up_early_only_if_its_link_has_failed(
-    guarded, guard, monkeypatch, dead_links, are_echoes_lost, waits_on
-):
-    waits = []
+SOUND_BURST = {"sent": 40, "lost": 0, "limit": None, "mtu": 1500}
+LOSSY_BURST = {"sent": 100, "lost": 50, "limit": None, "mtu": 1500, "scattered": True}
+#: ``{case: (dead links, the burst to the peer, the step's carrier, whether the step ends)}``
+HANGING_STEPS = {
+    "a slow disk": ([], SOUND_BURST, VRACK, False),
+    "echoes are filtered": ([], None, VRACK, False),
+    "the peer's Corosync pauses": ([0, 2], SOUND_BURST, VRACK, False),
+    "the plan knew of the loss": ([], LOSSY_BURST, {}, False),
+    "loss": ([], LOSSY_BURST, VRACK, True),
+    "cut": ([0, 2], None, VRACK, True),
+}
+
+
+@pytest.mark.parametrize("case", HANGING_STEPS)
+def test_a_step_that_hangs_ends_early_only_if_its_carrier_has_failed(guarded, guard, monkeypatch, case):
+    dead_links, burst, carrier, does_end = HANGING_STEPS[case]
     guarded.daemon(dead_links=dead_links)
-    monkeypatch.setattr(step.StepExecutor, "wait", lambda self, limit=None: waits.append(limit))
-    monkeypatch.setattr(step.StepExecutor, "await_reload", lambda self: waits.append("reload"))
-    monkeypatch.setattr("pve_corosync.node.trial.are_echoes_lost", lambda *_: are_echoes_lost)
-    executor = object.__new__(step.StepExecutor)
-    executor.node, executor.outcome = "pve1", {"missing": ["a write"]}
-    executor.step = local(2, conf(7), 7, connected=[0])
-    executor.wait_on_last_link()
-    assert waits == [step.LAST_LINK_S] + ["reload", None] * waits_on
-
-
-@pytest.mark.parametrize("are_echoes_lost", [True, False], ids=["loss", "a slow disk"])
-def test_a_write_that_hangs_in_the_last_step_ends_only_if_the_link_has_failed(
-    guarded, guard, monkeypatch, are_echoes_lost
-):
-    monkeypatch.setattr(step, "LAST_LINK_S", 0.2)
-    monkeypatch.setattr("pve_corosync.node.trial.are_echoes_lost", lambda *_: are_echoes_lost)
-    executor = object.__new__(step.StepExecutor)
-    executor.node, executor.step = "pve1", local(2, conf(7), 7, connected=[0])
-    outcome = pytest.raises(files.Failed, match="last link") if are_echoes_lost else contextlib.nullcontext()
-    with outcome, executor.watching_last_link():
-        assert subprocesses.run(["sleep", "2"], timeout=30).rc == 0
+    bursts = {VRACK["pve2"]: burst} if burst else {}
+    monkeypatch.setattr("pve_corosync.node.burst.start_bursts", lambda *_: lambda: bursts)
+    monkeypatch.setattr(carrier_check, "CHECK_AFTER_S", 0.2)
+    outcome = pytest.raises(carrier_check.CarrierFailed) if does_end else contextlib.nullcontext()
+    with outcome, carrier_check.watching_carrier("pve1", carrier):
+        assert subprocesses.run(["sleep", "1"], timeout=30).rc == 0
 
 
 def test_the_facts_show_a_rollback_that_is_under_way(guarded, guard):

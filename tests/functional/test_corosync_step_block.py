@@ -71,6 +71,7 @@ def test_a_link_that_fails_its_trial_is_blocked_unless_it_is_the_last(
     staged, read_rules, monkeypatch, dead_links
 ):
     monkeypatch.setattr("pve_corosync.node.trial._write_samples", lambda *_: "they hang")
+    monkeypatch.setattr("pve_corosync.node.burst.start_bursts", lambda *_: dict)
     monkeypatch.setattr("pve_corosync.node.trial.are_echoes_lost", lambda *_: True)
     staged.daemon(dead_links=dead_links)
     assert run_trial(staged)["code"] == "writes-stalled"

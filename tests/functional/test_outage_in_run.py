@@ -93,10 +93,7 @@ def test_a_fault_after_any_call_of_a_failover_is_ended_or_named_at_once(kind):
             report = run(world, FAILOVER)
             if not fault.has_struck:
                 break
-            is_in_links = (
-                "corosync.finish" not in world.called[: fault.calls_before]
-            )  # a step has its deadline
-            assert is_in_links or fault.stalled_s <= LIMIT_S, (number, world.called[fault.calls_before :])
+            assert fault.stalled_s <= LIMIT_S, (number, world.called[fault.calls_before :])
             if report["retcode"] or not is_stable(world):  # the fault came with the run's last look, or after
                 assert number == 0 or "corosync.exit_facts" in world.called[: fault.calls_before + 1], number
                 assert world.follow(world.ask_status()["command"])["retcode"] == 0

@@ -138,6 +138,7 @@ def test_there_and_back_with_a_highstate_in_between(site, links, primary, down):
 
 #: a file of pve1, and a text that it has from a moment of the failover on.
 MOMENTS = {
+    "links": ("/etc/pve/corosync.conf", address("pve1", "public")),
     "names": ("/etc/hosts", address("pve1", "public")),
     "certificates": ("/etc/pve/priv/pve-corosync.json", "certificate"),
 }
@@ -158,6 +159,7 @@ def disturb_public(lab, match):
     ("moment", "fault"),
     [
         ("names", "loss"),
+        pytest.param("links", "loss", marks=pytest.mark.nightly),
         pytest.param("certificates", "cut", marks=pytest.mark.nightly),
         pytest.param("certificates", "large", marks=[pytest.mark.nightly, pytest.mark.weekly]),
     ],

@@ -25,9 +25,9 @@ import json
 
 from pve_corosync.api.settings import parse_settings
 from pve_corosync.cluster import compat
-from pve_corosync.cluster.networks.last_link import LAST_LINK_S, leaves_one_link
+from pve_corosync.cluster.networks.carrier import CHECK_AFTER_S
 from pve_corosync.cluster.node import Node
-from pve_corosync.cluster.step_outcome import WRITES_STALLED, make_outcome
+from pve_corosync.cluster.step_outcome import CARRIER_FAILED, WRITES_STALLED, make_outcome
 from pve_corosync.cluster.writes import HANGING_S
 from pve_corosync.commands import Console
 from pve_corosync.highstate.enforced_layout_run import HighstateRun
@@ -469,6 +469,8 @@ class SimulatedCluster(FollowupFunctions, GuardFunctions, MemberFunctions):
             has_begun = any(row["error"] != STALLED for row in earlier)
             if not has_begun and step.get("block"):
                 self.block_unstable_links(step)
+            if not has_begun and self.gives_up(name, step):
+                return outcome | {"error": STALLED, "code": CARRIER_FAILED}
             if not has_begun and step["act"] != "restart" and not self.send_through_totem(name, step):
                 if step["act"] == "local":
                     self.sim.daemons[name].local = step["conf"]
@@ -500,8 +502,9 @@ class SimulatedCluster(FollowupFunctions, GuardFunctions, MemberFunctions):
                     self.block(name, step["trial"], link_block.ABANDONED_S)
                     return outcome | {"error": "the test writes hang", "code": WRITES_STALLED}
                 outcome["seconds"]["trial"] = 0.2
-            waiting = step | {"deadline_s": self.find_patience(name, step)}
-            if step["wait"]["writable"] and not self.send_through_totem(name, waiting):
+            if self.gives_up(name, step):
+                return outcome | {"error": STALLED, "code": CARRIER_FAILED}
+            if step["wait"]["writable"] and not self.send_through_totem(name, step):
                 outcome["seen"]["writable"] = False
                 return outcome | {"error": "not seen", "code": compat.TIMED_OUT, "missing": ["writable"]}
             if step["wait"]["writable"]:
@@ -528,10 +531,14 @@ class SimulatedCluster(FollowupFunctions, GuardFunctions, MemberFunctions):
         if self.blocked_until:
             self.sim.muted, self.blocked_until = frozenset(), 0
 
-    def find_patience(self, name, step):
-        """The seconds for which a node waits for the effects of a step that it has loaded."""
-        is_sound = not self.sim.missing(Step.read(step)) and not self.sim.is_resending(name)
-        return LAST_LINK_S if leaves_one_link(step) and not is_sound else step["deadline_s"]
+    def gives_up(self, name, step):
+        """Return whether a node gives a step up because its carrier has failed, after waiting for that."""
+        carrier = step.get("carrier", {})
+        is_cut_off = name in carrier and not all(self.sim.up(name, peer) for peer in carrier if peer != name)
+        if not is_cut_off and not (name in carrier and self.sim.network_seconds(name) > CHECK_AFTER_S):
+            return False
+        self.wait_in_step(name, CHECK_AFTER_S)
+        return True
 
     def send_through_totem(self, name, step):
         """Wait for a reload or a write of a node; return whether it got through in the step's time."""

@@ -14,6 +14,8 @@ from pve_corosync.texts import clean
 
 #: the code of a step whose test writes did not get through.
 WRITES_STALLED = "writes-stalled"
+#: the code of a step that was given up because its carrier failed.
+CARRIER_FAILED = "carrier-failed"
 
 
 class ObservedState(TypedDict, total=False):
@@ -28,7 +30,7 @@ class ObservedState(TypedDict, total=False):
 
 
 class _OptionalKeys(TypedDict, total=False):
-    code: str  #: the cause of ``error``, if it matters: ``timed-out``, ``file-edited`` or ``writes-stalled``
+    code: str  #: the cause of ``error``, if it matters; ``corosync.step`` lists them
     delivery_s: float  #: added by the caller: the elapsed time minus the work on the node
     # only from a node that executed the step:
     txn: str

@@ -15,7 +15,6 @@ from collections.abc import Iterator
 
 from pve_corosync import conf
 from pve_corosync.cluster.compat import TIMED_OUT
-from pve_corosync.cluster.networks.last_link import LAST_LINK_S, leaves_one_link
 from pve_corosync.cluster.step_outcome import WRITES_STALLED, StepOutcome, make_outcome
 from pve_corosync.node import (
     cluster_file,
@@ -27,10 +26,10 @@ from pve_corosync.node import (
     subprocesses,
     syslog,
     systemd_timer,
-    timed_write,
     write_guard,
 )
-from pve_corosync.node.trial import TRIAL_S, has_link_failed, run_trial
+from pve_corosync.node.carrier_check import watching_carrier
+from pve_corosync.node.trial import TRIAL_S, run_trial
 from pve_corosync.node.wait import MAX_DEADLINE, wait
 from pve_corosync.tools.corosync import OutputError
 
@@ -122,7 +121,7 @@ class StepExecutor:
             "restart": self.run_restart,
         }
         try:
-            with subprocesses.interruptible(write_guard.check_run):
+            with watching_carrier(self.node, self.step.get("carrier") or {}):
                 acts[self.step["act"]]()
         except (OSError, files.Failed, OutputError) as exc:
             if code := getattr(exc, "code", None):
@@ -171,16 +170,11 @@ class StepExecutor:
         before = files.read(self.path)
         if before is not None and before != self.data:
             self.back_up(before)  # pmxcfs is about to replace it
-        is_last = leaves_one_link(self.step) and not self.step.get("trial")
         if self.is_writer:
-            with self.watching_last_link() if is_last else contextlib.nullcontext():
-                self.write_cluster()
-        if is_last:
-            self.wait_on_last_link()
-        else:
-            self.await_reload()
-            # a link on trial does not connect any more once a peer has blocked it
-            self.wait(max(TRIAL_S, self.remaining() / 3) if self.step.get("trial") else MAX_DEADLINE)
+            self.write_cluster()
+        self.await_reload()
+        # a link on trial does not connect any more once a peer has blocked it
+        self.wait(max(TRIAL_S, self.remaining() / 3) if self.step.get("trial") else MAX_DEADLINE)
         if not self.outcome["missing"] and files.read(self.path) != self.data:
             text = "does not hold the bytes of the cluster file: see journalctl -u pve-cluster"
             self.fail(f"{self.path} {text}")
@@ -274,7 +268,7 @@ class StepExecutor:
 
     def try_links(self, trial: dict) -> None:
         """Test the links that have taken over the traffic with writes; block them if they are at fault."""
-        is_ready = not self.outcome["missing"]  # otherwise the writes may take another link
+        is_ready = not (self.outcome["missing"] or self.outcome["error"])  # else they may take another link
         awaited = self.list_awaited_peers().items() if is_ready else ()
         paths = {int(link): peers for link, peers in awaited if int(link) in trial["links"]}
         try:
@@ -287,7 +281,7 @@ class StepExecutor:
                 self.outcome["notes"].append(f"{error}, but nothing speaks against the network")
                 if why := etc_pve_client.why_no_write(max(RECOVERY_S, self.remaining())):
                     self.outcome["missing"] = [f"a write to /etc/pve ({why})"]
-            if not self.outcome["missing"]:
+            if is_ready and not self.outcome["missing"]:
                 self.record_time("trial")
             return
         self.outcome["code"] = WRITES_STALLED
@@ -432,37 +426,6 @@ class StepExecutor:
         self.outcome["without_quorum_s"] += waited["without_quorum_s"]
         for part, seconds in waited["seconds"].items():
             self.outcome["seconds"].setdefault(part, round(offset + seconds, 3))
-
-    def wait_on_last_link(self) -> None:
-        """Wait for a step that leaves one link; give up early if that fails, as even a reload may hang."""
-        with timed_write.sample_retransmits() as counts:
-            self.wait(LAST_LINK_S)
-        if self.outcome["missing"] and not self.has_last_link_failed(counts):
-            self.await_reload()
-            self.wait()
-
-    @contextlib.contextmanager
-    def watching_last_link(self) -> Iterator[None]:
-        """End the commands of a block once the link that stays has failed. No guard is left to do so."""
-        due = time.monotonic() + LAST_LINK_S
-
-        def check() -> None:
-            nonlocal due
-            write_guard.check_run()
-            if time.monotonic() < due:
-                return
-            with subprocesses.interruptible(write_guard.check_run):  # the test runs commands, too
-                if self.has_last_link_failed(counts):
-                    raise files.Failed("the last link failed while the cluster file was being written")
-            due = time.monotonic() + LAST_LINK_S / 2
-
-        with timed_write.sample_retransmits() as counts, subprocesses.interruptible(check):
-            yield
-
-    def has_last_link_failed(self, retransmits: list[int]) -> bool:
-        (link,) = conf.parse(self.step["conf"]).links().values()
-        nodes = {self.node}.union(*self.list_awaited_peers().values())
-        return has_link_failed(self.node, {name: link["addresses"][name] for name in nodes}, retransmits)
 
     def list_awaited_peers(self) -> dict[int, list[str]]:
         """Return ``{link: peers}`` of the connections that the step waits for on this node."""

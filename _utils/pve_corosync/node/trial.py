@@ -10,7 +10,6 @@ import time
 from collections.abc import Iterable, Mapping
 from typing import Any
 
-from pve_corosync.cluster import pauses
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.networks import blame, quality
 from pve_corosync.cluster.node import Node
@@ -35,18 +34,18 @@ def run_trial(name: str, trial: Mapping[str, Any], paths: Paths) -> tuple[str, b
 
     :param name: this node. :param trial: that of the step.
     """
-    began, before = time.monotonic(), _query_daemon()
+    began, before = time.monotonic(), query_daemon()
     with timed_write.sample_retransmits() as counts:
         error = _write_over_links(paths)
     if not error:
         return "", False
-    after = _query_daemon()
+    after = query_daemon()
     peers = [peer for peer in after.links if any(before.links.get(peer, {}).values())]
     steady = [_list_steady_links(before, after, peer) for peer in peers if peer in trial["sockets"]]
     has_paused = any(pause["ago"] <= time.monotonic() - began for pause in after.pauses)
     addresses = {node: sockets[0][0] for node, sockets in trial["sockets"].items()}
     evidence = blame.Evidence(
-        loses_packets=are_echoes_lost(after, addresses.pop(name), addresses),
+        loses_packets=are_echoes_lost(add_bursts(after, name, addresses), name, addresses),
         has_link_failed=any(not links.issuperset(trial["links"]) for links in steady),
         is_resending=blame.is_resending(counts),
         has_paused=has_paused or not all(steady),  # a peer that pauses or dies is lost on all links
@@ -64,37 +63,24 @@ def _list_steady_links(before: Node, after: Node, peer: str) -> set[int]:
     }
 
 
-def are_echoes_lost(node: Node, own: str, peers: Mapping[str, str]) -> bool | None:
+def add_bursts(node: Node, name: str, addresses: Mapping[str, str]) -> Node:
+    """Return this node with a burst of echoes to each peer. :param addresses: ``{node: address}`` of all."""
+    return node.with_facts(bursts=burst.start_bursts(name, [dict(addresses)])(), lacks_exchange=True)
+
+
+def are_echoes_lost(node: Node, name: str, addresses: Mapping[str, str]) -> bool | None:
     """Return whether a network loses echoes that Corosync would need; None if a filter may have stopped them.
 
-    :param node: this node, with its links. :param own: its address there. :param peers: ``{node: address}``.
+    :param node: of :func:`add_bursts`.
     """
-    bursts = burst.start_bursts(node.name, [{node.name: own, **peers}])()
-    node = node.with_facts(bursts=bursts, lacks_exchange=True)
     cluster = Cluster({node.name: node})
-    paths = [{node.name: own, peer: address} for peer, address in peers.items()]
+    paths = [{node.name: addresses[name], peer: at} for peer, at in addresses.items() if peer != name]
     measured = [ends for ends in paths if quality.list_bursts(cluster, ends)]
     return any(quality.is_disturbing(cluster, node, ends) for ends in measured) if measured else None
 
 
-def has_link_failed(name: str, addresses: Mapping[str, str], retransmits: Iterable[int]) -> bool:
-    """Return whether the only link is to blame for a wait that has failed.
-
-    :param name: this node. :param addresses: ``{node: address}`` of the link's ends that count.
-    :param retransmits: Totem's counts during that wait.
-    """
-    node = _query_daemon()
-    peers = {peer: address for peer, address in addresses.items() if peer != name}
-    evidence = blame.Evidence(
-        loses_packets=are_echoes_lost(node, addresses[name], peers),
-        has_link_failed=any(not any(links.values()) for peer, links in node.links.items() if peer in peers),
-        is_resending=blame.is_resending(retransmits),
-        has_paused=pauses.has_just_paused(node),
-    )
-    return blame.find_culprit(evidence) is blame.Culprit.NETWORK
-
-
-def _query_daemon() -> Node:
+def query_daemon() -> Node:
+    """Return the links and pauses of the daemon on this node."""
     results = daemon.query("cmap", "stats", timeout=CHECK_TIMEOUT)
     stats = daemon.parse_output(corosync.cmap, results["stats"]) or {}
     links = daemon.parse_links(results, daemon.parse_runtime(results))
@@ -120,7 +106,7 @@ def _write_over_links(paths: Paths) -> str:
 
 def _count_failures(paths: Paths) -> int | None:
     """Return how often the paths have gone down so far; None unless all are connected now."""
-    links = _query_daemon().measured
+    links = query_daemon().measured
     rows = [links.get(peer, {}).get(number, {}) for number, peers in paths.items() for peer in peers]
     if not all(row.get("connected") for row in rows):
         return None

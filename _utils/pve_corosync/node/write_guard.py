@@ -156,8 +156,9 @@ class Guard:
         if not sends_packets:
             return sample
         link = next((ends for ends in node.running.values() if address in ends.values()), {})
-        peers = {peer: link[peer] for peer in sample.peers & link.keys()}
-        return replace(sample, loses_packets=trial.are_echoes_lost(node, address, peers))
+        addresses = {node.name: address} | {peer: link[peer] for peer in sample.peers & link.keys()}
+        node = trial.add_bursts(node, node.name, addresses)
+        return replace(sample, loses_packets=trial.are_echoes_lost(node, node.name, addresses))
 
     def _save_record(self) -> None:
         if GUARD.read_record() not in (None, self.record):

@@ -8,7 +8,9 @@ from typing import Any, TypedDict
 from pve_corosync.findings import Finding
 
 #: keys that are omitted from a serialised step (for a node, a report or the journal) if they are empty.
-OMITTED_IF_EMPTY = ("nodes", "writers", "mode", "starts_from", "block", "trial")
+OMITTED_IF_EMPTY = ("nodes", "writers", "mode", "starts_from", "block", "trial", "carrier")
+#: keys that only the nodes need.
+FOR_NODES = ("conf", "carrier")
 
 
 class LinkEnds(TypedDict):
@@ -58,6 +60,8 @@ class Step:
     block: Block | None = None
     #: the links that take over the traffic. They must carry test writes, or the nodes block them.
     trial: LinkEnds | None = None
+    #: ``{node: address}`` of the sound network that carries it through ``/etc/pve``. It ends if that fails.
+    carrier: dict[str, str] = field(default_factory=dict)
 
     @classmethod
     def read(cls, data: dict[str, Any]) -> Step:
@@ -70,7 +74,7 @@ class Step:
         return {
             key: value
             for key, value in data.items()
-            if (value or key not in OMITTED_IF_EMPTY) and (with_file or key != "conf")
+            if (value or key not in OMITTED_IF_EMPTY) and (with_file or key not in FOR_NODES)
         }
 
 

@@ -134,6 +134,7 @@ class Builder:
         step = self._step("publish", self.maps[self.view.running[0]])  # all have the same by now
         if len(step.writers) < len(self.view.members):  # it arrives where /etc/pve is mounted and quorate
             step = replace(step, nodes=sorted(step.writers))
+        step = replace(step, carrier=self._describe_carrier())
         wait = Wait(quorate=True, writable=True)
         self._add(step, text=format_message("step/publish"), wait=wait, cost=format_message("cost/publish"))
 
@@ -170,6 +171,13 @@ class Builder:
         options = {n: link["options"] for n, link in self.doc.links().items()}
         ranked = rank_links({n: options.get(n, {}) for n in self.view.list_working(links)})
         return links[ranked[0]].addresses if ranked else None
+
+    def _describe_carrier(self) -> dict[str, str]:
+        """Return the next step's carrier. It has none if it must make do with an unstable network."""
+        addresses = self.find_carrier()
+        if not addresses or addresses in self.escape.unstable:
+            return {}
+        return {node: address for node, address in addresses if node in self.view.running}
 
     def _hand_over(self, following: Links) -> None:
         """Add a step that moves the traffic to a link that stays, if the next one removes its network."""
@@ -253,10 +261,11 @@ class Builder:
             and have[n] | {"options": PRECISION | have[n]["options"]}
             != {"addresses": addresses, "options": PRECISION | options, "interface": True}
         )
+        carrier = self._describe_carrier() if act == "cluster" else {}
         self.version += 1
         self.doc = document(self.doc, wanted, self.version, more)
         removed = sorted(set[int]().union(*before) - set(links))  # one with another address stays
-        return replace(self._step(act, links), add=added, remove=removed, change=changed)
+        return replace(self._step(act, links), add=added, remove=removed, change=changed, carrier=carrier)
 
     def _add(self, step: Step, **known: Any) -> None:
         """Add a step to the plan, with what is known of it by now."""

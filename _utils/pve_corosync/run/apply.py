@@ -27,6 +27,7 @@ from pve_corosync.run.backend import Observation, RunBackend
 from pve_corosync.run.ha_guard import HaGuard
 from pve_corosync.run.layout_run import LayoutRun
 from pve_corosync.run.link_ports import open_link_ports
+from pve_corosync.run.outage_monitor import find_outage
 from pve_corosync.run.pillar_refresh import check_before_change, refresh_pillars
 from pve_corosync.run.rollback import Rollback, build_rollback_request
 from pve_corosync.run.run import texts_by_node
@@ -83,6 +84,8 @@ def apply(
             )
             rollback.carry_out(rollback.target, way, partial(_attempt_rollback, way, run.jid))
             _report_next(run)
+        elif run.has_lost_carrier and (outage := find_outage(run.request, (run.observed, []))):
+            run.add_findings(outage.finding, first=True)
         if is_success(result) and request.backup is not BackupPolicy.KEEP and not jid.endswith(LAST):
             write_guards.release_guards(backend, run.observed)
         run.result = result
@@ -170,7 +173,7 @@ def _explain(run: LayoutRun, failed: list[Finding]) -> None:
     if failed and not step_effects.has_stalled(failed):  # else the cause is known, and HA's watchdog runs
         run.backend.report_progress(format_message("asking-state"))
         run.observed = run.backend.gather()[0]
-        if run.rounds:
+        if run.rounds and not run.has_lost_carrier:
             last = run.rounds[-1]
             links = probe.unconnected(last.step, last.outcomes)
             failed = failed + probe.after(run, links, run.observed)

@@ -1,0 +1,57 @@
+"""The check that ends a step on this node once its carrier has failed (``cluster/networks/carrier.py``)."""
+
+from __future__ import annotations
+
+import contextlib
+import time
+from collections.abc import Iterable, Iterator, Mapping
+
+from pve_corosync.cluster import pauses
+from pve_corosync.cluster.networks import blame
+from pve_corosync.cluster.networks.carrier import CHECK_AFTER_S, CHECK_EVERY_S, is_cut_off
+from pve_corosync.cluster.step_outcome import CARRIER_FAILED
+from pve_corosync.node import files, subprocesses, timed_write, trial, write_guard
+
+
+class CarrierFailed(files.Failed):
+    """A step hangs because its packets do not get through."""
+
+    code = CARRIER_FAILED
+
+    def __init__(self, seconds: float) -> None:
+        super().__init__(f"given up after {seconds:.0f} s: Corosync's packets do not reach all nodes")
+
+
+@contextlib.contextmanager
+def watching_carrier(name: str, carrier: Mapping[str, str]) -> Iterator[None]:
+    """End the commands of a block if the carrier fails, or a guard stops the run.
+
+    :param name: this node. :param carrier: ``{node: address}``; empty if the step has none.
+    """
+    began = time.monotonic()
+    due = began + CHECK_AFTER_S
+
+    def check() -> None:
+        nonlocal due
+        write_guard.check_run()
+        if name not in carrier or time.monotonic() < due:
+            return
+        with subprocesses.interruptible(write_guard.check_run):  # the test runs commands, too
+            if _has_carrier_failed(name, carrier, retransmits):
+                raise CarrierFailed(time.monotonic() - began)
+        due = time.monotonic() + CHECK_EVERY_S
+
+    sampling = timed_write.sample_retransmits() if name in carrier else contextlib.nullcontext([])
+    with sampling as retransmits, subprocesses.interruptible(check):
+        yield
+
+
+def _has_carrier_failed(name: str, carrier: Mapping[str, str], retransmits: Iterable[int]) -> bool:
+    node = trial.add_bursts(trial.query_daemon(), name, carrier)
+    evidence = blame.Evidence(
+        loses_packets=trial.are_echoes_lost(node, name, carrier),
+        has_link_failed=is_cut_off(node, carrier),
+        is_resending=blame.is_resending(retransmits),
+        has_paused=pauses.has_just_paused(node),
+    )
+    return blame.find_culprit(evidence) is blame.Culprit.NETWORK
