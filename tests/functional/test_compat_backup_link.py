@@ -2,8 +2,6 @@
 
 import pytest
 
-pytest.importorskip("salt")
-
 from tests.support.failback_site import FAILBACK, FAILOVER, list_links, open_site, run
 from tests.support.incidents.pillar_edits import add_ring
 

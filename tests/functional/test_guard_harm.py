@@ -5,8 +5,6 @@ import itertools
 
 import pytest
 
-pytest.importorskip("salt")
-
 from tests.support.failback_site import FAILBACK, fail_over_and_repair, list_codes, list_links, run
 from tests.support.incidents.sequence import Sequence
 from tests.support.incidents.world import build_world

@@ -11,7 +11,7 @@ import time
 import pytest
 from links import version
 from phases import run, texts
-from watching import acted, brought, forgotten, policy, said, watch
+from watching import acted, await_first_check, brought, forgotten, policy, said, watch
 
 from lab import shell
 from lab.cluster import Lab, wait_for
@@ -52,8 +52,7 @@ def lab(with_watch):
     with_watch.wait_minions()
     forgotten(with_watch)
     policy(with_watch, failover="auto", hold=5, primary_hold=10)
-    run(with_watch, "corosync.watch_look")
-    said(with_watch, "watch-healthy")
+    await_first_check(with_watch)
     return with_watch
 
 

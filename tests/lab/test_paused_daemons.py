@@ -7,8 +7,9 @@ import pytest
 from links import addresses, version
 from phases import PUBLIC, run
 from pve_corosync.cluster.ha import SAFE_LOSS
-from watching import acted, brought, forgotten, policy, said, watch
+from watching import acted, await_first_check, brought, forgotten, policy, watch
 
+from lab.cluster import wait_for
 from lab.stability import StabilityMonitor
 
 pytestmark = pytest.mark.nightly
@@ -28,7 +29,7 @@ def lab(with_watch):
     with_watch.reset()
     forgotten(with_watch)
     policy(with_watch, failover="auto", hold=5)
-    said(with_watch, "watch-healthy")
+    await_first_check(with_watch)
     return with_watch
 
 
@@ -75,11 +76,13 @@ def test_a_corosync_that_keeps_pausing_is_named_and_hides_no_fault(lab, fault):
     with keep_pausing(lab, ["pve3"], "corosync", 6):
         time.sleep(8)
         verdicts = ask_status(lab, 2)
-        told = watch(lab)
+        # while a membership forms between two pauses, it only waits
+        wait_for(
+            lambda: watch(lab)["said"]["remedy"] == verdicts[0]["command"], 60, what="the watch's advice"
+        )
     assert {row["kind"] for row in verdicts} == {"paused"}
     assert all("pve3" in row["command"] and "pve1" not in row["command"] for row in verdicts)
-    assert told["said"]["remedy"] == verdicts[0]["command"]
-    assert (told["failovers"], version(lab, "pve1")) == (0, before)
+    assert (watch(lab)["failovers"], version(lab, "pve1")) == (0, before)
     assert_left_in_time(lab, lambda: lab.cut("vrack") if fault == "cut" else lab.lose_packets("vrack", 30))
 
 

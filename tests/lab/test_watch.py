@@ -7,7 +7,18 @@ import pytest
 from highstates import stays
 from links import DEGRADED, NOMINAL, addresses, healthy, version
 from phases import PUBLIC, VRACK, arm_ha, ha_touched, members, run, watchdog_open
-from watching import acted, brought, forgotten, in_force, policy, restart_master, runs, said, watch
+from watching import (
+    acted,
+    await_first_check,
+    brought,
+    forgotten,
+    in_force,
+    policy,
+    restart_master,
+    runs,
+    said,
+    watch,
+)
 
 from lab.cluster import wait_for
 from lab.seed import MASTER, MORE_PILLAR
@@ -30,7 +41,7 @@ def watched(with_watch, lab):
 @pytest.mark.nightly
 def test_a_flap_a_cut_and_the_way_home(watched):
     lab = watched
-    said(lab, "watch-healthy")
+    await_first_check(lab)
     before = version(lab, "pve1")
 
     lab.cut("vrack")
@@ -72,7 +83,7 @@ def test_a_mistyped_key_keeps_the_beacon_and_the_failover(watched):
 @pytest.mark.nightly
 def test_a_standstill_a_crash_and_a_pause_are_no_dead_network(watched):
     lab = watched
-    said(lab, "watch-healthy")
+    await_first_check(lab)
     before = version(lab, "pve1")
     for seconds in (4, 12):
         with lab.standstill("pve2"):

@@ -14,7 +14,7 @@ from links import addresses, version
 from load import busy_machine
 from phases import PUBLIC, arm_ha, ha_touched, run, watchdog_open
 from pve_corosync.cluster.ha import SAFE_LOSS
-from watching import acted, brought, forgotten, policy, said
+from watching import acted, await_first_check, brought, forgotten, policy
 
 from lab.seed import MASTER
 from lab.stability import StabilityMonitor
@@ -37,7 +37,7 @@ def lab(with_watch):
     with_watch.reset()
     forgotten(with_watch)
     policy(with_watch, failover="auto", hold=5)
-    said(with_watch, "watch-healthy")
+    await_first_check(with_watch)
     return with_watch
 
 

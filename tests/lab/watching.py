@@ -91,6 +91,12 @@ def said(lab, code):
     return watch(lab)["said"]
 
 
+def await_first_check(lab):
+    """Have the watch find the cluster healthy; the beacon of a quiet one starts a check only each minute."""
+    run(lab, "corosync.watch_look")
+    said(lab, "watch-healthy")
+
+
 def acted(lab, act):
     """Wait until the watch has completed a failover or failback, and return its status.
 
