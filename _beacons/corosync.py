@@ -219,7 +219,8 @@ def beacon(config: list[dict]) -> list[dict]:
         _keep_note(booted, note)
     if kind is None:
         return []
-    if kind != "change":  # nothing may delay that
+    # nothing may delay a change, and for a function that is missing Salt would load every module
+    if kind != "change" and look["state"] == "running":
         _preload_modules()
     return [{"tag": kind, "changes": changes, "wrong": _SEEN["wrong"], "look": look, "time": time.time()}]
 

@@ -152,23 +152,25 @@ def test_a_failure_ends_a_step_that_hangs_but_no_run_that_leaves_the_network(gua
 
 SOUND_BURST = {"sent": 40, "lost": 0, "limit": None, "mtu": 1500}
 LOSSY_BURST = {"sent": 100, "lost": 50, "limit": None, "mtu": 1500, "scattered": True}
-#: ``{case: (dead links, the burst to the peer, the step's carrier, whether the step ends)}``
+#: ``{case: (dead links, the burst to the peer, its answer to a ping, the carrier, whether the step ends)}``
 HANGING_STEPS = {
-    "a slow disk": ([], SOUND_BURST, VRACK, False),
-    "echoes are filtered": ([], None, VRACK, False),
-    "the peer's Corosync pauses": ([0, 2], SOUND_BURST, VRACK, False),
-    "the plan knew of the loss": ([], LOSSY_BURST, {}, False),
-    "loss": ([], LOSSY_BURST, VRACK, True),
-    "cut": ([0, 2], None, VRACK, True),
+    "a slow disk": ([], SOUND_BURST, True, VRACK, False),
+    "a slow disk behind a firewall": ([], None, True, VRACK, False),
+    "the peer's Corosync pauses": ([0, 2], SOUND_BURST, True, VRACK, False),
+    "it pauses behind a firewall": ([0, 2], None, True, VRACK, False),
+    "the plan knew of the loss": ([], LOSSY_BURST, True, {}, False),
+    "loss": ([], LOSSY_BURST, True, VRACK, True),
+    "cut": ([0, 2], None, False, VRACK, True),
 }
 
 
 @pytest.mark.parametrize("case", HANGING_STEPS)
 def test_a_step_that_hangs_ends_early_only_if_its_carrier_has_failed(guarded, guard, monkeypatch, case):
-    dead_links, burst, carrier, does_end = HANGING_STEPS[case]
+    dead_links, burst, answer, carrier, does_end = HANGING_STEPS[case]
     guarded.daemon(dead_links=dead_links)
     bursts = {VRACK["pve2"]: burst} if burst else {}
     monkeypatch.setattr("pve_corosync.node.burst.start_bursts", lambda *_: lambda: bursts)
+    monkeypatch.setattr("pve_corosync.node.ping._ping", lambda *_: answer)
     monkeypatch.setattr(carrier_check, "CHECK_AFTER_S", 0.2)
     outcome = pytest.raises(carrier_check.CarrierFailed) if does_end else contextlib.nullcontext()
     with outcome, carrier_check.watching_carrier("pve1", carrier):

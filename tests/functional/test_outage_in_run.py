@@ -211,6 +211,19 @@ def test_the_watch_is_free_for_the_second_fault_at_once(job):
         assert_served(world)
 
 
+@pytest.mark.parametrize("strategy", ["live", "restart"])
+@pytest.mark.parametrize(("loss", "carriers"), [(0, {"public"}), (6, set())])
+def test_no_step_is_given_up_for_a_loss_that_the_plan_knew_of(strategy, loss, carriers):
+    with open_site() as world:
+        world.sim.dead.add("private")
+        world.sim.lose("public", loss)
+        world.settle()
+        run(world, f"salt-run corosync.apply degraded strategy={strategy} force=network-unstable")
+        assert "publish" in [step["act"] for step in world.steps]
+        addresses = {address for step in world.steps for address in step.get("carrier", {}).values()}
+        assert {world.sim.nets[address] for address in addresses} == carriers
+
+
 NODE_FAULTS = {
     "slow disks": lambda world: world.sim.slow_down(*world.running),
     "a Corosync that pauses": lambda world: world.sim.keep_pausing("pve2", world.nodes.elapsed),

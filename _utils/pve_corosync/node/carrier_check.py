@@ -9,8 +9,10 @@ from collections.abc import Iterable, Iterator, Mapping
 from pve_corosync.cluster import pauses
 from pve_corosync.cluster.networks import blame
 from pve_corosync.cluster.networks.carrier import CHECK_AFTER_S, CHECK_EVERY_S, is_cut_off
+from pve_corosync.cluster.node import Node
 from pve_corosync.cluster.step_outcome import CARRIER_FAILED
-from pve_corosync.node import files, subprocesses, timed_write, trial, write_guard
+from pve_corosync.node import daemon, files, ping, subprocesses, timed_write, trial, write_guard
+from pve_corosync.tools import corosync
 
 
 class CarrierFailed(files.Failed):
@@ -48,10 +50,15 @@ def watching_carrier(name: str, carrier: Mapping[str, str]) -> Iterator[None]:
 
 def _has_carrier_failed(name: str, carrier: Mapping[str, str], retransmits: Iterable[int]) -> bool:
     node = trial.add_bursts(trial.query_daemon(), name, carrier)
+    if is_cut_off(node, carrier):  # or a firewall drops the echoes
+        addresses = daemon.parse_output(corosync.ip_addresses, daemon.query("addresses")["addresses"])
+        node = node.with_facts(pings=ping.ping_all(Node(name, {"addresses": addresses}), [dict(carrier)]))
+    loses_packets = trial.are_echoes_lost(node, name, carrier)
     evidence = blame.Evidence(
-        loses_packets=trial.are_echoes_lost(node, name, carrier),
+        loses_packets=loses_packets,
         has_link_failed=is_cut_off(node, carrier),
-        is_resending=blame.is_resending(retransmits),
+        # beside sound echoes, the retransmits are those of a network that the step has moved to
+        is_resending=loses_packets is None and blame.is_resending(retransmits),
         has_paused=pauses.has_just_paused(node),
     )
     return blame.find_culprit(evidence) is blame.Culprit.NETWORK

@@ -36,8 +36,6 @@ class Escape:
     suspects: list[str] = field(default_factory=list)
     #: no reload gets through in time, so the suspects block at once.
     is_hopeless: bool = False
-    #: the address sets of all unstable networks, also of those that the plan must rely on.
-    unstable: frozenset[Addresses] = frozenset()
 
     @property
     def addresses(self) -> set[str]:
@@ -69,11 +67,9 @@ def find_escape(topology: Topology) -> Escape:
     networks = reach.NetworkView(topology)
     paths: dict[Pair, set[Addresses]] = {}
     disturbed = {}
-    all_sets: set[Addresses] = set()
     for network, unstable in networks.unstable.items():
         own = networks.usage[network].addresses.items()
         sets = {rows for rows in address_sets(topology.goal, *topology.current.values()) if own >= set(rows)}
-        all_sets |= sets
         leaving = [pair for pair in topology.pairs if _prefers_other_network(topology, pair, sets)]
         busy = [pair for pair in unstable if any(map(is_presumed, map(topology.cluster.node, pair)))]
         if pairs := [pair for pair in leaving if pair in (*networks.disturbing.get(network, ()), *busy)]:
@@ -88,8 +84,15 @@ def find_escape(topology: Topology) -> Escape:
         for network, pairs in disturbed.items()
         for pair in pairs
     )
-    is_hopeless = any(row and row.loss >= HOPELESS_LOSS for row in measured)
-    return Escape(paths, disturbed, suspects, is_hopeless, frozenset(all_sets))
+    return Escape(paths, disturbed, suspects, any(row and row.loss >= HOPELESS_LOSS for row in measured))
+
+
+def list_unstable_addresses(topology: Topology) -> set[str]:
+    """Return the addresses on all unstable networks, also on those that a plan must rely on."""
+    if not quality.has_losses(topology.cluster):
+        return set()
+    networks = reach.NetworkView(topology)
+    return {address for name in networks.unstable for address in networks.usage[name].addresses.values()}
 
 
 def _is_last_path(topology: Topology, pair: Pair, sets: set[Addresses]) -> bool:

@@ -17,7 +17,7 @@ from pve_corosync.conf.links import PRECISION, differing, document, goal_links, 
 from pve_corosync.corosync_timers import PingTimers, compute_ping_timers, token_timeout
 from pve_corosync.messages import format_message
 from pve_corosync.pillar.link_options import FAST_PING, OPTIONS, FastPing, get_priority, rank_links, to_conf
-from pve_corosync.plan.escape import Escape
+from pve_corosync.plan.escape import Escape, list_unstable_addresses
 from pve_corosync.plan.plan import LinkEnds, Step, Wait
 
 DEVICE = "quorum.device"
@@ -44,6 +44,7 @@ class Builder:
     ) -> None:
         self.aim(view)
         self.escape = escape
+        self.unstable = list_unstable_addresses(view)
         self.tries_links = tries_links
         self.doc = base
         #: 200 ms interval, 400 ms timeout: a link is up in 0.5 s instead of 2.2 s.
@@ -175,7 +176,7 @@ class Builder:
     def _describe_carrier(self) -> dict[str, str]:
         """Return the next step's carrier. It has none if it must make do with an unstable network."""
         addresses = self.find_carrier()
-        if not addresses or addresses in self.escape.unstable:
+        if not addresses or self.unstable.issuperset(addresses.of.values()):
             return {}
         return {node: address for node, address in addresses if node in self.view.running}
 

@@ -19,14 +19,14 @@ CHECK_EVERY_S = 2.0
 
 
 def is_cut_off(node: Node, carrier: Mapping[str, str]) -> bool:
-    """Return whether a peer has no link left, and returns no echo. A daemon that pauses stops no echoes.
+    """Return whether a peer has no link left, and its kernel is silent too, unlike that of a paused daemon.
 
-    :param node: with its links and bursts. :param carrier: ``{node: address}``.
+    :param node: with its links, bursts and pings. :param carrier: ``{node: address}``.
     """
-    return any(
-        peer in carrier and carrier[peer] not in node.bursts and not any(links.values())
-        for peer, links in node.links.items()
-    )
+    lost = [
+        carrier[peer] for peer, links in node.links.items() if peer in carrier and not any(links.values())
+    ]
+    return any(address not in node.bursts and not node.pings.get(address) for address in lost)
 
 
 def shows_failed_carrier(node: Node, carrier: Mapping[str, str]) -> bool:
