@@ -43,8 +43,9 @@ def watching_carrier(name: str, carrier: Mapping[str, str]) -> Iterator[None]:
                 raise CarrierFailed(time.monotonic() - began)
         due = time.monotonic() + CHECK_EVERY_S
 
-    sampling = timed_write.sample_retransmits() if name in carrier else contextlib.nullcontext([])
-    with sampling as retransmits, subprocesses.interruptible(check):
+    with contextlib.ExitStack() as stack:
+        retransmits = stack.enter_context(timed_write.sample_retransmits()) if name in carrier else []
+        stack.enter_context(subprocesses.interruptible(check))
         yield
 
 

@@ -117,7 +117,7 @@ class Nodes(SimulatedCluster):
             self.sim.settle()
             missing = [row for row in self.sim.missing(Step.read(step)) if name in row[1:]]
             if missing or step["wait"]["quorate"] and not outcome["seen"]["quorate"]:
-                self.wait_in_step(name, self.find_patience(name, step))
+                self.wait_in_step(name, step["deadline_s"])
                 lacks = [str(row) for row in missing] or ["quorate"]
                 outcome |= {"ok": False, "code": compat.TIMED_OUT, "missing": lacks, "error": "not seen"}
         return outcome
