@@ -16,7 +16,9 @@ def screen(pair, function, *args, **kwargs):
     return lines
 
 
-@pytest.mark.parametrize("deaf", [True, False], ids=["ssh fails", "ssh works"])
+@pytest.mark.parametrize(
+    "deaf", [True, pytest.param(False, marks=pytest.mark.nightly)], ids=["ssh fails", "ssh works"]
+)
 def test_a_node_that_has_done_its_part_names_the_next_one_first(pair, deaf):
     pair.quorum(False, dead=[0, 2])
     if deaf:

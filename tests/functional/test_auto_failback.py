@@ -12,6 +12,8 @@ from tests.support.failed_over_site import (
 )
 from tests.support.simulated_minion import Minion
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.mark.parametrize(("design", "network"), OUTAGES)
 def test_highstate_keeps_the_failover_until_the_repair_and_then_ends_it(design, network):

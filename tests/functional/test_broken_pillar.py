@@ -9,6 +9,8 @@ from pve_corosync.pillar.digest import compute_digest
 from tests.support.network_designs import DESIGNS, build_site
 from tests.support.simulated_minion import Minion
 
+pytestmark = pytest.mark.slow
+
 YAML_ERROR = "Rendering SLS 'corosync' failed: mapping values are not allowed here, line 12"
 
 

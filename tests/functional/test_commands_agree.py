@@ -7,6 +7,8 @@ from pve_corosync.fleet import measurement
 
 from tests.support.incidents.rules import find_routes
 
+pytestmark = pytest.mark.slow
+
 WATCH = {"failover": "auto", "home": "auto", "healthy_for": 600}
 
 
@@ -74,8 +76,8 @@ def list_cases():
     for place in PLACES:
         for name in FILTERS if place == "Corosync" else ("open", "firewall"):
             is_main = (place, name) in (("Corosync", "hoster"), ("migration", "firewall"))
-            mark = pytest.mark.slow if is_main else pytest.mark.nightly
-            yield from (pytest.param(place, name, fault, marks=mark) for fault in FAULTS)
+            marks = [] if is_main else [pytest.mark.nightly]
+            yield from (pytest.param(place, name, fault, marks=marks) for fault in FAULTS)
 
 
 def can_write(world):
@@ -118,7 +120,6 @@ def test_all_commands_agree_with_the_cluster(design_world, place, filter_name, f
     assert (not world.watch_runs, can_write(world), can_transfer(world)) == (is_well, True, True)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("command", ["failover", "failover degraded"])
 @pytest.mark.parametrize(("filter_name", "fault"), [("open", "stuck Totem"), ("only Corosync", "1450 bytes")])
 def test_a_typed_failover_ends_hanging_writes_that_no_burst_explains(
@@ -131,7 +132,6 @@ def test_a_typed_failover_ends_hanging_writes_that_no_burst_explains(
     assert run(world, command)["retcode"] == 0 and can_write(world)
 
 
-@pytest.mark.slow
 def test_one_failover_is_enough_if_reads_hang_behind_the_writes(design_world):
     world = design_world("guide/2/generated")
     world.sim.lose("private", 30)
@@ -181,7 +181,6 @@ def test_status_names_the_ports_that_a_measurement_needs(design_world, filter_na
     assert (status["retcode"], data) == (0, {"networks": ["private"], "ports": [5413, 5444]})
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("failover", ["auto", "degraded"])
 @pytest.mark.parametrize(("filter_name", "fault"), [("open", "30 % loss"), ("firewall", "1450 bytes")])
 def test_the_watch_acts_while_a_node_is_off(design_world, failover, filter_name, fault):
@@ -195,7 +194,6 @@ def test_the_watch_acts_while_a_node_is_off(design_world, failover, filter_name,
     assert world.watch_runs == [("degraded", ["pve3"])] and can_write(world)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("setup", ["guide/3/generated", "guide/3/bare", "recommended/3/generated"])
 @pytest.mark.parametrize("is_down_first", [True, False])
 def test_a_lossy_link_may_come_and_go_during_a_failover_without_a_node(design_world, setup, is_down_first):
@@ -209,7 +207,6 @@ def test_a_lossy_link_may_come_and_go_during_a_failover_without_a_node(design_wo
     assert report["retcode"] == 0 and can_write(world), report["summary"]
 
 
-@pytest.mark.slow
 def test_behind_a_firewall_a_member_without_a_minion_is_moved_too(design_world):
     world = design_world("guide/3/generated")
     drop_echoes(world.sim, "private")
@@ -219,7 +216,6 @@ def test_behind_a_firewall_a_member_without_a_minion_is_moved_too(design_world):
     assert can_write(world)
 
 
-@pytest.mark.slow
 def test_migration_does_not_return_to_a_switch_without_jumbo_frames(design_world):
     world = design_world("recommended/2/generated")
     lose_jumbo_frames(world.sim, "bulk")
@@ -229,7 +225,6 @@ def test_migration_does_not_return_to_a_switch_without_jumbo_frames(design_world
     assert (report["result"], sizes) == ("refused", [1500])
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("percent", [10, 20, 30])
 def test_free_echoes_show_loss_behind_closed_test_ports(design_world, percent):
     world = design_world("rented/2/generated")

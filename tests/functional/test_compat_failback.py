@@ -18,6 +18,8 @@ from tests.support.incidents.world import build_world, open_world
 from tests.support.simulated_daemon import NODEIDS
 from tests.support.simulated_machine import HOSTS, Machine
 
+pytestmark = pytest.mark.slow
+
 STORED = pathlib.Path(__file__).resolve().parents[1] / "compat/stored"
 NETS = {"vrack": "10.66.0.{}", "public": "198.51.10{}.10"}
 LAYOUT = "avoid-vrack-via-public"
@@ -179,7 +181,6 @@ def test_the_return_that_0_7_0_has_begun_is_rolled_back_by_the_record_of_its_gua
     assert (world.run("corosync.status")["in_force"], list_networks(world)) == ([LAYOUT], {"public"})
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("folder", "design", "network"), [("relapse", "guide", "private"), ("unfinished", "recommended", "lan")]
 )
@@ -198,7 +199,6 @@ def test_highstate_waits_ten_minutes_for_a_record_of_0_7_0(folder, design, netwo
         assert run_highstate(world) == before
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("release", ["e3d8b12a", "e0095b53"])
 def test_the_failover_of_the_consoles_stays_until_the_return(release):
     record = json.loads((STORED / f"{release}-console/reached.json").read_text())
@@ -211,7 +211,6 @@ def test_the_failover_of_the_consoles_stays_until_the_return(release):
             assert (report["retcode"], list_networks(world)) == (0, {network})
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("release", ["e3d8b12a", "e0095b53"])
 def test_the_watch_fails_back_from_its_stored_state(release):
     stored = STORED / f"{release}-watch/watch.json"

@@ -64,6 +64,7 @@ def test_salt_ssh_returns_the_nodes_that_it_does_not_list(world, line):
     assert list_networks(world) == {"private"}
 
 
+@pytest.mark.nightly
 def test_a_return_on_all_nodes_needs_no_salt_on_them(world, monkeypatch):
     fail_over_and_repair(world)
     remove_salt(monkeypatch)
@@ -71,7 +72,7 @@ def test_a_return_on_all_nodes_needs_no_salt_on_them(world, monkeypatch):
     assert {report["retcode"] for report in reports} == {0} and list_networks(world) == {"private"}
 
 
-@pytest.mark.parametrize("words", ["nominal", "nominal names=True"])
+@pytest.mark.parametrize("words", ["nominal", pytest.param("nominal names=True", marks=pytest.mark.nightly)])
 def test_a_script_returns_one_node_after_another_without_salt_on_them(world, monkeypatch, words):
     fail_over_and_repair(world)
     remove_salt(monkeypatch)
@@ -92,7 +93,9 @@ def test_a_return_that_leaves_names_behind_warns_until_they_have_moved(world, mo
     assert type_over_ssh(world, line)[0]["retcode"] == 0 and list_networks(world) == {"private"}
 
 
-@pytest.mark.parametrize(("layout", "words"), [("nominal", ""), ("degraded", "nominal")])
+@pytest.mark.parametrize(
+    ("layout", "words"), [("nominal", ""), pytest.param("degraded", "nominal", marks=pytest.mark.nightly)]
+)
 def test_one_console_ends_a_failover_that_the_pillar_has_named(world, layout, words):
     world.pillar["layout"] = "degraded"
     fail_over_and_repair(world, "degraded=True")

@@ -8,6 +8,8 @@ from pve_corosync.messages import format_message
 from tests.support.network_designs import DESIGNS, build_site
 from tests.support.simulated_minion import DENIED, Minion, PeerSsh
 
+pytestmark = pytest.mark.slow
+
 PLAIN = "salt-call --local corosync.apply degraded=True"
 
 
@@ -60,7 +62,6 @@ def test_a_console_sees_a_network_without_a_link_and_moves_its_traffic(down):
         ("minimum, migration network", {"ring0", "lan"}),
     ],
 )
-@pytest.mark.slow
 def test_three_consoles_name_one_command_that_does_the_whole_job(design, down, is_plain, capsys):
     with build_site(DESIGNS[design]) as site:
         site.sim.dead = set(down)

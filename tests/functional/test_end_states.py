@@ -6,6 +6,8 @@ pytest.importorskip("salt")
 
 from tests.support.failback_site import FAILBACK, FAILOVER, list_codes, list_links, open_site, run
 
+pytestmark = pytest.mark.slow
+
 APPLY = "salt-run corosync.apply"
 
 

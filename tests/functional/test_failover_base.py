@@ -10,6 +10,8 @@ from tests.support.incidents.rules import find_routes, list_quorate
 from tests.support.incidents.sequence import Sequence
 from tests.support.incidents.world import build_world
 
+pytestmark = pytest.mark.slow
+
 PLAIN = "apply degraded=True"
 
 
@@ -92,7 +94,6 @@ EDITS = {
 }
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("how", ["master", "watch", "console"])
 @pytest.mark.parametrize("edit", EDITS)
 def test_an_edit_does_not_ride_on_a_failover_of_migration(build, edit, how):
@@ -108,7 +109,6 @@ def test_an_edit_does_not_ride_on_a_failover_of_migration(build, edit, how):
     assert is_applied == (edit != "a ring is only prepared")
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("how", ["master", "watch", "console"])
 @pytest.mark.parametrize("edit", EDITS)
 def test_an_edit_does_not_keep_a_failover_from_restoring_quorum(build, edit, how):

@@ -13,6 +13,8 @@ from tests.support import simulation
 from tests.support.clusters import as_cluster
 from tests.support.network_designs import DESIGNS, build_site
 
+pytestmark = pytest.mark.slow
+
 ARMED = {"armed": True, "configured": True}
 
 

@@ -41,7 +41,7 @@ def list_used_networks(world):
 
 @pytest.mark.parametrize(
     "way",
-    [pytest.param(way, marks=pytest.mark.nightly if way in ("salt-ssh", "console") else ()) for way in WAYS],
+    [pytest.param(way, marks=() if way in ("master", "watch") else pytest.mark.nightly) for way in WAYS],
 )
 @pytest.mark.parametrize(
     "fault",

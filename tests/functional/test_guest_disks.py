@@ -15,6 +15,8 @@ from salt.exceptions import CommandExecutionError
 
 from tests.support.joining_cluster import Joining, rebuild
 
+pytestmark = pytest.mark.slow
+
 STORAGES = "zfspool: tank\n\tpool rpool/data\n\nlvmthin: thin\n\tvgname pve\n\nnfs: nas\n\tserver 192.0.2.9\n"
 FIRST, SECOND = DISKS = ["tank:vm-200-disk-0", "tank:vm-200-disk-1"]
 GUESTS = {
@@ -60,7 +62,6 @@ def test_only_local_disks_that_a_guest_needs_are_missed(node):
     assert missing["202"]["unreadable"] == ["thin"]
 
 
-@pytest.mark.slow
 def test_no_job_is_started_until_the_disks_are_back(node):
     node.salt["pve_guests.missing_disks"]()
     done = node.salt["pvesr.run_all"]()
@@ -238,7 +239,6 @@ def test_no_move_is_advised_that_would_overwrite_a_surviving_disk(replicated, un
     assert unreadable or SECOND in str(item)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("option", ["disable", "nodes other"])
 def test_disks_on_a_disabled_storage_stay_in_doubt(node, option):
     node.file("etc/pve/storage.cfg", f"zfspool: tank\n\tpool rpool/data\n\t{option}\n")

@@ -13,6 +13,8 @@ from pve_corosync.pillar.digest import compute_digest
 from tests.support.network_designs import DESIGNS, build_site
 from tests.support.package_layout import REPO
 
+pytestmark = pytest.mark.slow
+
 WATCH = {"failover": "auto", "home": "auto", "healthy_for": "10s"}
 #: ``{name: (the edit, the code of its error)}``
 TYPOS = {

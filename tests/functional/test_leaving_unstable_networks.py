@@ -19,6 +19,8 @@ from tests.support.failback_site import (
     run,
 )
 
+pytestmark = pytest.mark.slow
+
 with_each_fault = pytest.mark.parametrize("fault", FAULTS)
 #: a design with one link and one with two, and the network that Corosync prefers there.
 with_each_design = pytest.mark.parametrize(
@@ -37,7 +39,6 @@ def test_the_plain_failover_ends_stable(design, network, fault, pillar):
         assert network not in [rank_networks(world, step["conf"])[0] for step in world.steps]
 
 
-@pytest.mark.slow
 @with_each_design
 @with_each_fault
 def test_the_consoles_end_stable(design, network, fault):
@@ -162,7 +163,6 @@ def hide_loss(world, links_up, quorate=True):
     world.nodes.report_facts = report_moment
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     "line", [FAILOVER, f"{FAILOVER} degraded", "salt-run corosync.apply degraded", CONSOLE]
 )

@@ -9,6 +9,8 @@ from pve_corosync.masterless import rollback_timer
 from tests.support.network_designs import DESIGNS, build_site
 from tests.support.simulated_minion import Minion
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.fixture
 def site(request):

@@ -8,6 +8,8 @@ from pve_corosync.node import etc_pve_client, timed_write
 from tests.support.network_designs import DESIGNS, build_site
 from tests.support.simulated_machine import Machine
 
+pytestmark = pytest.mark.slow
+
 STATUS, VERIFY, READY = (f"salt-run corosync.{call}" for call in ("status", "verify", "ready pve1"))
 CONSOLE = "salt-call --local corosync.status"
 SICK = "pve2"

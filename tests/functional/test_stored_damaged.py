@@ -12,6 +12,8 @@ from pve_corosync.cluster import response_schemas
 from pve_corosync.node import data_network, files, last_pillar, services, stored_records
 from salt.exceptions import CommandExecutionError
 
+pytestmark = pytest.mark.slow
+
 LEFT_BY_FAILOVER = REPO / "tests/compat/stored/05c8d87c-node"
 DAMAGED_NOTES = ['{"migration": {"lay', "", "[]", '{"migration": {"value": 1, "layout": "nominal"}}']
 

@@ -11,6 +11,8 @@ from tests.support.incidents.player import Player
 from tests.support.incidents.sequence import Sequence
 from tests.support.incidents.world import build_world
 
+pytestmark = pytest.mark.slow
+
 NAS = "nfs: nas\n\tserver {}\n"
 
 

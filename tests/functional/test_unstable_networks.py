@@ -15,6 +15,8 @@ from tests.support import simulation
 from tests.support.incidents.sequence import Sequence
 from tests.support.incidents.world import build_world
 
+pytestmark = pytest.mark.slow
+
 STATUS = "salt-run corosync.status"
 FAILBACK = "salt-run corosync.failback"
 FAULTS = {
@@ -133,7 +135,6 @@ def test_an_unstable_substitute_is_better_than_none():
         assert world.sim.has_quorum("pve1")
 
 
-@pytest.mark.slow
 @with_each_fault
 @with_and_without_firewall
 @pytest.mark.parametrize("design, network", [("guide", "private"), ("recommended", "bulk")])

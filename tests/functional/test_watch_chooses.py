@@ -7,6 +7,8 @@ from tests.support.incidents.rules import Judge, find_routes
 from tests.support.incidents.sequence import DESIGNS
 from tests.support.network_designs import Design
 
+pytestmark = pytest.mark.slow
+
 POLICY = {"failover": "auto", "hold": 2, "primary_hold": 5, "healthy_for": 10, "home": "auto"}
 
 

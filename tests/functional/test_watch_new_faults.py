@@ -12,6 +12,8 @@ from tests.support.failback_site import list_links
 from tests.support.failed_over_site import set_down
 from tests.support.incidents.world import Master
 
+pytestmark = pytest.mark.slow
+
 AUTO = {"failover": "auto", "home": "auto", "healthy_for": 600, "at_most": 9}
 
 

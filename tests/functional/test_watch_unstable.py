@@ -5,6 +5,8 @@ import pytest
 from tests.support.incidents.instability import StabilityJudge
 from tests.support.incidents.world import Master
 
+pytestmark = pytest.mark.slow
+
 AUTO = {"failover": "auto", "home": "auto", "healthy_for": 600, "at_most": 9}
 FAULTS = {
     "loss": lambda sim, network: sim.lose(network, 30),
@@ -267,7 +269,6 @@ def test_a_skipped_member_whose_cable_stalls_all_writes_is_not_called_healthy(wa
     assert "corosync.failover" not in str(report)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("is_off", [True, False], ids=["offline", "cut off"])
 def test_the_second_check_waits_for_a_skipped_node_only_if_it_has_answered(watched, monkeypatch, is_off):
     world = watched()

@@ -7,6 +7,8 @@ from pve_corosync.messages import format_message
 from tests.support.clusters import as_cluster, layouts_of
 from tests.support.simulation import OTHER_KEY, version_of
 
+pytestmark = pytest.mark.slow
+
 THREE = ["pve1", "pve2", "pve3"]
 FIVE = ["pve1", "pve2", "pve3", "pve4", "pve5"]
 

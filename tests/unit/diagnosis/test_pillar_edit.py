@@ -11,6 +11,8 @@ from pve_corosync.run.link_change import change_links
 from tests.support.simulated_cluster import SimulatedCluster
 from tests.support.simulation import address
 
+pytestmark = pytest.mark.slow
+
 NODES = ["pve1", "pve2", "pve3"]
 ONE = {0: "vrack"}
 BOTH = {0: "vrack", 1: "public"}

@@ -18,6 +18,8 @@ from tests.support import simulation
 from tests.support.network_designs import DESIGNS, Design, Site, build_site
 from tests.support.storage_site import render
 
+pytestmark = pytest.mark.slow
+
 LAN = {"vmbr0": "192.168.7.{}/24"}
 RING = {"ring": "10.10.0.{}/24"}
 ON_ONE_BOND = {"ring": ["nic2", "nic3"], "bulk": ["nic2", "nic3"], "vmbr0": ["eno1"]}

@@ -6,6 +6,8 @@ from pve_corosync.messages import format_message
 
 from tests.support.network_designs import DESIGNS, build_site
 
+pytestmark = pytest.mark.slow
+
 minions = pytest.importorskip("tests.support.simulated_minion")  # it needs Salt
 
 APPLY = "salt-call --local corosync.apply"

@@ -11,6 +11,8 @@ from pve_corosync.render.member_screens import format_readiness
 from tests.support.rebooting_cluster import Guest, RebootingCluster
 from tests.support.simulated_cluster import pillar
 
+pytestmark = pytest.mark.slow
+
 DRBD = "drbd: mirror\n\tcontroller 10.60.0.1\n\tresourcegroup two\n"
 
 
@@ -55,7 +57,6 @@ def test_a_container_that_does_not_start_after_its_return_stops_the_run():
     ],
     ids=["a bridge without its port", "no bridge", "half a bond"],
 )
-@pytest.mark.slow
 def test_guests_do_not_return_to_a_node_that_lacks_a_card(cards, named):
     site = RebootingCluster()
     before = site.cards["pve1"]

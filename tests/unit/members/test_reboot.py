@@ -11,6 +11,8 @@ from pve_corosync.plan.request import build_request
 from tests.support.simulated_cluster import ARMED, cluster, pillar
 from tests.support.simulation import fresh
 
+pytestmark = pytest.mark.slow
+
 THREE = ("pve1", "pve2", "pve3")
 VZDUMP = ["UPID:pve2:1:vzdump:100:root@pam:"]
 

@@ -6,6 +6,8 @@ from pve_corosync.messages import format_message
 
 from tests.support.rebooting_cluster import Guest, RebootingCluster
 
+pytestmark = pytest.mark.slow
+
 BOTH_WAYS = pytest.mark.parametrize("policy, maintenance", [("conditional", True), ("migrate", False)])
 
 

@@ -14,6 +14,8 @@ from pve_corosync.run.survey import complete_facts
 
 from tests.support.network_designs import DESIGNS, Design, build_site
 
+pytestmark = pytest.mark.slow
+
 PLAIN = "salt-run corosync.failover"
 STEP = "corosync.step"
 #: the guide's cluster, with migration on a third network.
@@ -41,7 +43,6 @@ def list_outages(design):
     return sorted({down for down in (*design.failures, *pairs) if len(down) < len(design.networks)})
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("design", "down"),
     [
@@ -50,7 +51,6 @@ def list_outages(design):
         for down in list_outages(design)
     ],
 )
-@pytest.mark.slow
 def test_one_run_ends_the_outage_and_a_second_changes_nothing(design, down):
     with build_site(design, count=2) as site:
         site.sim.dead = set(down)
