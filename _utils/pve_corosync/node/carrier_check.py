@@ -30,22 +30,24 @@ def watching_carrier(name: str, carrier: Mapping[str, str]) -> Iterator[None]:
 
     :param name: this node. :param carrier: ``{node: address}``; empty if the step has none.
     """
+    if name not in carrier:
+        with subprocesses.interruptible(write_guard.check_run):
+            yield
+        return
     began = time.monotonic()
     due = began + CHECK_AFTER_S
 
     def check() -> None:
         nonlocal due
         write_guard.check_run()
-        if name not in carrier or time.monotonic() < due:
+        if time.monotonic() < due:
             return
-        with subprocesses.interruptible(write_guard.check_run):  # the test runs commands, too
+        with subprocesses.interruptible(write_guard.check_run):  # or its commands would call it again
             if _has_carrier_failed(name, carrier, retransmits):
                 raise CarrierFailed(time.monotonic() - began)
         due = time.monotonic() + CHECK_EVERY_S
 
-    with contextlib.ExitStack() as stack:
-        retransmits = stack.enter_context(timed_write.sample_retransmits()) if name in carrier else []
-        stack.enter_context(subprocesses.interruptible(check))
+    with timed_write.sample_retransmits() as retransmits, subprocesses.interruptible(check):
         yield
 
 

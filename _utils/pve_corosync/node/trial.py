@@ -34,7 +34,8 @@ def run_trial(name: str, trial: Mapping[str, Any], paths: Paths) -> tuple[str, b
 
     :param name: this node. :param trial: that of the step.
     """
-    began, before = time.monotonic(), query_daemon()
+    began = time.monotonic()
+    before = query_daemon()
     with timed_write.sample_retransmits() as counts:
         error = _write_over_links(paths)
     if not error:
@@ -64,7 +65,10 @@ def _list_steady_links(before: Node, after: Node, peer: str) -> set[int]:
 
 
 def add_bursts(node: Node, name: str, addresses: Mapping[str, str]) -> Node:
-    """Return this node with a burst of echoes to each peer. :param addresses: ``{node: address}`` of all."""
+    """Return this node with the result of a burst of echoes to each peer.
+
+    :param name: this node's key in ``addresses``. :param addresses: ``{node: address}`` of the network.
+    """
     return node.with_facts(bursts=burst.start_bursts(name, [dict(addresses)])(), lacks_exchange=True)
 
 
