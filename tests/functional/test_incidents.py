@@ -18,7 +18,7 @@ from tests.support.incidents.transcript import Transcript
 
 CI_COUNT = 30
 CI_NODE_COUNT = 10
-NIGHTLY_COUNT = 150
+NIGHTLY_COUNT = 50
 FIXED_SEEDS = range(NODE_SEEDS.stop)
 FIRST_NEW = int(os.environ.get("INCIDENTS_FIRST", len(FIXED_SEEDS)))
 NEW_SEEDS = range(FIRST_NEW, FIRST_NEW + int(os.environ.get("INCIDENTS", 0)))

@@ -17,11 +17,10 @@ SUITES = os.environ.get("LAB_SUITES", base.SUITES[0]).split()
 #: the longest files, which are begun first; at the end, one alone would keep a processor waiting.
 FIRST = (
     "test_main_uses.py",
-    "test_watch.py",
+    "test_ordinary_installation.py",
+    "test_relapse.py",
     "test_three_nodes.py",
-    "test_highstate.py",
-    "test_way_back.py",
-    "test_rebuild.py",
+    "test_watch.py",
 )
 ARTIFACTS = Path(__file__).resolve().parents[2] / "artifacts"
 

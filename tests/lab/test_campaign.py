@@ -4,6 +4,8 @@ import pytest
 
 from tests import faults
 
+pytestmark = [pytest.mark.nightly, pytest.mark.weekly]
+
 
 def play(lab, runs):
     campaign = faults.Campaign(lab)
@@ -14,13 +16,10 @@ def play(lab, runs):
     lab.reset(force=True)
 
 
-@pytest.mark.nightly
 def test_a_pmxcfs_that_is_killed_in_a_failover(lab):
     play(lab, [("failover", "kill pmxcfs", "pve1", 6, 0.4)])
 
 
-@pytest.mark.nightly
-@pytest.mark.weekly
 def test_a_short_campaign_of_faults_ends_right(lab):
     runs = [
         ("planned", "kill salt-run", "pve1", 6, 0.4),

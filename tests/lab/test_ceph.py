@@ -11,7 +11,7 @@ from lab import ceph
 from lab.cluster import Lab, wait_for
 from tests.support.ceph_standin import check_contract
 
-pytestmark = [pytest.mark.nightly, pytest.mark.main_release, pytest.mark.timeout(1800)]
+pytestmark = [pytest.mark.nightly, pytest.mark.weekly, pytest.mark.main_release, pytest.mark.timeout(1800)]
 #: writes objects of all placement groups, and prints the time after each.
 CLIENT = f"""
 import rados, time
@@ -73,7 +73,6 @@ class RealCeph:
         return subprocesses.run_all({key: [*start, *words] for key, words in commands.items()}, 20)
 
 
-@pytest.mark.weekly
 def test_real_ceph_keeps_the_contract_of_the_stand_in(site):
     check_contract(RealCeph(site))
 

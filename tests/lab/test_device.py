@@ -48,6 +48,7 @@ def test_with_an_arbiter_one_node_keeps_quorum_when_the_vrack_dies(cluster):
     assert "qdevice-mute" not in [item["code"] for item in report["findings"]], report
 
 
+@pytest.mark.weekly
 def test_a_dead_arbiter_is_named_and_a_cut_takes_the_quorum_then(device):
     device.exec(MASTER, ["systemctl", "stop", "corosync-qnetd"], check=True)
     wait_for(
@@ -63,6 +64,7 @@ def test_a_dead_arbiter_is_named_and_a_cut_takes_the_quorum_then(device):
     healthy(device)
 
 
+@pytest.mark.weekly
 def test_of_two_nodes_the_one_that_is_left_keeps_quorum(device):
     device.crash("pve1")
     wait_for(lambda: device.quorate("pve2") and device.writable("pve2"), 40, what="pve2 to go on")
@@ -70,6 +72,7 @@ def test_of_two_nodes_the_one_that_is_left_keeps_quorum(device):
     expect(device, "pve1", "pve2")
 
 
+@pytest.mark.weekly
 def test_it_changes_comes_back_and_goes_without_a_loss(device):
     with QuorumMonitor(device) as seen:
         arbiter.wanted(device, arbiter.DEVICE | {"prefer": "pve1"})

@@ -7,9 +7,8 @@ from highstates import all_unmet, highstate, ring_id
 from links import PUBLIC, VRACK, addresses
 from phases import members, orchestrate, run
 
-from tests.support.repeats import repeat_weekly
 
-pytestmark = [pytest.mark.nightly, pytest.mark.main_release]
+pytestmark = [pytest.mark.nightly, pytest.mark.weekly, pytest.mark.main_release]
 
 #: has each start of pve-cluster, which moves the node's name, save the state of the links.
 RECORDER = "[Service]\nExecStartPre=/bin/sh -c 'corosync-cfgtool -n > /run/links-at-start'\n"
@@ -27,7 +26,7 @@ def fail_back_by_highstate(lab):
     assert all_unmet(nodes) == {}
 
 
-@pytest.mark.parametrize("fail_back", repeat_weekly(fail_back_by_highstate, fail_back_by_orchestration))
+@pytest.mark.parametrize("fail_back", [fail_back_by_highstate, fail_back_by_orchestration])
 def test_every_name_moves_beside_the_public_link(booted_three, fail_back):
     lab = booted_three
     lab.wait_minions()

@@ -11,7 +11,6 @@ from phases import PUBLIC, codes, heal, logins, run, typed
 from lab.cluster import wait_for
 from lab.runbook import commands
 from lab.seed import MASTER, MORE_PILLAR
-from tests.support.repeats import repeat_weekly
 
 pytestmark = pytest.mark.nightly
 
@@ -67,6 +66,7 @@ def test_a_run_whose_master_process_was_killed_is_gone_on_with(cluster):
     assert addresses(cluster) == DEGRADED
 
 
+@pytest.mark.weekly
 def test_a_public_side_that_is_slow_to_come(cluster):
     """Corosync's packets pass on one node's public side only some seconds after the failover has begun."""
     cut_off(cluster)
@@ -90,6 +90,7 @@ def test_a_public_side_that_is_slow_to_come(cluster):
     healthy(cluster)
 
 
+@pytest.mark.weekly
 def test_a_node_that_loses_the_master_in_a_step(cluster):
     """Its answer cannot come back for some seconds: the outcome is asked for, and the run goes on."""
     cut_off(cluster)
@@ -118,6 +119,7 @@ def test_a_node_that_loses_the_master_in_a_step(cluster):
     healthy(cluster)
 
 
+@pytest.mark.weekly
 def test_a_cluster_of_other_code_is_told_how_to_get_the_same(cluster):
     """pve2 has another byte, then the master has; the last command goes on without either."""
     cluster.exec("pve2", ["sh", "-c", 'echo "#" >>"$0"', CODE], check=True)
@@ -141,7 +143,8 @@ CALLERS = {
 }
 
 
-@pytest.mark.parametrize("caller", repeat_weekly(*CALLERS))
+@pytest.mark.weekly
+@pytest.mark.parametrize("caller", CALLERS)
 def test_a_node_that_is_not_installed_yet_keeps_nobody_from_a_failover(cluster, caller):
     """The pillar has it already; and there is one journal of one run, whoever calls."""
     new = {"nodeid": 3, "addresses": {"vrack": "10.66.0.3", "public": "198.51.103.10"}}
@@ -160,6 +163,7 @@ def test_a_node_that_is_not_installed_yet_keeps_nobody_from_a_failover(cluster, 
         cluster.write(MASTER, MORE_PILLAR, "{}\n")
 
 
+@pytest.mark.weekly
 def test_replication_follows_from_a_network_that_is_pinned_and_returns(cluster):
     """Proxmox advises to pin replication and migration to the private network, which then fails."""
     config, note = "/etc/pve/datacenter.cfg", "/etc/pve/priv/pve-corosync-datacenter.json"

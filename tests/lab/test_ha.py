@@ -91,6 +91,7 @@ def test_ha_is_in_service_again_after_a_restart_that_failed(cluster_of_old):
 
 
 @pytest.mark.nightly
+@pytest.mark.weekly
 def test_one_crm_that_does_not_start_again_leaves_no_lrm_stopped(cluster_of_old):
     cluster = cluster_of_old
     drop_in = "/run/systemd/system/pve-ha-crm.service.d/refused.conf"
@@ -115,6 +116,7 @@ def test_one_crm_that_does_not_start_again_leaves_no_lrm_stopped(cluster_of_old)
 
 
 @pytest.mark.nightly
+@pytest.mark.weekly
 def test_without_quorum_a_restart_waits_for_the_fence_and_ha_starts_last(cluster):
     """
     While a watchdog is open nothing may cost more time; after the nodes were reset, LRM and CRM are stopped
@@ -154,6 +156,7 @@ def disarmed(lab, sure=True):
 
 
 @pytest.mark.nightly
+@pytest.mark.weekly
 def test_disarmed_beside_a_node_in_maintenance_mode_and_never_the_other_way_round(cluster):
     """The status says "watchdog active" for such a node as long as it is in that mode."""
     assert cluster.salt("pve2", "ha_manager.maintenance", "pve1").returncode == 0
@@ -171,6 +174,7 @@ def test_disarmed_beside_a_node_in_maintenance_mode_and_never_the_other_way_roun
 
 
 @pytest.mark.nightly
+@pytest.mark.weekly
 def test_a_reboot_with_ha_has_one_order_and_no_other(cluster):
     """One of two nodes: its guest leaves, HA is disarmed, and afterwards all is as it was."""
     force = "force=reboot-quorum,reboot-guests,reboot-replication"

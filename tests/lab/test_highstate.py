@@ -165,6 +165,7 @@ def test_what_drifted_on_a_node_is_put_right_by_a_highstate(lab):
 
 
 @pytest.mark.nightly
+@pytest.mark.weekly
 def test_a_stopped_node_is_started_with_the_newer_file_of_the_other(lab):
     """From the other side it is reported; on the node itself it is repaired, also where nobody is quorate."""
     path = "/etc/corosync/corosync.conf"
@@ -185,6 +186,7 @@ def test_a_stopped_node_is_started_with_the_newer_file_of_the_other(lab):
 
 
 @pytest.mark.nightly
+@pytest.mark.weekly
 def test_a_node_alone_does_its_part_and_the_last_one_finishes(lab):
     """
     No master, no sight of each other by ssh: pve1 adds a link, pve2 does so too and takes both to the layout.
@@ -230,6 +232,7 @@ def test_a_node_alone_does_its_part_and_the_last_one_finishes(lab):
 
 
 @pytest.mark.nightly
+@pytest.mark.weekly
 def test_a_failover_ends_with_a_changed_layout_in_the_pillar(lab):
     """Until then highstate holds it, whether the network is down or up."""
     lab.cut("vrack")

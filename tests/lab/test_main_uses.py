@@ -189,6 +189,7 @@ def test_failover_rebuild_and_return(lab):
 
 
 @pytest.mark.nightly
+@pytest.mark.weekly
 def test_a_rebuild_with_a_master_that_answers_after_40_seconds(lab):
     """The node repeats its request meanwhile."""
     install(lab)
@@ -205,6 +206,7 @@ def test_a_rebuild_with_a_master_that_answers_after_40_seconds(lab):
 
 
 @pytest.mark.nightly
+@pytest.mark.weekly
 def test_a_node_that_cannot_install_nft_gets_a_warning(lab):
     """The lab's nodes reach no package server."""
     lab.exec("pve2", ["dpkg", "--remove", "nftables"], check=True)

@@ -107,6 +107,7 @@ def test_a_link_that_passes_only_1450_bytes_is_left(lab):
     assert list_limits(report) == [1450]
 
 
+@pytest.mark.weekly
 def test_migration_leaves_a_switch_without_jumbo_frames_and_does_not_return(lab):
     with jumbo_frames(lab, "third"):
         lab.write("pve1", DATACENTER, MIGRATION)
@@ -118,6 +119,7 @@ def test_migration_leaves_a_switch_without_jumbo_frames_and_does_not_return(lab)
         assert "10.67." not in lab.read("pve1", DATACENTER)
 
 
+@pytest.mark.weekly
 def test_a_loss_of_30_percent_is_left_while_a_node_is_off(lab):
     lab.crash("pve3")
     said(lab, "watch-silent")

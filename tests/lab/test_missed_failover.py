@@ -51,6 +51,7 @@ def test_highstate_on_a_node_that_was_off_keeps_the_failover(booted):
     assert lab.read("pve3", DATACENTER) == MIGRATION
 
 
+@pytest.mark.weekly
 def test_metrics_fleet_and_watch_see_the_migration_network(booted):
     with watching.brought(booted) as lab:
         lab.write("pve1", DATACENTER, MIGRATION)

@@ -65,6 +65,7 @@ def edit_nominal(lab, **layout):
 
 
 @pytest.mark.nightly
+@pytest.mark.weekly
 def test_status_notices_the_migration_network_without_a_link(site):
     for node in site.nodes:  # as Proxmox's firewall does
         rules = 'table inet shut { chain in { type filter hook input priority 0; iifname "fourth0" drop; }; }'
@@ -92,6 +93,7 @@ def test_a_second_ring_is_added_by_following_the_screen(site):
 
 
 @pytest.mark.nightly
+@pytest.mark.weekly
 @pytest.mark.parametrize(
     ("links", "primary", "down"),
     [
@@ -160,7 +162,7 @@ def disturb_public(lab, match):
     [
         ("names", "loss"),
         pytest.param("links", "loss", marks=pytest.mark.nightly),
-        pytest.param("certificates", "cut", marks=pytest.mark.nightly),
+        pytest.param("certificates", "cut", marks=[pytest.mark.nightly, pytest.mark.weekly]),
         pytest.param("certificates", "large", marks=[pytest.mark.nightly, pytest.mark.weekly]),
     ],
 )

@@ -146,6 +146,7 @@ def test_failover_failback_and_reboot_keep_access_and_fingerprints(site):
     assert visit(site) == fingerprints
 
 
+@pytest.mark.weekly
 def test_a_renewed_certificate_is_served_at_once(site):
     before = visit(site)["pve1"]
     renewed = site.call("-t", "100", "pve1", "pve_certs.update", "force=True", check=True)["pve1"]
@@ -156,6 +157,7 @@ def test_a_renewed_certificate_is_served_at_once(site):
     assert changes(rows) and not site.call("pve1", "pve_certs.facts")["pve1"]["not_served"]
 
 
+@pytest.mark.weekly
 def test_a_minion_that_connects_before_the_rules_needs_the_rule_for_its_master(site):
     """The fault that the state prevents, so the stand-in is no kinder than the real firewall."""
     site.write("pve1", CLUSTER_FW, "[OPTIONS]\nenable: 1\n")

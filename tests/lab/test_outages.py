@@ -13,7 +13,6 @@ from lab.cluster import MASTER, Lab, wait_for
 from lab.consoles import type_in_turn
 from lab.runbook import commands
 from lab.seed import MORE_PILLAR
-from tests.support.repeats import repeat_weekly
 from tests.support.routed_outage import silence_public
 
 pytestmark = pytest.mark.main_release
@@ -84,6 +83,7 @@ def test_the_plain_command_ends_the_loss_of_both_rings(recommended):
 
 
 @pytest.mark.nightly
+@pytest.mark.weekly
 def test_one_run_ends_the_loss_of_the_link_and_the_migration_network(guide):
     lose_quorum(guide, "third", "vrack")
     code, report = run(guide, "corosync.failover")
@@ -96,7 +96,8 @@ def test_one_run_ends_the_loss_of_the_link_and_the_migration_network(guide):
 
 
 @pytest.mark.nightly
-@pytest.mark.parametrize("has_backup_link", repeat_weekly(False, True), ids=["last step", "second step"])
+@pytest.mark.weekly
+@pytest.mark.parametrize("has_backup_link", [False, True], ids=["last step", "second step"])
 def test_a_network_that_fails_again_in_a_failback_without_a_node_costs_no_quorum(guide, has_backup_link):
     lab, running = guide, ("pve1", "pve2")
     lose_quorum(lab, "vrack")
@@ -134,6 +135,7 @@ def test_a_network_that_fails_again_in_a_failback_without_a_node_costs_no_quorum
 
 
 @pytest.mark.nightly
+@pytest.mark.weekly
 def test_no_failback_leads_migration_onto_a_routed_network_that_is_down(guide):
     migration = "migration: secure,network=198.51.0.0/16\n"
     guide.write("pve1", DATACENTER, migration)
@@ -179,6 +181,7 @@ def test_three_consoles_end_the_loss_of_both_rings_and_the_lan(recommended):
 
 
 @pytest.mark.nightly
+@pytest.mark.weekly
 def test_the_console_moves_the_names_of_a_node_that_has_lost_the_network_of_the_master(guide):
     lab = guide
     nominal = {"links": {1: {"network": "public"}}, "primary": "public"}
@@ -218,6 +221,7 @@ def one_switch(guide):
 
 
 @pytest.mark.nightly
+@pytest.mark.weekly
 def test_an_arp_reply_from_another_card_does_not_hide_a_pulled_cable(one_switch):
     lab = one_switch
     assert run(lab, "corosync.status")[1]["verdict"]["kind"] == "healthy"

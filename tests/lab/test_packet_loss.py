@@ -69,6 +69,7 @@ def test_status_sees_each_fault_and_its_end(site):
         assert report["retcode"] and report["verdict"]["command"]
 
 
+@pytest.mark.weekly
 def test_no_run_moves_onto_a_network_that_loses_packets(site):
     for _ in range(5):  # however busy the machine is, a sound network loses nothing
         for facts in site.call("pve*", "corosync.facts", check=True).values():
@@ -88,6 +89,7 @@ def test_no_run_moves_onto_a_network_that_loses_packets(site):
     assert run(site, "corosync.failback")[0] == 0
 
 
+@pytest.mark.weekly
 def test_status_sees_a_link_that_flaps_while_it_is_up(booted_three):
     lab = booted_three
     lab.reset(force=True)

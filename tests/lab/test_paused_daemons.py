@@ -11,6 +11,7 @@ from watching import acted, await_first_check, brought, forgotten, policy, watch
 
 from lab.cluster import wait_for
 from lab.stability import StabilityMonitor
+from tests.support.repeats import repeat_weekly
 
 pytestmark = pytest.mark.nightly
 
@@ -70,7 +71,7 @@ def assert_left_in_time(lab, break_network):
     assert PUBLIC["pve1"] in addresses(lab)[0]
 
 
-@pytest.mark.parametrize("fault", ["cut", "loss"])
+@pytest.mark.parametrize("fault", repeat_weekly("loss", "cut"))
 def test_a_corosync_that_keeps_pausing_is_named_and_hides_no_fault(lab, fault):
     before = version(lab, "pve1")
     with keep_pausing(lab, ["pve3"], "corosync", 6):
@@ -86,6 +87,7 @@ def test_a_corosync_that_keeps_pausing_is_named_and_hides_no_fault(lab, fault):
     assert_left_in_time(lab, lambda: lab.cut("vrack") if fault == "cut" else lab.lose_packets("vrack", 30))
 
 
+@pytest.mark.weekly
 def test_every_pmxcfs_that_keeps_pausing_is_named_and_hides_no_fault(lab):
     before = version(lab, "pve1")
     with keep_pausing(lab, lab.nodes, "pve-cluster", 60):

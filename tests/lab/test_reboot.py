@@ -50,6 +50,7 @@ def said(found, text):
 
 
 @pytest.mark.nightly
+@pytest.mark.weekly
 def test_what_a_reboot_would_break_is_said_before(lab):
     """Each of it was tried: the node stayed away, or the other one lost its quorum."""
     assert said(reasons(lab, "pve2"), "pve1 would lose quorum")
@@ -71,6 +72,7 @@ def test_what_a_reboot_would_break_is_said_before(lab):
 
 
 @pytest.mark.nightly
+@pytest.mark.weekly
 def test_a_reboot_that_systemd_refuses_is_reported_at_once(lab):
     """As apt does: it holds a lock of systemd-logind, and that of dpkg."""
     unmask = "rm -f /etc/systemd/system/systemd-logind.service; systemctl daemon-reload"
@@ -97,6 +99,7 @@ def test_a_reboot_that_systemd_refuses_is_reported_at_once(lab):
 
 
 @pytest.mark.nightly
+@pytest.mark.weekly
 def test_a_network_that_fails_during_a_reboot_ends_it_with_the_failover(lab):
     """Waiting for a member that cannot come back helps nobody."""
     before = boots(lab)["pve2"]

@@ -8,7 +8,7 @@ from phases import calls, codes, run, watchdog_open
 from lab.cluster import wait_for
 from lab.patience import patient
 
-pytestmark = pytest.mark.nightly
+pytestmark = [pytest.mark.nightly, pytest.mark.weekly]
 
 GUEST = "/etc/pve/nodes/pve1/qemu-server/100.conf"
 CONTAINER = "/etc/pve/nodes/pve1/lxc/101.conf"
@@ -60,7 +60,6 @@ def is_running(lab, program):
 
 
 @pytest.mark.timeout(1800)
-@pytest.mark.weekly
 def test_a_guest_that_cannot_leave_is_refused_and_runs_again_after_a_forced_run(three):
     """With ``shutdown_policy=migrate``, under which the shutdown would hang."""
     lab = three
@@ -126,7 +125,6 @@ def test_no_node_is_rebooted_after_a_container_has_not_started_on_another(three)
     assert is_running(lab, "qm") and read_boots(lab) == boots
 
 
-@pytest.mark.weekly
 def test_two_nodes_are_rebooted_in_one_run(lab):
     check_rolling_reboot(lab, "force=reboot-quorum")
 

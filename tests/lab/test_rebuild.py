@@ -19,6 +19,7 @@ def answering(lab):
     lab.wait_minions()
 
 
+@pytest.mark.weekly
 def test_a_reinstalled_node_joins_again_and_guests_stay(lab):
     """
     Same name, empty disk, other keys, the names of an installation: back by one command, over the links in

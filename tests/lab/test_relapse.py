@@ -46,7 +46,6 @@ WAYS = {
     ),
 }
 MARKS = {
-    ("master", "names", "loss"): NIGHTLY,
     ("highstate", "links", "loss"): NIGHTLY,
     ("master", "last", "loss"): NIGHTLY,
 }
@@ -182,16 +181,19 @@ def check_death_in_last_step(lab):
 
 
 @pytest.mark.nightly
+@pytest.mark.weekly
 def test_one_of_three_nodes_dies_in_the_last_step_and_rejoins_at_its_boot(three):
     check_death_in_last_step(three)
 
 
 @pytest.mark.nightly
+@pytest.mark.weekly
 def test_one_of_two_nodes_dies_in_the_last_step_and_rejoins_at_its_boot(lab):
     check_death_in_last_step(lab)
 
 
 @pytest.mark.nightly
+@pytest.mark.weekly
 def test_a_pmxcfs_that_stands_still_at_a_slight_loss_rolls_nothing_back(three):
     def signal_pmxcfs(name):
         three.exec("pve3", ["systemctl", "kill", f"--signal={name}", "pve-cluster"], check=True)
@@ -227,9 +229,9 @@ def test_an_armed_watch_does_not_disturb_the_rollback(with_watch, three, moment)
     check_relapse(three, "master", moment, FAULTS["loss"])
 
 
-@pytest.mark.parametrize(
-    "fault", [pytest.param(fault, marks=NIGHTLY if fault == "loss" else WEEKLY) for fault in FAULTS]
-)
+@pytest.mark.nightly
+@pytest.mark.weekly
+@pytest.mark.parametrize("fault", FAULTS)
 def test_the_watch_ends_a_fault_in_the_last_step_of_a_highstate(with_watch, three, fault):
     fail_over(three)
     forgotten(three, home="ask", hold=5)

@@ -27,6 +27,7 @@ def three(booted_three):
     return booted_three
 
 
+@pytest.mark.weekly
 def test_of_three_nodes_two_stay_quorate_and_take_the_third_back(three):
     """Its entry is overwritten, so that it has its nodeid again, and the others never lose quorum."""
     three.write("pve1", "/etc/pve/nodes/pve3/qemu-server/1300.conf", "memory: 64\n")
@@ -104,6 +105,7 @@ def test_three_nodes_fail_over_and_come_home(three):
     assert len(report["rings"]) == 1
 
 
+@pytest.mark.weekly
 def test_two_of_three_go_without_a_dead_third(three):
     three.crash("pve3")
     left = ["pve1", "pve2"]
@@ -122,6 +124,7 @@ def test_two_of_three_go_without_a_dead_third(three):
     assert addresses(three, left)[0] == set(PUBLIC.values())
 
 
+@pytest.mark.weekly
 def test_after_a_power_cut_the_nodes_only_have_to_be_booted(three):
     """pve1 is back first. It names no command, and whoever is booted next brings the quorum back."""
     before = version(three, "pve1")
@@ -140,6 +143,7 @@ def test_after_a_power_cut_the_nodes_only_have_to_be_booted(three):
     assert version(three, "pve1") == before
 
 
+@pytest.mark.weekly
 def test_a_node_that_was_off_in_a_failover_comes_back_alone(three):
     """Its Corosync ends, as its file is older. The command that was named changes nothing elsewhere."""
     left = ["pve1", "pve2"]
@@ -181,7 +185,8 @@ def types_what_status_names(lab):
     return told["command"], flat(done.stdout)
 
 
-@pytest.mark.parametrize("failover", repeat_weekly("corosync.failover", "state.orchestrate orch.failover"))
+@pytest.mark.weekly
+@pytest.mark.parametrize("failover", ["corosync.failover", "state.orchestrate orch.failover"])
 def test_a_dead_pve_cluster_of_the_third_keeps_two_from_nothing(three, failover):
     """They have names and replication on the public network; what the screen names then does the rest."""
     left = ["pve1", "pve2"]
@@ -203,6 +208,7 @@ def test_a_dead_pve_cluster_of_the_third_keeps_two_from_nothing(three, failover)
     assert members(three, "pve1") == PUBLIC and starts(three, "corosync") == before
 
 
+@pytest.mark.weekly
 @pytest.mark.parametrize(
     "harm", ["systemctl stop corosync", FULL_DISK], ids=["corosync stopped", "disk full"]
 )
@@ -222,6 +228,7 @@ def test_a_fault_of_the_third_does_not_keep_two_from_their_quorum(three, harm):
         three.exec("pve3", ["sh", "-c", "umount /etc/corosync; umount /run/full"])
 
 
+@pytest.mark.weekly
 def test_a_file_that_corosync_refuses_does_not_keep_the_cluster_from_its_failover(three):
     """A comment stands behind a value: the daemons refuse the reload and run on, until the vRack fails."""
     good, path = three.read("pve1", "/etc/pve/corosync.conf"), "/etc/corosync/corosync.conf"
@@ -242,6 +249,7 @@ def test_a_file_that_corosync_refuses_does_not_keep_the_cluster_from_its_failove
     assert "VLAN 30" not in text and "secauth: on" in text
 
 
+@pytest.mark.weekly
 def test_a_node_may_be_rebooted_if_ha_allows_it_and_its_corosync_starts_again(three):
     assert ready(three, "pve2")[0] == 0
     arm_ha(three)
@@ -256,6 +264,7 @@ def test_a_node_may_be_rebooted_if_ha_allows_it_and_its_corosync_starts_again(th
     assert code == 1 and "pve2 would not come back" in said
 
 
+@pytest.mark.weekly
 def test_a_tab_in_the_pillar_does_not_keep_the_cluster_from_its_failover(three):
     """The last good one, which the nodes have kept, takes its place."""
     assert run(three, "corosync.status")[0] == 0

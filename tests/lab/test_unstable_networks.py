@@ -91,6 +91,7 @@ def check_failover(lab, fault, *words, stable_s=STABLE_S):
 
 
 @pytest.mark.nightly
+@pytest.mark.weekly
 def test_two_nodes_leave_a_network_that_loses_packets(lab):
     check_failover(lab, "30 % loss", "corosync.failover", stable_s=15)
     assert list_networks(lab) == ["public", "vrack"]
@@ -103,7 +104,7 @@ def test_two_nodes_leave_a_network_that_loses_packets(lab):
     [
         ("20 % loss", "corosync.failover", "proxmox-firewall"),
         pytest.param("40 % loss", "state.orchestrate orch.failover", None, marks=pytest.mark.weekly),
-        ("large packets dropped", "corosync.failover", "pve-firewall"),
+        pytest.param("large packets dropped", "corosync.failover", "pve-firewall", marks=pytest.mark.weekly),
         pytest.param("one bad cable", "corosync.failover", None, marks=pytest.mark.weekly),
     ],
 )
@@ -114,6 +115,7 @@ def test_a_failover_leaves_the_only_link(three, fault, command, firewall):
 
 
 @nightly
+@pytest.mark.weekly
 @pytest.mark.main_release
 def test_a_failover_leaves_the_preferred_of_two_links(three):
     backup = {"corosync": {"layouts": {"nominal": {"links": {1: {"network": "public"}}}}}}
@@ -147,6 +149,7 @@ def test_no_failback_to_an_unstable_network(three):
 
 
 @nightly
+@pytest.mark.weekly
 @pytest.mark.main_release
 def test_the_consoles_leave_a_network_that_loses_packets(three):
     type_command(three, "corosync.status")  # the nodes keep their pillar

@@ -18,6 +18,8 @@ sys.path.insert(0, str(REPO / "tests/compat"))
 
 import releases  # noqa: E402
 
+pytestmark = [pytest.mark.nightly, pytest.mark.weekly]
+
 OLD = "196f9fa"
 ROOTS = "/etc/salt/master.d/roots.conf"
 
@@ -90,8 +92,6 @@ def asked(lab):
     return states
 
 
-@pytest.mark.nightly
-@pytest.mark.weekly
 @pytest.mark.parametrize("earlier", [OLD], indirect=True)
 def test_up_the_way_back_and_up_again(earlier):
     lab, old = earlier
@@ -118,7 +118,6 @@ def daemons(lab):
     return starts(lab, "salt-minion", "corosync") | {MASTER: lab.exec(MASTER, ask, check=True).stdout}
 
 
-@pytest.mark.nightly
 @pytest.mark.parametrize("earlier", [releases.LAST], indirect=True)
 def test_an_upgrade_in_an_outage_needs_no_restart_and_the_failback_follows(earlier):
     lab, checkout = earlier

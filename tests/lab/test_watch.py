@@ -65,6 +65,7 @@ def test_a_flap_a_cut_and_the_way_home(watched):
 
 
 @pytest.mark.nightly
+@pytest.mark.weekly
 def test_a_mistyped_key_keeps_the_beacon_and_the_failover(watched):
     lab = watched
     policy(lab, hold="5s", healthy_for="10m")
@@ -109,6 +110,7 @@ def test_a_standstill_a_crash_and_a_pause_are_no_dead_network(watched):
 
 
 @pytest.mark.nightly
+@pytest.mark.weekly
 def test_a_lost_card_with_ha_armed_moves_all_once_and_home_is_asked_for(watched):
     lab = watched
     policy(lab, home="ask", at_most=1)
@@ -129,6 +131,7 @@ def test_a_lost_card_with_ha_armed_moves_all_once_and_home_is_asked_for(watched)
 
 
 @pytest.mark.nightly
+@pytest.mark.weekly
 def test_a_master_that_was_dead_fails_over_once_when_it_is_back(watched):
     lab = watched
     before, runs_before = version(lab, "pve1"), len(runs(lab, "degraded"))
@@ -145,6 +148,7 @@ def test_a_master_that_was_dead_fails_over_once_when_it_is_back(watched):
 
 
 @pytest.mark.nightly
+@pytest.mark.weekly
 def test_a_planned_failover_lasts_until_its_time_is_over(watched):
     lab = watched
     policy(lab, healthy_for=10)

@@ -18,7 +18,6 @@ from watching import acted, await_first_check, brought, forgotten, policy
 
 from lab.seed import MASTER
 from lab.stability import StabilityMonitor
-from tests.support.repeats import repeat_weekly
 
 pytestmark = pytest.mark.nightly
 
@@ -70,7 +69,8 @@ def test_with_ha_armed_a_loss_of_30_percent_fences_no_node_and_ends_stable(lab):
     assert told["failovers"] == 1 and PUBLIC["pve1"] in addresses(lab)[0], "healthy_for has passed twice"
 
 
-@pytest.mark.parametrize("fault", repeat_weekly("flaps", "drops large packets"))
+@pytest.mark.weekly
+@pytest.mark.parametrize("fault", ["flaps", "drops large packets"])
 def test_a_network_that_is_mostly_up_is_left(lab, fault):
     with StabilityMonitor(lab) as monitor:
         if fault == "flaps":
@@ -82,6 +82,7 @@ def test_a_network_that_is_mostly_up_is_left(lab, fault):
     assert PUBLIC["pve1"] in addresses(lab)[0]
 
 
+@pytest.mark.weekly
 def test_a_sound_network_on_a_busy_machine_raises_no_alarm(lab):
     before = version(lab, "pve1")
     end = time.monotonic() + QUIET_S
