@@ -6,10 +6,15 @@ import json
 import os
 import signal
 import sys
+from dataclasses import asdict
+from types import SimpleNamespace
 
 import pytest
+from pve_corosync.cluster.networks.carrier import CHECK_AFTER_S
+from pve_corosync.cluster.step_outcome import make_outcome
 from pve_corosync.masterless import node_request
 from pve_corosync.masterless.backend import LocalBackend
+from pve_corosync.plan.plan import Step
 from salt.exceptions import SaltInvocationError
 
 pytestmark = pytest.mark.slow
@@ -71,6 +76,29 @@ def test_a_peer_is_asked_to_follow_with_this_nodes_pillar(pair):
     assert (report["result"], report["findings"][0]["code"]) == ("refused", "layout-unknown")
     with pytest.raises(SaltInvocationError, match="no arguments of corosync.apply"):
         pair.call("corosync.follow_layout", "7b7d")
+
+
+@pytest.mark.parametrize("answers_ping", [True, False], ids=["its Corosync pauses", "cut"])
+def test_a_peer_without_links_or_echoes_is_given_up_early_only_if_it_answers_no_ping(
+    pair, monkeypatch, answers_ping
+):
+    request = node_request.build_node_request(pair.pillar, "pve1", "pve1", "nominal")
+    step = Step("cluster", 9, "another file", "", deadline_s=45, carrier=request.layout.networks["vrack"])
+    pair.quorum(False, dead=[0])
+    facts = pair.call("corosync.facts") | {"bursts": {}, "pings": {}}  # as behind a firewall
+    functions = {
+        "corosync.facts": lambda **_: facts,
+        "corosync.ping": lambda networks: {networks[0]["pve2"]: answers_ping},
+        "corosync.step": lambda **_: make_outcome("pve1", step.number, step.act, "", "run1") | {"ok": True},
+    }
+    backend = LocalBackend(request, functions, (), "run1")
+    backend.gather(facts)
+    monkeypatch.setattr(backend.sight.peers, "facts", lambda *_: {"pve2": facts})
+    waits = []
+    clock = SimpleNamespace(monotonic=lambda: sum(waits), sleep=waits.append)
+    monkeypatch.setattr("pve_corosync.masterless.backend.time", clock)
+    backend.call_nodes(["pve1", "pve2"], "corosync.step", {"step": asdict(step), "phase": ""}, 60)
+    assert round(sum(waits)) == (step.deadline_s if answers_ping else CHECK_AFTER_S)
 
 
 class Gone(io.StringIO):

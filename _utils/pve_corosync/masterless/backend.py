@@ -19,7 +19,7 @@ from pve_corosync.adapters import base, terminal
 from pve_corosync.adapters.node_journal import NodeJournal
 from pve_corosync.api.settings import parse_settings
 from pve_corosync.cluster.cluster import Cluster
-from pve_corosync.cluster.networks.carrier import CHECK_AFTER_S, shows_failed_carrier
+from pve_corosync.cluster.networks.carrier import CHECK_AFTER_S, is_cut_off, shows_failed_carrier
 from pve_corosync.cluster.node import Node
 from pve_corosync.cluster.responses import decode_cluster
 from pve_corosync.cluster.run_locks import drop_dead_locks
@@ -338,8 +338,10 @@ class LocalBackend(base.BaseBackend):
             }
             by_node |= {name: StepError(peers.why[name]) for name in names if name not in by_node}
             names = [name for name in names if not is_success(by_node[name])]
-            has_failed = shows_failed_carrier(Node(here, own_facts), step.carrier)
-            limit = CHECK_AFTER_S if has_failed else step.deadline_s
+            node = Node(here, own_facts)
+            if is_cut_off(node, step.carrier):  # or a firewall drops the echoes
+                node = node.with_facts(pings=self.functions["corosync.ping"](networks=[step.carrier]))
+            limit = CHECK_AFTER_S if shows_failed_carrier(node, step.carrier) else step.deadline_s
             if not names or not is_success(own) or time.monotonic() >= began + limit:
                 return by_node
             time.sleep(PAUSE_S)
