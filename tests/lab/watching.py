@@ -6,7 +6,7 @@ import json
 from links import addresses
 from phases import run
 
-from lab.cluster import wait_for
+from lab.cluster import LabError, wait_for
 from lab.patience import patient
 from lab.seed import MASTER, MORE_PILLAR
 
@@ -119,7 +119,7 @@ def in_force(lab, links, seconds, nodes=None):
     def there():
         try:
             return addresses(lab, nodes) == links
-        except ValueError:  # the files differ: a step is under way
+        except (ValueError, LabError):  # the files differ during a step, and pve-cluster restarts after it
             return False
 
     wait_for(there, seconds, every=0.5, what=f"the links {links}")
