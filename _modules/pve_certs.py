@@ -37,7 +37,7 @@ except ImportError:
 from pve_corosync import addresses
 from pve_corosync.cluster import certificates
 from pve_corosync.node import certificate as node_certificate
-from pve_corosync.node import cluster_file, etc_pve_client, etc_pve_lock, pveproxy
+from pve_corosync.node import cluster_file, etc_pve_client, pveproxy
 from pve_corosync.node import files as node_files
 from pve_corosync.node import services as node_services
 from pve_corosync.tools import hosts, ssh
@@ -220,21 +220,27 @@ def wait_for_peers() -> list[str]:
     a node shows that it is at work by the cluster's lock, under which it moves its name and renews.
     """
     start = busy = time.monotonic()
-    while outdated := _list_outdated_peers():
+    while True:
+        holder = etc_pve_client.read_holder(cluster_file.READ_TIMEOUT)
+        outdated = _list_outdated_peers(holder)
         now = time.monotonic()
-        if etc_pve_client.read([etc_pve_lock.HOLDER], cluster_file.READ_TIMEOUT)[etc_pve_lock.HOLDER]:
+        if holder:
             busy = now
-        if now - busy >= PEERS_IDLE_S or now - start >= PEERS_TIMEOUT_S:
-            break
+        if not outdated or now - busy >= PEERS_IDLE_S or now - start >= PEERS_TIMEOUT_S:
+            return outdated
         time.sleep(0.5)
-    return outdated
 
 
-def _list_outdated_peers() -> list[str]:
-    """Return the online peers whose certificate lacks the address that their name has in ``/etc/hosts``."""
+def _list_outdated_peers(holder: str | None) -> list[str]:
+    """Return the live peers whose certificate lacks the address that their name has in ``/etc/hosts``.
+
+    :param holder: the node that has the cluster's lock. It is offline while it restarts its pmxcfs.
+    """
     members = __salt__["pmxcfs.members"]()
     peers = [
-        name for name, row in members["nodelist"].items() if row["online"] and name != members["nodename"]
+        name
+        for name, row in members["nodelist"].items()
+        if (row["online"] or name == holder) and name != members["nodename"]
     ]
     named = hosts.names(node_files.read_text(node_files.path("/etc/hosts")), peers)
     paths = {peer: f"nodes/{peer}/pve-ssl.pem" for peer in peers if named[peer]}
