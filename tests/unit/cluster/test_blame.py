@@ -3,7 +3,7 @@
 import pytest
 from pve_corosync.cluster.networks import blame
 from pve_corosync.cluster.networks.blame import Culprit, Evidence
-from pve_corosync.cluster.networks.quality import rate_bursts
+from pve_corosync.cluster.networks.quality import Quality, combine, rate_bursts
 from pve_corosync.tools import corosync, pause_record
 
 NOW = 1763900000.0
@@ -67,3 +67,9 @@ def test_pauses_from_before_the_clock_was_set_back_excuse_nothing():
 def test_a_size_limit_counts_unless_random_loss_explains_it(lost, found, limit):
     measured = rate_bursts([{"sent": 100, "lost": lost, "limit": found, "mtu": 1500, "udp": True}] * 2)
     assert (measured.limit, measured.is_unstable) == (limit, True)
+
+
+@pytest.mark.parametrize("unmeasured", [{"stalls": True}, {"flaps": 3, "has_outages": True}])
+def test_paths_without_a_burst_do_not_lower_the_loss_of_their_network(unmeasured):
+    paths = [Quality(0.2), Quality(**unmeasured), Quality(**unmeasured)]
+    assert combine(paths).percent == 20

@@ -259,11 +259,15 @@ def estimate_loss(bursts: Iterable[Burst]) -> float:
 
 
 def combine(qualities: Iterable[Quality]) -> Quality:
-    """Return the mean loss, the lowest limit and the most failures of some paths."""
+    """Return the mean loss, the lowest limit and the most failures of some paths.
+
+    A path that shows its fault only by writes or link failures says nothing about the loss.
+    """
     rows = list(qualities)
     limit = min((row.limit for row in rows if row.limit), default=None)
     flaps = max((row.flaps for row in rows), default=0)
-    loss = sum(row.loss for row in rows) / (len(rows) or 1)
+    losses = [row.loss for row in rows if row.loss or not (row.stalls or row.flaps)]
+    loss = sum(losses) / (len(losses) or 1)
     return Quality(loss, limit, flaps, any(row.has_outages for row in rows), any(row.stalls for row in rows))
 
 
