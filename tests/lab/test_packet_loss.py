@@ -1,6 +1,7 @@
 """What the first command sees of a network that loses packets, on three nodes."""
 
 import json
+from functools import partial
 
 import pytest
 from phases import codes, fail_back_while_connected, heal, run
@@ -45,6 +46,14 @@ def ask_status(lab, console=None):
     return report, [item["data"] for item in report["findings"] if item["code"] == "network-unstable"]
 
 
+def ask_loss(lab, console):
+    """Return the percentage that status tells; 0 if it admits that busy nodes have missed the exchange."""
+    report, (data,) = ask_status(lab, console)
+    assert data["network"] == "vrack" and report["retcode"] and report["verdict"]["command"]
+    assert data["loss_percent"] or "network-unmeasured" in codes(report, None)
+    return data["loss_percent"]
+
+
 def test_status_sees_each_fault_and_its_end(site):
     report, unstable = ask_status(site)
     assert (report["verdict"]["kind"], unstable) == ("healthy", [])
@@ -64,9 +73,7 @@ def test_status_sees_each_fault_and_its_end(site):
 
     site.lose_packets("vrack", 20)
     for console in (None, "pve1"):
-        report, (data,) = ask_status(site, console)
-        assert data["network"] == "vrack" and 10 <= data["loss_percent"] <= 35
-        assert report["retcode"] and report["verdict"]["command"]
+        assert 10 <= wait_for(partial(ask_loss, site, console), 60, what="a measured loss") <= 35
 
 
 @pytest.mark.weekly
