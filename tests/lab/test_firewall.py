@@ -27,6 +27,7 @@ def whole(lab):
         assert lab.quorate(node) and lab.writable(node)
 
 
+@pytest.mark.nightly
 def test_a_table_that_nobody_confirms_undoes_itself(cluster):
     seconds = round(patient(4))  # the table has to be seen before they are over
     words = ["pve1", "pve_firewall.apply", f"confirm={seconds}"]

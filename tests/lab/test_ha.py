@@ -63,6 +63,7 @@ def test_a_restart_releases_ha_first_and_puts_it_in_service_again(cluster):
     assert not [text for text in seen if text.endswith(("stop", "start"))]
 
 
+@pytest.mark.nightly
 def test_ha_is_in_service_again_after_a_restart_that_failed(cluster_of_old):
     cluster = cluster_of_old
     mark = len(events(cluster))
