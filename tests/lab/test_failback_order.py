@@ -7,7 +7,6 @@ from highstates import all_unmet, highstate, ring_id
 from links import PUBLIC, VRACK, addresses
 from phases import members, orchestrate, run
 
-
 pytestmark = [pytest.mark.nightly, pytest.mark.weekly, pytest.mark.main_release]
 
 #: has each start of pve-cluster, which moves the node's name, save the state of the links.
