@@ -50,6 +50,7 @@ NOT_RUN = {
     "sudo tests/run": "it runs these tests",
     "salt-run -d corosync.failover": "Salt prints the docstring; none of this project's code runs",
     "pvecm expected 1": "the page forbids it",
+    "systemctl stop corosync": "the operator's own work on a node; a simulated old file hangs no pmxcfs",
     "ifreload -a": "the operator's own work on a node; the situation changes the simulated addresses instead",
     "ip -br link": "the operator's own work on a node",
     "nano /etc/network/interfaces": "it is interactive",
