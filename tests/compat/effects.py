@@ -123,7 +123,14 @@ PROGRAMS = {
         "cut private; salt-run corosync.failover; repair; highstate; layout degraded; highstate;"
         " layout nominal; highstate",
     ),
+    "a rebuild needs one synced member to check the guests": (
+        "guide/3/generated",
+        "reinstall pve3; guest 200 pve3; unsynced pve1 pve2; salt-run corosync.rebuild pve3; unsynced pve1;"
+        " salt-run corosync.rebuild pve3",
+    ),
 }
+#: the functions for guests that a node with 0.7.0 lacks
+SINCE_0_8_0 = [f"pve_guests.{name}" for name in ("describe", "volumes", "request_state", "take")]
 DIFF = re.compile(r"^@@ ", re.M)
 
 
@@ -175,6 +182,7 @@ def _call(world, line, got, program):
 
 def _happen(world, event, *words):
     from tests.support.incidents.pillar_edits import add_ring
+    from tests.support.incidents.reinstallation import reinstall
     from tests.support.node_pillars import override_pillar
 
     if event == "layout":
@@ -188,6 +196,15 @@ def _happen(world, event, *words):
         add_ring(world, words[0])
     elif event == "override":
         override_pillar(world, *words)
+    elif event == "reinstall":
+        reinstall(world, words[0])
+    elif event == "guest":
+        vmid, node = words
+        world.nodes.guests = world.nodes.guests | {f"{node}/qemu-server/{vmid}.conf": "0"}
+    elif event == "unsynced":
+        world.nodes.returns = {
+            (fun, name): f"'{fun}' is not available." for fun in SINCE_0_8_0 for name in words
+        }
     elif event == "inactive":
         world.sim.storage_cfg = f"nfs: nas\n\tserver 192.0.2.50\n\tcontent {words[0]}\n"
         usual = world.nodes.corosync_exit_facts

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from pve_corosync.cluster import guest_inventory
 from pve_corosync.cluster.guest_inventory import Inventory, get_storage
 from pve_corosync.cluster.response_schemas import checked, flag, maybe, number, text
-from pve_corosync.members.procedure import Procedure, Stopped
+from pve_corosync.members.procedure import WAIT, Procedure, Stopped
 from pve_corosync.messages import format_message
 from pve_corosync.tools.storage import Volume
 from pve_corosync.verification.guest_disks import DiskLoss, assess_loss
@@ -70,17 +70,24 @@ class GuestSurvey:
         return {disk: max(0, int(self.now - row["synced"])) for disk, row in disks.items() if row["synced"]}
 
 
-def read_inventory(run: Procedure, member: str, **selection: str) -> Inventory:
-    """Return the guests as a member's ``/etc/pve`` has them.
+def read_inventory(run: Procedure, *members: str, **selection: str) -> Inventory:
+    """Return the guests as the first member that reports them has them in ``/etc/pve``.
 
+    :param members: nodes that share one ``/etc/pve``. The others are asked only if the first fails, as one
+        with an older release does.
     :param selection: the arguments of ``pve_guests.describe``.
-    :raises Stopped: the member did not report them.
+    :raises Stopped: no member reported them.
     """
-    answer = run.query_node(member, "pve_guests.describe", selection)
-    inventory, problem = checked(answer, guest_inventory.SCHEMA)
-    if problem:
-        raise Stopped(f"{member}: {problem}")
-    return inventory
+    errors: dict[str, str] = {}
+    for names in filter(None, (members[:1], members[1:])):
+        answers, failures = run.ask(names, "pve_guests.describe", selection, WAIT)
+        errors |= failures
+        for name, answer in answers.items():
+            inventory, problem = checked(answer, guest_inventory.SCHEMA)
+            if not problem:
+                return inventory
+            errors[name] = problem
+    raise Stopped("; ".join(f"{name}: {error}" for name, error in errors.items()))
 
 
 def survey_guests(run: Procedure, inventory: Inventory, answering: list[str]) -> GuestSurvey:

@@ -131,12 +131,14 @@ def _check_guests(
         words = {"error": error, "minion": run.request.minions[name]}
         return found("rebuild-unchecked", severity=severity, node=name, words=words)
 
+    online = [name for name in join.others if cluster.node(name).runs]
+    is_quorate = cluster.node(join.member).quorate  # a node outside the quorum may lack the latest changes
+    peers = [name for name in online if name != join.member and cluster.node(name).quorate == is_quorate]
     try:
-        inventory = read_inventory(run, join.member, node=node)
+        inventory = read_inventory(run, join.member, *peers, node=node)
     except Stopped as exc:
         return [describe_failure(join.member, exc, "error" if owned else "warning")], []
     survey = survey_guests(run, inventory, [*cluster.answered])
-    online = [name for name in join.others if cluster.node(name).runs]
     harm = [*join_harm.check_marked_jobs(survey, node), *join_harm.check_failback(survey, node, online)]
     if node in survey.errors:
         harm.append(describe_failure(node, f"{node}: {survey.errors[node]}", "warning"))

@@ -42,7 +42,7 @@ def recover(run: Procedure, vmid: str, test: bool = False) -> Result:
     writers = [name for name, node in cluster.answered.items() if node.quorate and node.writable]
     if run.refused([*busy(cluster), *([] if writers else _explain_no_quorum(cluster))]):
         return "refused"
-    inventory = read_inventory(run, writers[0], guest=vmid)
+    inventory = read_inventory(run, *writers, guest=vmid)
     guest = inventory["guests"].get(vmid)
     if not guest:
         run.refused([found("recover-refused", "unknown", guest=vmid)])

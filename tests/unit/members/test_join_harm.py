@@ -178,3 +178,13 @@ def test_guests_that_cannot_be_checked_refuse_only_if_they_are_the_nodes_own(own
     cluster.returns |= {("pve_guests.describe", name): "/etc/pve hangs" for name in cluster.numbers}
     report = cluster.type("rebuild")
     assert report["result"] == result and select(report, "rebuild-unchecked")
+
+
+@pytest.mark.parametrize("failure", ["'pve_guests.describe' is not available.", {"guests": 7}])
+def test_another_member_reports_the_guests_if_the_first_cannot(failure):
+    cluster = with_marked_job()
+    cluster.returns["pve_guests.describe", "pve1"] = failure
+    report = cluster.type("rebuild")
+    assert select(report, "rebuild-job-removal") and not select(report, "rebuild-unchecked")
+    cluster.replication.clear()
+    assert cluster.type("rebuild")["result"] == "rebuilt"

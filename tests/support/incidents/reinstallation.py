@@ -1,0 +1,54 @@
+"""A node of a ``world.World`` that is installed anew, and what ``pvecm`` does when it joins."""
+
+import functools
+
+from pve_corosync import conf
+from pve_corosync.plan.plan import Step
+
+from tests.support import pve_form
+
+IDENTITY = {
+    "public": "ssh-rsa A",
+    "host_key": "ssh-rsa B",
+    "keys": ["SHA256:new"],
+    "host_keys": ["SHA256:host"],
+}
+
+
+def reinstall(world, name):
+    """Leave a node with nothing but its addresses and its minion. The cluster still lists it."""
+    daemon = world.sim.daemons[name]
+    address = daemon.hosts[name]
+    daemon.wipe()
+    daemon.disk, daemon.hosts, daemon.published = {}, {name: address}, address
+    world.nodes.reached.pop(name, None)
+    world.settle()
+    vars(world.nodes).update(
+        pvecm_add=functools.partial(_join, world),
+        pvecm_joinable=functools.partial(_describe_joinable, world.sim),
+        pvecm_identity=lambda name: IDENTITY,
+        pvecm_admit=lambda name, public: True,
+        pvecm_know=lambda name, host, key: True,
+    )
+
+
+def _describe_joinable(sim, name):
+    has_key = bool(sim.daemons[name].key)
+    return {"name": name, "reasons": ["it is in a cluster"] * has_key, "half": has_key}
+
+
+def _join(world, name, host, links, nodeid=None, votes=None):
+    sim = world.sim
+    daemon = sim.daemons[name]
+    member = next(row for other, row in sim.daemons.items() if sim.address(sim.nets[host], other) == host)
+    file = conf.parse(member.cluster)
+    if name in file.nodes():
+        file.remove_node(name)
+    addresses = {int(number): address for number, address in links.items()}
+    file = pve_form.add_node(file, name, nodeid or daemon.nodeid, addresses, votes or 1)
+    file.set_version(file.version + 1)
+    sim.take(Step("cluster", file.version, file.text, ""))
+    daemon.key, daemon.cluster = member.key, file.text
+    daemon.start(file.text)
+    world.settle()
+    return {"version": file.version, "seconds": 1}
