@@ -13,6 +13,7 @@ import signal
 import sys
 from pathlib import Path
 
+import kept_results
 import pytest
 from stalls import WINDOW_S, Watch
 
@@ -52,6 +53,11 @@ def design_world():
     sequences = importlib.import_module("tests.support.incidents.sequence")
     with contextlib.ExitStack() as stack:
         yield lambda setup: stack.enter_context(worlds.build_world(sequences.Sequence.parse(setup)))
+
+
+def pytest_addoption(pluginmanager):
+    """Add the plugin that keeps results, with its options."""
+    pluginmanager.register(kept_results)
 
 
 def pytest_configure():
