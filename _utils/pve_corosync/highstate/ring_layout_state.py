@@ -8,6 +8,7 @@ from typing import Any
 from pve_corosync.highstate.auto_failback import FailbackDecision
 from pve_corosync.highstate.rebuild_request import request_rebuild
 from pve_corosync.messages import format_message
+from pve_corosync.pillar import last_good
 from pve_corosync.render import state_comments
 from pve_corosync.report import Report
 
@@ -49,7 +50,13 @@ def enforce_layout(
     report: Report = functions["corosync.apply"](layout, test=test, **options)
     if proof and report["result"] == "already" and not test:
         functions["corosync.keep_proof"](proof["note"])
-    if _is_only_edit_refused(functions, layout, options, report):
+    is_edit_refused = _is_only_edit_refused(functions, layout, options, report)
+    pillar_errors = last_good.list_validation_errors(report.get("findings", ()))
+    is_idle = is_edit_refused or report["result"] == "already"
+    if pillar_errors and is_idle and not _has_later_work(functions, layout, report):
+        refused: Report = {"result": "refused", "findings": pillar_errors, "summary": report["summary"]}
+        return _build_result(refused, test)
+    if is_edit_refused:
         # the failover works without the edit, and the states of the names must still run
         refusal = state_comments.wrap_comment(_describe_refusal("edit/refused", report))
         return {"comment": _join(*state_comments.format_pinned_layout(report["away"]), refusal, waiting)}
@@ -96,6 +103,17 @@ def _is_only_edit_refused(
     return unedited["result"] == "already"
 
 
+def _has_later_work(functions: Mapping[str, Callable], layout: str | None, report: Report) -> bool:
+    """Return whether the states that require the links have a part of a failover to finish on this node.
+
+    Only for their sake does the state succeed by the last good pillar although it has nothing to do.
+    """
+    later = [name for name in ("pve_node.hold_primary", "pve_node.hold_trust") if name in functions]
+    return bool(report.get("backup_links")) or any(
+        functions[name](layout, test=True)["changes"] for name in later
+    )
+
+
 def _try_failback(
     functions: Mapping[str, Callable], options: dict[str, Any], test: bool
 ) -> tuple[Report | None, str]:
@@ -117,10 +135,14 @@ def _describe_refusal(key: str, report: Report) -> str:
 def _build_result(report: Report, test: bool) -> dict[str, Any]:
     """Return the state's result for a report of ``corosync.apply``."""
     would_change = test and report["result"] == "test"
+    is_good = would_change or report["result"] in ("already", "reached")
+    invalid = [
+        item["text"] for item in report.get("findings", ()) if is_good and item["code"] == last_good.INVALID
+    ]
     return {
         "changes": _describe_changes(report),
-        "result": None if would_change else report["result"] in ("already", "reached"),
-        "comment": state_comments.format_comment(report),
+        "result": None if would_change else is_good,
+        "comment": _join(state_comments.format_comment(report), *map(state_comments.wrap_comment, invalid)),
         "has_backup": bool(report.get("backup_links")),
     }
 
