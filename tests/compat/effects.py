@@ -128,6 +128,22 @@ PROGRAMS = {
         "reinstall pve3; guest 200 pve3; unsynced pve1 pve2; salt-run corosync.rebuild pve3; unsynced pve1;"
         " salt-run corosync.rebuild pve3",
     ),
+    "highstate fails for an invalid pillar once the failover is finished": (
+        "guide/2/generated",
+        "keep; set failback Auto; cut private; salt-run corosync.apply degraded; highstate; repair;"
+        " highstate",
+    ),
+    "the master and the consoles fail over although the pillar is invalid": (
+        "guide/2/generated",
+        "keep; set token soon; cut private; salt-call --local corosync.apply degraded=True;"
+        " salt-run corosync.failover; repair; salt-run corosync.failback",
+    ),
+    "an invalid pillar stops the watch only if it turns it off": (
+        "guide/2/generated",
+        "set watch {failover: auto}; keep; cut private; set watch {failover: off};"
+        " salt-run corosync.watch_look; set watch false; set token soon; salt-run corosync.watch_look;"
+        " set watch {failover: auto}; salt-run corosync.watch_look",
+    ),
 }
 #: the functions for guests that a node with 0.7.0 lacks
 SINCE_0_8_0 = [f"pve_guests.{name}" for name in ("describe", "volumes", "request_state", "take")]
@@ -181,6 +197,9 @@ def _call(world, line, got, program):
 
 
 def _happen(world, event, *words):
+    from pve_corosync.node import last_pillar
+    from pve_corosync.pillar.digest import compute_digest
+
     from tests.support.incidents.pillar_edits import add_ring
     from tests.support.incidents.reinstallation import reinstall
     from tests.support.node_pillars import override_pillar
@@ -196,6 +215,9 @@ def _happen(world, event, *words):
         add_ring(world, words[0])
     elif event == "override":
         override_pillar(world, *words)
+    elif event == "keep":  # the nodes store the pillar as their last good one
+        for name in world.sim.daemons:
+            world.nodes.run_on_node(name, last_pillar.save, world.pillar, compute_digest(world.pillar))
     elif event == "reinstall":
         reinstall(world, words[0])
     elif event == "guest":

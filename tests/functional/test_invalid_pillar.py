@@ -43,6 +43,11 @@ def add_typo(site, name="value"):
     edit, code = TYPOS[name]
     edited = copy.deepcopy(site.good)
     edit(edited)
+    serve_pillar(site, edited)
+    return code
+
+
+def serve_pillar(site, edited):
     get_minion = site.world._get_minion
 
     def get_refreshed_minion(node):
@@ -52,7 +57,6 @@ def add_typo(site, name="value"):
 
     site.world.master_fields["pillar"] = lambda minion: {"corosync": copy.deepcopy(edited)}
     site.world._get_minion = get_refreshed_minion
-    return code
 
 
 def list_codes(report, severity):
@@ -197,6 +201,36 @@ def test_without_an_outage_highstate_fails(site):
     assert state["result"] is False and "10 minutes" in state["comment"]
 
 
+@pytest.mark.parametrize("dead", [set(), {"private"}], ids=["repaired", "down"])
+@pytest.mark.parametrize("failback", ["ask", "auto"])
+def test_after_a_finished_failover_highstate_fails_and_names_the_key(site, dead, failback):
+    site.sim.dead = {"private"}
+    assert site.type("salt-run corosync.failover")["result"] == "reached"
+    for name in site.nodes:
+        good = site.good | {"failback": failback}
+        site.backend.run_on_node(name, last_pillar.save, good, compute_digest(good))
+    site.sim.dead = dead
+    site.world.settle()
+    before = site.state()
+    serve_pillar(site, site.good | {"failback": "Auto"})
+    for name in site.nodes:
+        (state,) = site.world.highstate(name).values()
+        assert state["result"] is False and "corosync:failback" in state["comment"]
+    assert site.state() == before
+
+
+def test_highstate_finishes_a_failover_before_it_fails(site):
+    add_typo(site)
+    site.sim.dead = {"private"}
+    assert site.type("salt-run corosync.apply degraded")["result"] == "reached"
+    for name in site.nodes:
+        states = site.world.highstate(name)
+        assert all(state["result"] for state in states.values())
+        assert "corosync:failback_after" in states["corosync.ring_layout"]["comment"]
+    assert site.traffic()["names"] == "public"
+    assert site.world.highstate("pve1")["corosync.ring_layout"]["result"] is False
+
+
 def test_the_fleet_names_the_error_and_in_an_outage_the_failover(site):
     add_typo(site)
     (row,) = site.world.run("corosync.fleet")["clusters"]
@@ -220,6 +254,18 @@ def test_the_watch_reports_the_error_and_fails_over_but_not_back(site, typo):
     del site.world.master_fields["pillar"], site.world._get_minion
     watch(site, 2)
     assert site.traffic()["names"] == "private"
+
+
+@pytest.mark.parametrize("policy", [False, {"failover": False}])
+def test_a_watch_that_an_invalid_pillar_turns_off_does_nothing_and_is_not_shown_as_armed(site, policy):
+    serve_pillar(site, site.good | {"watch": policy, "token": "soon"})
+    shown = [site.status(), site.world.run("corosync.watch"), *site.world.run("corosync.fleet")["clusters"]]
+    assert not any((report.get("watch") or {}).get("armed") for report in shown)
+    assert "pillar-invalid" in list_codes(shown[1], "warning")
+    site.sim.dead = {"private"}
+    watch(site, 2)
+    assert not site.world.watch_runs
+    assert site.type("salt-run corosync.failover")["result"] == "reached"
 
 
 def test_the_watch_can_be_paused(site):

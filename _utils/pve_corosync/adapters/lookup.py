@@ -249,7 +249,7 @@ class _Lookup:
             elif own is not None and parse_pillar(own).errors and (row := self._find_last(minion)):
                 invalid = last_good.check_invalid(own, row["pillar"], row["since"])
                 self.warnings[minion] += invalid
-                own = row["pillar"] if invalid else own
+                own = last_good.build_stand_in(own, row["pillar"]) if invalid else own
             name = None
             if own is not None:
                 name = str(own.get("cluster_name")) if isinstance(own, dict) else "?"
@@ -265,7 +265,7 @@ class _Lookup:
         if not row or not last_good.should_replace(row["pillar"], compiled):
             return compiled
         self.used[minion] = row["since"]
-        return row["pillar"]
+        return last_good.build_stand_in(compiled, row["pillar"], is_complete=False)
 
     def _find_last(self, minion: str) -> dict | None:
         """Return the newest answer of ``Master.last_pillars`` with a valid pillar that has a minion.

@@ -109,11 +109,12 @@ def of_node(opts: dict, grains: dict, own: dict, compiled: Any) -> tuple[Any, li
     if own.get("_errors") and last_good.should_replace(kept["pillar"], compiled):
         used = last_good.describe_fallback(kept["since"])
         failed = broken(opts, grains, own, [])
-        return kept["pillar"], [row | {"severity": "warning", "text": row["text"] + used} for row in failed]
+        stand_in = last_good.build_stand_in(compiled, kept["pillar"], is_complete=False)
+        return stand_in, [row | {"severity": "warning", "text": row["text"] + used} for row in failed]
     if compiled is None and not own.get("_errors") and opts["file_client"] == "local":
         return kept["pillar"], [last_good.make_fallback_finding(kept["since"])]
     invalid = last_good.check_invalid(compiled, kept["pillar"], kept["since"])
-    return kept["pillar"] if invalid else compiled, invalid
+    return last_good.build_stand_in(compiled, kept["pillar"]) if invalid else compiled, invalid
 
 
 def broken(opts: dict, grains: dict, own: dict, findings: list[Finding]) -> list[Finding]:

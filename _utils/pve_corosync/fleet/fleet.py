@@ -86,7 +86,7 @@ def judge(
     cluster, findings = decode_cluster(nodes, answers, accepted)
     findings += last_good.check_invalid(group.get("invalid"), group["pillar"])
     with commands.for_cluster(name):
-        pillar = parse_pillar(group["pillar"])
+        pillar = parse_pillar(last_good.build_stand_in(group.get("invalid"), group["pillar"]))
         is_cut_short = False
         if measure and pillar.config:
             cluster, is_cut_short = measure(

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import difflib
 import time
 from collections.abc import Iterable
 from typing import Any
@@ -14,6 +15,9 @@ from pve_corosync.texts import lasting
 
 #: the code of the warning that the last good pillar stands in for an invalid one.
 INVALID = "pillar-invalid"
+UNKNOWN_KEY = ("pillar-unknown-key", "option-unknown")
+#: what people write to turn the watch or its failover off, in lower case. Most of it is invalid.
+OFF = frozenset({"false", "off", "no", "0", "never", "disabled", "manual", "ask"})
 
 
 def should_replace(last: Any, compiled: Any) -> bool:
@@ -45,6 +49,37 @@ def check_invalid(current: Any, last: Any, since: float | None = None) -> list[F
         error = format_message("more", text=error, count=len(problems) - 1)
     words = {"error": error, "used": describe_fallback(since)}
     return [found(INVALID, words=words, remedy=problems[0]["remedy"], errors=problems)]
+
+
+def build_stand_in(current: Any, last: dict, is_complete: bool = True) -> dict:
+    """Return the last good pillar, without a watch or an automatic failover that the current one turns off.
+
+    The watch acts by itself, so the wish to stop it counts even in a pillar with errors.
+
+    :param is_complete: all files of the current pillar have compiled, so a key that it lacks was removed.
+    """
+    if not isinstance(current, dict) or not isinstance(last.get("watch"), dict):
+        return last
+    counts_absence = is_complete and not _has_stray_watch_key(current)
+
+    def is_off(value: Any) -> bool:
+        if value in (None, ""):
+            return counts_absence
+        return str(value).lower() in OFF and str(value) not in map(str, last["layouts"])
+
+    watch = current.get("watch")
+    if is_off(watch.get("enabled", True) if isinstance(watch, dict) else watch):
+        return last | {"watch": False}
+    if isinstance(watch, dict) and "failover" in last["watch"] and is_off(watch.get("failover")):
+        return last | {"watch": {}}
+    return last
+
+
+def _has_stray_watch_key(pillar: dict) -> bool:
+    """Return whether an unknown key may be ``watch`` or its ``failover``, misspelled or wrongly indented."""
+    problems = [item for item in parse_pillar(pillar).errors if item["code"] in UNKNOWN_KEY]
+    unknown = [item["data"]["place"].rpartition(":")[2] for item in problems]
+    return any(difflib.get_close_matches(key.lower(), ("corosync", "watch", "failover")) for key in unknown)
 
 
 def list_validation_errors(findings: Iterable[Finding]) -> list[Finding]:
