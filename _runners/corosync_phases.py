@@ -286,10 +286,10 @@ def replicate(
 def _run(work: Callable[..., Report], progress: bool, *wanted: Any, **how: Any) -> Report:
     """Do what follows the links of the layout that is asked for."""
     managed, request = managed_cluster.load_with_request(salt_master.of(globals()), *wanted)
-    is_rehearsal = work in (rehearsal.probe, rehearsal.probe_failovers)
-    with managed.lock(progress, gives_way=is_rehearsal):  # a failover waits for its end
-        if is_rehearsal:
+    if work in (rehearsal.probe, rehearsal.probe_failovers):
+        with managed.lock(progress, gives_way=True):
             return work(request, managed)
+    with managed.lock(progress, has_outage=managed.has_outage):
         report = run_single_phase(work, request, managed, **how)
         has_moved_names = work is followup_phases.move_primary and report["result"] in ("done", "already")
         return remove_backup_link(request, managed, report) if has_moved_names else report

@@ -385,9 +385,9 @@ def test_while_one_process_looks_another_one_ends_at_once(world):
     assert len(list_questions(world)) == 0
 
 
-def test_a_run_of_an_operator_goes_first(world):
+def test_a_failover_of_an_operator_goes_first(world):
     world.sim.dead.add("vrack")
-    with open_cluster(world).lock():
+    with open_cluster(world).lock(has_outage=lambda: True):
         assert look(world)["result"] == "watch-run-under-way"
     assert world.watch_runs == []
 

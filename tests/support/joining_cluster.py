@@ -49,7 +49,7 @@ class Joining(SimulatedCluster):
         self.databases = set(self.numbers)  # nodes whose pmxcfs has one
         self.complains = ""  # what pvecm add ends with, once, after the join itself
 
-    def is_preempted(self):
+    def is_displaced(self):
         return self.effects >= self.called_at
 
     def effect(self):

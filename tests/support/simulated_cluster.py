@@ -39,6 +39,7 @@ from pve_corosync.pillar.config import load_config
 from pve_corosync.plan.plan import Step
 from pve_corosync.plan.request import build_request, list_participants
 from pve_corosync.run.apply import apply
+from pve_corosync.run.run import Displaced
 from pve_corosync.tools import datacenter
 
 from tests.support import simulated_daemon, simulation
@@ -264,6 +265,8 @@ class SimulatedCluster(FollowupFunctions, GuardFunctions, MemberFunctions):
         return self.sim.facts(name, self.sim.find_partition(name)) | self.read_kept_facts(name)
 
     def call_nodes(self, nodes, function, kwarg, wait, on_response=None, grace=None):
+        if self.is_displaced():
+            raise Displaced
         self.calls.append((function, list(nodes), kwarg))
         begun, answers, takes = self.clock, {}, self.takes.get(function, 0.3)
         self.wake()
@@ -304,7 +307,7 @@ class SimulatedCluster(FollowupFunctions, GuardFunctions, MemberFunctions):
         return self.gather()
 
     @contextlib.contextmanager
-    def lock(self):
+    def lock(self, has_outage=None):
         yield self
 
     def list_active_runs(self):
@@ -313,7 +316,7 @@ class SimulatedCluster(FollowupFunctions, GuardFunctions, MemberFunctions):
     def read_unfinished_attempts(self, does, node):
         return self.earlier
 
-    def is_preempted(self):
+    def is_displaced(self):
         return self.clock > self.called
 
     # ---- those of a run from one node

@@ -22,11 +22,11 @@ from pve_corosync.report import PastRun
 log = logging.getLogger(__name__)
 
 LOCK = "lock"
-#: locked while an operator's command waits for a preemptible run to stop.
+#: locked while a command waits for the holder to give way.
 PREEMPTION_LOCK = "lock.wanted"
 TRIES = 4
 PAUSE_S = 0.1
-#: how long that run may take to stop, in seconds: it may be in a step, which can take 20 s.
+#: seconds that it waits. A run of an earlier release first ends its step, which can take 20 s.
 PREEMPTION_S = 40
 #: how many journals are kept per cluster, and the seconds without a write after which one counts as closed.
 MAX_JOURNALS = 500
@@ -49,32 +49,51 @@ def is_idle(folder: str) -> bool:
     return not files.is_locked(os.path.join(folder, LOCK))
 
 
+def read_lock_holder(folder: str) -> dict:
+    """Return what the run that holds the cluster's lock has written into it; ``{}`` without one."""
+    owner = None if is_idle(folder) else files.read_json(os.path.join(folder, LOCK))
+    return owner if isinstance(owner, dict) else {}
+
+
 def find_lock_holder(folder: str) -> str | None:
     """Return the job ID of the run that holds the cluster's lock, or None."""
-    owner = None if is_idle(folder) else files.read_json(os.path.join(folder, LOCK))
-    return str(owner["jid"]) if isinstance(owner, dict) and owner.get("jid") is not None else None
+    jid = read_lock_holder(folder).get("jid")
+    return None if jid is None else str(jid)
+
+
+def yields_to_outage(holder: dict) -> bool:
+    """Return whether an outage displaces the holder of a lock. Earlier releases write only ``gives_way``."""
+    return bool(holder.get("gives_way") or holder.get("yields_to_outage"))
 
 
 @contextlib.contextmanager
-def locked(folder: str, jid: str, gives_way: bool = False) -> Iterator[Callable[[], bool]]:
-    """Hold the cluster's lock, and yield a function that returns whether this run should stop for another.
+def locked(folder: str, owner: dict, displaces: Callable[[dict], bool]) -> Iterator[Callable[[], bool]]:
+    """Hold the cluster's lock. Yield a function that gives it up if a command waits for it, and says so.
 
-    The lock is a ``flock``, so it ends with its process. The holder writes its identity into the file.
+    The lock is a ``flock``, so it ends with its process.
 
-    :param gives_way: whether this run is preemptible: it stops when an operator's command waits for the lock.
+    :param owner: the run's identity, which is written into the file.
+    :param displaces: whether this run goes before a holder.
     :raises RunError: another run holds the lock.
     """
     os.makedirs(folder, mode=0o700, exist_ok=True)
     preemption_path = os.path.join(folder, PREEMPTION_LOCK)
     with open(os.path.join(folder, LOCK), "a+", encoding="utf-8") as file:
-        if not _try_lock(file) and (gives_way or not _preempt_holder(file, preemption_path)):
-            file.seek(0)
-            raise RunError(describe_held_lock(file.read()), exit_codes.FAILED)
+
+        def give_way() -> bool:
+            if is_wanted := yields_to_outage(owner) and files.is_locked(preemption_path):
+                fcntl.flock(file, fcntl.LOCK_UN)
+            return is_wanted
+
+        if not _try_lock(file):
+            is_first = displaces(read_lock_holder(folder))
+            if not (is_first and _preempt_holder(file, preemption_path)):
+                file.seek(0)
+                raise RunError(describe_held_lock(file.read()), exit_codes.FAILED)
         file.truncate(0)
-        owner = {"jid": jid, "pid": os.getpid(), "start": time.time()}
-        json.dump(owner | {"gives_way": gives_way}, file)
+        json.dump(owner | {"pid": os.getpid(), "start": time.time()}, file)
         file.flush()
-        yield lambda: gives_way and files.is_locked(preemption_path)
+        yield give_way
 
 
 def _try_lock(file: IO) -> bool:
@@ -90,10 +109,7 @@ def _try_lock(file: IO) -> bool:
 
 
 def _preempt_holder(file: IO, preemption_path: str) -> bool:
-    """Ask a preemptible holder to stop, take the lock after it, and return success."""
-    owner = files.read_json(file.name)
-    if not isinstance(owner, dict) or not owner.get("gives_way"):
-        return False
+    """Ask the holder to give way, take the lock after it, and return success."""
     deadline = time.monotonic() + PREEMPTION_S
     with open(preemption_path, "a", encoding="ascii") as preemption_file:
         _try_lock(preemption_file)

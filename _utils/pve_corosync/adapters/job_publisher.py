@@ -14,9 +14,6 @@ from typing import Any
 
 from pve_corosync.node import files
 
-#: a wait that is longer than this is cut short where the work gives way to an operator's.
-LONG_S = 30
-GIVES_WAY = "an operator's command goes first: this work has ended here, and can be done again"
 #: the shortest wait for an event, in seconds, as to Salt 0 is without end; and the longest.
 LEAST_S = 0.01
 MOST_S = 1.0
@@ -63,8 +60,6 @@ class JobPublisher:
     bus: Callable  #: gives a context manager of the event bus, subscribed
     _: KW_ONLY
     new_jid: Callable[[], str | None] = lambda: None  #: the id of a new job
-    #: tells whether an operator waits for the lock of work that gives way
-    gives_way: Callable[[], bool] = lambda: False
     #: is called with the awaited minions while a call waits; it may publish, and end the wait by an exception
     on_wait: Callable[[Collection[str]], None] = lambda awaited: None
     #: ``([minion]) -> {those whose machines are up and reachable}``, by an address of their own
@@ -148,8 +143,6 @@ class JobPublisher:
                 gone = {}
                 if not (deadline.draining or connecting):
                     gone = liveness.ask(pending - set(optional))
-                if wait > LONG_S and self.gives_way():
-                    gone = dict.fromkeys(pending, GIVES_WAY)
                 events |= _make_lost_events(gone)
                 pending -= gone.keys()
             if patience > wait:

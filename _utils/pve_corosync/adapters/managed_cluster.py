@@ -5,6 +5,7 @@ from __future__ import annotations
 import functools
 import time
 from collections.abc import Callable, Collection, Iterable
+from typing import Any
 
 from pve_corosync import commands
 from pve_corosync.adapters import base, lookup
@@ -25,6 +26,7 @@ from pve_corosync.pillar.config import ClusterConfig, ParsedPillar, parse_pillar
 from pve_corosync.plan.broken_pillar import has_pillar_error
 from pve_corosync.plan.request import Request, build_request
 from pve_corosync.render.progress import format_wait
+from pve_corosync.run.outage_monitor import find_outage, observe_networks
 from pve_corosync.run.pillar_refresh import can_wait
 
 
@@ -155,7 +157,7 @@ class ManagedCluster(MasterRunBackend):
         answers: dict[str, dict] = {}
         for group, arguments in compat.split_call(function, kwarg, names, self.reported):
             if reachable := [minion for name in group if (minion := self.minions[name]) in self.accepted]:
-                answers |= self.master.publish(
+                answers |= self._publish(
                     reachable,
                     function,
                     arguments,
@@ -174,7 +176,16 @@ class ManagedCluster(MasterRunBackend):
     def call_outside_minion(self, minion: str, function: str, kwarg: dict, wait: float) -> dict | None:
         if minion not in self.master.accepted([minion], "list"):
             return None
-        return self.master.publish([minion], function, kwarg, wait).get(minion)
+        return self._publish([minion], function, kwarg, wait).get(minion)
+
+    def _publish(self, minions: list[str], function: str, *args: Any, **options: Any) -> dict[str, dict]:
+        with self.displaceable(function):
+            return self.master.publish(minions, function, *args, **options)
+
+    def has_outage(self) -> bool:
+        """Return whether a network keeps nodes from writing now."""
+        request = build_request(self.config, skip=self.skip)
+        return find_outage(request, observe_networks(request, self)) is not None
 
     def gather_unlocked(self) -> tuple[Cluster, list[Finding]]:
         """Like :meth:`gather`, for a caller without the lock; the locks of dead runs are dropped.

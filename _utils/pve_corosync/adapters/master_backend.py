@@ -9,6 +9,7 @@ from __future__ import annotations
 import contextlib
 import itertools
 import json
+import math
 import os
 import time
 from collections.abc import Callable, Collection, Iterator
@@ -16,11 +17,13 @@ from typing import Any
 
 from pve_corosync.adapters import base, cluster_store, lookup
 from pve_corosync.adapters.master import Master
-from pve_corosync.history.journal import OUTAGE, RESUME_WINDOW_S, read_result
+from pve_corosync.api import exit_codes
+from pve_corosync.api.errors import RunError
+from pve_corosync.history.journal import DISPLACED, OUTAGE, RESUME_WINDOW_S, read_result
 from pve_corosync.node import files
 from pve_corosync.results import is_preview, is_success
 from pve_corosync.run.apply import AGAIN, BACK, LAST, NEXT
-from pve_corosync.run.run import journal_command
+from pve_corosync.run.run import LOOK_EVERY_S, Displaced, journal_command
 
 #: seconds for which a job that a run has abandoned may go on: a renewal waits for its lock, and for quorum.
 ABANDONED_S = 600
@@ -40,26 +43,80 @@ class MasterRunBackend(base.BaseBackend):
         #: of lock and journals
         self.folder = os.path.join(master.state_dir(), lookup.folder_name(name))
         self.bus_gone = False
+        self._give_way: Callable[[], bool] = lambda: False
+        self._is_displaced = False
 
     # -- one run at a time
 
     @contextlib.contextmanager
-    def lock(self, progress: bool = False, gives_way: bool = False) -> Iterator[MasterRunBackend]:
+    def lock(
+        self,
+        progress: bool = False,
+        gives_way: bool = False,
+        has_outage: Callable[[], bool] | None = None,
+    ) -> Iterator[MasterRunBackend]:
         """Hold the cluster's lock on this master for a run, which begins now.
 
+        An outage outranks any run: unless it deals with outages itself, it loses the lock to one that does.
+
         :param progress: whether it writes what happens to standard error.
-        :param gives_way: whether the run ends early if an operator's command waits for the lock.
-        :raises RunError: another run holds it.
+        :param gives_way: whether it also loses the lock to an operator's command without an outage.
+        :param has_outage: only for a run that ends an outage, or stops for one by itself. It tells whether
+            there is one, and is called if that decides who gets the lock.
+        :raises RunError: another run holds it, or has taken it.
         """
-        with cluster_store.locked(self.folder, self.jid, gives_way) as is_preempted:
-            self.master.gives_way = is_preempted
+
+        def displaces(holder: dict) -> bool:
+            if holder.get("gives_way"):
+                return not gives_way
+            return has_outage is not None and cluster_store.yields_to_outage(holder) and has_outage()
+
+        owner = {"jid": self.jid, "gives_way": gives_way, "yields_to_outage": has_outage is None}
+        with cluster_store.locked(self.folder, owner, displaces) as give_way, base.ignore_hangup():
+            self._give_way = give_way
             self.begun = time.monotonic()
             self.progress = progress
-            with base.ignore_hangup():
+            try:
                 yield self
+            except Displaced as exc:
+                raise RunError(exc.finding, exit_codes.FAILED) from None
+            finally:
+                self._give_way = lambda: False
 
-    def is_preempted(self) -> bool:
-        return self.master.gives_way()
+    def stop_if_displaced(self) -> None:
+        """Raise :class:`Displaced` from the moment when another command waits for this run's lock."""
+        if not self._is_displaced and self._give_way():
+            self._is_displaced = True
+            if os.path.exists(self.journal):
+                self.write_journal(DISPLACED)
+        if self._is_displaced:
+            raise Displaced
+
+    @contextlib.contextmanager
+    def displaceable(self, function: str) -> Iterator[None]:
+        """Wrap a call to minions: a displaced run neither begins it nor waits for its answers.
+
+        It may still gather facts for its report. A test of ports is finished, as a failover needs them.
+        """
+        if self._is_displaced and function == "corosync.facts":
+            yield
+            return
+        self.stop_if_displaced()
+        previous = self.master.on_wait
+
+        def check(awaited: Collection[str]) -> None:
+            if function != "pve_probe.links":
+                self.stop_if_displaced()
+            previous(awaited)
+
+        with self.while_waiting(check):
+            yield
+
+    def sleep(self, seconds: float, /) -> None:  # type: ignore[override]
+        parts = math.ceil(seconds / LOOK_EVERY_S)
+        for _ in range(parts):
+            self.stop_if_displaced()
+            super().sleep(seconds / parts)
 
     @contextlib.contextmanager
     def while_waiting(self, check: Callable[[Collection[str]], None]) -> Iterator[None]:
@@ -110,7 +167,7 @@ class MasterRunBackend(base.BaseBackend):
         for rows in map(cluster_store.read_journal, cluster_store.list_journals(self.folder)):
             if rows and rows[-1]["time"] < since:
                 break
-            if any(row["event"] == OUTAGE for row in rows):
+            if any(row["event"] in (OUTAGE, DISPLACED) for row in rows):
                 return True
         return False
 

@@ -29,6 +29,8 @@ ACTIVE = "the layout is active"
 SELECTED = "selected"
 #: the event by which a run stops waiting for the nodes, because a network has failed.
 OUTAGE = "outage"
+#: the event by which a run leaves the cluster's lock to another.
+DISPLACED = "displaced"
 #: seconds within which a run can continue the previous one: the watch retries after 10 minutes at most.
 MAX_RETRY_GAP_S = 660
 #: seconds after which the same command starts anew instead of resuming.

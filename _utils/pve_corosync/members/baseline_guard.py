@@ -110,7 +110,6 @@ class BaselineGuard:
                 self.run.backend.report_progress(format_message("reboot/until-as-before", missing=missing))
             if on_wait:
                 on_wait()
-            self.run.stop_if_preempted()
             self.run.backend.sleep(PAUSE_S)
         self._add_row(node, started)
 

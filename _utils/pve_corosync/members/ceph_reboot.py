@@ -71,7 +71,6 @@ def wait_until_stoppable(run: Procedure, node: str, patience: float) -> None:
         if check.text != announced:
             announced = check.text
             run.backend.report_progress(format_message("reboot/ceph-wait", node=node, why=announced))
-        run.stop_if_preempted()
         run.backend.sleep(PAUSE_S)
 
 

@@ -22,7 +22,7 @@ from pve_corosync.run.backend import MasterBackend
 from pve_corosync.run.checks import add_exit_facts
 from pve_corosync.run.pillar_refresh import find_conflict, predict_conflict
 from pve_corosync.run.planning import select_active_layout
-from pve_corosync.run.run import Run, texts_by_node
+from pve_corosync.run.run import Displaced, Run, texts_by_node
 from pve_corosync.verification import checklist
 from pve_corosync.verification.acceptance import check_layout
 
@@ -56,10 +56,15 @@ class Procedure(Run):
         if node:
             self.report["node"] = node
 
-    def report_stop(self, error: Stopped) -> Result:
+    def report_stop(self, error: Stopped | Displaced) -> Result:
         """Return the result of a procedure that stopped halfway."""
         params = {"error": error, "again": commands.command(self.does, self.node)}
-        finding = found(f"{self.does}-failed", command=error.command, node=self.node, words=params)
+        code = f"{self.does}-failed"
+        if isinstance(error, Displaced):
+            remedy = format_message("resume-displaced", again=params["again"])
+            finding = found(code, remedy=remedy, node=self.node, words=params)
+        else:
+            finding = found(code, command=error.command, node=self.node, words=params)
         self.add_findings(finding, first=True)
         return self.ends("failed", format_message("stopped-after", count=self.acts))
 
@@ -121,28 +126,14 @@ class Procedure(Run):
         self, node: str, text: str, function: str, kwarg: dict | None = None, wait: float = WAIT
     ) -> Any:
         """Like :meth:`query_node`, and add a row to the report."""
-        self.stop_if_preempted(text)
         return _require_success(self.do(text, [node], function, kwarg, wait, progress=text))[node]
 
     def wait_for(self, node: str, text: str, seconds: float, missing: Callable[[], str]) -> str:
         """Wait until ``missing`` returns "", as one row of the report; return what is still missing."""
-
-        def poll() -> str:
-            self.stop_if_preempted()
-            return missing()
-
         started = self.backend.elapsed()
-        pending = self.until(seconds, poll, lambda pending: not pending)
+        pending = self.until(seconds, missing, lambda pending: not pending)
         self.note_act(self.add_row(text, [node], {node: pending} if pending else {}, started))
         return pending
-
-    def stop_if_preempted(self, text: str = "") -> None:
-        """Stop if an operator's command is waiting for the lock: a network may have failed meanwhile.
-
-        :param text: the action that is then not started.
-        """
-        if self.backend.is_preempted():
-            raise Stopped(format_message("gives-way/before" if text else "gives-way", text=text))
 
     def run_exit_checklist(self) -> tuple[Cluster, list[ChecklistItem], list[Finding]]:
         """Return the cluster, the exit checklist and the warnings for the active layout.
@@ -193,7 +184,7 @@ def procedure(reports_disarmed_ha: bool = False) -> Callable[[Callable[..., Resu
                 broken = list_pillar_errors(backend.findings)
                 try:
                     run.result = "refused" if run.refused(broken) else function(run, *nodes, **options)
-                except Stopped as exc:
+                except (Stopped, Displaced) as exc:
                     run.result = run.report_stop(exc)
             return normalize_report(run.report)
 

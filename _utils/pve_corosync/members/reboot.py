@@ -257,7 +257,6 @@ def _check_node(run: Procedure, node: str, maintenance: bool, stage: Stage) -> R
             is_announced = True
             text = format_message("reboot/until-replicated", node=node, jobs=readiness.due_jobs)
             run.backend.report_progress(text)
-        run.stop_if_preempted()
         run.backend.sleep(DUE_PAUSE_S)
 
 
@@ -396,7 +395,6 @@ def _start_reboot(
     if may_disarm:
         ha_reboot.disarm_if_needed(run, node, patience, changes.guard)
     text = format_message("reboot", node=node)
-    run.stop_if_preempted(text)
     details: dict[str, Any] = {
         "wrong": sorted(failed_items),
         "where": failed_items,
@@ -437,7 +435,6 @@ def _wait_for_boot(
             raise NotRebooted(format_message(key, node=node, seconds=BEGINS_S, error=error))
         if now - started > patience:
             raise Stopped(format_message("reboot/away", node=node, minutes=patience / 60))
-        run.stop_if_preempted()
         if last_silence > started:
             outage.check()
         run.backend.sleep(PAUSE_S)

@@ -15,6 +15,7 @@ from pve_corosync.members import ceph_reboot, ha_reboot
 from pve_corosync.members.procedure import Procedure, Stopped, stop_on_findings
 from pve_corosync.messages import format_message
 from pve_corosync.run.ha_guard import HaGuard
+from pve_corosync.run.run import Displaced
 
 #: the events of the journal between which the maintenance mode of a node belongs to the command.
 MAINTENANCE_BEGINS = "maintenance begins"
@@ -97,11 +98,12 @@ class RebootChanges:
         try:
             yield
         except BaseException as exc:
-            has_report = isinstance(exc, Stopped)
+            has_report = isinstance(exc, (Stopped, Displaced))
             raise
         finally:
-            if not self.rebooting and not self.run.backend.is_preempted():
-                self._undo(waits=has_report)
+            if not self.rebooting:
+                with contextlib.suppress(Displaced):  # without the lock, it changes nothing more
+                    self._undo(waits=has_report)
             self._attempt(partial(self._name_remaining, has_report))
 
     def _undo(self, waits: bool) -> None:

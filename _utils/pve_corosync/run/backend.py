@@ -98,8 +98,11 @@ class MasterBackend(RunBackend, Protocol):
         Unlike :meth:`gather`, it waits until the nodes have read their network configuration.
         """
 
-    def lock(self) -> AbstractContextManager:
-        """Hold the cluster's lock on this master."""
+    def lock(self, *, has_outage: Callable[[], bool] | None = None) -> AbstractContextManager:
+        """Hold the cluster's lock on this master; see ``adapters.master_backend``."""
+
+    def has_outage(self) -> bool:
+        """Return whether a network keeps nodes from writing now."""
 
     def compile_pillar(self, node: str) -> object:
         """Return the pillar ``corosync`` that a refresh would give a node; None if it does not compile."""
@@ -121,9 +124,6 @@ class MasterBackend(RunBackend, Protocol):
 
     def has_abandoned_jobs(self) -> bool:
         """Return whether an outage has just ended the wait of a run, whose jobs may still be at work."""
-
-    def is_preempted(self) -> bool:
-        """Return whether an operator's command is waiting for this run to end."""
 
 
 class NodeBackend(RunBackend, Protocol):

@@ -90,12 +90,17 @@ def decide(
     :param home: the layout that the pillar wants. :param state: what this returned last.
     """
     case = Situation(seen, policy, layouts, home, state, now).without_outdated()
+    # only an outage outranks a run, and a node that the run has taken down is none
+    left_to_run = case.keep(suspect=None)._do_nothing("watch-run-under-way", "master")
     if unclear := case.unclear():
-        return unclear
+        is_runs_doing = seen.may_displace and unclear[0].why["code"] in ("watch-silent", "watch-daemon")
+        return left_to_run if is_runs_doing and unclear[0].do == "nothing" else unclear
     case = case.noted()
     known = Layouts(layouts, case.home)
     edited = known.base if known.is_edited else None  # what runs, while an edit of the pillar is pending
     kind, links = classify_trouble(seen, known[seen.layout] if seen.layout else edited, case.may_choose)
+    if seen.may_displace and kind != "quorum":
+        return left_to_run
     case = case.with_faults(kind, links)
     if seen.stalled_by_skipped and kind != "quorum":
         cause = format_message("cause/may-stall", cause=seen.stalled_by_skipped)
@@ -242,7 +247,7 @@ class Situation:
         if self.seen.stalling:  # a change of the membership can last as long as the loss
             states = {name: state for name, state in states.items() if state not in ("busy", "hung")}
         bad = [f"{name} ({state})" for name, state in states.items() if state != "busy"]
-        if held or self.seen.locked:
+        if held or (self.seen.locked and not self.seen.may_displace):
             return case._do_nothing("watch-run-under-way", "" if held else "master", nodes=held)
         if states and not silent and self.seen.pauses:
             return self.report_node_fault(self.seen.pauses, BUSY_S)

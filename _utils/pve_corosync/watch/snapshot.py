@@ -114,6 +114,7 @@ class ClusterSnapshot:
     networks: dict[str, str | None]  #: by running link; None for addresses that the pillar does not know
     nodes: dict[str, DaemonStatus | None]  #: the nodes that the layouts need; None if unreachable
     locked: bool = False  #: whether a run of this master is under way
+    may_displace: bool = False  #: whether that run loses its lock in an outage
     skipped: tuple[str, ...] = ()  #: skipped nodes
     upgraded: tuple[str, ...] = ()  #: nodes on which this extension is being upgraded
     planned: dict[str, Any] | None = None  #: ``{"layout", "until", "why"}`` of a planned failover

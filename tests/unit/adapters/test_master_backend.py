@@ -26,6 +26,7 @@ from pve_corosync.findings import finding
 from pve_corosync.messages import format_message
 from pve_corosync.pillar import reader
 from pve_corosync.pillar.config import parse_pillar
+from pve_corosync.run.run import Displaced
 from salt.exceptions import SaltClientError, SaltReqTimeoutError
 
 from lab.patience import patient
@@ -308,24 +309,23 @@ def test_work_that_gives_way_hears_of_the_operator_and_the_lock_is_his(tmp_path)
 
     def rebuild():
         with site(tmp_path, "1").lock(gives_way=True) as asked:
-            assert not asked.is_preempted()
+            asked.stop_if_displaced()
             begun.set()
-            for _ in range(200):
-                if asked.is_preempted():
-                    heard.append(True)
-                    return
-                threading.Event().wait(0.02)
+            with pytest.raises(Displaced):
+                asked.sleep(5)
+            heard.append(True)
 
     thread = threading.Thread(target=rebuild)
     thread.start()
     begun.wait(5)
     with site(tmp_path, "2").lock() as operator:
-        assert heard and not operator.is_preempted()
+        operator.stop_if_displaced()
         with open(os.path.join(operator.folder, cluster_store.LOCK), encoding="utf-8") as file:
             assert json.load(file)["jid"] == "2"
     thread.join()
+    assert heard
     with site(tmp_path, "3").lock(gives_way=True) as later:
-        assert not later.is_preempted(), "the call is over"
+        later.stop_if_displaced()  # the call is over
 
 
 @pytest.mark.parametrize(

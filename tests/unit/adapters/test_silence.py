@@ -24,7 +24,6 @@ class Bus:
         """:param minions: ``name={"ends": seconds, or None, "dies": seconds, "back": seconds}``."""
         self.minions, self.now, self.jobs = minions, 0.0, []
         self.overloaded_until = 0.0
-        self.called = 1e9  # when an operator's command comes that goes first
         self.events, self.questions = [], []
         monkeypatch.setattr(job_publisher.time, "monotonic", lambda: self.now)
 
@@ -70,7 +69,6 @@ class Bus:
     def publish(self, wait=WAIT, fun="pvecm.add", stuck=(), reached=frozenset(), **more):
         there, jids = contextlib.nullcontext, map(str, itertools.count(1))
         master = Master({}, self, lambda: there(self), None, None, None, "9", new_jid=lambda: next(jids))
-        master.gives_way = lambda: self.now >= self.called
         master.stuck |= {*stuck}
         master.reached = reached if callable(reached) else reached.intersection
         return master.publish(list(self.minions), fun, {}, wait, **more)
@@ -192,14 +190,6 @@ def test_who_is_skipped_is_not_asked(monkeypatch):
     bus = Bus(monkeypatch, pve1={"ends": 15}, pve2={})
     assert list(bus.publish(optional={"pve2"})) == ["pve1"]
     assert {name for _, ids in bus.questions for name in ids} == {"pve1"}
-
-
-def test_a_long_wait_ends_when_an_operators_command_goes_first(monkeypatch):
-    bus = Bus(monkeypatch, pve1={"ends": 70}, pve2={"ends": 4})
-    bus.called = 5
-    got = bus.publish()
-    assert bus.now < 7 and sorted(got) == ["pve1", "pve2"]
-    assert got["pve2"]["return"] == "done" and got["pve1"]["return"].startswith("an operator's command")
 
 
 def test_answers_that_came_in_time_are_read_by_a_master_that_was_kept_from_reading(monkeypatch):

@@ -7,6 +7,7 @@ from pve_corosync.members import reboot as reboots
 from pve_corosync.messages import format_finding, format_message
 from pve_corosync.pillar.config import load_config
 from pve_corosync.plan.request import build_request
+from pve_corosync.run.run import Displaced
 
 from tests.support.simulated_cluster import ARMED, cluster, pillar
 from tests.support.simulation import fresh
@@ -222,7 +223,7 @@ def test_an_operators_command_goes_first(backend):
     backend.called = 20.0
     report = reboot(backend, "pve1", "pve2")
     assert (report["result"], rebooted(backend)) == ("failed", ["pve1"])
-    assert format_message("gives-way") in report["findings"][0]["text"]
+    assert Displaced().finding["text"] in report["findings"][0]["text"]
 
 
 @pytest.mark.parametrize("nodes, force", [(["pve9"], []), ([], []), (["pve1"], ["reboot-fence"])])

@@ -10,6 +10,7 @@ from pve_corosync.messages import format_message
 from pve_corosync.pillar.config import load_config
 from pve_corosync.pillar.layout import Member
 from pve_corosync.plan.request import build_request
+from pve_corosync.run.run import Displaced
 
 from tests.support.clusters import as_cluster
 from tests.support.joining_cluster import CLUSTERS, VOTES, Cut, Joining, rebuild
@@ -76,7 +77,7 @@ def test_at_any_point_an_operators_command_goes_first_and_the_rebuild_is_gone_on
         report = rebuild(backend)
         if report["result"] == "failed":
             given_way += 1
-            assert format_message("gives-way/before", text="") in report["findings"][0]["text"], report
+            assert Displaced().finding["text"] in report["findings"][0]["text"], report
         backend.called_at = 1e9
         assert rebuild(backend)["result"] in ("rebuilt", "already"), called
         check(backend)
