@@ -38,8 +38,6 @@ log = logging.getLogger(__name__)
 __virtualname__ = "corosync"
 
 LOOK = "corosync_look.look"
-#: one function of each module that a failover waits for.
-PRELOADED = ("corosync.step", "pve_probe.links", "pmxcfs.wait_writable")
 AGAIN_S = 10
 ALIVE_S = 60
 #: what Salt itself takes from the configuration of any beacon.
@@ -219,19 +217,7 @@ def beacon(config: list[dict]) -> list[dict]:
         _keep_note(booted, note)
     if kind is None:
         return []
-    # nothing may delay a change, and for a function that is missing Salt would load every module
-    if kind != "change" and look["state"] == "running":
-        _preload_modules()
     return [{"tag": kind, "changes": changes, "wrong": _SEEN["wrong"], "look": look, "time": time.time()}]
-
-
-def _preload_modules() -> None:
-    """Have Salt load what a failover calls. Each job is a fork of this process, and need not import it again.
-
-    A job notices by itself if newer code has been synced since (``node/upgrade.py``).
-    """
-    for function in PRELOADED:
-        __salt__.get(function)
 
 
 def _options(config: list) -> dict:

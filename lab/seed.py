@@ -63,7 +63,7 @@ scheduler_before_connect: True
 
 
 #: the folders of code that ``saltutil.sync_all`` brings to a minion, and to the master.
-MINION_CODE = ("beacons", "modules", "output", "states", "utils")
+MINION_CODE = ("beacons", "grains", "modules", "output", "states", "utils")
 MASTER_CODE = ("modules", "output", "runners", "states", "utils")
 
 
@@ -88,6 +88,8 @@ class Disk:
         """Fill one of Salt's caches as ``saltutil.sync_all`` does, which takes most of a boot's time."""
         compiled = shutil.ignore_patterns("__pycache__")
         for kind in kinds:
+            if not (checkout / f"_{kind}").is_dir():  # an earlier release
+                continue
             for target in (f"files/base/_{kind}", f"extmods/{kind}"):
                 shutil.copytree(
                     checkout / f"_{kind}", self.root / cache.lstrip("/") / target, ignore=compiled

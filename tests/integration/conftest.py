@@ -296,7 +296,8 @@ def _source(folder):
     """Copy the tree as git has it, with what is edited and not committed yet."""
     copy = folder / "source"
     subprocess.run(["git", "-C", str(REPO), "checkout-index", "--all", f"--prefix={copy}/"], check=True)
-    for kind in ("_modules", "_states", "_runners", "_utils", "_output", "_beacons", "_wrapper", "saltext"):
+    kinds = ("_modules", "_states", "_runners", "_utils", "_output", "_beacons", "_grains", "_wrapper")
+    for kind in (*kinds, "saltext"):
         for path in (REPO / kind).rglob("*.py"):
             target = copy / path.relative_to(REPO)
             target.parent.mkdir(parents=True, exist_ok=True)

@@ -134,7 +134,7 @@ def test_the_wheel_has_the_code_and_nothing_else(installed):
     package = site / "saltext/pve_corosync"
     sls = {str(path.relative_to(REPO / "states")) for path in SLS}
     assert {str(path.relative_to(package / "sls")) for path in (package / "sls").glob("[a-z]*/**/*.*")} == sls
-    for kind in ("modules", "states", "runners", "utils", "output", "beacons", "wrapper"):
+    for kind in ("modules", "states", "runners", "utils", "output", "beacons", "grains", "wrapper"):
         here, there = REPO / f"_{kind}", package / "sls" / f"_{kind}"
         wanted = {str(path.relative_to(here)) for path in here.rglob("*.py")}
         assert {str(path.relative_to(there)) for path in there.rglob("*.py")} == wanted

@@ -7,7 +7,7 @@ import pytest
 from conftest import PUBLIC, TREE
 
 STATE = "corosync_|-links of the cluster_|-links of the cluster_|-ring_layout"
-CODE = {f"_{kind}" for kind in ("modules", "states", "runners", "utils", "output", "beacons")}
+CODE = {f"_{kind}" for kind in ("modules", "states", "runners", "utils", "output", "beacons", "grains")}
 #: what a master does with a runner call of salt-api (salt/client/mixins.py).
 RUNNER_CLIENT = """
 import json, sys

@@ -1,14 +1,17 @@
-"""An upgrade of nodes that run: nobody restarts a minion, and the watch goes on."""
+"""An upgrade and a downgrade of nodes that run: nobody restarts a minion, and the watch goes on."""
 
+import contextlib
 import json
 import sys
 import time
 
 import pytest
 from conftest import PILLAR, REPO, SIM
+from pve_corosync import __version__
 
 from lab.naming import ORDINARY
 from lab.patience import patient
+from lab.shell import wait_for
 from lab.simulated import Lab
 
 sys.path.insert(0, str(REPO / "tests/compat"))
@@ -20,22 +23,31 @@ SETTINGS = {
     "fileserver_list_cache_time": 0,
     "fileserver_interval": 1,
 }
+PROBE = """
+import sys
+
+def version():
+    "Return the version of the package if this job has inherited the code of a step."
+    return "pve_corosync.node.step" in sys.modules and sys.modules["pve_corosync"].__version__
+"""
 
 
-@pytest.fixture
-def upgraded(tmp_path, forking):
-    """A lab with an earlier release and an armed watch; today's code was synced a moment ago."""
-    pillar, served = tmp_path / "pillar", tmp_path / "served"
+@contextlib.contextmanager
+def watched(tmp_path, forking, tree):
+    """A lab that serves a tree, with an armed watch whose beacons have reported."""
+    pillar, served, own = tmp_path / "pillar", tmp_path / "served", tmp_path / "own"
     pillar.mkdir()
     (pillar / "top.sls").write_text("base: {'*': [corosync]}\n")
     watch = {"failover": "degraded", "hold": 1}
     (pillar / "corosync.sls").write_text(json.dumps({"corosync": PILLAR | {"watch": watch}}))
-    served.symlink_to(releases.unpack("4a41133", tmp_path / "old") / "states")
+    (own / "_modules").mkdir(parents=True)
+    (own / "_modules/inherited.py").write_text(PROBE)
+    served.symlink_to(tree / "states")
     lab = Lab(
         python=sys.executable,
         runner=forking,
         pillar=pillar,
-        states=[SIM, served],
+        states=[SIM, own, served],
         settings=SETTINGS,
         naming=ORDINARY,
     )
@@ -43,20 +55,48 @@ def upgraded(tmp_path, forking):
         told = lab.exec("master", ["salt", "--out=json", "--static", "pve*", "state.apply", "corosync.watch"])
         assert told.stdout.count('"result": true') == 2, told
         heard = lab.folder / "master/salt/var/cache/salt/master/pve-corosync/prod/watch.json"
-        end = time.monotonic() + patient(30)
-        while not heard.exists():  # the beacon has made the minions import what it needs
-            assert time.monotonic() < end, "no look of the watch"
-            time.sleep(0.2)
-        served.unlink()
-        served.symlink_to(REPO / "states")
-        lab.sync()
+        wait_for(heard.exists, 30, what="a check of the watch")
         yield lab
 
 
-@pytest.mark.nightly
-def test_a_watch_that_was_armed_before_the_upgrade_fails_over_after_it(upgraded):
-    upgraded.cut("vrack")
+def serve(lab, tree):
+    served = lab.states[-1]
+    served.unlink()
+    served.symlink_to(tree / "states")
+    lab.sync()
+
+
+def call(lab, function):
+    """Return the answers of all minions."""
+    return [
+        *json.loads(lab.exec("master", ["salt", "--out=json", "--static", "pve*", function]).stdout).values()
+    ]
+
+
+def await_preloading(lab):
+    wait_for(lambda: call(lab, "inherited.version") == [__version__] * 2, 30, what="jobs to inherit the code")
+
+
+def await_failover(lab):
+    lab.cut("vrack")
     end = time.monotonic() + patient(30)
-    while not all(map(upgraded.quorate, upgraded.nodes)):
-        assert time.monotonic() < end, upgraded.exec("master", ["salt-run", "corosync.watch"]).stdout
+    while not all(map(lab.quorate, lab.nodes)):
+        assert time.monotonic() < end, lab.exec("master", ["salt-run", "corosync.watch"]).stdout
         time.sleep(0.2)
+
+
+@pytest.mark.nightly
+def test_a_watch_that_was_armed_before_the_upgrade_fails_over_after_it(tmp_path, forking):
+    with watched(tmp_path, forking, releases.unpack("4a41133", tmp_path / "old")) as lab:
+        serve(lab, REPO)
+        await_preloading(lab)
+        await_failover(lab)
+
+
+@pytest.mark.nightly
+def test_minions_that_hold_this_release_in_memory_fail_over_after_a_downgrade(tmp_path, forking):
+    with watched(tmp_path, forking, REPO) as lab:
+        await_preloading(lab)
+        serve(lab, releases.unpack("6e979758", tmp_path / "old"))
+        assert [row["version"] for row in call(lab, "corosync.project_version")] == ["0.8.0"] * 2
+        await_failover(lab)

@@ -58,6 +58,7 @@ def pull(lab, folder):
     """Put today's code in place of the release in a folder, as `git pull` does."""
     names = ["states", *(f"_{kind}" for kind in releases.KINDS)]
     lab.exec(MASTER, ["rm", "-r", *(f"{folder}/{name}" for name in names)], check=True)
+    names.append("_grains")
     lab.exec(MASTER, ["cp", "-dr", *(f"{SOURCE}/{name}" for name in names), folder], check=True)
 
 

@@ -350,18 +350,3 @@ def test_a_pillar_that_is_wrong_does_not_take_the_beacon_out(watch, function):
     """Its events are what has the master look, and tell that the pillar is wrong."""
     text = jinja2.Template(STATE.read_text()).render(salt={"pillar.get": lambda _key, _default: watch})
     assert list(yaml.safe_load(text)["watch of corosync"]) == [function]
-
-
-def test_the_modules_of_a_failover_are_loaded_ahead_but_never_before_a_change_is_reported(
-    minion, monkeypatch
-):
-    loaded = []
-
-    class Loader(dict):
-        get = loaded.append
-
-    monkeypatch.setattr(beacon, "__salt__", Loader(beacon.__salt__))
-    minion.tick()
-    assert loaded == list(beacon.PRELOADED)
-    assert [event["tag"] for event in minion.tick(CUT)] == ["change"]
-    assert loaded == list(beacon.PRELOADED)
