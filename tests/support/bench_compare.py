@@ -1,10 +1,12 @@
 """``tests/bench compare``: another checkout and this one in turn, with medians and ratios.
 
-Each has a lab of its own, with the same stand-ins. One lab idles while the other is measured.
+Each has a lab of its own, with the same stand-ins. One lab idles while the other is measured. CPU time is
+that of all processes of master and nodes, with the daemons and the stand-ins.
 """
 
 import json
 import os
+import resource
 import statistics
 import subprocess
 import sys
@@ -12,48 +14,83 @@ import time
 from collections import defaultdict
 from functools import partial
 
-from lab.cluster import Lab, LabError, wait_for
+from lab.cluster import MASTER, Lab, LabError, wait_for
 from lab.host import REPO
 from tests.support.bench_moves import cut_only_link
 from tests.support.bench_recovery import at_packet_loss, seen, watch
 
-ROWS = ("plan", "status", "failover", "failback", "loss", "highstate")
+ROWS = ("plan", "job", "status", "failover", "failback", "loss", "highstate")
+EMPTY_JOBS = 5
 
 
-def time_runner(lab, function):
-    typed = time.monotonic()
-    result = lab.salt_run(function, timeout=400)
+def read_machines_cpu(lab):
+    """Return the CPU seconds of all that the machines have started themselves."""
+    texts = [(lab.machine(name).cgroup / "cpu.stat").read_text() for name in lab.record.machines()]
+    return sum(int(dict(map(str.split, text.splitlines()))["usage_usec"]) for text in texts) / 1e6
+
+
+def read_cpu(lab):
+    """Return the CPU seconds of a lab. A typed command is a child of this process, and in no machine's cgroup."""
+    typed = resource.getrusage(resource.RUSAGE_CHILDREN)
+    return read_machines_cpu(lab) + typed.ru_utime + typed.ru_stime
+
+
+def count_jobs(lab):
+    """Return how many jobs the nodes have answered; the master keeps a folder for each answer."""
+    found = lab.exec(MASTER, ["find", "/var/cache/salt/master/jobs", "-type", "d", "-name", "pve*"])
+    return len(found.stdout.splitlines())
+
+
+def measure_runner(lab, function, after_enter=lambda typed: ()):
+    """Yield the time, the CPU time and the jobs of a command.
+
+    :param after_enter: gets the time of Enter when the command has ended, and yields more measurements.
+    """
+    jobs = count_jobs(lab)
+    cpu = read_cpu(lab)
+    typed = time.time()
+    result = lab.salt_run(f"corosync.{function}", timeout=400)
+    seconds = time.time() - typed
+    cpu = read_cpu(lab) - cpu
     if result.returncode:
         raise LabError(f"{function} of {lab.checkout} failed: {result.stderr}{result.stdout}")
-    return time.monotonic() - typed
+    yield from after_enter(typed)
+    yield f"{function}: Enter to end, s", seconds
+    yield f"{function}: CPU, s", cpu
+    yield f"{function}: jobs", count_jobs(lab) - jobs
 
 
 def measure_plan(checkout):
     code = "from tests import growth; print(growth.milliseconds(32, 8))"
     milliseconds = float(subprocess.check_output([sys.executable, "-c", code], cwd=checkout))
-    yield "rules and plan, 8 links, CPU", milliseconds / 1000
+    yield "rules and plan, 8 links: CPU, s", milliseconds / 1000
 
 
-def measure_status(lab):
-    yield "status", time_runner(lab, "corosync.status")
+def measure_empty_job(lab):
+    """Salt's own cost of one job on one node, which no code of this project can go below."""
+    cpu = read_machines_cpu(lab)
+    for _job in range(EMPTY_JOBS):
+        lab.salt("pve*", "test.ping", check=True)
+    yield "test.ping on a node: CPU, s", (read_machines_cpu(lab) - cpu) / EMPTY_JOBS / len(lab.nodes)
 
 
 def measure_failover(lab, fails_back):
+    def measure_quorum(typed):
+        yield "failover: Enter to quorum, s", seen(lab, typed)["quorate"]
+
     lab.reset()
     cut_only_link(lab, "vrack")
     watch(lab)
-    typed = time.time()
-    yield "whole failover", time_runner(lab, "corosync.failover")
-    yield "Enter to quorum", seen(lab, typed)["quorate"]
+    yield from measure_runner(lab, "failover", measure_quorum)
     lab.heal()
     if fails_back:
         wait_for(lambda: all(map(lab.connected, lab.nodes)), 60)
-        yield "whole failback", time_runner(lab, "corosync.failback")
+        yield from measure_runner(lab, "failback")
 
 
 def measure_loss(lab):
     lab.reset()
-    yield "Enter to writes, 30 % loss", at_packet_loss(lab)
+    yield "30 % loss: Enter to writes, s", at_packet_loss(lab)
     lab.heal()
 
 
@@ -68,7 +105,7 @@ def measure_highstate(lab):
         lab.wait_minions()
         typed = time.monotonic()
         if not apply_highstate(lab):
-            yield "highstate without changes", time.monotonic() - typed
+            yield "highstate without changes, s", time.monotonic() - typed
             return
     raise LabError(f"every highstate of {lab.checkout} changes something")
 
@@ -76,18 +113,18 @@ def measure_highstate(lab):
 def compare_in_turn(measure, old, new, nodes, runs):
     """Print each measurement and then the medians; return the lines of the medians.
 
-    :param measure: gets ``old`` or ``new``, and yields titles with their seconds.
+    :param measure: gets ``old`` or ``new``, and yields titles with their values.
     """
     times = defaultdict(lambda: {"old": [], "new": []})
     for _run in range(runs):
         for side, subject in (("old", old), ("new", new)):
-            for title, seconds in measure(subject):
-                times[title][side].append(seconds)
-                print(f"  {side}, {nodes} nodes, {title}: {seconds:.2f} s", flush=True)
+            for title, value in measure(subject):
+                times[title][side].append(value)
+                print(f"  {side}, {nodes} nodes, {title}: {value:.2f}", flush=True)
     lines = []
     for title, sides in times.items():
         before, after = map(statistics.median, sides.values())
-        lines.append(f"{title:<30} {nodes:>5} {before:>7.2f} s {after:>7.2f} s {after / before:>6.2f}")
+        lines.append(f"{title:<32} {nodes:>5} {before:>9.2f} {after:>9.2f} {after / before:>6.2f}")
     print(*lines, sep="\n", flush=True)
     return lines
 
@@ -102,8 +139,10 @@ def compare_labs(other, rows, nodes, runs, suite):
         compare = partial(compare_in_turn, old=old, new=new, nodes=nodes, runs=runs)
         for lab in (old, new):
             lab.salt_run("corosync.verify")  # Python compiles the code, and the master indexes the cluster
+        if "job" in rows:
+            lines += compare(measure_empty_job)
         if "status" in rows:
-            lines += compare(measure_status)
+            lines += compare(partial(measure_runner, function="status"))
         if "failover" in rows or "failback" in rows:
             lines += compare(partial(measure_failover, fails_back="failback" in rows))
         if "loss" in rows:
@@ -122,4 +161,4 @@ def compare_checkouts(other, rows, sizes, runs, suite):
         for nodes in sizes:
             lines += compare_labs(other, rows, nodes, runs, suite)
     print(f"\n{suite}, medians of {runs}; old is {other}\n")
-    print(f"{'what':<30} {'nodes':>5} {'old':>9} {'new':>9} {'ratio':>6}", *lines, sep="\n")
+    print(f"{'what':<32} {'nodes':>5} {'old':>9} {'new':>9} {'ratio':>6}", *lines, sep="\n")
