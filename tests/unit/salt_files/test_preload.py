@@ -15,10 +15,11 @@ from tests.support.source_trees import tree
 pytest.importorskip("salt")
 
 PROGRAM = """
-import json, runpy, sys
+import json, sys
 sys.argv[0], folder = sys.argv[1:]
 sys.path.append(f"{folder}/_utils")
-loaded = runpy.run_path(f"{folder}/_grains/corosync_preload.py")
+loaded = {"__name__": "grains", "__file__": f"{folder}/_grains/corosync_preload.py"}
+exec(open(loaded["__file__"]).read(), loaded)
 sys.path.pop()  # as Salt's loader does
 if loaded["__virtual__"]():
     assert loaded["preload"]() == {}
