@@ -30,7 +30,7 @@ def read_machines_cpu(lab):
 
 
 def read_cpu(lab):
-    """Return the CPU seconds of a lab. A typed command is a child of this process, and in no machine's cgroup."""
+    """Return the CPU seconds of a lab. A typed command is a child of this process, outside its cgroups."""
     typed = resource.getrusage(resource.RUSAGE_CHILDREN)
     return read_machines_cpu(lab) + typed.ru_utime + typed.ru_stime
 
