@@ -8,11 +8,12 @@ from unittest import mock
 
 import pytest
 from pve_corosync.masterless import rollback_timer
-from pve_corosync.node import runs
+from pve_corosync.node import last_pillar, runs
 from pve_corosync.tools import datacenter
 
 from tests.support import simulation
 from tests.support.incidents import rules
+from tests.support.incidents.pillar_edits import add_ring
 from tests.support.incidents.sequence import Sequence
 from tests.support.incidents.world import build_world, open_world
 from tests.support.simulated_daemon import NODEIDS
@@ -23,6 +24,8 @@ pytestmark = pytest.mark.slow
 STORED = pathlib.Path(__file__).resolve().parents[1] / "compat/stored"
 NETS = {"vrack": "10.66.0.{}", "public": "198.51.10{}.10"}
 LAYOUT = "avoid-vrack-via-public"
+#: the releases that have ``failback: auto``
+SINCE_0_7_0 = ["e0095b53", "6e979758"]
 
 
 def read_backup(node, name):
@@ -37,7 +40,7 @@ def read_pillar(release):
     return pillar
 
 
-@pytest.fixture(params=["de1d39f4", "e3d8b12a", "e0095b53"])
+@pytest.fixture(params=["de1d39f4", "e3d8b12a", *SINCE_0_7_0])
 def release(request):
     return request.param
 
@@ -100,7 +103,7 @@ def test_status_highstate_and_a_repeat_keep_the_failover(world, release):
     file = world.sim.daemons["pve1"].text
     report = world.run("corosync.status")
     assert report["in_force"] == [LAYOUT]
-    if release != "e0095b53":  # its work has no end
+    if release not in SINCE_0_7_0:  # its work has no end
         assert report["planned"]["why"] == "ticket 4711"
     assert all(row["result"] for name in world.running for row in world.highstate(name).values())
     assert world.run("corosync.failover")["layout"] == LAYOUT
@@ -123,7 +126,7 @@ def test_the_failback_restores_every_file(world, node, hosts_file, line):
     assert world.run("corosync.status")["in_force"] == ["nominal"]
 
 
-@pytest.mark.parametrize("release", ["e3d8b12a", "e0095b53"])
+@pytest.mark.parametrize("release", ["e3d8b12a", *SINCE_0_7_0])
 def test_a_repeat_derives_the_layout_from_the_recorded_base(world):
     file = world.sim.daemons["pve1"].text
     world.pillar["layouts"]["nominal"]["links"]["0"]["pong_count"] = 3
@@ -142,17 +145,17 @@ def run_highstate(world):
     return list_networks(world)
 
 
-@pytest.mark.parametrize("release", ["e0095b53"])
-def test_no_highstate_ends_the_announced_work_of_0_7_0(world):
+@pytest.mark.parametrize("release", SINCE_0_7_0)
+def test_no_highstate_ends_stored_announced_work(world):
     for _day in range(2):
         assert run_highstate(world) == {"public"}
         world.nodes.sleep(86400)
 
 
-@pytest.mark.parametrize("release", ["e0095b53"])
+@pytest.mark.parametrize("release", SINCE_0_7_0)
 @pytest.mark.parametrize(("seconds", "network"), [(500, "public"), (600, "vrack")])
-def test_the_wait_that_0_7_0_has_begun_counts(world, seconds, network):
-    folder = STORED / "e0095b53-node-waiting/var/lib/pve-corosync"
+def test_the_wait_that_an_earlier_release_has_begun_counts(world, release, seconds, network):
+    folder = STORED / f"{release}-node-waiting/var/lib/pve-corosync"
     stable = (folder / "stable.json").read_bytes()
     for name, daemon in world.sim.daemons.items():
         world.nodes.reached[name] = json.loads((folder / "reached.json").read_text())
@@ -161,16 +164,18 @@ def test_the_wait_that_0_7_0_has_begun_counts(world, seconds, network):
     assert run_highstate(world) == {network}
 
 
-@pytest.mark.parametrize(("release", "node"), [("e0095b53", "node-midway")], indirect=["node"])
+@pytest.mark.parametrize("release", SINCE_0_7_0)
+@pytest.mark.parametrize("node", ["node-midway"], indirect=True)
 @pytest.mark.parametrize("line", ["salt-run corosync.failback", "salt-call state.apply"])
-def test_the_return_that_0_7_0_has_begun_is_finished(world, line):
+def test_the_return_that_an_earlier_release_has_begun_is_finished(world, line):
     assert all(report["result"] == "reached" for report in world.type(line, ["pve1", "pve2"]))
     assert list_networks(world) == {"vrack"}
     assert [[*daemon.links] for daemon in world.sim.daemons.values()] == [[0], [0]]
 
 
-@pytest.mark.parametrize(("release", "node"), [("e0095b53", "node-midway")], indirect=["node"])
-def test_the_return_that_0_7_0_has_begun_is_rolled_back_by_the_record_of_its_guard(world, node):
+@pytest.mark.parametrize("release", SINCE_0_7_0)
+@pytest.mark.parametrize("node", ["node-midway"], indirect=True)
+def test_the_return_that_an_earlier_release_has_begun_is_rolled_back_by_the_record_of_its_guard(world, node):
     guard = json.loads((node / "run/pve-corosync/guard.json").read_text())
     world.sim.dead = {guard["network"]}
     for name in world.running:
@@ -181,11 +186,12 @@ def test_the_return_that_0_7_0_has_begun_is_rolled_back_by_the_record_of_its_gua
     assert (world.run("corosync.status")["in_force"], list_networks(world)) == ([LAYOUT], {"public"})
 
 
+@pytest.mark.parametrize("release", SINCE_0_7_0)
 @pytest.mark.parametrize(
     ("folder", "design", "network"), [("relapse", "guide", "private"), ("unfinished", "recommended", "lan")]
 )
-def test_highstate_waits_ten_minutes_for_a_record_of_0_7_0(folder, design, network):
-    record = json.loads((STORED / f"e0095b53-{folder}/reached.json").read_text())
+def test_highstate_waits_ten_minutes_for_a_stored_record(release, folder, design, network):
+    record = json.loads((STORED / f"{release}-{folder}/reached.json").read_text())
     with build_world(Sequence.parse(f"{design}/3/generated")) as world:
         world.pillar["failback"] = "auto"
         before = list_networks(world)
@@ -199,7 +205,7 @@ def test_highstate_waits_ten_minutes_for_a_record_of_0_7_0(folder, design, netwo
         assert run_highstate(world) == before
 
 
-@pytest.mark.parametrize("release", ["e3d8b12a", "e0095b53"])
+@pytest.mark.parametrize("release", ["e3d8b12a", *SINCE_0_7_0])
 def test_the_failover_of_the_consoles_stays_until_the_return(release):
     record = json.loads((STORED / f"{release}-console/reached.json").read_text())
     with build_world(Sequence.parse("guide/2/generated")) as world:
@@ -211,7 +217,7 @@ def test_the_failover_of_the_consoles_stays_until_the_return(release):
             assert (report["retcode"], list_networks(world)) == (0, {network})
 
 
-@pytest.mark.parametrize("release", ["e3d8b12a", "e0095b53"])
+@pytest.mark.parametrize("release", ["e3d8b12a", *SINCE_0_7_0])
 def test_the_watch_fails_back_from_its_stored_state(release):
     stored = STORED / f"{release}-watch/watch.json"
     with build_world(Sequence.parse("guide/3/generated")) as world:
@@ -224,3 +230,45 @@ def test_the_watch_fails_back_from_its_stored_state(release):
             world.run("corosync.watch_look")
             world.nodes.sleep(35)
         assert (world.watch_runs[0], list_networks(world)) == (("nominal", []), {"private"})
+
+
+def replace_records(world, folder):
+    """Give all nodes a record of 0.8.0 in place of their own."""
+    record = json.loads((STORED / f"6e979758-{folder}/reached.json").read_text())
+    for name, own in world.nodes.reached.items():
+        world.nodes.reached[name] = record | {"version": own["version"]}
+
+
+def test_a_stored_reason_of_an_outage_does_not_hold_the_failover():
+    with build_world(Sequence.parse("guide/3/generated")) as world:
+        world.pillar["failback"] = "auto"
+        world.run("corosync.failover", why="work")
+        assert run_highstate(world) == {"public"}
+        replace_records(world, "reason")
+        assert run_highstate(world) == {"private"}
+
+
+def test_a_link_that_the_stored_record_lists_as_lowest_is_no_backup_link():
+    with build_world(Sequence.parse("guide/3/generated")) as world:
+        add_ring(world, "public")
+        world.pillar["layouts"]["nominal"]["links"][1]["priority"] = 0
+        assert world.run("corosync.apply")["result"] == "reached"
+        replace_records(world, "lowest")
+        del world.pillar["layouts"]["nominal"]["links"][1]
+        assert world.run("corosync.status")["in_force"] == []
+        for record in world.nodes.reached.values():
+            record["lowest"] = []
+        assert world.run("corosync.status")["in_force"] == ["nominal"]
+
+
+def test_the_stored_last_good_pillar_with_durations_stands_in_during_an_outage():
+    stored = (STORED / "6e979758-node-last-good" / last_pillar.PATH.lstrip("/")).read_bytes()
+    with build_world(Sequence.parse("guide/2/generated")) as world:
+        for daemon in world.sim.daemons.values():
+            daemon.disk[last_pillar.PATH] = stored
+        assert world.nodes.run_on_node("pve1", last_pillar.load) == json.loads(stored)
+        world.pillar |= {"watch": {"failover": "auto"}, "token": "soon"}
+        world.sim.dead = {"private"}
+        policy = world.run("corosync.watch")["watch"]["policy"]
+        assert (policy["hold"], policy["healthy_for"]) == (5, 7200)
+        assert (world.run("corosync.failover")["retcode"], list_networks(world)) == (0, {"public"})

@@ -12,15 +12,18 @@ from _pve_world import REPO, put
 from _two_nodes import members
 from pve_corosync import conf
 from pve_corosync.adapters import lookup
+from pve_corosync.adapters.managed_cluster import ManagedCluster
 from pve_corosync.cluster.layouts.layout_record import LayoutRecord
 from pve_corosync.highstate.enforced_layout import select_enforced_layout
 from pve_corosync.masterless.node_request import build_node_request
+from pve_corosync.messages import format_message
 from pve_corosync.node import files, runs, systemd_timer
 from pve_corosync.plan import planner
 
 from tests.support import rules_world
 from tests.support.clusters import as_cluster
-from tests.support.incidents.world import COMMAND_S
+from tests.support.guest_cluster import GuestCluster
+from tests.support.incidents.world import COMMAND_S, Master
 
 STORED = REPO / "tests/compat/stored"
 RUNS = {
@@ -92,7 +95,19 @@ RUNS = {
         "20261230003857000000": ("nominal", "reached"),
     },
     "e0095b53-rollback": {"20261218000000000002": ("nominal", "failed")},
+    "6e979758": {"20261230171624000000": ("avoid-vrack-via-public", "reached")},
+    "6e979758-later": {
+        "20261230171624000000": ("avoid-vrack-via-public", "reached"),
+        "20261230172045000000": ("avoid-vrack-via-public", "already"),
+        "20261230173042000000": ("nominal", "broken off"),
+        "20261230173324000000": ("nominal", "already"),
+    },
+    "6e979758-rollback": {"20261218000000000002": ("nominal", "failed")},
+    "6e979758-outage": {"20261218000000000001": ("avoid-bulk+private-via-public", "reached")},
+    "6e979758-recover": {"20261218000000000002": ("nominal", "broken off")},
 }
+#: the releases that have stored a guard, a stable period and journals on the nodes.
+SINCE_0_7_0 = ["e0095b53", "6e979758"]
 #: what the watch of a release had done, a moment after its last look.
 WATCHED = {
     "4a41133": (1797616045.0, 1, 53, "degraded", "watch-paused"),
@@ -311,7 +326,7 @@ def test_a_node_with_older_code_gives_its_lock_back_and_the_others_note_the_fail
         ("00eaaa4f", "degraded"),
         ("05c8d87c", "degraded"),
         ("e3d8b12a", "avoid-vrack-via-public"),
-        ("e0095b53", "avoid-vrack-via-public"),
+        *((release, "avoid-vrack-via-public") for release in SINCE_0_7_0),
     ],
 )
 def test_a_planned_failover_of_an_earlier_release_is_known(pair, release, layout):
@@ -325,15 +340,21 @@ def test_a_planned_failover_of_an_earlier_release_is_known(pair, release, layout
         assert pair.call("corosync.outcome", run, int(number))["number"] == int(number)
 
 
-@pytest.mark.parametrize("path", sorted(STORED.glob("e0095b53-*/**/reached.json")), ids=os.path.dirname)
-def test_every_field_of_a_record_of_0_7_0_is_read(path):
-    stored = json.loads(path.read_text())
-    assert stored.items() <= LayoutRecord.read(stored).to_dict().items()
+@pytest.mark.parametrize("release", SINCE_0_7_0)
+def test_every_field_of_a_stored_record_is_read(release):
+    paths = sorted(STORED.glob(f"{release}-*/**/reached.json"))
+    assert len(paths) >= 6
+    for path in paths:
+        stored = json.loads(path.read_text())
+        assert stored.items() <= LayoutRecord.read(stored).to_dict().items(), path
 
 
-def test_a_change_that_0_7_0_has_begun_is_seen_whole_and_its_guard_is_ended(pair, monkeypatch):
+@pytest.mark.parametrize("release", SINCE_0_7_0)
+def test_a_stored_change_is_seen_whole_and_its_guard_is_ended(pair, release, monkeypatch):
     for folder in ("run", "var"):
-        shutil.copytree(STORED / "e0095b53-node-midway" / folder, pair.one.root / folder, dirs_exist_ok=True)
+        shutil.copytree(
+            STORED / f"{release}-node-midway" / folder, pair.one.root / folder, dirs_exist_ok=True
+        )
     guard, stable = (
         json.loads((pair.one.root / path).read_text())
         for path in ("run/pve-corosync/guard.json", "var/lib/pve-corosync/stable.json")
@@ -351,16 +372,34 @@ def test_a_change_that_0_7_0_has_begun_is_seen_whole_and_its_guard_is_ended(pair
     assert not pair.call("corosync.facts")["guard"]
 
 
-def test_the_doubt_of_0_7_0_about_the_disks_of_a_rebuilt_node_lasts(pair):
+@pytest.mark.parametrize("release", SINCE_0_7_0)
+def test_the_stored_doubt_about_the_disks_of_a_rebuilt_node_lasts(pair, release):
     assert not pair.call("corosync.facts").get("disks_in_doubt")
-    shutil.copytree(STORED / "e0095b53-node-rebuilt", pair.one.root, dirs_exist_ok=True)
+    shutil.copytree(STORED / f"{release}-node-rebuilt", pair.one.root, dirs_exist_ok=True)
     assert pair.call("corosync.facts")["disks_in_doubt"]
 
 
-@pytest.mark.parametrize("folder", ["console/journals", "node-midway/var/lib/pve-corosync/journals"])
-def test_the_journals_of_the_nodes_of_0_7_0_open_whole(plain_world, folder):
+def test_the_reload_that_0_8_0_has_left_open_is_still_due(pair):
+    shutil.copytree(STORED / "6e979758-node-rebuilt", pair.one.root, dirs_exist_ok=True)
+    assert pair.call("pve_node.services_due") == format_message("services-due/marked")
+
+
+def test_the_recovery_that_0_8_0_has_begun_gives_ha_its_state_back(plain_world):
     world = plain_world()
-    paths = sorted((STORED / f"e0095b53-{folder}").glob("*.jsonl"))
+    shutil.copytree(STORED / "6e979758-recover-master", pathlib.Path(world.cache, "pve-corosync"))
+    cluster = GuestCluster()
+    cluster.add_guest("200", "pve1", {"pve1": 60}, ha="stopped", state="disabled")
+    managed = ManagedCluster(Master(world, ""), None)
+    cluster.earlier = managed.read_unfinished_attempts("recover", "200")
+    assert cluster.type("recover", "200")["result"] == "done"
+    assert (cluster.resources["vm:200"]["state"], cluster.running) == ("started", {("200", "pve1")})
+
+
+@pytest.mark.parametrize("folder", ["console/journals", "node-midway/var/lib/pve-corosync/journals"])
+@pytest.mark.parametrize("release", SINCE_0_7_0)
+def test_the_stored_journals_of_the_nodes_open_whole(plain_world, release, folder):
+    world = plain_world()
+    paths = sorted((STORED / f"{release}-{folder}").glob("*.jsonl"))
     for path in paths:
         own = pathlib.Path(world.cache, "nodes", path.stem.rpartition("-")[2])
         own.mkdir(parents=True, exist_ok=True)
