@@ -1,6 +1,7 @@
 """``corosync.step``: writing the cluster file, also after an edit by hand or with a stalled pmxcfs."""
 
 import fcntl
+import itertools
 import threading
 import time
 
@@ -76,6 +77,19 @@ def test_cluster_the_others_wait_for_it(staged):
     told = staged.salt["corosync.step"]("run1", step(1, "cluster", BOTH, 6, [2]), "pve2")
     done()
     assert told["ok"] and told["started"] + told["seconds"]["version"] >= written(), told
+
+
+def test_cluster_the_daemon_is_hardly_asked_before_the_reload_is_due(staged):
+    """pmxcfs reloads a second after it has written the local file."""
+    put(staged.cluster, BOTH)
+    put(staged.local, BOTH)
+    reload = threading.Timer(1.0, staged.salt["corosync.reload"])
+    reload.start()
+    told = staged.salt["corosync.step"]("run1", step(1, "cluster", BOTH, 6, [2]), "pve2")
+    reload.join(patient(10))
+    assert told["ok"], told
+    before_reload = itertools.takewhile(lambda line: "cfgtool" not in line, staged.calls("corosync-c"))
+    assert 1 <= [*before_reload].count("corosync-cmapctl totem.config_version") <= 8
 
 
 def test_cluster_an_edit_in_place_is_waited_for_while_the_file_is_empty(staged):

@@ -13,9 +13,12 @@ import errno
 import os
 import time
 from collections.abc import Callable
-from typing import TypeVar
 
-_T = TypeVar("_T")
+TYPE_CHECKING = False  # the import of typing would be a sixth of the program's time
+if TYPE_CHECKING:
+    from typing import TypeVar
+
+    _T = TypeVar("_T")
 
 #: errors after which a change is retried. pve-cluster 9.1.10 returns EIO if it was sent but not confirmed,
 #: and EBUSY if it was not sent; older versions return EBUSY for both. A broken database returns EIO once and

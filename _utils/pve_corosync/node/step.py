@@ -35,8 +35,9 @@ from pve_corosync.tools.corosync import OutputError
 
 log = logging.getLogger(__name__)
 
-#: pmxcfs writes the local files and reloads the partition 1 s later. After this many seconds, that reload
-#: counts as missed on this node.
+#: pmxcfs writes the local files, and reloads the partition so many seconds later (dcdb.c).
+RELOAD_DELAY = 1.0
+#: after this many seconds, that reload counts as missed on this node.
 RELOAD_OVERDUE = 2.5
 #: seconds between two looks for that reload while it is due.
 POLL_S = 0.03
@@ -346,20 +347,35 @@ class StepExecutor:
     # -- the daemon
 
     def await_reload(self) -> None:
-        """Wait until the daemon runs the cluster file, and reload if pmxcfs does not."""
+        """Wait until the daemon runs the cluster file, and reload if pmxcfs does not.
+
+        A question costs the daemon about 10 ms of CPU, so it is asked often only once the reload is due.
+        """
         overdue = None
         while self.remaining() > 0 and not self.has_version():
-            if overdue is None and files.read(self.path) == self.data:
+            if overdue is None:
+                if not self.await_local_file(min(subprocesses.CHECK_S, self.remaining())):
+                    continue
                 overdue = time.monotonic() + RELOAD_OVERDUE
                 self.record_time("write")
-            if overdue is not None and time.monotonic() > overdue:
+            if time.monotonic() > overdue:
                 answer = daemon.reload(timeout=max(1.0, self.remaining()))
                 self.record_time("reload")
                 reason = "" if answer["accepted"] else f": {answer['text']}"
                 text = f"pmxcfs wrote the local file but no reload came: reloaded here{reason}"
                 self.outcome["notes"].append(text)
                 overdue = math.inf
-            time.sleep(POLL_S if overdue and overdue < math.inf else 0.1)
+            due_s = min(files.changed(self.path) + RELOAD_DELAY - time.time(), subprocesses.CHECK_S)
+            time.sleep(max(due_s, POLL_S if overdue < math.inf else 0.1))
+
+    def await_local_file(self, seconds: float) -> bool:
+        """Return whether pmxcfs writes this step's local file within some seconds."""
+        end = time.monotonic() + seconds
+        while files.read(self.path) != self.data:
+            if time.monotonic() >= end:
+                return False
+            time.sleep(POLL_S)
+        return True
 
     def reload_until_running(self) -> tuple[list[str] | None, str]:
         """Reload until the daemon runs the version. Return the refusals (None on success) and last message.
