@@ -52,7 +52,7 @@ def remove(run: Procedure, node: str, test: bool = False) -> Result:
     cluster = run.take_over_dead_runs(test)
     if errors(check_removal(layout, node, cluster), force) and run.backend.elapsed() > begun + FRESH_S:
         cluster = run.observe_cluster()  # the others had answered before the one that is off was given up
-    others = [name for name in layout.nodes if name != node]
+    others = _list_remaining(layout, node, cluster)
     if is_out(layout, node, cluster):  # an earlier removal was cut off, or someone typed pvecm delnode
         if test:
             return run.ends("test", format_message("take-out/already", node=node))
@@ -77,7 +77,8 @@ def remove(run: Procedure, node: str, test: bool = False) -> Result:
         return run.ends("test", format_message(key, node=node, member=member))
 
     if by_files:
-        run.execute_steps(plan_removal(layout, node, cluster), others, member)
+        new = [name for name in layout.nodes if name not in (node, *others)]
+        run.execute_steps(plan_removal(layout, node, cluster, fresh=new), others, member)
     else:
         run.run_on_node(member, format_message("take-out", node=node), "pvecm.delnode", {"name": node})
     cluster = run.until(SPREAD_S, run.observe_cluster, lambda seen: not still_with_it(others, node, seen))
@@ -136,7 +137,7 @@ def still_with_it(others: list[str], node: str, cluster: Cluster) -> list[str]:
 
 def check_removal(layout: Layout, node: str, cluster: Cluster) -> list[Finding]:
     """Return what stands in the way of taking a node out, all at once."""
-    names = [name for name in layout.nodes if name != node]
+    names = _list_remaining(layout, node, cluster)
     if node not in layout.nodes and not is_listed(cluster, node):
         return [found("remove-unknown", value=node, words={"allowed": sorted(layout.nodes)})]
     if not names:
@@ -155,6 +156,14 @@ def check_removal(layout: Layout, node: str, cluster: Cluster) -> list[Finding]:
     if have := find_device_users(others):
         findings.append(found("remove-qdevice", nodes=have))
     return findings
+
+
+def _list_remaining(layout: Layout, node: str, cluster: Cluster) -> list[str]:
+    """Return the other nodes of the pillar, but no new one that has yet to join, such as its replacement."""
+    others = [name for name in layout.nodes if name != node]
+    return [
+        name for name in others if not _is_reinstalled(name, cluster) or is_listed(cluster, name)
+    ] or others
 
 
 def _is_reinstalled(node: str, cluster: Cluster) -> bool:
