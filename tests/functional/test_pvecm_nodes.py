@@ -6,7 +6,6 @@ import time
 
 import pytest
 from _corosync_world import Node, conf
-from pve_corosync.members import join
 from salt.exceptions import CommandExecutionError, SaltInvocationError
 
 from lab.patience import patient
@@ -226,10 +225,9 @@ def test_guests_are_listed_with_their_digests(node):
     node.file("etc/pve/nodes/pve1/pve-ssl.pem", "x")
     before = node.salt["pvecm.guests"]()
     assert sorted(before) == ["pve1/lxc/101.conf", "pve2/qemu-server/100.conf"]
-    assert join.check_guests_unchanged(before, node.salt["pvecm.guests"](), "pve2") == []
     node.file("etc/pve/nodes/pve1/lxc/101.conf", "memory: 3\n")
-    found = join.check_guests_unchanged(before, node.salt["pvecm.guests"](), "pve2")
-    assert found[0]["data"]["paths"] == ["pve1/lxc/101.conf"]
+    after = node.salt["pvecm.guests"]()
+    assert [path for path in before if before[path] != after[path]] == ["pve1/lxc/101.conf"]
 
 
 def test_a_guest_that_is_moved_just_now_is_the_same_guest(node):

@@ -106,7 +106,8 @@ def check_join(
             continue
         if name not in answered:
             command = f"salt {nodes[name].minion} test.ping"
-            findings.append(found("rebuild-silent", "facts", command=command, node=name))
+            variant = "skip" if quorate else "no-quorum" if others else "facts"
+            findings.append(found("rebuild-silent", variant, command=command, node=name))
         elif not answered[name].runs:
             findings.append(found("rebuild-not-level", "stopped", node=name))
     findings += check_same_config("rebuild-not-level", others, node, fresh)
@@ -198,20 +199,12 @@ def choose_entry_action(layout: Layout, node: str, cluster: Cluster, links: dict
     return "keep" if (row["nodeid"], current) == (layout.nodes[node].nodeid, wanted) else "delnode"
 
 
-def check_guests_unchanged(before: dict[str, str], after: dict[str, str], node: str) -> list[Finding]:
-    """Return a finding if a guest's configuration was changed, added or removed; moves are allowed.
+def check_vanished_guests(before: Collection[str], after: Collection[str], node: str) -> list[Finding]:
+    """Return a finding if a guest is gone. Backups, snapshots, edits and moves go on during a join.
 
-    :param before, after: ``{path below /etc/pve/nodes: sha256}``.
+    :param before, after: the paths of the configurations below ``/etc/pve/nodes``.
     :param node: the rebuilt node; the configurations that PVE kept of its old guests count too.
     """
-
-    def index_by_guest(rows: dict[str, str]) -> dict[tuple[str, str], str]:
-        return {(path.partition("/")[2], digest): path for path, digest in rows.items()}
-
-    old = index_by_guest(before)
-    new = index_by_guest(after)
-    if old.keys() == new.keys():
-        return []
-    paths = old | new
-    changed = {paths[guest] for guest in old.keys() ^ new.keys()}
-    return [found("rebuild-guests", paths=sorted(changed), words={"node": node})]
+    remaining = {path.partition("/")[2] for path in after}
+    gone = sorted(path for path in before if path.partition("/")[2] not in remaining)
+    return [found("rebuild-guests", paths=gone, words={"node": node})] if gone else []

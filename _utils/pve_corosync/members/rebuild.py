@@ -12,8 +12,8 @@ from pve_corosync.members import join_harm, qdevice
 from pve_corosync.members.guest_survey import read_inventory, survey_guests
 from pve_corosync.members.join import (
     Join,
-    check_guests_unchanged,
     check_join,
+    check_vanished_guests,
     choose_entry_action,
     is_half_joined,
     plan_join,
@@ -101,10 +101,10 @@ def rebuild(run: Procedure, node: str, test: bool = False) -> Result:
     result = _put_in_service(run, node, "rebuilt", new_keys=True)
 
     run.add_findings(*find_old_keys(run, node, join.member, joined=True))
-    changed = check_guests_unchanged(guests, run.query_node(join.member, "pvecm.guests"), node)
     run.report["guests"] = len(guests)
-    run.add_findings(*changed)
-    return "failed" if changed else result
+    if vanished := check_vanished_guests(guests, run.query_node(join.member, "pvecm.guests"), node):
+        return run.ends("failed", format_message("join/guests-gone", node=node), *vanished)
+    return result
 
 
 def _ask_joinable(run: Procedure, node: str, cluster: Cluster) -> tuple[Any, list[str]]:

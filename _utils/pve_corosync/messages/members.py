@@ -6,6 +6,8 @@ rebuild-unknown | {value!r} is no node of the pillar; allowed: {allowed}
 rebuild-silent | {node}: no answer
 rebuild-silent/error | {node}: {error}
 rebuild-silent/facts | {node} reported no facts
+rebuild-silent/skip | {node} reported no facts. To join without it, add it to the list corosync:skip in the pillar
+rebuild-silent/no-quorum | {node} reported no facts, and the others have no quorum. If it is gone for good, remove it first: {salt-run:corosync.remove {node}}
 rebuild-not-empty | {node}: {reasons:;}
     -> only a freshly installed node joins; if nothing on it is needed, on {node}: {clean}
 rebuild-not-level | the configurations of {nodes:and} differ
@@ -26,8 +28,8 @@ rebuild-qdevice | the cluster has a quorum device, but the rebuilt node has neit
     -> after the rebuild, {setup}; or, if the arbiter has a Salt minion, set corosync:device:minion, then: {salt-run:corosync.device}
 rebuild-qdevice/open | {nodes} does not use the quorum device yet: {error}
     -> {salt-run:corosync.device}
-rebuild-guests | changed while {node} joined: {paths}
-    -> compare with the backup in /var/lib/pve-cluster/backup on the nodes
+rebuild-guests | gone from /etc/pve/nodes while {node} joined: {paths}
+    -> look in the task log whether somebody has removed {paths:that guest|those guests}. If not, the disks may still exist: restore only the configuration from a backup
 rebuild-replication | the replicas on {node} are gone with its old disk; the next run of {jobs} sends them again: {seen}
     -> wait for their schedule; or at once: pvesr run --id JOB on the source; then {salt-run:corosync.verify}
 rebuild-old-key/unknown | cannot tell whether old keys of {node} are still valid: {error}
@@ -73,6 +75,7 @@ join/diskless | {node} is a member; now recover {guests:guest|guests} {guests:an
 join/no-address | {node} is a member, but lacks {addresses:the address|the addresses} {addresses:and}
 join/owns | {summary}. It owns {guests:guest|guests} {guests:and}
 checks/diskless | the cluster works, but guests lack their disks
+join/guests-gone | {node} has joined, but a guest has vanished meanwhile
 join/not-true | {node} is a member, but some checks failed
 admit | authorize the ssh key of {node} on {member}
 know | add the host key of {host} on {node}

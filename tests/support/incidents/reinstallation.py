@@ -3,9 +3,11 @@
 import functools
 
 from pve_corosync import conf
+from pve_corosync.node import files
 from pve_corosync.plan.plan import Step
 
 from tests.support import pve_form
+from tests.support.simulated_machine import replaced
 
 IDENTITY = {
     "public": "ssh-rsa A",
@@ -20,7 +22,8 @@ def reinstall(world, name):
     daemon = world.sim.daemons[name]
     address = daemon.hosts[name]
     daemon.wipe()
-    daemon.disk, daemon.hosts, daemon.published = {}, {name: address}, address
+    daemon.off, daemon.disk, daemon.hosts, daemon.published = False, {}, {name: address}, address
+    world.sim.silent.discard(name)
     world.nodes.reached.pop(name, None)
     world.settle()
     vars(world.nodes).update(
@@ -30,6 +33,19 @@ def reinstall(world, name):
         pvecm_admit=lambda name, public: True,
         pvecm_know=lambda name, host, key: True,
     )
+
+
+def add_reactor(world):
+    """Have the master rebuild a node whose highstate asks for it, as ``states/reactor/rebuild.sls`` does."""
+    names = ("root", "host", "read", "replace", "remove", "ensure_folder")
+    on_master = [(world, "is_on_node", False), *((files, name, getattr(files, name)) for name in names)]
+
+    def send_event(name, tag, data):
+        with replaced(on_master):
+            report = world.run("corosync.rebuild", data["node"], progress=False, brief=True)
+        return world._get_minion(name).call("corosync.hear_rebuild", report["result"], report["report"])
+
+    world.nodes.event_send = send_event
 
 
 def _describe_joinable(sim, name):

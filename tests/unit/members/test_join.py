@@ -120,14 +120,11 @@ def test_a_guest_that_ha_moved_is_the_same_guest():
     """PVE 9.2 moves guests by itself, and a node that joins gives it a reason to."""
     before = {"pve1/qemu-server/100.conf": "a", "pve1/lxc/101.conf": "b"}
     after = {"pve3/qemu-server/100.conf": "a", "pve2/lxc/101.conf": "b"}
-    assert join.check_guests_unchanged(before, after, "pve3") == []
-    (item,) = join.check_guests_unchanged(before, after | {"pve2/lxc/101.conf": "x"}, "pve3")
-    assert item["data"]["paths"] == ["pve1/lxc/101.conf", "pve2/lxc/101.conf"]
+    assert join.check_vanished_guests(before, after, "pve3") == []
 
 
-def test_guests_that_come_go_or_change_are_named():
+def test_only_a_guest_that_is_gone_is_named():
     before = {"pve1/lxc/1.conf": "a", "pve1/lxc/2.conf": "b"}
-    assert join.check_guests_unchanged(before, dict(before), "pve3") == []
     after = {"pve1/lxc/1.conf": "x", "pve2/lxc/3.conf": "c"}
-    (item,) = join.check_guests_unchanged(before, after, "pve3")
-    assert item["data"]["paths"] == ["pve1/lxc/1.conf", "pve1/lxc/2.conf", "pve2/lxc/3.conf"]
+    (item,) = join.check_vanished_guests(before, after, "pve3")
+    assert item["data"]["paths"] == ["pve1/lxc/2.conf"]
