@@ -26,6 +26,17 @@ def convert_duration(value: Any) -> Any:
     return int(duration[1]) * UNITS[duration[2]] if duration else value
 
 
+def format_duration(seconds: float) -> str:
+    """Format a duration with all its units, such as ``1 h 30 min``, so that a misread one is noticed."""
+    rest = round(seconds)
+    parts = []
+    for unit, size in reversed(UNITS.items()):
+        count, rest = divmod(rest, size)
+        if count:
+            parts.append(f"{count} {'min' if unit == 'm' else unit}")
+    return " ".join(parts) or "0 s"
+
+
 def parse(value: Any, now: float | None = None) -> float:
     """Parse a time into epoch seconds; a time without a date means its next occurrence in local time.
 

@@ -198,6 +198,6 @@ def in_use(node: str, guests: dict, jobs: dict, lost: bool = False) -> list[Find
         words = {"node": node, "guest": own[0].split("/", 1)[1]}
         findings.append(found("remove-guests", severity=severity, paths=own, words=words))
     if to_it:
-        words = {"node": node, "commands": [f"pvesr delete {name}" for name in to_it]}
+        words = {"node": node, "commands": [format_message("delete-job", job=name) for name in to_it]}
         findings.append(found("remove-replication", severity=severity, jobs=to_it, words=words))
     return findings

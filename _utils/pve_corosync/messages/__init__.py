@@ -8,7 +8,8 @@ A message has two lines, with the data of the finding in braces::
 ``code/variant`` is the message for one variant of a code; a missing line falls back to the code's. A key that
 is not a code is a fragment for use in other messages. ``{nodes}`` joins a list with commas, and a list of
 lists with slashes. ``{nodes:and}`` gives ``pve1 and pve2``, ``{nodes:/}`` and ``{nodes:;}`` use another
-separator, and ``{nodes:is|are}`` selects the singular or the plural.
+separator, and ``{nodes:is|are}`` selects the singular or the plural. ``{seconds:duration}`` gives
+``1 h 30 min``.
 
 Commands for the master are fields too, and may contain other fields::
 
@@ -16,6 +17,9 @@ Commands for the master are fields too, and may contain other fields::
     {add:skip={node}}                     an argument to append to the typed command
     {go-on:{command}}                     the command that resumes a run: the typed one, if any
     {sync:{minion}}                       how minions get this project's code
+
+In any other command, such as ``pvesm free {volume}``, a text is quoted for the shell: it may come from a
+node's file or from an error. A command begins with one of :data:`PROGRAMS`.
 """
 
 from __future__ import annotations
@@ -23,15 +27,28 @@ from __future__ import annotations
 import importlib
 import pkgutil
 import re
+import shlex
 import string
 from collections.abc import Collection, Iterable
 from typing import Any
 
-from pve_corosync import commands
+from pve_corosync import commands, timespec
 from pve_corosync.texts import clean
 
 #: the fields that hold a command for the master
 COMMAND_FIELDS = ("salt-run", "add", "go-on", "sync")
+#: the programs of the commands that messages name.
+PROGRAMS = (
+    "salt salt-call salt-run salt-ssh pvecm pvesh pvesm pvesr ha-manager qm pct zfs zpool lvs"
+    " lvchange vgchange ceph mount ip ifup ss getent ssh-copy-id systemctl journalctl hostnamectl"
+    " rm mv cp ls df grep"
+).split()
+#: the fields that hold a whole target of ``salt``, such as ``-L pve1,pve2``, which is quoted already.
+TARGET_FIELDS = ("target", "minions")
+#: the start of a command, up to one of its arguments. Punctuation ends it, and so does "on NODE".
+_BEFORE_ARGUMENT = re.compile(
+    rf"(?<![\w/-])(?:{'|'.join(PROGRAMS)}|ssh -\w)(?: (?!on )[^\s;,()`]+)* (?:[^\s;,]*[/=@])?$"
+)
 #: the message files of this package
 CATALOGS = [importlib.import_module(f"{__name__}.{file.name}") for file in pkgutil.iter_modules(__path__)]
 _MESSAGE = re.compile(r"^(\S+) \|(?: (.+))?(?:\n    -> (.*))?$", re.MULTILINE)
@@ -60,6 +77,8 @@ class _MessageFormatter(string.Formatter):
     def format_field(self, value: Any, spec: str) -> str:
         if "|" in spec:
             return pluralize(value, *spec.split("|"))
+        if spec == "duration":
+            return timespec.format_duration(value)
         if spec in ("and", "or"):
             return join_names(value, spec)
         if isinstance(value, str) or not isinstance(value, Iterable):
@@ -80,14 +99,20 @@ class _CommandFormatter(_MessageFormatter):
 def _format_template(text: str, values: dict[str, Any]) -> str:
     """Format a template and remove escape sequences, because the values can come from a node's files."""
     result = ""
+    outline = ""  # the template so far, with one letter for each field
     formatter = _MessageFormatter()
     for literal, name, spec, conversion in formatter.parse(text):
         result += literal
+        outline += literal
         if name in COMMAND_FIELDS:
             result += _format_command(name, spec or "", values)
         elif name is not None:
             value = formatter.get_field(name, (), values)[0]
-            result += formatter.format_field(formatter.convert_field(value, conversion), spec or "")
+            value = formatter.convert_field(value, conversion)
+            if isinstance(value, str) and name not in TARGET_FIELDS and _BEFORE_ARGUMENT.search(outline):
+                value = value and shlex.quote(value)
+            result += formatter.format_field(value, spec or "")
+        outline += "X"
     return clean(result)
 
 

@@ -38,6 +38,7 @@ replication-failed/network |
     -> datacenter.cfg sends it over {network}. To use the primary network, take that one out in Datacenter > Options
 replication-failed/space |
     -> make room on {target} or {node}: zfs list -o space; then: salt {minion} pvesr.run {job}
+free-volume | pvesm free {volume}
 replication-running | job {job} on {node}: {error}
     -> salt {minion} pvesr.status; when it has ended: {verify}
 replication-held | the replication jobs are left to their schedule: HA is armed, and they share Corosync's last link

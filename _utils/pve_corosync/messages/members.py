@@ -56,6 +56,7 @@ remove-guests | /etc/pve/nodes still has guests of {node}: {paths}. Do not delet
     -> if another node has a copy of their disks, there: mv /etc/pve/nodes/{paths[0]} /etc/pve/nodes/$(hostname)/{guest}; to keep them: {add:force=remove-guests}
 remove-replication | replication jobs go to {node}: {jobs}
     -> {commands:;}; to keep them (they will fail): {add:force=remove-replication}
+delete-job | pvesr delete {job}
 remove-in-pillar | the pillar still has {node}
     -> remove it from corosync:nodes, then: salt '*' saltutil.refresh_pillar; {salt-run:corosync.verify}
 remove-alive/ssh | {node} answers on {address}: it is only cut off, and its guests may run

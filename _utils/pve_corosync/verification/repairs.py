@@ -61,7 +61,7 @@ def describe_failed_job(layout: Layout, node: str, name: str, job: dict, error: 
     network = job.get("path", {}).get("network")
     case, volumes = classify_job_error(error, network)
     words = {"target": job["target"], "minion": layout.minion(node), "volumes": volumes, "network": network}
-    words["commands"] = [f"pvesm free {volume}" for volume in volumes]
+    words["commands"] = [format_message("free-volume", volume=volume) for volume in volumes]
     return found("replication-failed", case, job=name, node=node, error=error, words=words)
 
 

@@ -82,6 +82,17 @@ def test_what_is_typed_on_the_master_is_a_field():
         ("{x[0]}", [4, 5], "4"),
         ("{{{x}}}: {salt-run:corosync.apply {x}}", "a b", "{a b}: salt-run corosync.apply 'a b'"),
         ("{add:skip={x}}; {go-on:{x}}", "pve1", "skip=pve1; pve1"),
+        ("{x:duration}", 1320, "22 min"),
+        ("{x:duration}", 90061.4, "1 d 1 h 1 min 1 s"),
+        ("{x:duration}", 0, "0 s"),
+        ("on {x}: pvesm free {x}; {x}", "a;b", "on a;b: pvesm free 'a;b'; a;b"),
+        ("pvesm free {x}", "tank:vm-100-disk-0", "pvesm free tank:vm-100-disk-0"),
+        ("salt {x} pvesr.run {x}, then {x}", "$(a)", "salt '$(a)' pvesr.run '$(a)', then $(a)"),
+        ("mv /a/{x} /$(hostname)/{x}", "b c", "mv /a/'b c' /$(hostname)/'b c'"),
+        ("ssh-copy-id root@{x} && ssh -q root@{x}", "a&b", "ssh-copy-id root@'a&b' && ssh -q root@'a&b'"),
+        ("journalctl -u corosync on {x}; ssh to {x}", "a b", "journalctl -u corosync on a b; ssh to a b"),
+        ("`pvecm create` refuses {x!r}", "a b", "`pvecm create` refuses 'a b'"),
+        ("salt a test.ping{x}", "; or b", "salt a test.ping; or b"),
     ],
 )
 def test_values_are_written_as_a_reader_expects(monkeypatch, text, value, written):

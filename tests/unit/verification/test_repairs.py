@@ -1,5 +1,7 @@
 """A check that a run cannot repair does not fail that run, and does not have that run as its remedy."""
 
+import shlex
+
 import pytest
 from pve_corosync import render
 from pve_corosync.diagnosis import verdict
@@ -125,3 +127,17 @@ def test_status_names_no_run_for_a_check_that_no_run_repairs():
     cause, remedy = format_finding("name-loopback", "", values)
     assert format_message("check-by-hand", item="next start", seen=f"pve2: {cause}") in told["text"]
     assert told["also"] == [remedy]
+
+
+@pytest.mark.parametrize("volume", ["tank:vm-100-disk-0", "tank:a;reboot", "$(reboot)", "tank:*", "a'b"])
+@pytest.mark.parametrize(
+    ("error", "program"),
+    [
+        ("No common base snapshot on volume(s) {}", "pvesm free"),
+        ("volume '{}' already exists", "zfs destroy -r"),
+    ],
+)
+def test_a_volume_from_an_error_is_one_word_of_the_printed_command(error, program, volume):
+    layout = cluster().request.layout
+    item = repairs.describe_failed_job(layout, "pve1", "100-0", {"target": "pve2"}, error.format(volume))
+    assert item["remedy"].endswith(f"{program} {shlex.quote(volume)}")
