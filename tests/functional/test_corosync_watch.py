@@ -88,6 +88,11 @@ def test_a_pause_is_kept_and_ended(world):
     assert told["armed"] and told["paused_s"] == 0
 
 
+def test_a_pause_that_looks_like_a_time_of_day_says_how_long_it_is(world):
+    (report,) = world.type("salt-run corosync.watch pause=22:00")
+    assert report["watch"]["paused_s"] == 1320 and "22 min" in report["summary"]
+
+
 def test_the_end_of_a_pause_is_looked_at(world):
     look(world)
     assert count_down(world) == 86400

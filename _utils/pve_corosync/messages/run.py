@@ -240,7 +240,7 @@ write-file | write the new file, without a reload
 step-done-late | step {number} is done after all
 going-back | {cause}: rolling back to {target}
 going-back/plan | rollback to {layout}: {plan}
-to-confirm | rolling back to {target} in {seconds:g} s, unless you type: {command}
+to-confirm | rolling back to {target} in {seconds:duration}, unless you type: {command}
 ports-opened | open the firewall for the links on {networks:and}
 refreshing-pillar | refreshing the pillar of {nodes:and}
 asking-state | checking the nodes

@@ -15,7 +15,7 @@ cause/links-only | the links of {layout} are active, the rest of the move is not
 
 # it cannot decide now
 watch-planned | layout {layout} is active {planned}; the cluster stays there
-watch-paused | paused for {seconds} s more
+watch-paused | paused for {seconds:duration} more
     -> {salt-run:corosync.watch resume=True}
 watch-run-under-way | a run is under way on {nodes:and}
 watch-run-under-way/master | a run is under way on this master
@@ -81,7 +81,8 @@ watch | report only: {used} of {most} failovers in 24 hours
 watch/armed | armed: {used} of {most} failovers in 24 hours
 watch/blocked | BLOCKED: a failover would not work now
 watch/no-failover | report only; to arm it, set corosync:watch:failover
-watch/paused | paused until {time}. Resume: {salt-run:corosync.watch resume=True}
+watch/also-paused | paused for {seconds:duration} more, and {text}
+watch/paused | paused for {seconds:duration} more, until {time}. Resume: {salt-run:corosync.watch resume=True}
 watch/off | off: the pillar has no corosync:watch
 watch/silent | SILENT: {text} -> {remedy}
 watch/last | {ago} ago: {why}{remedy}

@@ -84,9 +84,12 @@ def build_watch_status(
     elif beacon_finding and beacon_finding["severity"] == "warning":
         kind = "silent"
         text = format_message("watch/silent", text=beacon_finding["text"], remedy=beacon_finding["remedy"])
+        if paused:
+            text = format_message("watch/also-paused", seconds=paused, text=text)
     elif paused:
         kind = "paused"
-        text = format_message("watch/paused", time=timespec.format_short(state.paused_until, now))
+        until = timespec.format_short(state.paused_until, now)
+        text = format_message("watch/paused", seconds=paused, time=until)
     elif not policy.failover:
         text = format_message("watch/no-failover")
     else:

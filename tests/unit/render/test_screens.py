@@ -265,7 +265,9 @@ def test_the_watch_shows_what_it_did_last_and_whether_it_has_looked_at_all():
     assert f"last check: {last_check}" in screen
     assert "no check yet" not in " ".join(screen)
     paused = summary.build_watch_status(policy, State(said=said, paused_until=600.0), 9.0)
-    assert paused["text"] == format_message("watch/paused", time=timespec.format_short(600.0, 9.0))
+    assert paused["text"] == format_message(
+        "watch/paused", seconds=591, time=timespec.format_short(600.0, 9.0)
+    )
     assert not paused["last_check"]
     off = summary.build_watch_status(None, State(), 9.0)
     assert render.format_report(report | {"summary": off["text"], "watch": off}) == [f"prod: {off['text']}"]
