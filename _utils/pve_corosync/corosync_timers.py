@@ -5,6 +5,8 @@ Source: corosync 3.1.7 ``exec/totemconfig.c`` (totem_volatile_config_read) and c
 
 from __future__ import annotations
 
+import math
+from collections.abc import Mapping
 from typing import Any, NamedTuple
 
 from pve_corosync.texts import parse_integer
@@ -16,6 +18,9 @@ DEFAULT_PONG_COUNT = 2
 MIN_PING_TIMEOUT = 200
 #: knet sends pings and checks timeouts only at these ticks (``libknet/threads_common.h``).
 KNET_TICK = 200
+#: a link that needs more seconds to return is slow. knet's lenience after a failure has ended by then, so a
+#: lossy link stays out (``libknet/threads_heartbeat.c``, _adjust_pong_timeouts).
+SLOW_RETURN_S = 10
 
 
 def token_timeout(totem: dict[str, Any], nodes: int) -> int:
@@ -51,8 +56,9 @@ class PingTimers(NamedTuple):
 
         knet uses a new interval at once, but a new timeout only up to a second later (kronosnet 1.25 and
         1.31, ``libknet/threads_heartbeat.c``, _adjust_pong_timeouts; tests/contract/test_ping_timers.py).
+        A new timeout may also come at once, and then meets a pong that is as old as the earlier interval.
         """
-        return other.interval + KNET_TICK <= self.timeout
+        return other.interval + KNET_TICK <= self.timeout and self.interval + KNET_TICK <= other.timeout
 
 
 def compute_ping_timers(options: dict[str, Any], token: int) -> PingTimers:
@@ -60,3 +66,22 @@ def compute_ping_timers(options: dict[str, Any], token: int) -> PingTimers:
     pongs = parse_integer(options.get("knet_pong_count")) or DEFAULT_PONG_COUNT
     interval = parse_integer(options.get("knet_ping_interval")) or token // (2 * pongs)
     return PingTimers(interval, ping_timeout(options, token))
+
+
+def compute_return_s(options: dict[str, Any], token: int = DEFAULT_TOKEN) -> float:
+    """Return the seconds until a sound link is connected again: knet wants one pong more than its count."""
+    pongs = parse_integer(options.get("knet_pong_count")) or DEFAULT_PONG_COUNT
+    ticks = max(1, math.ceil(compute_ping_timers(options, token).interval / KNET_TICK))
+    return (pongs + 1) * ticks * KNET_TICK / 1000
+
+
+def is_slow_to_return(options: dict[str, Any]) -> bool:
+    """Return whether a link's pong count keeps it out for long. Without timers, the count shortens these."""
+    has_count = (parse_integer(options.get("knet_pong_count")) or 0) > DEFAULT_PONG_COUNT
+    return has_count and "knet_ping_interval" in options and compute_return_s(options) > SLOW_RETURN_S
+
+
+def is_answering(earlier: Mapping[str, Any], later: Mapping[str, Any]) -> bool:
+    """Return whether a link's pings between two readings were answered; one may be under way."""
+    sent, answered = ((later.get(key) or 0) - (earlier.get(key) or 0) for key in ("pings", "pongs"))
+    return answered >= max(1, sent - 1)

@@ -24,7 +24,7 @@ from pve_corosync.commands import FAILOVER
 from pve_corosync.conf.links import PRECISION
 from pve_corosync.findings import Finding, errors, found
 from pve_corosync.messages import format_message
-from pve_corosync.pillar import link_options, reader
+from pve_corosync.pillar import link_options, lossy_links, reader
 from pve_corosync.pillar.config import load_config
 from pve_corosync.pillar.layout import Link
 from pve_corosync.pillar.validation import NETWORK_NAME
@@ -48,6 +48,16 @@ OPTIONAL_KEYS = """\
   # failback: auto       # highstate ends a failover,
   # failback_after: 600  # once it has seen the networks stable for these seconds
 """
+#: the same for a cluster with more than one link.
+LOSSY_LINKS_KEY = """\
+  # leave_lossy_links: true  # recommended with HA: Corosync leaves a lossy link by itself; see docs/links.md
+"""
+
+
+def format_optional_keys(exported: dict) -> str:
+    """Return the comments that end the file of a pillar."""
+    is_offered = len(exported["layouts"][LAYOUT]["links"]) > 1 and lossy_links.KEY not in exported
+    return LOSSY_LINKS_KEY + OPTIONAL_KEYS if is_offered else OPTIONAL_KEYS
 
 
 def adopt(answers: dict, target: str) -> tuple[dict, list[str]]:
@@ -237,8 +247,21 @@ def export(cluster: Cluster, notes: list[str] | None = None) -> dict:
     if not cluster.view:
         raise reader.LayoutError([found("conf-none", "adopt")])
     pillar = _Export(cluster, [] if notes is None else notes).pillar()
-    load_config(pillar)
+    _fold_lossy_timers(pillar)
     return pillar
+
+
+def _fold_lossy_timers(pillar: dict) -> None:
+    """Write ``leave_lossy_links`` for its timers, if exactly the links that would get them have them.
+
+    As a link's own options, they would stay on the last working link.
+    """
+    layout = load_config(pillar | {lossy_links.KEY: True}).get_layout()
+    having = [number for number, link in layout.links.items() if lossy_links.has_timers(link.options)]
+    if having and having == lossy_links.list_yielding(layout):
+        pillar[lossy_links.KEY] = True
+        for number, name in itertools.product(having, link_options.from_conf(lossy_links.TIMERS)):
+            del pillar["layouts"][LAYOUT]["links"][number][name]
 
 
 def _has_cable_ends(group: dict[str, list[str]], subnets: dict[str, dict[str, list[str]]]) -> bool:

@@ -257,3 +257,51 @@ def smaller_mtu_that_the_link_has_found(goal, world):
 def black_hole_on_a_new_link(goal, world):
     goal["links"][1] = {"network": "public", "addresses": two(PUBLIC), "options": {}}
     lose_packets(world, PUBLIC["pve2"], limit=1000)
+
+
+def run_slow_link(goal, world):
+    """Have the nodes run two links, of which the pillar makes link 0 slow to return."""
+    slow = {"knet_ping_interval": "200", "knet_ping_timeout": "500", "knet_pong_count": "100"}
+    links = {0: {"addresses": two(VRACK), "options": slow}, 1: {"addresses": two(PUBLIC), "options": {}}}
+    world["nodes"] = observed(text=conf(links=links))["nodes"]
+    goal["links"] = {0: links[0] | {"network": "vrack"}, 1: links[1] | {"network": "public"}}
+    for facts in world["nodes"].values():
+        facts["runtime"]["interfaces"][0] = slow
+
+
+@breaks("warning link-counting", data={"link": 0, "pairs": ["pve1-pve2"], "seconds": 21})
+def a_link_that_counts_pongs(goal, world):
+    run_slow_link(goal, world)
+    world["nodes"]["pve2"]["links"]["pve1"][0] |= {"connected": False, "counting": True}
+
+
+@breaks("warning link-no-fallback", "warning redundancy-lost", data={"link": 0, "seconds": 21})
+def a_slow_link_beside_a_dead_one(goal, world):
+    run_slow_link(goal, world)
+    world["nodes"]["pve2"]["links"]["pve1"][1]["connected"] = False
+
+
+@breaks("warning link-no-fallback", "warning redundancy-lost", data={"link": 0, "seconds": 21})
+def a_link_that_the_key_makes_slow_beside_a_dead_one(goal, world):
+    a_slow_link_beside_a_dead_one(goal, world)
+    goal["links"][0]["options"] = {}
+    goal["leaves_lossy_links"] = True
+
+
+@breaks("warning link-lossy", "warning network-unstable", data={"link": 0, "network": "vrack"})
+def a_lossy_link_that_corosync_has_left(goal, world):
+    run_slow_link(goal, world)
+    for name, peer in (("pve1", "pve2"), ("pve2", "pve1")):
+        world["nodes"][name]["links"][peer][0]["connected"] = False
+        world["nodes"][name]["bursts"] = {VRACK[peer]: {"sent": 100, "lost": 50, "limit": None, "udp": True}}
+
+
+@breaks("error mtu-unsupported", "warning versions-mixed", data={"nodes": ["pve2"]})
+def a_packet_size_for_an_old_corosync(goal, world):
+    goal["totem"] = {"knet_mtu": "1400"}
+    world["nodes"]["pve2"]["corosync"]["version"] = "3.1.6"
+
+
+@breaks("error mtu-too-large", data={"link": 0, "value": 9000, "largest": 1500})
+def a_packet_size_above_the_link(goal, world):
+    goal["totem"] = {"knet_mtu": "9000"}

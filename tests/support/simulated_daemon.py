@@ -75,6 +75,12 @@ def read_ping_timers(options, count):
     return 200 * ticks, int(options.get("knet_ping_timeout", timeout))
 
 
+def read_return_s(options):
+    """Seconds for which a link counts pongs before it is connected; 0 for the default count."""
+    pongs = int(options.get("knet_pong_count", 2))
+    return (pongs + 1) * read_ping_timers(options, 2)[0] / 1000 if pongs > 2 else 0
+
+
 def file_facts(text):
     """Facts of a file; None of one that is not there."""
     if text is None:
@@ -111,6 +117,7 @@ class Daemon:
         )  # its copy of the other files there
         self.unit = "inactive"  # what systemd says while corosync does not run; "active" of one that hangs
         self.key = "0" * 64  # the digest of the cluster's key on its disk
+        self.starts = 0
         self.start(text)
         self.met = True  # others, since its start
 
@@ -127,6 +134,7 @@ class Daemon:
         self.cluster_name = name_of(text)
         self.runs, self.refused = True, False
         self.met = False
+        self.starts += 1
 
     def transport(self, number):
         """Transport of one link."""

@@ -11,7 +11,8 @@ quorum is a majority of the votes of the nodelist that the daemons run, unless t
 (two_node, expected_votes); pmxcfs distributes to the quorate partition and takes nothing older than
 the local file. A reload reads the cluster's key again: without one it is refused, and with another one the
 node no longer understands its peers (exec/totemconfig.c totem_reread_crypto_config). A link goes down for a
-moment if a reload makes its ping interval reach its old timeout (tests/contract/test_ping_timers.py).
+moment if a reload makes its ping interval reach its old timeout (tests/contract/test_ping_timers.py), or its
+timeout fall to its old interval.
 
 A link that loses packets, or drops large ones, keeps quorum, though a node mostly finds a lossy one down.
 knet sends on the preferred one all the same. Then writes take 16 s if a sound link is there for the gaps;
@@ -20,12 +21,14 @@ otherwise, and in a black hole, no write or reload gets through (measured on 3.1
 
 import itertools
 import math
+import re
 
 from pve_corosync.cluster.networks.external_servers import describe_servers
 from pve_corosync.pillar.layout import Layout, Link, Member
 
 from tests.support.simulated_daemon import Daemon, file_facts, nodeid, version_of
 from tests.support.simulated_network import DEFAULT_MTU, STALLING_LOSS, Networks
+from tests.support.simulated_pongs import PongCounts
 from tests.support.simulated_stalls import Stalls
 
 TEMPLATE = """logging {{
@@ -132,7 +135,7 @@ FAULTS = {
 }
 
 
-class Sim(Networks, Stalls):
+class Sim(Networks, PongCounts, Stalls):
     """
     A cluster; `dead` holds networks, or ``(network, node, node)`` for one pair, that carry nothing.
 
@@ -167,6 +170,7 @@ class Sim(Networks, Stalls):
         self.renumbered = {}
         self.nets = {address(net, d.number): net for net in NETS for d in self.daemons.values()}
         self.lost = []
+        self.note_connected(self.list_links(self.list_answering))
 
     def copy(self):
         """An independent copy."""
@@ -213,6 +217,8 @@ class Sim(Networks, Stalls):
         group = self.find_partition(name) if self.losses or self.size_limits else ()
         for one, two in itertools.permutations(group, 2):
             nets = self.rank_connected(one, two)
+            if "link_mode: active" in self.daemons[one].text:  # the first copy that arrives counts
+                nets.sort(key=lambda net: not self.is_sound(net, one, two))
             if self.get_path_mtu(nets[0]) < self.get_packet_size(one):
                 return math.inf
             if self.loss(nets[0], one, two) >= STALLING_LOSS:
@@ -232,6 +238,8 @@ class Sim(Networks, Stalls):
 
     def get_packet_size(self, name):
         """The size to which a daemon cuts its messages: the lowest MTU of its connected links."""
+        if fixed := re.search(r"^  knet_mtu: ([1-9]\d*)$", self.daemons[name].text, re.M):
+            return int(fixed[1])
         if not self.mtus and not self.reported_mtus:
             return DEFAULT_MTU
         links = self.daemons[name].links
@@ -264,6 +272,10 @@ class Sim(Networks, Stalls):
 
     def up(self, one, two):
         """Numbers of the links that connect two nodes."""
+        return self.select_counted(one, two, self.list_answering(one, two))
+
+    def list_answering(self, one, two):
+        """Numbers of the links on which two daemons answer each other's pings."""
         ours, theirs = self.daemons[one], self.daemons[two]
         if not (ours.runs and theirs.runs) or ours.crypt != theirs.crypt:
             return set()
@@ -379,6 +391,7 @@ class Sim(Networks, Stalls):
         pairs = list(itertools.combinations(self.daemons, 2))
         before = {p: {(n, str(self.daemons[p[0]].links[n])) for n in self.up(*p)} for p in pairs}
         flapped = {node: set() for node in self.daemons}
+        connected = self.list_links(self.up)
         for node in nodes:
             daemon = self.daemons[node]
             if daemon.runs:
@@ -386,7 +399,9 @@ class Sim(Networks, Stalls):
                 daemon.reload()
                 new = daemon.ping_timers()
                 if node not in self.silent:  # no plan can know the timers of a silent node
-                    flapped[node] = {n for n in old.keys() & new.keys() if new[n][0] >= old[n][1]}
+                    kept = old.keys() & new.keys()
+                    flapped[node] = {n for n in kept if new[n][0] >= old[n][1] or old[n][0] >= new[n][1]}
+        self.note_connected((a, b, n) for a, b, n in connected if n not in flapped[a] | flapped[b])
         for pair in pairs:
             steady = self.up(*pair) - flapped[pair[0]] - flapped[pair[1]]
             after = {(n, str(self.daemons[pair[0]].links[n])) for n in steady}
@@ -465,6 +480,7 @@ class Sim(Networks, Stalls):
         if not me.runs:
             unit = {"version": "3.1.7", "state": me.unit}
             found.update(runtime=None, quorum=None, links={}, corosync=unit)
+        self.show_counting(name, found)
         if self.pausing:
             self.show_pauses(name, found)
         mounted = me.mounted and not me.hung

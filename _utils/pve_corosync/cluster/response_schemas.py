@@ -192,7 +192,7 @@ RUNTIME = {
     "members": {NODEID: TEXTS},
     "joined": {NODEID: {"status": text, "version": COUNT}},
 }
-LINK_STATE = {"connected! enabled": flag, "mtu down_count pings pongs": COUNT, "latency_us": number}
+LINK_STATE = {"connected! enabled counting": flag, "mtu down_count pings pongs": COUNT, "latency_us": number}
 QUORUM = {
     "quorate!": flag,
     "ring_id": text,

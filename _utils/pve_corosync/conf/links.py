@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
 from typing import NamedTuple
 
 from pve_corosync.addresses import canonical
 from pve_corosync.conf.document import Document
+from pve_corosync.pillar import lossy_links
 from pve_corosync.pillar.layout import Layout, Link
 from pve_corosync.pillar.link_options import DEFAULT_PORT
 from pve_corosync.texts import parse_integer
@@ -61,13 +62,21 @@ def signatures(doc: Document) -> dict[int, Signature]:
 PRECISION = {"knet_ping_precision": "64"}
 
 
-def goal_links(layout: Layout) -> Links:
-    """The links of a layout, as :func:`document` takes them."""
-    return {n: (dict(link.addresses), PRECISION | _options(link)) for n, link in layout.links.items()}
+def goal_links(layout: Layout, yielding: Collection[int] | None = None) -> Links:
+    """The links of a layout, as :func:`document` takes them.
+
+    :param yielding: those that get the timers of ``leave_lossy_links``; by default as if all links work.
+    """
+    yielding = lossy_links.list_yielding(layout) if yielding is None else yielding
+    return {
+        n: (dict(link.addresses), PRECISION | _options(link, n in yielding))
+        for n, link in layout.links.items()
+    }
 
 
-def _options(link: Link) -> dict[str, str]:
-    return {key: str(value) for key, value in link.options.items()}
+def _options(link: Link, yields: bool) -> dict[str, str]:
+    options = {key: str(value) for key, value in link.options.items()}
+    return lossy_links.add_timers(options) if yields else options
 
 
 def settings(layout: Layout) -> dict[str, str | None]:
@@ -107,13 +116,16 @@ def document(
 UNUSED = ("bindnetaddr", "mcastaddr", "broadcast", "ttl")
 
 
-def is_goal(doc: Document, layout: Layout) -> bool:
+def is_goal(doc: Document, layout: Layout, yielding: Collection[int] | None = None) -> bool:
     """Whether a document has the links of a layout, with exactly its options, and nothing else.
 
     What does nothing is no difference: unused keys, and a file without any interface block, which PVE takes
     too (verify_conf wants a block for every link, or none). Nor is what :func:`has_options`
     passes over. A file that is written for another reason is put right in that, too (:func:`document`).
+
+    :param yielding: as for :func:`goal_links`.
     """
+    yielding = lossy_links.list_yielding(layout) if yielding is None else yielding
     links = doc.links()
     if links.keys() != layout.links.keys() or differing(doc, layout):
         return False
@@ -122,14 +134,17 @@ def is_goal(doc: Document, layout: Layout) -> bool:
         have = links[number]
         if _canonical(have["addresses"]) != _canonical(wanted.addresses) or have["interface"] != blocks:
             return False
-        if not has_options(_in_use(number, have["options"]), wanted):
+        if not has_options(_in_use(number, have["options"]), wanted, number in yielding):
             return False
     return True
 
 
-def has_options(options: dict[str, str], wanted: Link) -> bool:
-    """Whether these are the options of a link of a layout, with or without the precision that is ours."""
-    goal = _options(wanted)
+def has_options(options: dict[str, str], wanted: Link, yields: bool = False) -> bool:
+    """Whether these are the options of a link of a layout, with or without the precision that is ours.
+
+    :param yields: it must have the timers of ``leave_lossy_links``, too.
+    """
+    goal = _options(wanted, yields)
     ours = {} if PRECISION.keys() & goal.keys() else PRECISION
     return ours | options == ours | goal
 

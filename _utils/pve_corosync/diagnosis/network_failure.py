@@ -15,11 +15,14 @@ from pve_corosync.diagnosis import failover_choice, network_users, outage
 from pve_corosync.diagnosis.advice import advise_failover
 from pve_corosync.diagnosis.diagnosis import Command, Conclusion, Diagnosis
 from pve_corosync.messages import format_message
+from pve_corosync.rules import knet
 from pve_corosync.rules.networks import describe_instability
 
 KIND = "dead-link"
 #: Corosync sends on an unstable network.
 UNSTABLE = "unstable"
+#: a link answers its pings, but is not connected yet.
+COUNTING = "link-counting"
 
 
 def diagnose_stalled_writes(diagnosis: Diagnosis) -> Conclusion | None:
@@ -117,10 +120,20 @@ def diagnose_failed_network(diagnosis: Diagnosis) -> Conclusion | None:
     awaited = {name: pairs for name, pairs in view.down.items() if name in view.left}
     # names or data traffic stay on an unstable network if no other is better
     endured = {name: pairs for name, pairs in view.harmful.items() if view.usage[name].has_movable_users}
+    endured |= view.bypassed
     down = awaited | endured | diagnosis.failed_networks
     if not down or (not (endured or diagnosis.failed_networks) and _has_other_obstacle(diagnosis)):
         return None
     return _advise_repair(diagnosis, down)
+
+
+def diagnose_counting_link(diagnosis: Diagnosis) -> Conclusion | None:
+    """Diagnose a link that answers again, and that Corosync takes back by itself."""
+    findings = knet.check_slow_links(diagnosis.topology.cluster)
+    item = next((item for item in findings if item["code"] == COUNTING), None)
+    if not item or not diagnosis.active_layouts:
+        return None
+    return diagnosis.conclude(COUNTING, "counting", **item["data"])
 
 
 def _advise_repair(diagnosis: Diagnosis, down: dict[str, list[Pair]]) -> Conclusion:

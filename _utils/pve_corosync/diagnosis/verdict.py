@@ -49,7 +49,7 @@ from pve_corosync.verification import checklist, repairs
 from pve_corosync.verification.acceptance import check_layout
 
 #: kinds with which the operator need not act.
-WELL = ("away", "healthy", "no-failover", "unverified")
+WELL = ("away", "healthy", "no-failover", "unverified", network_failure.COUNTING)
 #: where nothing but the failover matters.
 DIRE = (
     "unreachable no-code no-facts other-code fresh stopped halves no-quorum cut-off unstable paused".split()
@@ -540,4 +540,5 @@ RULES = (
     unfinished_run.diagnose_unfinished_failback,
     next_outage.diagnose_blocked_failover,
     away,
+    network_failure.diagnose_counting_link,
 )

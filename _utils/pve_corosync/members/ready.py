@@ -32,6 +32,7 @@ from pve_corosync.messages import format_message
 from pve_corosync.report import Report
 from pve_corosync.rules import next_boot
 from pve_corosync.rules.conf_copies import in_file
+from pve_corosync.rules.knet import check_slow_links
 from pve_corosync.tools import salt_errors
 
 #: the schema of ``corosync.ready_facts``; a field that could not be read is None.
@@ -340,7 +341,8 @@ class _RebootChecks(NodeChecks):
         view = Topology(self.cluster)
         if not (down_pairs := view.dead()):
             networks = [link.network for link in self.cluster.links.values()]
-            return Check("links", format_message("ready-links", networks=networks))
+            notes = [item["text"] for item in check_slow_links(self.cluster)]
+            return Check("links", "; ".join(notes) or format_message("ready-links", networks=networks))
         down = [f"{network} ({', '.join(map('-'.join, pairs))})" for network, pairs in down_pairs.items()]
         spare = all(view.connected[pair] for pair in view.pairs)
         return Check(

@@ -11,7 +11,7 @@ step/add | add link {link} on {network}
 step/add-quick | add link {link} on {network} (fast ping)
 step/remove | remove link {link} ({network})
 step/options | set the options of link {links}
-step/timeout-first | set the options of link {links} (ping timeout first)
+step/options-first | set the options of link {links} (in part, so that no link drops)
 step/prefer | prefer link {link} ({network})
 step/backup | keep link {link} ({network}) as a backup
 step/trial | test {network} with writes

@@ -139,6 +139,7 @@ unstable/skipped | Remove {nodes:and} from skip, since a failover must move {nod
 unstable/consoles | {nodes:and} {nodes:does|do} not answer, and a failover must move {nodes:its|their} Corosync too. Type on every console:
 unstable/repair | No other network is better: repair {networks:and}.
 dead-link | {cluster} has quorum{place}, but {cause}{risk}. Repair {networks:and}; {links:the link comes|the links come} back by {links:itself|themselves}.
+counting | {cluster} has quorum. Link {link} ({network}) answers again, and Corosync takes it back within {seconds} s.
 dead-link/risk | ; some nodes have only one link left
 dead-link/home | {sentence} Then fail back:
 dead-link/until-then | {sentence} Until then, fail over:

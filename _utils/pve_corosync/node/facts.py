@@ -23,6 +23,7 @@ from pve_corosync.node import (
     database,
     etc_pve_client,
     files,
+    pong_sample,
     runs,
     storages,
     stored_records,
@@ -52,6 +53,7 @@ def gather_facts(minion: str | None, timeout: float = daemon.TIMEOUT, quick: boo
     :param quick: do not wait for ifupdown2. A node without quorum never waits.
     """
     results = daemon.query("version", "unit", "cmap", "stats", "quorum", "pve", "addresses", timeout=timeout)
+    read_at = time.monotonic()
     rows = {name: _to_row(result) for name, result in results.items() if name != "pve"}
     rows |= _build_pve_rows(results["pve"], timeout)
     rows |= _read_file_rows()
@@ -79,6 +81,7 @@ def gather_facts(minion: str | None, timeout: float = daemon.TIMEOUT, quick: boo
     if node.state == "active" and not node.links:  # the daemon may stand still now
         logged = subprocesses.run(pause_record.LOG_COMMAND, timeout=0.5).out
         report["pauses"] = pause_record.parse_log(logged, time.time())
+    pong_sample.mark_counting(node, read_at)
     report["guards_moves"] = True
     if runs.is_locked(runs.GOING_BACK):
         report["rolls_back"] = True

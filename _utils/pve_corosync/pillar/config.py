@@ -7,7 +7,7 @@ from typing import Any, Literal
 
 from pve_corosync.commands import FAILOVER
 from pve_corosync.findings import Finding, errors, found, ordered
-from pve_corosync.pillar import derived_layouts, reader
+from pve_corosync.pillar import derived_layouts, lossy_links, reader
 from pve_corosync.pillar.derived_layouts import Layouts
 from pve_corosync.pillar.layout import Layout, Link, Member, QuorumDevice
 from pve_corosync.pillar.link_options import FastPing
@@ -144,6 +144,7 @@ def _build_config(
         keeps_certificates=values["certificates"] == "keep",
         home=values["layout"],
         home_addresses=[at for name, row in networks.items() if name not in given_up for at in row.values()],
+        leaves_lossy_links=values[lossy_links.KEY],
     )
     layouts = {name: _resolve_layout(shared, row, default) for name, row in values["layouts"].items()}
     return ClusterConfig(

@@ -17,6 +17,9 @@ from pve_corosync.texts import parse_integer
 
 #: the value of ``watch:failover`` that lets the watch choose.
 ANY_LAYOUT = "auto"
+KNET_MTU = "knet_mtu"
+#: the settings of totem that the cluster or a layout can have.
+TOTEM_KEYS = ("token", "token_coefficient", KNET_MTU)
 
 _TEXT = """
 # corosync | option-range
@@ -28,12 +31,14 @@ failback | choice | ask auto | `ask` | `auto`: [highstate](highstate.md#after-a-
 failback_after | number | 0 to 604800 s | none | how long highstate must have seen the networks stable before it fails back
 skip | skip | | `[]` | nodes that every command goes on without; highstate does not start their Corosync
 fast_ping | fast_ping | | `{ping_interval: 200, ping_timeout: 400}` | timers in ms of temporary links; `{}`: those of the layout
+leave_lossy_links | flag | | false | Corosync [leaves a link that loses packets](links.md#leave-a-lossy-link) by itself, if there is another
 firewall | firewall | | `{}` | see below
 watch | watch | | none | see below; [watch.md](watch.md)
 device | device | | unchanged | a quorum device, see below; `false`: none
 certificates | choice | renew keep | `renew` | `keep`: a valid node certificate is not renewed when the primary address changes, so its fingerprint stays
 token | number | 1000 to 300000 ms | unchanged | `totem { token }`; a reload takes it live
 token_coefficient | number | 0 to 60000 ms | unchanged | `totem { token_coefficient }`; a reload takes it live
+knet_mtu | mtu | 0 to 65535 bytes | unchanged | `totem { knet_mtu }`: the [largest packet](links.md#limit-the-packet-size), at least 576; 0: Corosync finds it out
 
 # corosync:nodes:NAME | nodeid-bad
 nodeid | number | 1 to 65535 | needed | the node's id in corosync
@@ -45,6 +50,7 @@ links | links | | needed | see below
 primary | network | | needed | where the nodes' names point to; replication, migration and the API proxy follow it
 token | number | 1000 to 300000 ms | that of `corosync` | for this layout alone
 token_coefficient | number | 0 to 60000 ms | that of `corosync` | for this layout alone
+knet_mtu | mtu | 0 to 65535 bytes | that of `corosync` | for this layout alone
 
 # corosync:layouts:NAME:links:NUMBER | option-unknown
 network | network | | needed | every node must have an address on it

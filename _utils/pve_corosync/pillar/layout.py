@@ -23,6 +23,8 @@ class Link:
     optional: bool = False  #: the link may be down
     #: it is down, and stays as it runs because a skipped node may need it; the pillar does not ask for it.
     kept: bool = field(default=False, compare=False)
+    #: it stays only until the end of a change; see ``cluster.layouts.backup_link``.
+    is_backup: bool = field(default=False, compare=False)
 
 
 @dataclass(frozen=True)
@@ -60,6 +62,7 @@ class Layout:
     #: the pillar's layout, and the addresses of the networks to which it returns migration and replication
     home: str = field(default="", compare=False)
     home_addresses: list[str] = field(default_factory=list, compare=False, repr=False)
+    leaves_lossy_links: bool = False  #: see ``pillar.lossy_links``
 
     @property
     def primary_addresses(self) -> dict[str, str]:

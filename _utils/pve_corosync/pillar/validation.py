@@ -13,8 +13,20 @@ from pve_corosync import addresses as ip
 from pve_corosync import corosync_timers, timespec
 from pve_corosync.findings import Finding, errors, found
 from pve_corosync.messages import format_message
-from pve_corosync.pillar import link_options
-from pve_corosync.pillar.keys import ANY_LAYOUT, DEVICE, FIREWALL, LAYOUT, LINK, NODE, TABLE, TOP, WATCH, Key
+from pve_corosync.pillar import link_options, lossy_links
+from pve_corosync.pillar.keys import (
+    ANY_LAYOUT,
+    DEVICE,
+    FIREWALL,
+    LAYOUT,
+    LINK,
+    NODE,
+    TABLE,
+    TOP,
+    TOTEM_KEYS,
+    WATCH,
+    Key,
+)
 from pve_corosync.texts import parse_integer
 
 # PVE::JSONSchema, format pve-node; a host name label has at most 63 characters.
@@ -26,6 +38,8 @@ MINION_ID = re.compile(r"[A-Za-z0-9_][A-Za-z0-9_.@+=:\-]*")
 ODD_MINION_ID = re.compile(r"(?!-)[^\s\x00-\x1f\x7f/\\,*?\[\]'\"`$;&|<>]+")
 #: a text is cut that is longer, in letters.
 LONG = 1000
+#: the packet size that every IPv4 host takes, and the smallest that knet considers.
+MIN_MTU = 576
 #: keys with a hint of their own where they are missing.
 WITH_HINT = ("cluster_name", "nodeid", "layout")
 #: what people write for a key, and what is not spelled like it.
@@ -39,7 +53,7 @@ def _cut(text: Any) -> Any:
 
 def _totem_apart(row: dict) -> dict:
     """Move the keys of totem that the cluster or a layout sets into a mapping of their own, as text."""
-    given = {key: row.pop(key, None) for key in ("token", "token_coefficient")}
+    given = {key: row.pop(key, None) for key in TOTEM_KEYS}
     row["totem"] = {key: str(value) for key, value in given.items() if value is not None}
     return row
 
@@ -63,6 +77,7 @@ class Reading:
             "layouts": {},
             "skip": [],
             "fast_ping": dict(link_options.FAST_PING),
+            lossy_links.KEY: False,
             "firewall": {"management": None, "ssh": "peers"},
             "watch": None,
             "device": None,
@@ -176,6 +191,14 @@ class Reading:
         if key.default != "needed" or self.is_there(value, place, allowed, None):
             self.add(key.code, place, value, allowed, value=value)
         return key.value
+
+    def _mtu(self, value: Any, place: str, key: Key) -> int | None:
+        number = key.parse_number(value)
+        if number is not None and not 0 < number < MIN_MTU:
+            return number
+        allowed = link_options.numbers(MIN_MTU, int(key.range.split()[2]), "bytes")
+        self.add(key.code, place, value, f"0, or {allowed}", value=value)
+        return None
 
     def _choice(self, value: Any, place: str, key: Key) -> int | str | None:
         if value in key.range.split():
@@ -488,6 +511,7 @@ class Reading:
     #: who reads each kind of ``pillar.keys``: ``(reading, value, place, key)``.
     KINDS: ClassVar[dict[str, Callable[..., Any]]] = {
         "number": _number,
+        "mtu": _mtu,
         "choice": _choice,
         "flag": _flag,
         "option": _option,

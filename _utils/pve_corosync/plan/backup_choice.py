@@ -10,6 +10,7 @@ from pve_corosync.cluster.layouts.layout_record import BACKUP_MARK
 from pve_corosync.cluster.topology import Addresses, Topology, address_sets, links_in
 from pve_corosync.commands import FAILOVER
 from pve_corosync.pillar.layout import Link
+from pve_corosync.pillar.lossy_links import remove_timers
 from pve_corosync.plan.search import free_numbers
 
 
@@ -39,8 +40,8 @@ def choose_backup_link(view: Topology, carrier: Addresses | None) -> dict[int, L
     network = view.network_of(carrier)
     for number in working:
         if running[number].addresses == carrier and number not in view.goal:
-            options = read_link_options(view.cluster.view, number) | BACKUP_MARK
-            return {number: Link(network, carrier.of, options)}
+            options = remove_timers(read_link_options(view.cluster.view, number)) | BACKUP_MARK
+            return {number: Link(network, carrier.of, options, is_backup=True)}
     # a new number has a new port, which can be opened and tested only on a network of the pillar
     if network not in view.layout.networks:
         return {}
@@ -48,4 +49,4 @@ def choose_backup_link(view: Topology, carrier: Addresses | None) -> dict[int, L
     if any(view.goal.get(number) == running[number] for number in working if number != preferred):
         return {}  # a link of the layout serves the purpose
     free = free_numbers(links_in([view.goal, *view.current.values()]), view.elsewhere)
-    return {free[0]: Link(network, carrier.of, BACKUP_MARK)} if free else {}
+    return {free[0]: Link(network, carrier.of, BACKUP_MARK, is_backup=True)} if free else {}

@@ -15,7 +15,9 @@ from pve_corosync.cluster.layouts.pinned_layout import find_newest_record
 from pve_corosync.cluster.networks import reach
 from pve_corosync.findings import Finding, found
 from pve_corosync.messages import format_message
+from pve_corosync.pillar import lossy_links
 from pve_corosync.pillar.digest import list_differences
+from pve_corosync.pillar.keys import TOTEM_KEYS
 from pve_corosync.pillar.last_good import INVALID, restore_validation_errors
 from pve_corosync.plan.request import Request
 
@@ -82,7 +84,7 @@ def _can_undo(request: Request, copy: dict, key: str) -> bool:
         case ["failback"]:
             return copy.get("failback") == "auto" and layout.name != configured and not request.until
         case [name, *_]:
-            return name in ("nodes", "layouts", "layout", "token", "token_coefficient")
+            return name in ("nodes", "layouts", "layout", lossy_links.KEY, *TOTEM_KEYS)
     return False
 
 

@@ -16,15 +16,19 @@ from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.layouts import pinned_layout
 from pve_corosync.cluster.layouts.active_layout import find_active_layouts, rebase_config
 from pve_corosync.cluster.layouts.backup_link import find_backup_links
-from pve_corosync.cluster.layouts.base_layout import find_free_name, read_link_options
+from pve_corosync.cluster.layouts.base_layout import (
+    find_free_name,
+    is_leaving_lossy_links,
+    read_link_options,
+    read_own_options,
+)
 from pve_corosync.cluster.topology import Topology
 from pve_corosync.conf.links import PRECISION, has_options
-from pve_corosync.pillar import link_options, reader
+from pve_corosync.pillar import link_options, lossy_links, reader
 from pve_corosync.pillar.config import ClusterConfig, parse_pillar
+from pve_corosync.pillar.keys import KNET_MTU, TOTEM_KEYS
 from pve_corosync.pillar.layout import Layout
 
-#: the settings of totem that a layout can have.
-TOTEM_KEYS = ("token", "token_coefficient")
 #: ``{link: {node: address}}``
 RunningLinks = dict[int, dict[str, str]]
 
@@ -80,8 +84,9 @@ def _has_running_settings(layout: Layout, cluster: Cluster) -> bool:
     if find_backup_links(cluster, layout):
         return False
     view = cluster.view
+    yielding = lossy_links.list_yielding(layout)
     return all(view.totem.get(key) == value for key, value in layout.totem.items()) and all(
-        has_options(read_link_options(cluster.view, number), link) for number, link in layout.links.items()
+        has_options(read_link_options(view, n), link, n in yielding) for n, link in layout.links.items()
     )
 
 
@@ -92,20 +97,25 @@ def _restore_running_links(config: ClusterConfig, cluster: Cluster, name: str) -
         return None
     pillar = copy.deepcopy(reader.plain(config.raw_pillar))
     down = Topology(cluster).dead()
+    defined = config.layouts[name]
     links = {}
     for number, addresses in running.items():
         network = _add_network(pillar, config, addresses)
-        options = link_options.from_conf(
-            dict(read_link_options(cluster.view, number).items() - PRECISION.items())
-        )
+        own = read_own_options(cluster.view, number, addresses, defined)
+        options = link_options.from_conf(dict(own.items() - PRECISION.items()))
         links[number] = {"network": network, **options} | ({"optional": True} if network in down else {})
-    totem = {key: cluster.view.totem[key] for key in TOTEM_KEYS if key in cluster.view.totem}
+    # a node of an earlier release refuses the newer keys, so they stay out unless they are needed
+    keys = [key for key in TOTEM_KEYS if key != KNET_MTU or key in defined.totem]
+    totem = {key: cluster.view.totem[key] for key in keys if key in cluster.view.totem}
+    pillar.pop(lossy_links.KEY, None)
+    if is_leaving_lossy_links(cluster.view, running, defined):
+        pillar[lossy_links.KEY] = True
     layouts = pillar["layouts"] = {str(key): layout for key, layout in pillar["layouts"].items()}
     _move_totem_to_layouts(pillar)
     # a totem setting is removed only if another layout has it, so the replaced layout stays
     if name in layouts:
         layouts[find_free_name(f"{name}-edited", layouts)] = layouts[name]
-    primary = _add_network(pillar, config, config.layouts[name].primary_addresses)
+    primary = _add_network(pillar, config, defined.primary_addresses)
     layouts[name] = {"links": links, "primary": primary, **totem}
     return parse_pillar(pillar).config
 

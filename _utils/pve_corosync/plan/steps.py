@@ -13,10 +13,20 @@ from typing import Any
 
 from pve_corosync import conf
 from pve_corosync.cluster.topology import Addresses, Links, Topology, address_sets, links_in
-from pve_corosync.conf.links import PRECISION, differing, document, goal_links, port_of, settings, signature
-from pve_corosync.corosync_timers import PingTimers, compute_ping_timers, token_timeout
+from pve_corosync.conf.links import (
+    PRECISION,
+    differing,
+    document,
+    goal_links,
+    is_goal,
+    port_of,
+    settings,
+    signature,
+)
+from pve_corosync.corosync_timers import PingTimers, compute_ping_timers, compute_return_s, token_timeout
 from pve_corosync.messages import format_message
 from pve_corosync.pillar.link_options import FAST_PING, OPTIONS, FastPing, get_priority, rank_links, to_conf
+from pve_corosync.plan import link_timers
 from pve_corosync.plan.escape import Escape, list_unstable_addresses
 from pve_corosync.plan.plan import LinkEnds, Step, Wait
 
@@ -66,8 +76,13 @@ class Builder:
         """
         self.view = view
         self.layout = view.layout
-        self.goal = goal_links(view.layout)
+        self.yielding = link_timers.choose_yielding(view)
+        self.goal = goal_links(view.layout, self.yielding)
         self.backup = set(backup)
+
+    def is_goal(self, doc: conf.Document) -> bool:
+        """Return whether a document is what the steps lead to."""
+        return is_goal(doc, self.layout, self.yielding)
 
     def reload(
         self,
@@ -88,6 +103,7 @@ class Builder:
         :param alone: No quorum is waited for: it cannot come without nodes that take no part.
         """
         is_tried = self.tries_links and act == "cluster"
+        restores_quorum = not lasting and not self.view.joined
         if is_tried:
             self._hand_over(links)
         carrier = self.find_carrier()
@@ -96,7 +112,7 @@ class Builder:
         quick = [n for n in added if self.fast and fast and not any(n in m for m in before)]
         more = differing(self.doc, self.layout) if lasting and not nodes else {}
         old = self.doc
-        wanted = self._wanted(links, lasting, quick, self._compute_token(more))
+        wanted = self._wanted(links, lasting, quick, self._compute_token(more), restores_quorum)
         ranked = wanted
         if links != self.view.goal and (backup := self.backup & links.keys()):
             ranked = _outrank(wanted, backup, links.keys() - backup)
@@ -106,15 +122,17 @@ class Builder:
             ranked = _outrank(wanted, set(may_change) - left, left)
         step = self._change(act, links, before, added, ranked, more)
         staying = [n for n in step.change if lasting and self.view.goal.get(n) == links[n]]
-        is_timeout_first = any(wanted[n] != self.goal[n] for n in staying)
+        is_halfway = any(wanted[n] != self.goal[n] for n in staying)
         # Whether all running nodes are expected to be in one quorate group.
         quorate = not self.view.apart(links) and self.view.will_be_quorate(self.view.running)
+        connected = self._expected(links, nodes, act)
+        if restores_quorum:
+            connected = link_timers.skip_counting(connected, link_timers.list_slow_links(step.conf))
         self._add(
             step,
-            text=self._text(step, before, quick, more, is_timeout_first),
-            wait=Wait(
-                self._expected(links, nodes, act), quorate and not alone and not nodes, act == "cluster"
-            ),
+            text=self._text(step, before, quick, more, is_halfway),
+            wait=Wait(connected, quorate and not alone and not nodes, act == "cluster"),
+            deadline_s=self._extend_deadline(step, connected),
             cost=self._cost(step, quick, alone or bool(nodes)),
             nodes=sorted(nodes or ()),
         )
@@ -150,8 +168,10 @@ class Builder:
         mounted = set(self.view.running) <= set(self.view.mounted)
         writable = quorate and mounted and mode == "rolling"
         text = format_message(f"step/{mode}", layout=self.layout.name)
-        wait = Wait(self._expected(links), quorate, writable)
-        self._add(step, text=text, wait=wait, mode=mode, cost=cost)
+        connected = link_timers.skip_counting(self._expected(links), link_timers.list_slow_links(step.conf))
+        wait = Wait(connected, quorate, writable)
+        deadline_s = self._extend_deadline(step, connected)
+        self._add(step, text=text, wait=wait, mode=mode, cost=cost, deadline_s=deadline_s)
         self.maps = {node: dict(links) for node in self.view.running}
 
     # -- which link carries the traffic ----------------------------------------------------------------------
@@ -197,7 +217,8 @@ class Builder:
         step = self._change("cluster", links, [links], [], wanted, {})
         text = format_message("step/prefer", link=heir, network=step.links[heir])
         wait = Wait(self._expected(links, None, "cluster"), quorate=True, writable=True)
-        self._add(step, text=text, wait=wait, cost=format_message("cost"))
+        deadline_s = self._extend_deadline(step, wait.connected)
+        self._add(step, text=text, wait=wait, cost=format_message("cost"), deadline_s=deadline_s)
         self.timers = [self._read_timers()]
         self._add_trial(links)
 
@@ -287,11 +308,21 @@ class Builder:
         how: dict[str, Any] = {"links": names, "deadline_s": deadline, "writers": writers}
         return Step(act, self.version, self.doc.text, "", number, **how)
 
-    def _wanted(self, links: Links, lasting: bool, fast_on: Collection[int], token: int) -> Wanted:
+    def _extend_deadline(self, step: Step, awaited: dict[int, list[list[str]]]) -> int:
+        """Return the deadline of the latest step, with the time in which a slow link counts its pongs."""
+        slow = [number for number in link_timers.list_slow_links(step.conf) if awaited.get(number)]
+        seconds = (compute_return_s(self.doc.links()[number]["options"]) for number in slow)
+        return step.deadline_s + math.ceil(max(seconds, default=0))
+
+    def _wanted(
+        self, links: Links, lasting: bool, fast_on: Collection[int], token: int, restores_quorum: bool = False
+    ) -> Wanted:
         """``{link: (addresses, options)}`` of a map; the goal's options where `lasting`, else as they are."""
         have = self.doc.links()
         up = set[int]().union(*self.view.connected.values())
         result = {}
+        running = {}
+        common = self._get_common_links()
         for number, sig in links.items():
             entry = have.get(number) or {"addresses": {}, "options": {}}
             known = number in have and sig == signature(number, entry["addresses"], entry["options"])
@@ -306,13 +337,20 @@ class Builder:
                 options = {"mcastport": sig.port} if sig.port else {}
                 if sig.transport != "udp":
                     options |= {"knet_transport": sig.transport}
+            result[number] = (addresses, options)
+            if common.get(number) == sig:
+                running[number] = entry["options"] if known else {}
+        asked = {number: options for number, (_, options) in result.items()}
+        limited = link_timers.limit_pong_counts(self.view, links, asked, running, restores_quorum)
+        for number, sig in links.items():
+            addresses, options = result[number][0], limited[number]
             if number not in fast_on:
                 if lasting or self.steps or number in up:  # in an outage, step 1 skips links that are down
                     before = [timers[number] for timers in self.timers if number in timers]
-                    options = options | _bridge_timers(before, options, token)
-            elif stays and lasting:
+                    options = options | link_timers.bridge_timers(before, options, token)
+            elif self.view.goal.get(number) == sig and lasting:
                 fast = [compute_ping_timers(self.fast, token)]
-                options = options | self.fast | _bridge_timers(fast, options, token)
+                options = options | self.fast | link_timers.bridge_timers(fast, options, token)
             else:  # temporary, or the first of an outage: a short timeout also shortens MTU discovery
                 options = options | self.fast
             result[number] = (addresses, options)
@@ -363,7 +401,7 @@ class Builder:
         before: list[Links],
         quick: list[int],
         more: dict[str, str | None],
-        is_timeout_first: bool,
+        is_halfway: bool,
     ) -> str:
         names = step.links
         gone = {n: self.view.network_of(sig.addresses) for n, sig in links_in(before)}
@@ -374,7 +412,7 @@ class Builder:
         ]
         backup = self.backup if names.keys() == self.goal.keys() else set()  # until then it has the traffic
         if changed := [number for number in step.change if number not in backup]:
-            key = "step/timeout-first" if is_timeout_first else "step/options"
+            key = "step/options-first" if is_halfway else "step/options"
             parts.append(format_message(key, links=changed))
         parts += [format_message("step/backup", link=n, network=names[n]) for n in step.change if n in backup]
         parts += [
@@ -389,7 +427,7 @@ class Builder:
     def _cost(self, step: Step, quick: list[int], alone: bool) -> str:
         if alone:
             return format_message("cost/alone")
-        # Three pongs make a link: pong_count 2, interval token/4 unless the fast ping is on.
+        # Three pongs make a new link: pong_count 2, interval token/4 unless the fast ping is on.
         interval = int(self.fast.get("knet_ping_interval", 0)) if step.add == quick else 0
         seconds = 3 * (interval or self.view.cluster.token() / 4) / 1000
         seconds += PVE_DELAY_S if step.act == "cluster" else 0
@@ -420,15 +458,3 @@ def _outrank(wanted: Wanted, winners: Collection[int], losers: Collection[int]) 
     new |= {number: min(old[number] + raise_by, PRIORITY.high) for number in winners}
     changed = {number: {PRIORITY.conf: str(value)} for number, value in new.items() if value != old[number]}
     return {number: (rows, options | changed.get(number, {})) for number, (rows, options) in wanted.items()}
-
-
-def _bridge_timers(before: list[PingTimers], options: dict[str, str], token: int) -> dict[str, str]:
-    """Return the timers that keep a link up on the way from its earlier ones to new options, if it needs any.
-
-    These are the earlier interval and the new timeout. Nothing helps options that flap by themselves.
-    """
-    after = compute_ping_timers(options, token)
-    too_fast = [timers for timers in before if not timers.can_change_to(after)]
-    if not too_fast or not after.can_change_to(after):
-        return {}
-    return to_conf({"ping_interval": min(too_fast).interval, "ping_timeout": after.timeout})

@@ -7,13 +7,14 @@ from collections.abc import Callable, Collection, Iterable, Iterator
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.findings import Finding, check_force, errors, ordered
 from pve_corosync.messages import format_message
-from pve_corosync.rules import conf_copies, links, networks, next_boot, nodes, settings, totem, votes
+from pve_corosync.rules import conf_copies, knet, links, networks, next_boot, nodes, settings, totem, votes
 
 RULES = (
     *nodes.RULES,
     *links.RULES,
     networks.check_stability,
     networks.check_measurements,
+    *knet.RULES,
     *conf_copies.RULES,
     *totem.RULES,
     *settings.RULES,

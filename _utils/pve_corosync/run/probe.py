@@ -312,6 +312,7 @@ def _down(cluster: Cluster, link: LinkTest, one: str, two: str) -> bool:
     return any(
         not connected and _runs(cluster, link, number, (one, two))
         for number, connected in cluster.between(one, two).items()
+        if number not in cluster.list_counting(one, two)
     )
 
 

@@ -17,12 +17,13 @@ from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.node import Node
 from pve_corosync.cluster.response_schemas import EXIT, checked
 from pve_corosync.cluster.responses import shorten_error
+from pve_corosync.cluster.topology import Topology
 from pve_corosync.conf.links import has_options
 from pve_corosync.findings import Finding, found
-from pve_corosync.pillar import link_options
-from pve_corosync.plan import phases
+from pve_corosync.pillar import link_options, lossy_links
+from pve_corosync.plan import link_timers, phases
 from pve_corosync.report import ChecklistItem
-from pve_corosync.rules import next_boot, nodes
+from pve_corosync.rules import knet, next_boot, nodes
 
 #: the items of the links, some of which may be dead, of /etc/pve, which a node may lack, and of what a
 #: change of the pillar alone leaves open
@@ -72,6 +73,12 @@ class World:
         """Why nodes would not come back from a reboot."""
         return next_boot.find_rejoin_problems(self.cluster)
 
+    @cached_property
+    def yielding(self) -> tuple[list[int], list[int]]:
+        """The links with the timers of ``leave_lossy_links`` if all links work, and as things are now."""
+        usual = lossy_links.list_yielding(self.layout)
+        return usual, link_timers.choose_yielding(Topology(self.cluster)) if usual else []
+
     def reported(self, part: str) -> dict[str, Any]:
         """Return ``{node: that part of its exit facts}`` of the nodes that have it."""
         return {node.name: node.exit[part] for node in self.here if node.exit.get(part)}
@@ -106,6 +113,7 @@ def accept_dead_backups(
     A layout is for its primary network: a link on it must be connected on every pair. Any other link, or one
     that is optional, may be dead, as the vRack is when `degraded` is wanted, where every pair has another
     link of the layout connected. A link that was expected to live has been waited for in its step.
+    One that only has yet to reach its pong count is not dead, on any network.
 
     :param items: of :func:`checklist` for the same cluster.
     """
@@ -115,13 +123,15 @@ def accept_dead_backups(
     dead: dict[int, set[str]] = {}
     for number, one, two in down:
         link = links[number]
-        needed = link.network == layout.primary and not link.optional
+        is_counting = number in cluster.list_counting(one, two)
+        needed = link.network == layout.primary and not link.optional and not is_counting
         if needed or links.keys().isdisjoint(cluster.connected(one, two)):
             return items, []
-        dead.setdefault(number, set()).add("-".join(sorted((one, two))))
+        if not is_counting:
+            dead.setdefault(number, set()).add("-".join(sorted((one, two))))
     if not down or set(layout.nodes) - {*cluster.members, *cluster.skip}:
         return items, []
-    findings = []
+    findings = [item for item in knet.check_slow_links(cluster) if item["code"] != "link-no-fallback"]
     for number, pairs in sorted(dead.items()):
         network = links[number].network
         severity = "info" if links[number].optional else "warning"
@@ -310,7 +320,7 @@ def _options(world: World, node: Node) -> Iterable[str]:
     for number, link in sorted(world.links.items()):
         block = node.conf.interfaces.get(number, {})
         have = {key: value for key, value in block.items() if key in link_options.PILLAR_NAMES}
-        if not has_options(have, link):
+        if not any(has_options(have, link, number in numbers) for numbers in world.yielding):
             yield f"link {number} has {have or 'no options'}"
     for key, value in world.layout.totem.items():
         if node.conf.totem.get(key) != value:

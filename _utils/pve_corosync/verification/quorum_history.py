@@ -105,5 +105,5 @@ def find_quorum_losers(before: set[str], cluster: Cluster) -> list[str]:
 def find_failed_networks(layout: Layout, before: Cluster, after: Cluster) -> set[str]:
     """Return the networks that connected two nodes before, and do not connect two that run now."""
     now = Topology(after.toward(layout))
-    dead = {network for network, pair, number in now.networks() if number not in now.connected[pair]}
+    dead = {name for name, pair, n in now.networks() if n not in now.connected[pair] | now.counting[pair]}
     return dead & set(Topology(before.toward(layout)).alive())

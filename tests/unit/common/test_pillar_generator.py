@@ -123,7 +123,7 @@ def test_the_head_tells_what_the_first_plan_would_do(kind):
     if said is None:
         assert format_message("first-plan/empty") in text
     else:
-        keys = ["step/timeout-first", "step/options"] if kind == "ping too fast" else ["step/options"]
+        keys = ["step/options-first", "step/options"] if kind == "ping too fast" else ["step/options"]
         steps = [format_message(key, links=[0]) for key in keys]
         assert format_message("first-plan", steps=steps) in text and said in text
 

@@ -48,7 +48,7 @@ def test_a_longer_token_is_set_before_the_longer_ping_interval_that_follows_from
     first, step = made.steps
     given = {"totem.token": "10000", "totem.token_coefficient": "0"}
     settings = [format_message("step/set", key=key, value=value) for key, value in given.items()]
-    assert first.text == "; ".join([format_message("step/timeout-first", links=[0]), *settings])
+    assert first.text == "; ".join([format_message("step/options-first", links=[0]), *settings])
     timers = conf.parse(first.conf).links()[0]["options"]
     assert (timers["knet_ping_interval"], timers["knet_ping_timeout"]) == ("750", "5000")
     document = conf.parse(step.conf)

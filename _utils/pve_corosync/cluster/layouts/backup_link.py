@@ -26,7 +26,8 @@ def find_backup_links(cluster: Cluster, layout: Layout) -> dict[int, Link]:
             is_marked = BACKUP_MARK.items() <= options.items()
             if is_marked and not _is_from_pillar(cluster, layout, node, number):
                 addresses = node.running[number]
-                links[number] = Link(name_network(layout, addresses), addresses, options, optional=True)
+                network = name_network(layout, addresses)
+                links[number] = Link(network, addresses, options, optional=True, is_backup=True)
     return links
 
 

@@ -18,7 +18,7 @@ from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.conf_copies import View
 from pve_corosync.cluster.layouts.layout_record import StoredBase, StoredLink, StoredNetwork
 from pve_corosync.conf.links import PRECISION, has_options
-from pve_corosync.pillar import link_options
+from pve_corosync.pillar import link_options, lossy_links
 from pve_corosync.pillar.derived_layouts import Layouts
 from pve_corosync.pillar.layout import Layout, Link
 
@@ -41,6 +41,7 @@ def resolve_base(stored: StoredBase, layouts: Layouts) -> Layout:
         networks=networks,
         totem=stored["totem"],
         abandoned_addresses=stored["abandoned"],
+        leaves_lossy_links=bool(stored.get("leaves_lossy_links")),
     )
     return defined if base == defined else base
 
@@ -62,13 +63,31 @@ def read_running_base(cluster: Cluster, layouts: Layouts) -> StoredBase | None:
         "primary": _read_primary(cluster, defined),
         "totem": {key: view.totem.get(key) for key in defined.totem},
         "abandoned": defined.abandoned_addresses if defined is recorded else [],
+        "leaves_lossy_links": is_leaving_lossy_links(view, running, defined),
     }
+
+
+def is_leaving_lossy_links(view: View, running: dict[int, Addresses], defined: Layout) -> bool:
+    """Return whether ``leave_lossy_links`` is in force; by the pillar, if its layout would not show that."""
+    has_timers = any(
+        lossy_links.has_timers(
+            read_link_options(view, number), lossy_links.get_own_options(defined, addresses)
+        )
+        for number, addresses in running.items()
+    )
+    return has_timers or (defined.leaves_lossy_links and not lossy_links.list_yielding(defined))
 
 
 def read_link_options(view: View, number: int) -> dict[str, str]:
     """Return the options of a link in corosync.conf, as far as the pillar can express them."""
     options = view.interfaces.get(number, {})
     return {key: value for key, value in options.items() if key in link_options.PILLAR_NAMES}
+
+
+def read_own_options(view: View, number: int, addresses: Addresses, defined: Layout) -> dict[str, str]:
+    """Return :func:`read_link_options` without the timers of ``leave_lossy_links``."""
+    own = lossy_links.get_own_options(defined, addresses)
+    return lossy_links.remove_timers(read_link_options(view, number), own)
 
 
 def find_free_name(stem: str, taken: Collection[str]) -> str:
@@ -118,7 +137,7 @@ def _describe_link(
     number: int, addresses: Addresses, view: View, defined: Layout, layouts: Layouts
 ) -> StoredLink:
     """Describe a running link, without the fast ping of a run that has not finished."""
-    options = read_link_options(view, number)
+    options = read_own_options(view, number, addresses, defined)
     same = next((link for link in defined.links.values() if _is_same(link.addresses, addresses)), None)
     fast = link_options.to_conf(layouts.fast_ping)
     if same and has_options(options, same):

@@ -15,6 +15,7 @@ from dataclasses import replace
 from pve_corosync.addresses import canonical, family
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.node import Node
+from pve_corosync.pillar import lossy_links
 from pve_corosync.pillar.derived_layouts import PRIORITY, demote_links
 from pve_corosync.pillar.layout import Layout, Link, Member
 from pve_corosync.pillar.link_options import MAX_LINK, rank_links
@@ -208,6 +209,7 @@ def _keep_down_links(cluster: Cluster, layout: Layout) -> Layout:
             known = layout.links.get(number)
             is_adapted = known and known.kept and known.addresses == addresses
             options = known.options if known and is_adapted else cluster.view.interfaces.get(number, {})
+            options = lossy_links.remove_timers(options, lossy_links.get_own_options(layout, addresses))
             links[number] = Link(name_network(layout, addresses), addresses, options, kept=True)
     if not links:
         return layout
@@ -261,4 +263,5 @@ def _is_down(cluster: Cluster, running: list[Node], number: int) -> bool:
     if len(running) == 1:
         return not any(links.get(number) for links in running[0].links.values())
     pairs = itertools.combinations([node.name for node in running], 2)
-    return any(cluster.between(*pair).get(number) is False for pair in pairs)
+    down = (pair for pair in pairs if cluster.between(*pair).get(number) is False)
+    return any(number not in cluster.list_counting(*pair) for pair in down)

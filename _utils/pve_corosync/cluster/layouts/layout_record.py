@@ -45,6 +45,7 @@ FORM = {
         "primary!": _NETWORK_FORM,
         "totem!": {response_schemas.text: response_schemas.maybe(response_schemas.text)},
         "abandoned!": [_ADDRESS],
+        "leaves_lossy_links": response_schemas.flag,
     },
     "causes": _TEXTS,
     "announced finishing": response_schemas.flag,
@@ -74,14 +75,18 @@ class StoredLink(StoredNetwork):
     optional: bool
 
 
-class StoredBase(TypedDict):
-    """The configuration that ran before a failover; ``cluster.layouts.base_layout`` makes a layout of it."""
-
+class _StoredBase(TypedDict):
     layout: str  #: the layout of the pillar that it came from
     links: list[StoredLink]
     primary: StoredNetwork
     totem: dict[str, str | None]
     abandoned: list[str]  #: the addresses that it had left, if it was a failover itself
+
+
+class StoredBase(_StoredBase, total=False):
+    """The configuration that ran before a failover; ``cluster.layouts.base_layout`` makes a layout of it."""
+
+    leaves_lossy_links: bool  #: missing in a record before 0.9.0
 
 
 @dataclass(frozen=True)
@@ -190,6 +195,7 @@ def _describe_base(base: Layout) -> StoredBase:
         "primary": {"network": base.primary, "addresses": base.primary_addresses},
         "totem": base.totem,
         "abandoned": base.abandoned_addresses,
+        "leaves_lossy_links": base.leaves_lossy_links,
     }
 
 

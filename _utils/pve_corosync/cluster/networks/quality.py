@@ -121,7 +121,7 @@ def _blame_hanging_writes(cluster: Cluster, node: Node, peer: str, number: int) 
 def list_disturbing_paths(cluster: Cluster) -> list[dict[str, str]]:
     """Return ``{node: address}`` of the unstable paths that Corosync sends on.
 
-    One whose link is down counts, because knet returns to the preferred link whenever it is up for a moment.
+    One whose link is down may count; see ``traffic.list_usable``.
     If the writes of all members hang and no burst shows where, ``blame.py`` decides on each path that
     carries them.
     """
@@ -135,9 +135,10 @@ def list_disturbing_paths(cluster: Cluster) -> list[dict[str, str]]:
                 for n in ends
                 if _is_measurable(cluster, node, peer, n) and is_disturbing(cluster, node, ends[n])
             ]
-            chosen = traffic.choose_links(node, [n for n in ends if links.get(n) or n in unstable])
+            chosen = traffic.choose_links(node, traffic.list_usable(node, peer, ends, unstable))
             measured += [ends[number] for number in chosen if number in unstable]
-            alive = [n for n in ends if links.get(n) or node.pings.get(ends[n][peer])] if is_stalled else []
+            pinged = [n for n in ends if node.pings.get(ends[n][peer]) and n not in node.slow_links]
+            alive = [n for n in ends if links.get(n) or n in pinged] if is_stalled else []
             stalled += [
                 ends[number]
                 for number in traffic.choose_links(node, alive)

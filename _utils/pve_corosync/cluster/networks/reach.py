@@ -1,9 +1,9 @@
 """The one view of the networks: for each network and pair of nodes up, unstable, down or not known. Pure.
 
 A path that loses packets is unstable (``cluster/networks/quality.py``), whatever its link says at the moment.
-Otherwise a link that both nodes run decides, unless a pause of Corosync explains that it is down. Without
-one, pings and carriers do (``paths.py``). What nothing shows is not known: it never counts as up, and
-raises no alarm.
+Otherwise a link that both nodes run decides, unless a pause of Corosync or its pong count explains that it is
+down. Without one, pings and carriers do (``paths.py``). What nothing shows is not known: it never counts as
+up, and raises no alarm.
 """
 
 from __future__ import annotations
@@ -58,8 +58,15 @@ class NetworkView:
         self._subnets: dict[str, str] = {}
         #: ``{network: {pair: connected}}`` of the pairs that run a link on it.
         self.linked = self._read_links()
-        #: ``(network, pair)`` of the links that are excused for being down, as one end has just paused.
+        #: ``(network, pair)`` of the links that answer their pings, but are not connected yet.
+        self.counting = {
+            (self._subnets.get(name, name), pair)
+            for name, pair, number in topology.networks()
+            if number in topology.counting[pair]
+        }
+        #: the same of all links that are excused for being down: also because one end has just paused.
         self.excused = self._find_excused_links() if pauses.list_just_paused(self.cluster) else set()
+        self.excused |= self.counting
         #: ``{network: {pair: state}}`` of the pairs that have addresses on it.
         self.pairs = {
             name: {pair: self._judge_pair(usage, pair) for pair in self._list_pairs(usage)}
@@ -120,6 +127,17 @@ class NetworkView:
             for name, pairs in self.unstable.items()
         }
         return {name: pairs for name, pairs in preferred.items() if pairs}
+
+    @cached_property
+    def bypassed(self) -> dict[str, list[Pair]]:
+        """The part of :attr:`unstable` whose link Corosync does without; see ``traffic.can_bypass``."""
+        bypassed: dict[str, list[Pair]] = {}
+        for name, pair, number in self.topology.networks():
+            if pair in self.unstable.get(name, ()) and name not in self.disturbing:
+                ends = ((self.cluster.node(end), peer) for end, peer in itertools.permutations(pair))
+                if any(traffic.can_bypass(node, peer, number) for node, peer in ends):
+                    bypassed.setdefault(name, []).append(pair)
+        return bypassed
 
     @cached_property
     def tolerated(self) -> set[str]:
@@ -304,7 +322,7 @@ class NetworkView:
         ends = _get_ends(usage, pair)
         if (measured := measure_path(self.cluster, ends)) and measured.is_unstable:
             return NetworkState.UNSTABLE
-        is_up = self.linked[usage.network].get(pair)
+        is_up = (usage.network, pair) in self.counting or self.linked[usage.network].get(pair)
         if not is_up and (usage.network, pair) in self.excused:
             has_answered = measured or paths.check_path(self.cluster, ends)
             return NetworkState.UP if has_answered else NetworkState.UNKNOWN

@@ -6,6 +6,8 @@ highest priority, and of equal ones the lowest number. The other modes use all c
 
 from __future__ import annotations
 
+from collections.abc import Collection
+
 from pve_corosync.cluster.cluster import Cluster
 from pve_corosync.cluster.layouts import effective_layout
 from pve_corosync.cluster.node import Node
@@ -29,6 +31,28 @@ def find_traffic_links(cluster: Cluster) -> list[dict[str, object]]:
 def choose_links(node: Node, numbers: list[int]) -> list[int]:
     """Return the links that a node sends on while these are connected to a peer."""
     connected = [number for number in numbers if number in node.running]
-    if not connected or node.conf.totem.get("link_mode", "passive") != "passive":
+    if not connected or _get_link_mode(node) != "passive":
         return connected
     return rank_links({number: node.interfaces.get(number, {}) for number in connected})[:1]
+
+
+def can_bypass(node: Node, peer: str, number: int) -> bool:
+    """Return whether a node's traffic does not depend on a link, provided that another one works.
+
+    Either knet has given it up and is slow to take it back, or each packet is sent on all links.
+    """
+    return _get_link_mode(node) == "active" or (number in node.slow_links and not node.seen(peer, number))
+
+
+def list_usable(node: Node, peer: str, links: Collection[int], unstable: Collection[int]) -> list[int]:
+    """Return those of some links to a peer that may get the traffic: the connected and the unstable ones.
+
+    knet returns to an unstable link whenever it is up for a moment, unless it can be bypassed.
+    """
+    has_sound = any(node.seen(peer, number) and number not in unstable for number in links)
+    bypassed = [number for number in unstable if has_sound and can_bypass(node, peer, number)]
+    return [n for n in links if (node.seen(peer, n) or n in unstable) and n not in bypassed]
+
+
+def _get_link_mode(node: Node) -> str:
+    return node.conf.totem.get("link_mode", "passive")

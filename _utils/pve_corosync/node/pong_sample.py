@@ -1,0 +1,37 @@
+"""Which of this node's disconnected links answer their pings, and only have yet to reach their pong count.
+
+knet does not report how far it has counted, so two readings of its totals must tell.
+"""
+
+from __future__ import annotations
+
+import time
+from typing import Any
+
+from pve_corosync.cluster.node import Node
+from pve_corosync.corosync_timers import is_answering
+from pve_corosync.node import daemon
+
+#: seconds between the two readings: three of knet's ticks, and a margin.
+SAMPLE_S = 0.7
+TIMEOUT_S = 1.0
+
+
+def mark_counting(node: Node, read_at: float) -> None:
+    """Add ``counting`` to the facts of such links. It takes no time unless a slow link is disconnected.
+
+    :param read_at: when the node's links were read, on the monotonic clock.
+    """
+    waiting: list[tuple[str, int, dict[str, Any]]] = [
+        (peer, number, row)
+        for peer, rows in node.measured.items()
+        for number, row in rows.items()
+        if number in node.slow_links and not row["connected"]
+    ]
+    if not waiting:
+        return
+    time.sleep(max(0.0, read_at + SAMPLE_S - time.monotonic()))
+    later = daemon.parse_links(daemon.query("stats", timeout=TIMEOUT_S), node.runtime)
+    for peer, number, row in waiting:
+        if is_answering(row, later.get(peer, {}).get(number, {})):
+            row["counting"] = True
