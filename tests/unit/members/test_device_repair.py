@@ -8,7 +8,11 @@ from pve_corosync.pillar.config import ParsedPillar, load_config
 from tests.support.device_cluster import DEVICE, HOST, NOTHING, carry_out, cluster
 from tests.support.simulation import address
 
-PROXMOX = f"apt install corosync-qdevice; then on pve2: pvecm qdevice remove && pvecm qdevice setup {HOST}"
+PROXMOX = (
+    f"apt install corosync-qdevice; then on pve2: ssh-copy-id -i /root/.ssh/id_rsa root@{HOST}"
+    f" && ssh -o BatchMode=yes root@{HOST} corosync-qnetd-tool -s"
+    f" && pvecm qdevice remove && pvecm qdevice setup {HOST}"
+)
 
 
 def reinstall(device=DEVICE, **options):
