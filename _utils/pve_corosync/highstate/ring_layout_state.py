@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from typing import Any
 
+from pve_corosync.findings import refusal
 from pve_corosync.highstate.auto_failback import FailbackDecision
 from pve_corosync.highstate.rebuild_request import request_rebuild
 from pve_corosync.messages import format_message
@@ -54,12 +55,12 @@ def enforce_layout(
     pillar_errors = last_good.list_validation_errors(report.get("findings", ()))
     is_idle = is_edit_refused or report["result"] == "already"
     if pillar_errors and is_idle and not _has_later_work(functions, layout, report):
-        refused: Report = {"result": "refused", "findings": pillar_errors, "summary": report["summary"]}
+        refused: Report = {"result": "refused", "findings": pillar_errors, "summary": refusal([])}
         return _build_result(refused, test)
     if is_edit_refused:
         # the failover works without the edit, and the states of the names must still run
-        refusal = state_comments.wrap_comment(_describe_refusal("edit/refused", report))
-        return {"comment": _join(*state_comments.format_pinned_layout(report["away"]), refusal, waiting)}
+        reason = state_comments.wrap_comment(_describe_refusal("edit/refused", report))
+        return {"comment": _join(*state_comments.format_pinned_layout(report["away"]), reason, waiting)}
     rebuild = request_rebuild(functions, report, rebuild_timeout, test)
     if rebuild.changes and (test or not rebuild.is_complete):
         return {"changes": rebuild.changes, "result": None if test else False, "comment": rebuild.comment}
