@@ -189,3 +189,19 @@ def test_a_pmxcfs_that_stands_still_for_some_seconds_does_not_fail_a_step(staged
     thread.join(patient(30))
     timer.join()
     assert told and told[0]["changed"] and staged.cluster.read_text() == BOTH
+
+
+def test_a_file_that_may_still_arrive_is_reported_until_a_later_one_has(staged):
+    assert "sent" not in staged.salt["corosync.facts"]()
+    staged.salt["corosync.step"]("run1", step(1, "cluster", BOTH, 6, [2], deadline_s=0.2), "pve2")
+    assert staged.salt["corosync.facts"]()["sent"] == {digest(BOTH): 6}
+
+    left_by_killed_writer = staged.pve / "priv/lock/file-corosync_conf"
+    left_by_killed_writer.mkdir(parents=True)
+    done = staged.distribute(reload=True)
+    written = write_later(staged)
+    told = staged.salt["corosync.step"]("run1", step(2, "cluster", BOTH, 6, [2]), "pve2")
+    done()
+    written()
+    assert told["ok"] and not left_by_killed_writer.exists(), "the writer is another node now"
+    assert "sent" not in staged.salt["corosync.facts"]()

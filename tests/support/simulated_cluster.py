@@ -33,7 +33,7 @@ from pve_corosync.commands import Console
 from pve_corosync.highstate.enforced_layout_run import HighstateRun
 from pve_corosync.masterless import node_request, node_run
 from pve_corosync.masterless.apply import apply_on_node
-from pve_corosync.node import data_network, link_block, ping, runs
+from pve_corosync.node import data_network, files, link_block, ping, runs
 from pve_corosync.node.trial import TRIAL_S
 from pve_corosync.pillar.config import load_config
 from pve_corosync.plan.plan import Step
@@ -133,6 +133,7 @@ class SimulatedCluster(FollowupFunctions, GuardFunctions, MemberFunctions):
         self.blocks, self.blocked_until = [], 0  # (node, links) of each block so far; the last one's end
         self.is_cluster_locked = False  # by a run on a node
         self.ready = {}  # the rollback that a node keeps ready
+        self.sent = {}  # node -> the cluster files that may still arrive
         self.undo = {}  # what is to be undone
         self.reached = {}  # the layout that a run reached
         self.rehearsed = {}  # the last rehearsal
@@ -254,6 +255,8 @@ class SimulatedCluster(FollowupFunctions, GuardFunctions, MemberFunctions):
             facts["open_subnet"] = self.find_open_subnet(name)
         if name in self.guards:
             facts["guard"] = dict(self.guards[name].record)
+        if name in self.sent:
+            facts["sent"] = self.sent[name]
         if name == self.rolling_back:
             facts["rolls_back"] = True
         if name in self.busy:
@@ -390,12 +393,12 @@ class SimulatedCluster(FollowupFunctions, GuardFunctions, MemberFunctions):
             missing += [f"link {number} to {peer}" for peer in peers if number not in self.sim.up(name, peer)]
         return {"missing": missing}
 
-    def corosync_follow_layout(self, name, layout, skip, force):
+    def corosync_follow_layout(self, name, layout, skip, force, phase):
         asker = self.request
         nodes = list_participants(asker.layout, skip, Console(name))
         self.own, self.request = name, dataclasses.replace(asker, console=Console(name), nodes=nodes)
         try:
-            return run(self, names=node_run.NameScope.OWN)
+            return run(self, names=node_run.NameScope.OWN, only_phase=phase)
         finally:
             self.own, self.request = asker.node_name, asker
 
@@ -446,6 +449,10 @@ class SimulatedCluster(FollowupFunctions, GuardFunctions, MemberFunctions):
             if self.is_interrupted(name):
                 outcome |= {"ok": False, "error": STALLED, "code": WRITES_STALLED}
             self.kept[key] = outcome
+            if step["act"] in ("cluster", "publish"):
+                sent = self.sent.pop(name, {}) | {files.sha256(step["conf"].encode()): step["version"]}
+                if not outcome["ok"]:
+                    self.sent[name] = sent
         if key in self.lost_answers:
             self.lost_answers.discard(key)
             return ...

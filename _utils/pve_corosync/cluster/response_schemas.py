@@ -215,6 +215,8 @@ HA = {
     "disarm": {"mode": text},
     "written": number,
 }
+#: ``{sha256: version}`` of the cluster files that may still arrive (``node/sent_files.py``).
+SENT_FILES = {text: COUNT}
 #: what a node may have others called with: it notes what a run has to undo, and the next run calls that.
 UNDO = one_of("ha_manager.arm", "ha_manager.start_crm", "ha_manager.start_lrm")
 ENTRY = {"function!": UNDO, "nodes!": TEXTS, "kwargs!": one_of({}), "text!": text}
@@ -290,6 +292,7 @@ _FACTS = {
     "undo": {"txn!": text, "since!": number, "undo!": [ENTRY]},
     "back": {"txn! layout!": text, "due!": number},
     "guard": GUARD,
+    "sent": SENT_FILES,
     "stable": PERIOD,
     "servers": SERVERS,
     "damaged": [{"path! backup!": text, "in_place!": flag}],

@@ -65,6 +65,7 @@ def plan_local_step(request: NodeRequest, observed: Cluster) -> LocalStep:
     others = [other for other in request.layout.nodes if other != name]
     escape = find_local_escape(request, observed)
     alone = _cut_unstable_links(local_node, escape) if escape.disturbed else _cut_strangers(local_node)
+    alone = alone.with_facts(sent=None)  # the others may not know of them
     plan = planner.plan(
         Cluster({name: alone}, tuple(others)).toward(request.layout, others),
         force=[*request.force, "skip-no-quorum", "pve-not-mounted", "pve-hung"],

@@ -147,7 +147,7 @@ def plan_removal(
         doc = conf.parse(text)
     else:
         doc = _parse_without(text, (node, *fresh))
-        doc.set_version(cluster.highest + 1)
+        doc.set_version(cluster.last_used_version + 1)
     step = Step(
         "local",
         doc.version,

@@ -25,6 +25,7 @@ from pve_corosync.node import (
     files,
     pong_sample,
     runs,
+    sent_files,
     storages,
     stored_records,
     subprocesses,
@@ -85,6 +86,8 @@ def gather_facts(minion: str | None, timeout: float = daemon.TIMEOUT, quick: boo
     report["guards_moves"] = True
     if runs.is_locked(runs.GOING_BACK):
         report["rolls_back"] = True
+    if sent := sent_files.read():
+        report["sent"] = sent
     if storages.has_disks_in_doubt():
         report["disks_in_doubt"] = True
     if node.conf.qdevice and not os.path.isdir(files.path(qdevice.STORE)):

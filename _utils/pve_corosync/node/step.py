@@ -20,9 +20,11 @@ from pve_corosync.node import (
     cluster_file,
     daemon,
     etc_pve_client,
+    etc_pve_lock,
     files,
     link_block,
     runs,
+    sent_files,
     subprocesses,
     syslog,
     systemd_timer,
@@ -50,6 +52,8 @@ CONNECT_S = 1.5
 BUSY_DAEMON_S = 0.5
 #: seconds for knet to notice a blocked link, so that the rollback finds it down.
 RECOVERY_S = 5.0
+#: seconds to free the lock of a writer that was given up; pmxcfs may refuse that for 7 s after an outage.
+FREE_LOCK_S = 10.0
 
 
 def execute_step(txn: str, step: dict, writer: str, phase: str) -> StepOutcome:
@@ -138,6 +142,8 @@ class StepExecutor:
             self.fail(f"not seen within {self.end - self.start:g} s: " + "; ".join(result["missing"]))
         result["ok"] = not result["error"]
         self.record_time("total")
+        if result["ok"] and self.step["act"] in ("cluster", "publish"):
+            sent_files.clear()
         if not result["ok"]:
             result["log"] = syslog.read_errors(result["started"])
             log.error("step %(number)s of %(txn)s (%(act)s): %(error)s", result)
@@ -171,6 +177,7 @@ class StepExecutor:
         before = files.read(self.path)
         if before is not None and before != self.data:
             self.back_up(before)  # pmxcfs is about to replace it
+        self.prepare_write()
         if self.is_writer:
             self.write_cluster()
         self.await_reload()
@@ -182,6 +189,7 @@ class StepExecutor:
 
     def run_publish(self) -> None:
         """The writer replaces the cluster file; every node waits until it reads the new content."""
+        self.prepare_write()
         if self.is_writer:
             self.write_cluster()
         unmet = []
@@ -329,6 +337,21 @@ class StepExecutor:
             files.replace(self.path, self.data, None)
         self.record_time("write")
         return before
+
+    def prepare_write(self) -> None:
+        """Note the file that is about to be sent, and free the lock that an earlier step may have left.
+
+        A writer that was given up keeps the lock of the cluster file for 120 s. Only its node can free it.
+        """
+        end = time.monotonic() + min(FREE_LOCK_S, self.remaining())
+        cleanup = {"do": "clean_up", "lock_file": files.path(etc_pve_lock.PVECM_LOCK)}
+        while sent_files.read() and (left := end - time.monotonic()) > 0:
+            try:
+                etc_pve_client.ask(cleanup, left)
+                break
+            except etc_pve_client.NoAnswer:  # if the lock stays, the writer names it
+                time.sleep(0.25)
+        sent_files.add(self.data, self.version)
 
     def write_cluster(self) -> None:
         """Replace the cluster file as PVE does, with a backup of its previous content."""

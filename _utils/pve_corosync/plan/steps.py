@@ -59,7 +59,7 @@ class Builder:
         self.doc = base
         #: 200 ms interval, 400 ms timeout: a link is up in 0.5 s instead of 2.2 s.
         self.fast = to_conf(FAST_PING if fast is None else fast)
-        self.version = view.cluster.highest
+        self.version = view.cluster.last_used_version
         self.steps: list[Step] = []
         self.maps = {node: view.current[node] for node in view.running}
         #: all ping timers that a daemon may run before the next step

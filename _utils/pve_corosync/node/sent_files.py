@@ -1,0 +1,26 @@
+"""This node's note of the cluster files that were sent, and not seen to arrive.
+
+A step that is given up may leave its rename in Corosync's queue, to be delivered when the network works
+again. So the next plan uses higher versions, and accepts such a file. Messages keep their order: once a later
+write has arrived, no earlier one is pending.
+"""
+
+from __future__ import annotations
+
+from pve_corosync.cluster import response_schemas
+from pve_corosync.node import files, stored_records
+
+NOTE = f"{files.RUN_DIR}/sent.json"
+
+
+def read() -> dict[str, int]:
+    """Return ``{sha256: version}`` of the files that may still arrive."""
+    return stored_records.read(files.path(NOTE), response_schemas.SENT_FILES) or {}
+
+
+def add(data: bytes, version: int) -> None:
+    files.write_json(files.path(NOTE), read() | {files.sha256(data): version})
+
+
+def clear() -> None:
+    files.remove(files.path(NOTE))
