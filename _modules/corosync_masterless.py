@@ -254,8 +254,8 @@ def apply(
 def follow_layout(request: Text) -> Report:
     """Move this node's names to a layout's primary network, when a node that has failed over asks by ssh.
 
-    :param request: ``layout``, ``skip``, ``force`` and ``pillar`` as JSON, in hexadecimal digits: no shell on
-        the way reads anything into them.
+    :param request: ``layout``, ``skip``, ``force``, ``pillar`` and ``phase`` as JSON, in hexadecimal digits:
+        no shell on the way reads anything into them. An earlier release names no phase, and means all.
 
     Returns the report of ``corosync.apply``.
     """
@@ -265,7 +265,8 @@ def follow_layout(request: Text) -> Report:
         pillar = given["pillar"]
     except (ValueError, KeyError, TypeError) as exc:
         raise SaltInvocationError(f"request: no arguments of corosync.apply: {exc!r}") from None
-    return _run(partial(NodeRun, names=NameScope.OWN, follows_peer=True), call, pillar, wait=LOCK_WAIT)
+    build_run = partial(NodeRun, names=NameScope.OWN, follows_peer=True, only_phase=given.get("phase", ""))
+    return _run(build_run, call, pillar, wait=LOCK_WAIT)
 
 
 def _run(

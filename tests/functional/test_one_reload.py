@@ -28,3 +28,13 @@ def test_a_failback_reloads_once(way):
         assert sorted(site.backend.reloads) == site.nodes
         assert not any(map(site.backend.pve_node_services_due, site.nodes))
         assert all(kwarg.get("reload") is False for _node, kwarg in site.list_calls("pve_certs.update"))
+
+
+def test_a_console_moves_all_names_then_renews_all_certificates_then_reloads():
+    functions = ["pve_node.restart_pve_cluster", "pve_certs.update", "corosync.refresh_services"]
+    with build_site(DESIGNS["guide"]) as site:
+        assert site.type("salt-run corosync.failover")["retcode"] == 0
+        site._calls.clear()
+        WAYS["console"](site)
+        called = [function for function, _node, _kwarg in site._calls if function in functions]
+        assert called == [function for function in functions for _node in site.nodes]

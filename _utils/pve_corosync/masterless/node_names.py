@@ -2,30 +2,26 @@
 
 Each node runs the master's phases (``run.followup_phases``) for itself; the cluster's lock lets only one
 restart pve-cluster at a time. The node that has moved the links asks the others to do so, over ssh: their
-own commands may have ended long ago. It reloads its services last, when all certificates are renewed.
+own commands may have ended long ago. As with a master, all nodes finish a phase before the next begins.
 Replication is left to the scheduler of Proxmox VE.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable
-from functools import partial
-
 from pve_corosync.findings import Finding, errors, found
 from pve_corosync.masterless.node_checklist import report_checklist
-from pve_corosync.masterless.node_request import NodeRequest
 from pve_corosync.masterless.node_run import LockHeld, NodeRun
 from pve_corosync.messages import format_message
 from pve_corosync.plan import phases
 from pve_corosync.report import Report
 from pve_corosync.results import Result
 from pve_corosync.run import followup_phases
-from pve_corosync.run.backend import NodeBackend
 from pve_corosync.run.request_commands import format_call
 from pve_corosync.verification.acceptance import check_layout
 
 #: seconds for another node's phases, with its wait for the lock while the others have their turn.
 PEER_TIMEOUT_S = 600.0
+NAMES, CERTIFICATES, SERVICES = PHASES = ("move_primary", "update_certs", "reload_services")
 #: findings of the link change that are outdated once names have moved; the checklist has their state now.
 MOVED_CODES = ("name-not-primary", "names-differ", "datacenter-network-elsewhere")
 
@@ -37,20 +33,23 @@ def move_names(run: NodeRun, links_result: Result, asks_peers: bool) -> Result:
     :param asks_peers: have the other nodes run their phases, too.
     """
     links_summary = run.report.get("summary", "")
-    functions: list[Callable[..., Report]] = [_move_primary]
-    if _can_check_certificate(run):
-        functions.append(partial(followup_phases.update_certs, services=False))
-    try:
-        changed, failed = _run_own_phases(run, functions)
-    except LockHeld as exc:
-        changed, failed = False, exc.findings
-    pending: dict[str, str] = {}
-    if asks_peers and not failed:
-        peers_changed, failed, pending = _run_peer_phases(run)
-        changed = changed or peers_changed
-    if changed or not failed:  # after a failure too, or pveproxy would keep a certificate that was replaced
-        reloaded, reload_errors = _run_own_phases(run, [followup_phases.reload_services])
-        changed, failed = changed or reloaded, failed + reload_errors
+    peers = _Peers(run)
+    changed = False
+    failed: list[Finding] = []
+    for phase in PHASES:
+        if run.only_phase not in ("", phase):
+            continue
+        # the reload follows a failure too, or pveproxy would keep a certificate that was replaced
+        if not failed or (changed and phase == SERVICES):
+            has_changed, problems = _run_own_phase(run, phase)
+            changed |= has_changed
+            failed += problems
+        if phase == NAMES and asks_peers and not failed:
+            peers.select()
+        peers.run_phase(phase)
+    changed |= bool(peers.changed)
+    failed += peers.report()
+    pending = peers.pending
     if changed or failed:
         run.refresh_facts()
         run.report["findings"] = [item for item in run.report["findings"] if item["code"] not in MOVED_CODES]
@@ -86,27 +85,30 @@ def preview_names(run: NodeRun, links_result: Result) -> Result:
     return run.ends("test", report["summary"])
 
 
-def _run_own_phases(run: NodeRun, functions: list[Callable[..., Report]]) -> tuple[bool, list[Finding]]:
-    """Run phases on this node; return whether they changed something, and the errors of one that failed."""
-    changed = False
-    for function in functions:
-        report = function(run.request, run.backend)
-        rows = [row for row in report["done"] if row.get("changed", True) or not row["ok"]]
-        run.report["done"] += [row | {"number": run.acts + place} for place, row in enumerate(rows, 1)]
-        run.acts += len(rows)
-        if report["retcode"]:
-            return changed, errors(report["findings"], run.request.force) or [_describe_failure(run, report)]
-        run.add_findings(*report["findings"])
-        if report["result"] != "already":
-            changed = True
-            run.backend.announce(f"{report['phase']}: {report['summary']}")
-    return changed, []
-
-
-def _move_primary(request: NodeRequest, backend: NodeBackend) -> Report:
-    """Only this phase runs under the cluster's lock: the renewal of a certificate takes that lock itself."""
-    with backend.locked(request.layout.name):
-        return followup_phases.move_primary(request, backend, services=False)
+def _run_own_phase(run: NodeRun, phase: str) -> tuple[bool, list[Finding]]:
+    """Run a phase on this node; return whether it changed something, and its errors."""
+    request, backend = run.request, run.backend
+    if phase == NAMES:
+        try:
+            with backend.locked(request.layout.name):  # the renewal of a certificate takes that lock itself
+                report = followup_phases.move_primary(request, backend, services=False)
+        except LockHeld as exc:
+            return False, exc.findings
+    elif phase == SERVICES:
+        report = followup_phases.reload_services(request, backend)
+    elif _can_check_certificate(run):
+        report = followup_phases.update_certs(request, backend, services=False)
+    else:
+        return False, []
+    rows = [row for row in report["done"] if row.get("changed", True) or not row["ok"]]
+    run.report["done"] += [row | {"number": run.acts + place} for place, row in enumerate(rows, 1)]
+    run.acts += len(rows)
+    if report["retcode"]:
+        return False, errors(report["findings"], request.force) or [_describe_failure(run, report)]
+    run.add_findings(*report["findings"])
+    if has_changed := report["result"] != "already":
+        backend.announce(f"{report['phase']}: {report['summary']}")
+    return has_changed, []
 
 
 def _describe_failure(run: NodeRun, report: Report) -> Finding:
@@ -124,37 +126,56 @@ def _can_check_certificate(run: NodeRun) -> bool:
     return not run.request.console.over_ssh or bool(run.ask([run.node_name], "pve_certs.facts", {}, 0)[0])
 
 
-def _run_peer_phases(run: NodeRun) -> tuple[bool, list[Finding], dict[str, str]]:
-    """Have the other nodes run their phases.
+class _Peers:
+    """The other nodes, as far as this one has them run their phases."""
 
-    Return whether one changed something, the errors, and ``{node: why}`` of those that are left to a later
-    salt-ssh: a script may call it for one node after another, and they need no Salt of their own.
-    """
-    request = run.request
-    peers = [name for name, minion in request.peers.items() if minion not in request.targets]
-    if request.console.over_ssh:  # a peer's own Salt may lack the code, so none is asked without need
-        peers = [name for name in phases.movers(request.view(run.observed)) if name in peers]
-    if not peers:
-        return False, [], {}
-    run.backend.announce(format_message("alone-names/peers", nodes=peers))
-    started = run.backend.elapsed()
-    call = {"layout": request.layout.name, "skip": request.skip, "force": request.force}
-    reports, problems = run.ask(peers, "corosync.follow_layout", call, PEER_TIMEOUT_S)
-    pending: dict[str, str] = {}
-    if request.console.over_ssh:
-        pending, problems = problems, {}
-    for name, report in reports.items():
-        if report["retcode"]:
-            problems[name] = next((item["text"] for item in errors(report["findings"])), report["summary"])
-    changed = [name for name in reports if name not in problems and reports[name]["result"] != "already"]
-    if changed or problems:
-        run.add_row(format_message("alone-names/row"), [*changed, *problems], problems, started)
-    variant = "ssh" if request.console.over_ssh else "console"
-    failed = [
-        found("phase-failed", variant, node=name, error=error, words={"again": _format_repeat(run)})
-        for name, error in problems.items()
-    ]
-    return bool(changed), failed, pending
+    def __init__(self, run: NodeRun) -> None:
+        self.run = run
+        self.started = 0.0
+        self.asked: list[str] = []
+        self.changed: set[str] = set()
+        self.problems: dict[str, str] = {}
+        #: ``{node: why}`` of those that are left to a later salt-ssh: a script may call it for one node after
+        #: another, and they need no Salt of their own.
+        self.pending: dict[str, str] = {}
+
+    def select(self) -> None:
+        """Choose the nodes to ask."""
+        run, request = self.run, self.run.request
+        self.asked = [name for name, minion in request.peers.items() if minion not in request.targets]
+        if request.console.over_ssh:  # a peer's own Salt may lack the code, so none is asked without need
+            self.asked = [name for name in phases.movers(request.view(run.observed)) if name in self.asked]
+        if self.asked:
+            run.backend.announce(format_message("alone-names/peers", nodes=self.asked))
+        self.started = run.backend.elapsed()
+
+    def run_phase(self, phase: str) -> None:
+        """Have them run a phase. One that has failed only reloads, if it has changed something."""
+        request = self.run.request
+        failed = {*self.problems, *self.pending} - (self.changed if phase == SERVICES else set())
+        nodes = [name for name in self.asked if name not in failed]
+        if not nodes:
+            return
+        call = {"layout": request.layout.name, "skip": request.skip, "force": request.force, "phase": phase}
+        reports, unreached = self.run.ask(nodes, "corosync.follow_layout", call, PEER_TIMEOUT_S)
+        (self.pending if request.console.over_ssh else self.problems).update(unreached)
+        for name, report in reports.items():
+            if report["retcode"]:
+                text = next((item["text"] for item in errors(report["findings"])), report["summary"])
+                self.problems.setdefault(name, text)
+            elif report["result"] != "already":
+                self.changed.add(name)
+
+    def report(self) -> list[Finding]:
+        """Add their row to the report, and return their errors."""
+        run = self.run
+        if nodes := sorted({*self.changed, *self.problems}):
+            run.add_row(format_message("alone-names/row"), nodes, self.problems, self.started)
+        variant = "ssh" if run.request.console.over_ssh else "console"
+        return [
+            found("phase-failed", variant, node=name, error=error, words={"again": _format_repeat(run)})
+            for name, error in self.problems.items()
+        ]
 
 
 def _format_repeat(run: NodeRun) -> str:

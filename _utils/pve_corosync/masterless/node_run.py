@@ -58,6 +58,7 @@ class NodeRun(LayoutRun):
     :param names: the nodes that run the phases after the links.
     :param names_on_return: replaces ``names`` if the run ends a failover in which a console moved them.
     :param follows_peer: another node's run has asked for this one.
+    :param only_phase: the one phase after the links that it has asked for; by default all.
     :param keep_backup: keep the backup link while any node has yet to move its name.
     """
 
@@ -76,6 +77,7 @@ class NodeRun(LayoutRun):
         *,
         names_on_return: NameScope = NameScope.NONE,
         follows_peer: bool = False,
+        only_phase: str = "",
         keep_backup: bool = False,
     ):
         super().__init__(request, backend)
@@ -88,6 +90,7 @@ class NodeRun(LayoutRun):
         self.names = names
         self.names_on_return = names_on_return
         self.follows_peer = follows_peer
+        self.only_phase = only_phase
         self.starts_from_failover = False
         self.keep_backup = keep_backup
         #: the layout that the run has chosen because its command names none, and the record at that time.
