@@ -24,6 +24,7 @@ from pve_corosync.pillar import link_options, lossy_links
 from pve_corosync.plan import link_timers, phases
 from pve_corosync.report import ChecklistItem
 from pve_corosync.rules import knet, next_boot, nodes
+from pve_corosync.tools.ssh import shorten_job_error
 
 #: the items of the links, some of which may be dead, of /etc/pve, which a node may lack, and of what a
 #: change of the pillar alone leaves open
@@ -464,7 +465,7 @@ def _replication(world: World, node: Node, jobs: Any) -> Iterable[str]:
             yield f"{where} is still running, after {failed} failures: look again when it has ended"
         elif state not in ("OK", "SYNCING"):
             cause, _, _advice = state.partition("\n")
-            yield f"{where}: {shorten_error(cause)[:200]}"
+            yield f"{where}: {shorten_job_error(shorten_error(cause))}"
         else:
             yield f"{where} failed {failed} times"
 

@@ -238,3 +238,17 @@ def test_an_error_without_a_text_and_an_ssh_without_an_address_are_told():
     }
     assert items["replication"] == f"pve1: job 100-0 to pve2: {format_message('answer/no-text')}"
     assert items["PVE's ssh"] == "pve2: to pve1 arrives at None, not at 198.51.100.10"
+
+
+@pytest.mark.parametrize("disks", [1, 20])
+def test_a_long_error_of_a_job_keeps_its_address_and_its_cause(disks):
+    options = "-o 'BatchMode=yes' -o 'HostKeyAlias=pve2' -o 'GlobalKnownHostsFile=none'"
+    options += " -o 'UserKnownHostsFile=/etc/pve/nodes/pve2/ssh_known_hosts'"
+    remote = f"pvesr prepare-local-job 100-0 --scan tank{' tank:vm-100-disk-0' * disks}"
+    error = f"command '/usr/bin/ssh -e none {options} root@10.66.0.2 -- {remote}' failed: exit code 255"
+
+    def change(told):
+        told["pve1"]["jobs"]["100-0"] |= {"fail_count": 1, "state": error}
+
+    seen = table(change)["replication"]["seen"]
+    assert "ssh root@10.66.0.2" in seen and "failed: exit code 255" in seen and len(seen) < 260
