@@ -124,7 +124,10 @@ def diagnose_failed_network(diagnosis: Diagnosis) -> Conclusion | None:
     down = awaited | endured | diagnosis.failed_networks
     if not down or (not (endured or diagnosis.failed_networks) and _has_other_obstacle(diagnosis)):
         return None
-    return _advise_repair(diagnosis, down)
+    repair = _advise_repair(diagnosis, down)
+    if repair.after_repair and diagnosis.offline and not failover_choice.has_traffic_on(diagnosis, down):
+        return None  # a node that is off comes first, and the failback would be refused without it
+    return repair
 
 
 def diagnose_counting_link(diagnosis: Diagnosis) -> Conclusion | None:

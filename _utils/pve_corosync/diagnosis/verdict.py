@@ -235,6 +235,8 @@ def silence(case: Diagnosis) -> Conclusion | None:
         notes.append(format_message("silent/without", nodes=case.unreachable, how=how))
     if running := sorted({*case.unanswered} & {*case.topology.unseen_members} - {*case.keyless}):
         notes.append(format_message("silent/member-ssh" if case.on_node else "silent/member", nodes=running))
+    if case.offline:
+        notes += case.list_side_notes()
     key = "silent/off" if case.offline == case.unreachable else "silent"
     text = case.format_message(key, unheard=case.describe_unreachable(), nodes=case.offline)
     if case.keyless:

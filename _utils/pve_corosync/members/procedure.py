@@ -90,6 +90,7 @@ class Procedure(Run):
             self.backend.gather_unlocked()
         )  # it already omits dead runs if nobody holds the lock
         cluster, held, dead = drop_dead_locks(observed, self.backend.finished_runs)
+        self.report["layout"] = select_active_layout(self.request, cluster).layout.name
         self.add_findings(*dead, *(item for item in findings if item["code"] == "run-dead"))
         if applies_pillar and cluster.with_quorum:
             self.add_findings(*(item for item in findings if item["code"] == "pillar-differs"))

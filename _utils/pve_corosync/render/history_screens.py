@@ -52,21 +52,30 @@ def _label_result(run: PastRun) -> str:
 
 
 def _shorten_command(run: PastRun) -> str:
-    """Return the function and the layout, or only the orchestration, which implies a layout."""
+    """Return the function and its layout or member, or only the orchestration, which implies a layout."""
     name = re.search(r"\borch\.\w+|(?<= corosync\.)\w+", run.get("command", ""))
+    if operation := _describe_operation(run):
+        return operation
     return name[0] if name and "." in name[0] else f"{name[0] if name else 'to'} {run['layout']}"
+
+
+def _describe_operation(run: PastRun) -> str:
+    """Return what a run does to a member or a guest; "" if it is for a layout."""
+    return f"{run['does']} {run['node']}" if run.get("node") else ""
 
 
 def _format_run(run: PastRun, entries: Rows) -> list[Block]:
     """Render a run's whole journal: one line per entry, with its details below."""
-    head = f"run {run['jid']} of {run['cluster']} to {run['layout']}: {_label_result(run)}, {run['begun']}"
+    subject = _describe_operation(run) or run["layout"]
+    head = f"run {run['jid']} of {run['cluster']} to {subject}: {_label_result(run)}, {run['begun']}"
     if run.get("command"):
         head += f", by {run.get('by', '')}: {run['command']}"
     lines = []
     for entry in align_times(entries):
         clock = time.strftime("%H:%M:%S", time.localtime(entry["time"]))
         keys = ("phase", "layout", "result", "text", "summary")
-        text = " ".join(str(entry[key]) for key in keys if entry.get(key))
+        texts = [str(entry[key]) for key in keys if entry.get(key)]
+        text = " ".join(text for text in texts if entry["event"] not in (text, f"{text} ended"))
         lines += wrap_text(f"{clock} {entry['at']:7.2f}s  {entry['event']}: {text}".rstrip(": "), " " * 19)
         for text in _format_details(entry):
             lines += wrap_text(f"{'':19}{text}", " " * 21)
@@ -100,5 +109,7 @@ def align_times(lines: Rows) -> list[dict[str, Any]]:
         if entries and line["event"] == "begun":
             start = lines[0]["time"] - float(lines[0].get("at") or 0.0)
             offset = max(line["time"] - at - start, entries[-1]["at"])
+        elif entries and line["event"] == "outage":  # it comes from outside the phase, with another clock
+            at = entries[-1]["at"] - offset + max(0.0, line["time"] - entries[-1]["time"])
         entries.append(line | {"at": round(offset + at, 2)})
     return entries
