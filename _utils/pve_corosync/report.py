@@ -164,6 +164,7 @@ class PastRun(TypedDict, total=False):
     summary: str
     phases: Rows
     notes: Rows  #: the whole journal, if requested
+    yields_to_outage: bool  #: only while it holds the lock, and a failover would displace it
 
 
 class Report(TypedDict, total=False):

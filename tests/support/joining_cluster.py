@@ -58,10 +58,10 @@ class Joining(SimulatedCluster):
             raise Cut
         self.effects += 1
 
-    def call(self, name, function, kwarg):
+    def call(self, name, function, kwarg, args=()):
         if function in EFFECTS:
             self.effect()
-        return super().call(name, function, kwarg)
+        return super().call(name, function, kwarg, args)
 
     def writable(self, name):
         return self.sim.observed()["nodes"][name]["pmxcfs"]["writable"]
@@ -106,7 +106,7 @@ class Joining(SimulatedCluster):
     def pvecm_add(self, name, host, links, nodeid=None, votes=None):
         if reasons := self.pvecm_joinable(name)["reasons"]:
             return f"this node cannot join: {reasons}"
-        peer = next(other for other, n in self.numbers.items() if address("vrack", n) == host)
+        peer = next(other for other, n in self.numbers.items() if address(self.sim.nets[host], n) == host)
         if not self.writable(peer):
             return "cluster not ready - no quorum?"
         doc, own = conf.parse(self.sim.daemons[peer].cluster), self.sim.daemons[name]

@@ -177,7 +177,11 @@ def summarize_run(path: str, lines: list[dict], is_latest: bool) -> PastRun:
 
     :param is_latest: whether it is the cluster's latest run, the only one that can hold the lock.
     """
-    return journal.summarize_run(lines, has_ended=not is_latest or is_idle(os.path.dirname(path)))
+    folder = os.path.dirname(path)
+    run = journal.summarize_run(lines, has_ended=not is_latest or is_idle(folder))
+    if is_latest and yields_to_outage(read_lock_holder(folder)):
+        run["yields_to_outage"] = True
+    return run
 
 
 def get_process_start(pid: int) -> float | None:

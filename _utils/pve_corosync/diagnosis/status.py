@@ -17,7 +17,9 @@ from pve_corosync.cluster.layouts.active_layout import (
     rebase_layouts,
 )
 from pve_corosync.cluster.networks.traffic import find_traffic_links
+from pve_corosync.cluster.run_locks import drop_dead_locks
 from pve_corosync.diagnosis import verdict
+from pve_corosync.diagnosis.diagnosis import Diagnosis
 from pve_corosync.diagnosis.moved_names import check_open_subnets
 from pve_corosync.diagnosis.pillar_edit import find_pillar_edit
 from pve_corosync.diagnosis.pillar_fit import check_pillar_fit
@@ -71,6 +73,11 @@ def build_status(
         skip = list(dict.fromkeys([*skip, *config.skip]))
         layouts = config.layouts
         wanted = report["wanted"] = config.default_layout
+        if yielding := [run["jid"] for run in past if run.get("yields_to_outage")]:
+            diagnosis = Diagnosis(observed, layouts, wanted, skip=skip)
+            if diagnosis.failed_networks and diagnosis.is_split():  # the failover displaces that run
+                observed = drop_dead_locks(observed, yielding)[0]
+                past = [run for run in past if run["jid"] not in yielding]
         report["in_force"], problems = compare_layouts(layouts, wanted, observed, skip)
         report["networks"] = state_rows.list_network_states(observed.toward(layouts[wanted], skip))
         report["traffic"] = find_traffic_links(observed.toward(layouts[wanted], skip))

@@ -95,17 +95,24 @@ def is_preview(run: PastRun) -> bool:
 
 
 def find_unfinished_run(past: Iterable[PastRun], now: float) -> PastRun | None:
-    """Return the last run that changed something, if it did not succeed.
+    """Return the last run that changed something, if it did not succeed, or else the run that it displaced.
 
     :param past: runs as :func:`summarize_run` returns them, the newest first. :param now: seconds of the
     epoch.
     """
+    is_last = True
     for run in past:
         phases_of_run = {row["phase"] for row in run.get("phases") or ()}
         if run["result"] == "refused" or is_preview(run) or phases_of_run in ({"probe"}, {LAST_PHASE}):
             continue  # it changed nothing
-        expired = run.get("does") == "reboot" and now - run["begun_at"] > RESUME_WINDOW_S
-        return run if results.is_unfinished(run["result"]) and not expired else None
+        is_open = results.is_unfinished(run["result"])
+        is_old = now - run["begun_at"] > RESUME_WINDOW_S
+        if is_open and is_last:
+            return None if is_old and run.get("does") == "reboot" else run
+        if run.get("does", "apply") != "apply":
+            was_displaced = any(row.get("displaced") for row in run.get("phases") or ())
+            return run if is_open and was_displaced and not is_old else None
+        is_last = False
     return None
 
 
@@ -185,7 +192,7 @@ def _supersede(rows: list[dict], result: Result) -> None:
 
 def _summarize_phase(lines: list[dict]) -> dict:
     end = next((line for line in lines if line["event"] == "ended"), {})
-    return {
+    row = {
         "phase": lines[0].get("phase")
         or next((operation for operation in MEMBER_OPERATIONS if operation in lines[0]), LINKS_PHASE),
         "layout": lines[0].get("layout") or "",
@@ -199,3 +206,6 @@ def _summarize_phase(lines: list[dict]) -> dict:
         "test": bool(lines[0].get("test")),
         "fingerprint": lines[0].get("fingerprint") or "",
     }
+    if any(line["event"] == DISPLACED for line in lines):
+        row["displaced"] = True
+    return row
