@@ -75,6 +75,7 @@ run-under-way/displaced | a failover or an operator's command goes first
     -> see {salt-run:corosync.status}, then run this command again
 resume-displaced | when that has ended, resume: {go-on:{again}}
 stopped-after | stopped after {count} {count:step|steps}
+no-answer | unexpected answer: {value!r}
 abandoned | not waited for: the run has stopped
 abandoned-jobs | waiting for {nodes:and} to finish the work from before the outage
 not-waited-for | not waited for, as {writer} did not write the cluster file
