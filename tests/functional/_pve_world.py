@@ -149,6 +149,7 @@ class World:
                     show) if [ -e "$file" ]; then
                               printf 'Id=%s\\nLoadState=loaded\\nActiveState=%s\\n' "$unit" "$(cat "$file")"
                               printf 'MainPID=77\\nCanReload=yes\\n'
+                              [ ! -e "$WORLD/disabled-$name" ] || echo UnitFileState=disabled
                               since=$(cat "$WORLD/since-$name" 2>/dev/null)
                               printf 'ActiveEnterTimestampMonotonic=%s\\n\\n' "${since:-0}"
                           else

@@ -71,6 +71,8 @@ def test_facts_need_no_perl(node):
         "witnesses": ["the watchdog is open (/run/watchdog-mux.active)"],
         "lrm": "active",
         "crm": "active",
+        "disabled": [],
+        "is_needed": None,
         "disarm_supported": True,
         "state": "armed: the watchdog is open (LRM active, CRM active)",
     }
@@ -89,6 +91,17 @@ def test_facts_follow_the_machine_and_not_what_the_status_says(node):
         "inactive",
         False,
     )
+
+
+@pytest.mark.parametrize(("allowed", "is_needed"), [("pve2,pve3", False), ("pve1,pve2", True)])
+def test_facts_say_whether_a_guest_may_need_the_services_that_are_disabled(node, allowed, is_needed):
+    node.units(pve_ha_lrm="inactive")
+    (node.path / "disabled-pve-ha-lrm").touch()
+    node.file(
+        "etc/pve/ha/rules.cfg", f"node-affinity: a\n\tresources vm:100\n\tnodes {allowed}\n\tstrict 1\n"
+    )
+    facts = node.salt["ha_manager.facts"]()
+    assert (facts["disabled"], facts["is_needed"]) == (["pve-ha-lrm"], is_needed)
 
 
 def test_facts_without_pmxcfs_say_so(node):

@@ -87,6 +87,19 @@ def shutdown_policy(text: str) -> str:
     return found[-1] if found else "conditional"
 
 
+def find_missing_units(state: dict) -> dict[str, str]:
+    """Return ``{unit: its ActiveState}`` of HA's services that should run on a node, and do not.
+
+    An operator may disable them on a node that no HA guest may use. An earlier release reports neither.
+
+    :param state: of ``ha_manager.facts``.
+    """
+    disabled = state.get("disabled") or ()
+    excused = disabled if state.get("is_needed") is False else ()
+    units = {"pve-ha-lrm": state["lrm"], "pve-ha-crm": state["crm"]}
+    return {unit: found for unit, found in units.items() if found != "active" and unit not in excused}
+
+
 def describe(state: dict) -> str:
     """Return one line about HA on one node.
 

@@ -99,7 +99,7 @@ class Services:
             master=status.get("master_node") or "",
             written=status.get("timestamp"),
             queued=tuple(split_lines(texts.get(QUEUE) or "")),
-            bound=_find_bound(texts, config),
+            bound=frozenset(_list_limits(texts)),
         )
 
     def describe_node(self, node: str) -> dict[str, Any]:
@@ -182,12 +182,49 @@ class Services:
         return ""
 
 
-def _find_bound(texts: Mapping[str, str | None], config: dict[str, dict[str, str]]) -> frozenset[str]:
-    """Return the services that may be restricted to some nodes. Only HA can say to which."""
+def may_use_node(texts: Mapping[str, str | None], node: str) -> bool:
+    """Return whether HA has a service on a node, or may move one there.
+
+    Only a strict rule or a restricted group keeps a service away. A rule also binds the services that must
+    stay together with its own.
+
+    :param texts: the contents of :data:`FILES`.
+    :raises ValueError: the manager's status cannot be read.
+    """
+    if any(node in (row.node, row.target) for row in Services.read(texts, 0).rows):
+        return True
+    limits = _list_limits(texts)
+    kept_away = {name for name, rows in limits.items() if not any(node in nodes for nodes in rows)}
+    for rule in _list_rules(texts):
+        together = _list_resources(rule)
+        if rule.get("affinity") == "positive" and "nodes" not in rule and together & kept_away:
+            kept_away |= together - limits.keys()
+    return bool(ha.resources(texts.get(RESOURCES) or "").keys() - kept_away)
+
+
+def _list_limits(texts: Mapping[str, str | None]) -> dict[str, list[set[str]]]:
+    """Return for each service the nodes of its restricted group, and of each strict rule that names it."""
     groups = ha.sections(texts.get(GROUPS) or "")
-    restricted = {name for name, group in groups.items() if group.get("restricted") == "1"}
-    bound = {name for name, options in config.items() if f"group:{options.get('group')}" in restricted}
-    for rule in ha.sections(texts.get(RULES) or "").values():
-        if rule.get("strict") == "1" and rule.get("disable", "0") == "0":
-            bound.update(re.findall(r"\w+:\d+", rule.get("resources", "")))
-    return frozenset(bound)
+    limits: dict[str, list[set[str]]] = {}
+    for name, options in ha.sections(texts.get(RESOURCES) or "").items():
+        group = groups.get(f"group:{options.get('group')}", {})
+        if group.get("restricted") == "1":
+            limits[name] = [_list_nodes(group)]
+    for rule in _list_rules(texts):
+        if rule.get("strict") == "1":
+            for name in _list_resources(rule):
+                limits.setdefault(name, []).append(_list_nodes(rule))
+    return limits
+
+
+def _list_rules(texts: Mapping[str, str | None]) -> list[dict[str, str]]:
+    return [rule for rule in ha.sections(texts.get(RULES) or "").values() if rule.get("disable", "0") == "0"]
+
+
+def _list_resources(rule: dict[str, str]) -> set[str]:
+    return set(re.findall(r"\w+:\d+", rule.get("resources", "")))
+
+
+def _list_nodes(section: dict[str, str]) -> set[str]:
+    """Return the names in ``nodes pve1:2,pve2``, without their priorities."""
+    return {item.partition(":")[0] for item in re.split(r"[,;\s]+", section.get("nodes", ""))}

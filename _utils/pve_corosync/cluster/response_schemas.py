@@ -334,7 +334,12 @@ EXIT = {
     "jobs": {text: JOB},
     "ssh": {text: maybe({"ok!": flag, "error": text, "connection": {"to": text}})},
     "ha": {
-        "facts!": {"configured!": maybe(flag), "lrm! crm! state!": text},
+        "facts!": {
+            "configured!": maybe(flag),
+            "lrm! crm! state!": text,
+            "disabled": TEXTS,
+            "is_needed": flag,
+        },
         "status!": maybe({"fencing": text, "services": {text: {"node! state!": text}}}),
     },
     "migration": {

@@ -122,7 +122,9 @@ checks | all {count} checks passed
 checks/by-hand | {good} of {count} checks are true; left to you: {items}
 by-hand/key | correct or remove {key} {in_file}
 by-hand/ha-unit | salt {minion} service.start {unit}
+by-hand/ha-enable | salt {minion} service.enable {unit} unmask=True && salt {minion} service.start {unit}
 by-hand/ha-arm | unless somebody is working on HA: salt {minion} ha_manager.arm
+by-hand/drop-job | on {node}: pvesr delete {job} --force 1
 by-hand/replication | wait for the jobs' next scheduled attempt, or run them now: {command}
 by-hand/migration | correct the network in /etc/pve/datacenter.cfg: each node needs exactly one address in it
 checks/failed | {bad} of {count} checks failed

@@ -20,7 +20,9 @@ LISTEN = "0A"
 MOST = 16
 
 #: properties that the execution modules ask for.
-PROPERTIES = "Id,LoadState,ActiveState,SubState,MainPID,CanReload,Result,ActiveEnterTimestampMonotonic"
+PROPERTIES = (
+    "Id,LoadState,ActiveState,SubState,MainPID,CanReload,Result,ActiveEnterTimestampMonotonic,UnitFileState"
+)
 
 #: without them a node that was rebooted is in no cluster; corosync comes first.
 OF_A_MEMBER = ("corosync", "pve-cluster", "networking")
@@ -163,6 +165,7 @@ def show(text: str) -> dict[str, dict]:
         units[name] = {
             "loaded": values.get("LoadState") not in ("not-found", "masked", None),
             "active": state in ("active", "reloading"),
+            "is_disabled": values.get("UnitFileState") in ("disabled", "masked"),
             "state": state,
             "sub": values.get("SubState", ""),
             "pid": _number(values.get("MainPID")),

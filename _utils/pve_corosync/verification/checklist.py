@@ -14,12 +14,14 @@ from typing import Any, NamedTuple
 from pve_corosync import addresses as ip
 from pve_corosync.cluster.certificates import accept_all_kept
 from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.cluster.ha import find_missing_units
 from pve_corosync.cluster.node import Node
 from pve_corosync.cluster.response_schemas import EXIT, checked
 from pve_corosync.cluster.responses import shorten_error
 from pve_corosync.cluster.topology import Topology
 from pve_corosync.conf.links import has_options
 from pve_corosync.findings import Finding, found
+from pve_corosync.messages import format_message
 from pve_corosync.pillar import link_options, lossy_links
 from pve_corosync.plan import link_timers, phases
 from pve_corosync.report import ChecklistItem
@@ -428,7 +430,7 @@ def _remarkable_jobs(world: World) -> str:
         for job, row in sorted(jobs.items()):
             where = f"job {job} from {name} to {row['target']}"
             if _lost(world, row):
-                remedy = f"on {name}: pvesr delete {job} --force 1"
+                remedy = format_message("by-hand/drop-job", node=name, job=job)
                 lost.append(f"job {job} goes to {row['target']}, which is not in the cluster: {remedy}")
             elif job.partition("-")[0] in world.cluster.node(name).missing_disks:
                 lost.append(f"{where} waits for the recovery of its guest")
@@ -487,8 +489,7 @@ def _known_hosts(world: World, node: Node, certificates: Any) -> Iterable[str]:
 def _ha(_world: World, _node: Node, ha: Any) -> Iterable[str]:
     state = ha["facts"]
     fencing = (ha["status"] or {}).get("fencing")
-    units = {"pve-ha-lrm": state["lrm"], "pve-ha-crm": state["crm"]}
-    wrong = [f"{unit} {state}" for unit, state in units.items() if state != "active"]
+    wrong = [f"{unit} {found}" for unit, found in find_missing_units(state).items()]
     if fencing in ("disarmed", "disarming"):
         wrong += [f"fencing {fencing}"]
     if state["configured"] is None:

@@ -12,6 +12,7 @@ from collections.abc import Callable
 
 from pve_corosync import commands
 from pve_corosync.cluster.cluster import Cluster
+from pve_corosync.cluster.ha import find_missing_units
 from pve_corosync.cluster.node import Node
 from pve_corosync.findings import Finding, found
 from pve_corosync.messages import format_message
@@ -42,9 +43,14 @@ def _advise_on_ha(world: World, node: Node) -> list[str]:
     if not ha or ha["facts"]["configured"] is None or any(other.undo for other in world.here):
         return []
     minion = world.layout.minion(node.name)
-    stopped = [f"pve-ha-{name}" for name in ("lrm", "crm") if ha["facts"][name] != "active"]
-    if stopped:
-        return [format_message("by-hand/ha-unit", minion=minion, unit=unit) for unit in stopped]
+    disabled = ha["facts"].get("disabled") or ()
+    if stopped := find_missing_units(ha["facts"]):
+        return [
+            format_message(
+                "by-hand/ha-enable" if unit in disabled else "by-hand/ha-unit", minion=minion, unit=unit
+            )
+            for unit in stopped
+        ]
     return [format_message("by-hand/ha-arm", minion=world.layout.minion(world.here[0].name))]
 
 

@@ -120,3 +120,33 @@ def test_which_services_could_not_leave(kept, stuck):
 def test_a_damaged_status_is_an_error(text):
     with pytest.raises(ValueError):
         Services.read(dict.fromkeys(ha_services.FILES) | {ha_services.MANAGER: text}, 100)
+
+
+STRICT = "node-affinity: a\n\tresources {}\n\tnodes pve1:2,pve2\n\tstrict 1\n\n"
+BOTH = STRICT.format("vm:101,vm:103")
+TOGETHER = "resource-affinity: b\n\tresources vm:101,vm:103\n\taffinity {}\n"
+GROUPED = RESOURCES.replace("\tstate", "\tgroup big\n\tstate")
+
+
+@pytest.mark.parametrize(
+    ("files", "may_use"),
+    [
+        ({}, True),
+        ({"rules": BOTH}, False),
+        ({"rules": BOTH.replace("pve2", "pve3:1")}, True),
+        ({"rules": BOTH.replace("pve2", "pve30")}, False),
+        ({"rules": BOTH.replace("strict 1", "strict 0")}, True),
+        ({"rules": BOTH.replace("strict 1", "strict 1\n\tdisable 1")}, True),
+        ({"rules": STRICT.format("vm:101")}, True),
+        ({"rules": STRICT.format("vm:101"), "resources": "vm: 101\n\nvm: 103\n\tstate ignored\n"}, False),
+        ({"rules": STRICT.format("vm:101") + TOGETHER.format("positive")}, False),
+        ({"rules": STRICT.format("vm:101") + TOGETHER.format("negative")}, True),
+        ({"rules": BOTH, "status": {"vm:103": ON_PVE3}}, True),
+        ({"resources": GROUPED, "groups": "group: big\n\tnodes pve1,pve2\n\trestricted 1\n"}, False),
+        ({"resources": GROUPED, "groups": "group: big\n\tnodes pve1,pve2\n"}, True),
+    ],
+)
+def test_only_strict_rules_for_all_services_keep_ha_off_a_node(files, may_use):
+    texts = {f"ha/{name}.cfg": text for name, text in ({"resources": RESOURCES} | files).items()}
+    texts[ha_services.MANAGER] = json.dumps({"service_status": files.get("status", {})})
+    assert ha_services.may_use_node(texts, "pve3") is may_use

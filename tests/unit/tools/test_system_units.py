@@ -31,6 +31,7 @@ def test_show_reads_every_block():
     assert units["pve-ha-lrm"] == {
         "loaded": True,
         "active": True,
+        "is_disabled": False,
         "state": "active",
         "sub": "running",
         "pid": 812,

@@ -47,8 +47,8 @@ def stop_proxy(backend):
     backend.read_kept_facts = lambda name: real(name) | {"stopped_services": ["pveproxy"] * (name == "pve2")}
 
 
-def ha(lrm="active", fencing="armed"):
-    facts = {"configured": True, "lrm": lrm, "crm": "active", "state": "armed"}
+def ha(lrm="active", fencing="armed", **more):
+    facts = {"configured": True, "lrm": lrm, "crm": "active", "state": "armed"} | more
     return {"facts": facts, "status": {"fencing": fencing}}
 
 
@@ -60,6 +60,11 @@ BY_HAND = [
     ("next start", disable_unit, "salt pve2.site.example service.enable corosync"),
     ("next start", lose_addresses, CORRECT_INTERFACES),
     ("HA", report_on_pve2(ha=ha(lrm="inactive")), "salt pve2.site.example service.start pve-ha-lrm"),
+    (
+        "HA",
+        report_on_pve2(ha=ha(lrm="inactive", disabled=["pve-ha-lrm"], is_needed=True)),
+        "service.enable pve-ha-lrm unmask=True && salt pve2.site.example service.start pve-ha-lrm",
+    ),
     ("HA", report_on_pve2(ha=ha(fencing="disarmed")), "salt pve1.site.example ha_manager.arm"),
     ("migration network", report_on_pve2(migration=NO_ADDRESS), "datacenter.cfg"),
     ("services", stop_proxy, "salt pve2.site.example service.start pveproxy"),
@@ -75,6 +80,17 @@ def test_each_check_proves_the_run_or_is_left_to_a_person():
     """The phase that runs the jobs proves replication; ``functional/test_old_faults.py`` has the rest."""
     always = set(repairs.ADVISERS) - {"replication"}
     assert {item for item, *_ in BY_HAND} == always == set(checklist.ITEMS) - PROOFS
+
+
+@pytest.mark.parametrize(
+    ("disabled", "is_needed", "retcode"),
+    [(["pve-ha-lrm"], False, 0), (["pve-ha-lrm"], None, 1), (["pve-ha-crm"], False, 1)],
+)
+def test_ha_may_be_disabled_on_a_node_that_no_guest_may_use(disabled, is_needed, retcode):
+    backend = cluster()
+    assert fail_over(backend)["retcode"] == 0
+    report_on_pve2(ha=ha(lrm="inactive", disabled=disabled, is_needed=is_needed))(backend)
+    assert checks.verify_layout(backend.request, backend)["retcode"] == retcode
 
 
 def test_ha_that_a_run_has_disarmed_fails_the_last_check_of_a_failover():
