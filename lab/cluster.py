@@ -470,11 +470,14 @@ class Lab:
         states = [line.split()[-1] for line in said.splitlines() if ".connected " in line]
         return bool(states) and set(states) == {"1"}
 
-    def reset(self, force=False):
+    def reset(self, force=False, state=None):
         """Bring the cluster back to its first state: healed, booted, one link on the vRack, clean disks.
 
         Nodes that are in that state already are left alone, unless force is given. Raises LabError when the
         cluster does not become healthy.
+
+        state
+            the nodes get the saved state of this name instead; see lab.saved_states
         """
         off = [name for name in self.record.machines() if not self.machine(name).leader()]
         deaf = self.record.read().get("deaf")
@@ -484,9 +487,9 @@ class Lab:
         self._all(lambda machine: machine.wait_booted(), off)
         # status names the last run if it failed
         self.exec(MASTER, ["find", "/var/cache/salt/master", "-path", "*/pve-corosync/*.jsonl", "-delete"])
-        if force or any(self._all(lambda machine: self._reset(machine, "check"), self.nodes)):
+        if force or state or any(self._all(lambda machine: self._reset(machine, "check"), self.nodes)):
             for step in ("stop", "start"):
-                codes = self._all(lambda machine, step=step: self._reset(machine, step), self.nodes)
+                codes = self._all(lambda machine, step=step: self._reset(machine, step, state), self.nodes)
                 if any(codes):
                     raise LabError(
                         f"lab-reset {step} failed in {self.name}: exit codes {codes} of "
@@ -500,8 +503,8 @@ class Lab:
         if deaf or off:
             self.wait_minions()
 
-    def _reset(self, machine, step):
-        return machine.exec(["lab-reset", step], timeout=120).returncode
+    def _reset(self, machine, step, state=None):
+        return machine.exec(["lab-reset", step, state or ""], timeout=120).returncode
 
     # -- helpers -------------------------------------------------------------------------------------------
 

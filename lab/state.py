@@ -19,7 +19,8 @@ class Record:
 
     The record holds: ``suite``, ``base`` (root folder of all nodes), ``nodes`` (names, without the master),
     ``procs`` ({machine: {"pid", "start"}}), ``cut`` and ``lost`` (lists of [network, machine]),
-    ``stopped`` (networks whose switch is), ``deaf`` (the master's network was down since the last reset).
+    ``stopped`` (networks whose switch is), ``deaf`` (the master's network was down since the last reset),
+    ``states`` (the names of the saved states).
     """
 
     def __init__(self, name):

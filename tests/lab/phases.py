@@ -3,6 +3,7 @@
 import json
 import shlex
 
+from lab import saved_states
 from lab.cluster import MASTER, wait_for
 from lab.runbook import commands
 
@@ -17,6 +18,17 @@ def run(lab, *words):
     assert done.stdout.startswith("{"), done
     print(done.stderr)
     return done.returncode, json.loads(done.stdout)
+
+
+def reach_failover(lab):
+    """Bring a lab to where a whole failover leaves it while every network works."""
+
+    def fail_over(_lab):
+        lab.wait_minions()
+        code, report = run(lab, "corosync.failover")
+        assert code == 0, report
+
+    saved_states.reach(lab, "failover", fail_over)
 
 
 def ready(lab, *nodes):

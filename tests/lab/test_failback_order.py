@@ -5,7 +5,7 @@ import json
 import pytest
 from highstates import all_unmet, highstate, ring_id
 from links import PUBLIC, VRACK, addresses
-from phases import members, orchestrate, run
+from phases import members, orchestrate, reach_failover
 
 pytestmark = [pytest.mark.nightly, pytest.mark.weekly, pytest.mark.main_release]
 
@@ -28,10 +28,10 @@ def fail_back_by_highstate(lab):
 @pytest.mark.parametrize("fail_back", [fail_back_by_highstate, fail_back_by_orchestration])
 def test_every_name_moves_beside_the_public_link(booted_three, fail_back):
     lab = booted_three
-    lab.wait_minions()
-    assert run(lab, "corosync.failover")[0] == 0
+    reach_failover(lab)
     for node in lab.nodes:
         lab.exec(node, ["mkdir", "-p", DROP_INS], check=True)
+        lab.exec(node, ["rm", "-f", "/run/links-at-start"], check=True)
         lab.write(node, f"{DROP_INS}/recorder.conf", RECORDER)
         lab.exec(node, ["systemctl", "daemon-reload"], check=True)
     ring = ring_id(lab, "pve1")

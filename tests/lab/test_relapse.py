@@ -11,6 +11,7 @@ from phases import members, run
 from pve_corosync.cluster.ha import SAFE_LOSS
 from watching import brought, forgotten
 
+from lab import saved_states
 from lab.cluster import MASTER, wait_for
 from lab.network import address
 from lab.seed import MORE_PILLAR
@@ -46,6 +47,7 @@ WAYS = {
     ),
 }
 MARKS = {
+    ("master", "names", "loss"): [],
     ("highstate", "links", "loss"): NIGHTLY,
     ("master", "last", "loss"): NIGHTLY,
 }
@@ -84,10 +86,12 @@ def is_on(lab, network):
 
 
 @pytest.fixture
-def three(booted_three):
+def three(booted_three, request):
+    """Three nodes that have failed over."""
     lab = booted_three
     lab.write(MASTER, MORE_PILLAR, "{}")
-    lab.reset()
+    name = "links-and-names-watched" if "with_watch" in request.fixturenames else "links-and-names"
+    saved_states.reach(lab, name, fail_over)
     since = f"--since=@{time.time():.0f}"
     yield lab
     for node in lab.nodes:
@@ -134,7 +138,6 @@ def check_relapse(lab, way, moment, inject):
     ("way", "moment", "fault"), [pytest.param(*case, marks=MARKS.get(case, WEEKLY)) for case in CASES]
 )
 def test_no_node_goes_without_a_write_for_long(three, way, moment, fault):
-    fail_over(three)
     if way == "highstate":
         three.write(MASTER, MORE_PILLAR, json.dumps({"corosync": {"failback": "auto"}}))
     check_relapse(three, way, moment, FAULTS[fault])
@@ -146,7 +149,6 @@ def test_the_nodes_roll_back_if_the_run_is_dead(three):
         lab.crash(MASTER)
         FAULTS["loss"](lab)
 
-    fail_over(three)
     try:
         check_relapse(three, "master", "names", kill_run_and_lose_packets)
     finally:
@@ -155,9 +157,12 @@ def test_the_nodes_roll_back_if_the_run_is_dead(three):
 
 @pytest.mark.nightly
 @pytest.mark.weekly
+@pytest.mark.busy
+@pytest.mark.timeout(1800)
 def test_a_busy_machine_causes_no_rollback(three):
-    for _ in range(5):
-        fail_over(three)
+    for number in range(5):
+        if number:
+            fail_over(three)
         with busy_machine(300):
             code, report = run(three, "corosync.failback")
         assert code == 0, report
@@ -165,8 +170,6 @@ def test_a_busy_machine_causes_no_rollback(three):
 
 
 def check_death_in_last_step(lab):
-    fail_over(lab)
-
     def crash(_lab):
         backup = address("pve1", "public")
         wait_for(lambda: backup not in read_conf(lab, "pve2"), 10, every=0.05, what="the last file on pve2")
@@ -189,6 +192,7 @@ def test_one_of_three_nodes_dies_in_the_last_step_and_rejoins_at_its_boot(three)
 @pytest.mark.nightly
 @pytest.mark.weekly
 def test_one_of_two_nodes_dies_in_the_last_step_and_rejoins_at_its_boot(lab):
+    fail_over(lab)
     check_death_in_last_step(lab)
 
 
@@ -203,7 +207,6 @@ def test_a_pmxcfs_that_stands_still_at_a_slight_loss_rolls_nothing_back(three):
         time.sleep(8)
         signal_pmxcfs("CONT")
 
-    fail_over(three)
     try:
         for node in three.nodes:
             three.exec(node, ["nft", "-f", "-"], stdin=SLIGHT_LOSS % address(node, "vrack"), check=True)
@@ -224,7 +227,6 @@ def with_watch(booted_three):
 @pytest.mark.weekly
 @pytest.mark.parametrize("moment", MOMENTS)
 def test_an_armed_watch_does_not_disturb_the_rollback(with_watch, three, moment):
-    fail_over(three)
     forgotten(three, home="ask", hold=5)
     check_relapse(three, "master", moment, FAULTS["loss"])
 
@@ -233,7 +235,6 @@ def test_an_armed_watch_does_not_disturb_the_rollback(with_watch, three, moment)
 @pytest.mark.weekly
 @pytest.mark.parametrize("fault", FAULTS)
 def test_the_watch_ends_a_fault_in_the_last_step_of_a_highstate(with_watch, three, fault):
-    fail_over(three)
     forgotten(three, home="ask", hold=5)
     pillar = json.loads(three.read(MASTER, MORE_PILLAR))
     pillar["corosync"]["failback"] = "auto"

@@ -10,7 +10,7 @@ import time
 import pytest
 from highstates import all_unmet, highstate
 from links import addresses, files
-from phases import codes, fail_back_while_connected, run
+from phases import codes, fail_back_while_connected, reach_failover, run
 
 from lab.cluster import MASTER, wait_for
 from lab.consoles import type_in_turn
@@ -128,7 +128,7 @@ def test_a_failover_leaves_the_preferred_of_two_links(three):
 @pytest.mark.main_release
 @pytest.mark.weekly
 def test_no_failback_to_an_unstable_network(three):
-    assert type_command(three, "corosync.failover") == 0
+    reach_failover(three)
     before = files(three)
     with StabilityMonitor(three) as monitor:
         for fault in ("large packets dropped", "one bad cable"):
