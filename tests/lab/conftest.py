@@ -1,34 +1,46 @@
-"""One booted cluster for all lab tests of a process; each test finds it in its first state.
+"""The booted clusters that the lab tests of a process share; each test finds its own in the first state.
 
-LAB_SUITES names the Debian of its nodes, or several (default: that of Proxmox VE 9). On a failure the
+LAB_SUITES names the Debian of the nodes, or several (default: that of Proxmox VE 9). On a failure the
 journals of all machines go to artifacts/.
 """
 
+import contextlib
 import os
 import re
 from pathlib import Path
 
 import pytest
+from kept_results import EARLIER
+from ordering import sort_into_units
+from pool import LabPool
 
 from lab import base
 from lab.cluster import Lab, LabError
 
 SUITES = os.environ.get("LAB_SUITES", base.SUITES[0]).split()
-#: the longest files, which are begun first; at the end, one alone would keep a processor waiting.
-FIRST = (
-    "test_main_uses.py",
-    "test_ordinary_installation.py",
-    "test_relapse.py",
-    "test_three_nodes.py",
-    "test_watch.py",
-)
-ARTIFACTS = Path(__file__).resolve().parents[2] / "artifacts"
+FOLDER = Path(__file__).resolve().parent
+ARTIFACTS = FOLDER.parents[1] / "artifacts"
 
 
-def pytest_collection_modifyitems(items):
-    """Order the files by :data:`FIRST`, the rest behind them as they are."""
-    order = {Path(__file__).with_name(name): place for place, name in enumerate(FIRST)}
-    items.sort(key=lambda item: order.get(item.path, len(FIRST)))
+@pytest.hookimpl(trylast=True)
+def pytest_collection_modifyitems(config, items):
+    """Order the lab tests, and make a group for ``--dist=loadgroup`` of those that belong together."""
+    ours = [item for item in items if item.path.parent == FOLDER]
+    items[:] = [item for item in items if item.path.parent != FOLDER]
+    for number, unit in enumerate(sort_into_units(ours, config.stash[EARLIER]["durations"])):
+        for item in unit:
+            item.add_marker(pytest.mark.xdist_group(f"unit{number}"))
+        items += unit
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_runtest_makereport(item, call):
+    """Save the journals of a failed test's labs, before a fixture resets them or takes them down."""
+    report = yield
+    if report.failed and call.when != "teardown":
+        for lab in {value for value in item.funcargs.values() if isinstance(value, Lab)}:
+            _save_journals(lab, item.name)
+    return report
 
 
 @pytest.fixture(scope="session")
@@ -37,28 +49,32 @@ def lab_prefix():
     return f"t{os.getpid()}"
 
 
-@pytest.fixture(scope="session", params=SUITES)
-def booted_lab(request, lab_prefix):
-    """A lab of two nodes and a master, booted once for each suite."""
-    with Lab(f"{lab_prefix}-{request.param}", request.param) as lab:
+@pytest.fixture(scope="session")
+def lab_pool(lab_prefix):
+    """The labs that outlive a file of tests."""
+    with contextlib.closing(LabPool(lab_prefix)) as pool:
+        yield pool
+
+
+@pytest.fixture(scope="module", params=SUITES)
+def booted_lab(request, lab_pool):
+    """Two nodes and a master, of each suite."""
+    with lab_pool.lend(request.param, 2, request.session) as lab:
         yield lab
 
 
 @pytest.fixture(scope="module")
-def booted_three(lab_prefix):
-    """Three nodes of the suite that the other tests use first."""
-    with Lab(f"{lab_prefix}-three", SUITES[0], nodes=3) as lab:
+def booted_three(request, lab_pool):
+    """Three nodes and a master, of the first suite."""
+    with lab_pool.lend(SUITES[0], 3, request.session) as lab:
         yield lab
 
 
 @pytest.fixture
-def lab(booted_lab, request):
+def lab(booted_lab):
     """The booted lab in its first state: healed, quorate, one link on the vRack, version 1 or above."""
     booted_lab.reset()
-    failed = request.session.testsfailed
-    yield booted_lab
-    if request.session.testsfailed > failed:
-        _save_journals(booted_lab, request.node.name)
+    return booted_lab
 
 
 def _save_journals(lab, test):

@@ -11,7 +11,7 @@ from phases import heal, members, run
 from lab.cluster import wait_for
 from lab.stability import StabilityMonitor
 
-pytestmark = [pytest.mark.nightly, pytest.mark.weekly]
+pytestmark = [pytest.mark.nightly, pytest.mark.weekly, pytest.mark.waits]
 
 AFTER_S = 45
 PILLAR = "pillar=" + json.dumps({"corosync": {"failback": "auto", "failback_after": AFTER_S}})

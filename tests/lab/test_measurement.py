@@ -19,7 +19,7 @@ from lab.network import CARD, address
 from lab.seed import MASTER, MORE_PILLAR
 from lab.stability import StabilityMonitor
 
-pytestmark = [pytest.mark.nightly, pytest.mark.main_release]
+pytestmark = [pytest.mark.nightly, pytest.mark.main_release, pytest.mark.timeout(1200)]
 
 CALM_S = int(os.environ.get("CALM_S", "300"))
 #: the longest time without a write that leaves HA's watchdog a margin.
@@ -129,6 +129,7 @@ def test_a_loss_of_30_percent_is_left_while_a_node_is_off(lab):
 
 
 @pytest.mark.weekly
+@pytest.mark.waits
 def test_faults_of_3_seconds_on_the_only_link_move_nothing(lab):
     """They are far apart: a link that fails three times in two minutes is unstable."""
     before = version(lab, "pve1")
@@ -168,6 +169,7 @@ def saturate_migration_network(lab):
 
 
 @pytest.mark.weekly
+@pytest.mark.waits
 def test_slight_loss_a_router_with_a_smaller_mtu_and_tcp_that_saturates_a_port_move_nothing(lab):
     """Each is on a network of its own. This test comes last, as it leaves the switch changed."""
     policy(lab, failover="auto", hold=5)

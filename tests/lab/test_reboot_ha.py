@@ -8,7 +8,7 @@ from phases import calls, codes, run, watchdog_open
 from lab.cluster import wait_for
 from lab.patience import patient
 
-pytestmark = [pytest.mark.nightly, pytest.mark.weekly]
+pytestmark = [pytest.mark.nightly, pytest.mark.weekly, pytest.mark.waits, pytest.mark.timeout(1800)]
 
 GUEST = "/etc/pve/nodes/pve1/qemu-server/100.conf"
 CONTAINER = "/etc/pve/nodes/pve1/lxc/101.conf"
@@ -59,7 +59,6 @@ def is_running(lab, program):
     return " running " in lab.exec("pve1", [program, "list"], check=True).stdout
 
 
-@pytest.mark.timeout(1800)
 def test_a_guest_that_cannot_leave_is_refused_and_runs_again_after_a_forced_run(three):
     """With ``shutdown_policy=migrate``, under which the shutdown would hang."""
     lab = three

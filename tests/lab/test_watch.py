@@ -23,6 +23,8 @@ from watching import (
 from lab.cluster import wait_for
 from lab.seed import MASTER, MORE_PILLAR
 
+pytestmark = pytest.mark.waits
+
 
 @pytest.fixture(scope="module")
 def with_watch(booted_lab):

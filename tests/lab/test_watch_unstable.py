@@ -83,6 +83,7 @@ def test_a_network_that_is_mostly_up_is_left(lab, fault):
 
 
 @pytest.mark.weekly
+@pytest.mark.busy
 def test_a_sound_network_on_a_busy_machine_raises_no_alarm(lab):
     before = version(lab, "pve1")
     end = time.monotonic() + QUIET_S
