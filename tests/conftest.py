@@ -71,6 +71,19 @@ def pytest_configure():
         other_words.begin()
 
 
+def pytest_collection_modifyitems(config, items):
+    """With WEEKDAY=N, 0 for Monday, keep only the weekly cases of that night."""
+    if "WEEKDAY" not in os.environ:
+        return
+    from tests.support.repeats import NIGHTS, choose_night
+
+    night = int(os.environ["WEEKDAY"]) % NIGHTS
+    weekly = [item for item in items if item.get_closest_marker("weekly")]
+    others = {item for item in weekly if choose_night(item.nodeid) != night}
+    config.hook.pytest_deselected(items=list(others))
+    items[:] = [item for item in items if item not in others]
+
+
 def pytest_report_header(config):
     """Say what is not run, and how it is."""
     lines = []

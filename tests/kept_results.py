@@ -101,6 +101,7 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     group.addoption("--resume", action="store_true", help="leave out the tests whose last result is a pass")
     group.addoption("--this-commit", action="store_true", help="count only results of the present commit")
     group.addoption("--summary", action="store_true", help="run no test, and sum up the kept results")
+    group.addoption("--allow-empty", action="store_true", help="end well if no test is selected")
     group.addoption("--minutes", type=float, help="begin no test after so many minutes")
 
 
@@ -178,7 +179,8 @@ class Recorder:
     def pytest_sessionfinish(self, session: pytest.Session) -> None:
         """Let a run with nothing left to do end well, and one that has left tests out not."""
         left = session.testscollected - len(self.results)
-        if self.option.resume and session.exitstatus == pytest.ExitCode.NO_TESTS_COLLECTED:
+        may_be_empty = self.option.resume or self.option.allow_empty
+        if may_be_empty and session.exitstatus == pytest.ExitCode.NO_TESTS_COLLECTED:
             session.exitstatus = pytest.ExitCode.OK
         elif left > 0 and self.option.minutes is not None and not self.option.summary:
             self.lines = [f"{left} tests were not begun; go on with --resume"]

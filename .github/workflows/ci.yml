@@ -29,12 +29,13 @@ jobs:
       arguments: ${{ matrix.part }}
       minutes: 45
 
+  # Each of the six nights also plays its own sixth of the weekly cases.
   nightly:
     if: github.event.schedule == '17 1 * * 1-6' || github.event_name == 'workflow_dispatch'
     uses: ./.github/workflows/part.yml
     with:
       arguments: nightly trixie bookworm
-      minutes: 240
+      minutes: 300
 
   # Salt 3008's own packages bring Python 3.14.
   nightly-python:

@@ -16,9 +16,9 @@ from tests.support.incidents.rules import GRAVE_RULES
 from tests.support.incidents.sequence import Sequence
 from tests.support.incidents.transcript import Transcript
 
-CI_COUNT = 30
+CI_COUNT = 50
 CI_NODE_COUNT = 10
-NIGHTLY_COUNT = 50
+NIGHTLY_COUNT = 150
 FIXED_SEEDS = range(NODE_SEEDS.stop)
 FIRST_NEW = int(os.environ.get("INCIDENTS_FIRST", len(FIXED_SEEDS)))
 NEW_SEEDS = range(FIRST_NEW, FIRST_NEW + int(os.environ.get("INCIDENTS", 0)))
